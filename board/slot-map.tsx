@@ -1,7 +1,7 @@
 /**
- * The slot map: one square per slot of a table, showing the state of a node's replica. All nodes use the same slot
- * order. Leaders are filled, and abnormal states have their own shapes. The map is drawn on a canvas because a table
- * may have thousands of slots.
+ * The slot map: one square per slot of a table, showing the state of a node's replica. All nodes use the same
+ * slot order. Leaders are filled, and abnormal states have their own shapes. The map is drawn on a canvas
+ * because a table may have thousands of slots.
  */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { ReplicaRow, SlotRow } from '../src/pm/dashboard/wire.js';
@@ -18,7 +18,9 @@ type Context = CanvasRenderingContext2D;
 
 const GAP = 2;
 
-/** Returns the size of a square in pixels. With few slots, squares are large enough to show the slot number. */
+/**
+ * Returns the size of a square in pixels. With few slots, squares are large enough to show the slot number.
+ */
 function squareSize(slots: number): number {
   return slots <= 64 ? 22 : slots <= 512 ? 12 : slots <= 4096 ? 8 : 5;
 }
@@ -101,7 +103,10 @@ export function stateLabel({ state }: ReplicaRow): string {
   }[state];
 }
 
-/** Resizes the canvas and returns a context that is scaled to CSS pixels, so that it is sharp on high-DPI screens. */
+/**
+ * Resizes the canvas and returns a context that is scaled to CSS pixels, so that it is sharp on high-DPI
+ * screens.
+ */
 export function createContext(canvas: HTMLCanvasElement, width: number, height: number): Context {
   const scale = window.devicePixelRatio;
   canvas.width = Math.ceil(width * scale);

@@ -1,6 +1,6 @@
 /**
- * What programs may import from the package `talus`: a cluster to test against, and the admin API. Everything else is internal and may
- * change with any version.
+ * The public API of the `talus` package: a local cluster for tests, and a client for the admin API.
+ * Everything else is internal and may change in any version.
  */
 
 import { AdminClient } from './rpc/admin/admin-client.js';
@@ -13,13 +13,16 @@ export { AdminError } from './rpc/admin/admin-client.js';
 export type { AdminClient };
 
 export interface AdminOptions extends SecurityConfig {
-  /** `host:port` of each placement manager. */
+  /** The `host:port` of each placement manager. */
   readonly pm: readonly string[];
-  /** Time-out of each call; default 10,000. */
+  /** The timeout of each call. Defaults to 10,000. */
   readonly timeoutMs?: number;
 }
 
-/** Connects with the first call, which rejects with an `AdminError` when no placement manager answers. `close()` ends it. */
+/**
+ * Creates a client for the admin API. The client connects on its first call, which rejects with an
+ * `AdminError` if no placement manager responds. Call `close()` when you are done.
+ */
 export function connectAdmin({ pm, timeoutMs, ...security }: AdminOptions): AdminClient {
   return new AdminClient({
     addresses: pm,

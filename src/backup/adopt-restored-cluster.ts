@@ -1,8 +1,10 @@
 /**
- * Turns a restored cluster (restore.ts) into the first node of a cluster whose nodes carry the placement manager.
+ * Converts a restored cluster (`backup/restore.ts`) into the first node of a cluster with a built-in
+ * placement manager (PM). Used by `talus init`.
  *
- * The node's files move from `node-1/` up into the data directory, and its topology gets a new manager's slot. The manager then rebuilds tables, users
- * and passwords from that topology, as it does after `talus pm recover`. The identity is written last: until then the same call resumes after a crash.
+ * The node's files move from `node-1/` up into the data directory, and a new slot for PM's metadata is added
+ * to its topology. PM then rebuilds tables, users and passwords from that topology, as it does after `talus
+ * pm recover`. The identity file is written last, so after a crash the same call resumes the conversion.
  */
 import { readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -25,10 +27,13 @@ import { plural } from '../util/plural.js';
 
 const NODE_DIRECTORY = 'node-1';
 const PM_DIRECTORY = 'pm-1';
-/** These entries are rewritten, or belong to `talus start`. */
+/** Files that are not moved, because they are rewritten or belong to `talus start`. */
 const NOT_MOVED = [IDENTITY_FILE, TOPOLOGY_FILE, TOPOLOGY_CHANGES_DIRECTORY, 'node.yaml', 'pid'];
 
-/** Returns the topology of the restored cluster. Changes nothing, and rejects if the cluster is running or has gained further nodes. */
+/**
+ * Returns the topology of the restored cluster without changing anything. Rejects if the cluster is running
+ * or if nodes have been added to it.
+ */
 export async function readRestoredTopology(directory: string): Promise<Topology> {
   for (const name of [NODE_DIRECTORY, PM_DIRECTORY]) await rejectIfDirectoryLocked(join(directory, name));
   const source = join(directory, NODE_DIRECTORY);

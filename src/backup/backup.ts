@@ -1,12 +1,15 @@
 /**
- * One run of a backup: it saves what the store doesn't have yet, and a manifest that names everything.
+ * Takes one incremental backup: uploads the data that the store does not have yet, followed by a manifest
+ * that references everything needed for a restore.
  *
- * For a slot that is new to the store it reads the state, and the log from there on; for the others only the new entries of the log. When a node has
- * freed a part of the log meanwhile, or the log has grown larger than the state, the slot begins anew with a state.
+ * For a slot (shard) that is new to the store, the backup reads a snapshot of its state and the Raft log
+ * after that snapshot. For other slots it reads only the new log entries. It takes a new snapshot if the node
+ * has compacted log entries that the store lacks, or if the log has outgrown the snapshot.
  *
- * **One cut through all slots.** After all states are there, each log is read to its end: what is restored later ends there. Then each is
- * read to its end once more. What a unit over several slots did in one of them by the first end, it had decided in its home before, so the
- * second reading has that (consistent-cut.ts).
+ * To obtain a consistent cut across slots, every log is read to its end twice, after all snapshots are
+ * stored. The first pass defines the restore point. Any cross-slot transaction that had been applied to a
+ * slot by then was committed earlier in its coordinator's log, so the second pass is guaranteed to include
+ * that commit (`consistent-cut.ts`).
  */
 
 import { userTables } from '../cluster/manager-table.js';
@@ -34,9 +37,9 @@ export interface BackupRequest {
   readonly source: ClusterSource;
   readonly store: BackupStore;
   readonly env: Env;
-  /** Names of tables; empty: all. */
+  /** Names of the tables to back up. Empty means all tables. */
   readonly tables: readonly string[];
-  /** Reads every slot's state anew. */
+  /** Takes a new snapshot of every slot. */
   readonly isFull: boolean;
   readonly progress: (done: BackupProgress) => void;
   readonly note: WarningCallback;
@@ -49,15 +52,20 @@ export interface BackupProgress {
 }
 
 export interface BackupResult extends BackupProgress {
-  /** The backup has everything that was acknowledged before this time. */
+  /** The backup contains every write that was acknowledged before this time. */
   readonly throughMs: number;
 }
 
 const SLOT_CONCURRENCY = 4;
-/** A log that is this many times larger than its state takes longer to restore than a new state takes to read. */
+/**
+ * Once the log is this many times larger than the snapshot, replaying it takes longer than reading a new
+ * snapshot.
+ */
 const LOG_TO_SNAPSHOT_RATIO_MAX = 2;
 const LOG_BYTES_MIN = 64 * 1024 * 1024;
-/** Pieces of a slot's log. Every manifest names each of them until the next state. */
+/**
+ * Maximum number of log ranges per slot. Every manifest lists all of them until the next snapshot is taken.
+ */
 const LOG_RANGES_MAX = 1000;
 
 const POLL_INTERVAL_MS = 2000;
@@ -70,7 +78,7 @@ interface LogReadResult {
 }
 
 const ATTEMPTS_MAX = 5;
-/** How long the run waits for slots that are being split or merged. */
+/** Maximum time to wait for ongoing splits and merges to finish. */
 const SPLIT_MERGE_WAIT_MS_MAX = 60_000;
 
 export function backUp(request: BackupRequest): Promise<BackupResult> {
@@ -78,7 +86,7 @@ export function backUp(request: BackupRequest): Promise<BackupResult> {
 }
 
 class BackupJob {
-  /** Writes the packs of the present attempt. */
+  /** Writes the packs of the current attempt. */
   private packs: PackWriter;
   private slots = 0;
   private slotsDone = 0;
@@ -87,7 +95,10 @@ class BackupJob {
     this.packs = new PackWriter(request.store, request.env);
   }
 
-  /** Begins anew when slots were split or merged meanwhile: their logs can only be restored together. */
+  /**
+   * Runs the backup. Starts over if slots were split or merged during an attempt, because the logs of those
+   * slots can only be restored together.
+   */
   async run(): Promise<BackupResult> {
     const { env, store } = this.request;
     await removeAbandoned(store, env.wallMs());
@@ -95,7 +106,7 @@ class BackupJob {
       const topology = await this.waitForStableTopology();
       this.packs = new PackWriter(store, env);
       const result = await this.attemptBackup(topology).catch(async (error: unknown) => {
-        // A later run finds by its mark what can't be removed now.
+        // If cleanup fails, a later backup finds the leftover packs through their in-progress marker.
         await this.packs.discard().catch(() => {});
         throw error;
       });
@@ -146,7 +157,7 @@ class BackupJob {
       );
       this.slotsDone++;
       this.reportProgress();
-      // Earlier times are restored from the manifests of earlier runs.
+      // Restores to earlier times use the manifests of earlier backups.
       return trimSlotBefore({ ...slot, states, settledIndex }, previous?.throughMs ?? 0);
     });
     const topologyAfter = selectTables(await source.topology(), tables);
@@ -159,7 +170,10 @@ class BackupJob {
     return { throughMs, ...this.progress };
   }
 
-  /** The slot with a state to go on from, new or known. */
+  /**
+   * Returns the slot with a snapshot that its log can build on: the stored one if it is still suitable, and
+   * otherwise a new one.
+   */
   private async ensureSnapshot(
     group: GroupInfo,
     known: BackupSlot | undefined,
@@ -170,7 +184,10 @@ class BackupJob {
     return { slot: await this.addSnapshot(group, slot), hasNewSnapshot: true };
   }
 
-  /** Undefined when the node has freed a part of the log that the store doesn't have. */
+  /**
+   * Appends the slot's new log entries. Returns undefined if the node has compacted entries that the store
+   * does not have.
+   */
   private async tryExtendLog(group: GroupInfo, known: BackupSlot): Promise<BackupSlot | undefined> {
     try {
       return (await this.readLogToEnd(group, known)).slot;
@@ -180,7 +197,10 @@ class BackupJob {
     }
   }
 
-  /** Reads the log beside a state that takes long: the node frees the log meanwhile. With a known log earlier times stay restorable. */
+  /**
+   * Takes a new snapshot of the slot. Keeps reading the log in the meantime, because the node may compact it
+   * during a slow snapshot. The stored log is preserved, so earlier times remain restorable.
+   */
   private async addSnapshot(group: GroupInfo, known: BackupSlot | undefined): Promise<BackupSlot> {
     let slot = known;
     let isSnapshotDone = false;
@@ -199,7 +219,8 @@ class BackupJob {
     const [state] = await Promise.all([reading, tailLog()]);
     const { groupId } = group;
     const log = slot?.log ?? [];
-    // The state came from another leader in the end, which had an older one.
+    // If the leader changed, the final snapshot may be older than the first one, which leaves a gap before
+    // the log that was read.
     const hasGap =
       known === undefined && (log[0]?.first ?? 0) > (decodeSnapshotMeta(state)?.appliedIndex ?? 0) + 1;
     return {
@@ -224,7 +245,7 @@ class BackupJob {
     });
   }
 
-  /** Reads the slot's log to its present end. */
+  /** Reads the slot's log up to its current end. */
   private readLogToEnd(group: GroupInfo, slot: BackupSlot): Promise<LogReadResult> {
     const afterIndex = lastStoredIndex(slot);
     return this.request.source.readFromLeader(group, async (slots) => {
@@ -250,7 +271,9 @@ class BackupJob {
     this.request.progress(this.progress);
   }
 
-  /** Runs `read` for each group, some at a time. Results are in the order of the groups. */
+  /**
+   * Runs `work` for each Raft group with limited concurrency. Returns the results in the order of `groups`.
+   */
   private async mapGroups<Result>(
     groups: readonly GroupInfo[],
     work: (group: GroupInfo, at: number) => Promise<Result>,
@@ -265,7 +288,7 @@ class BackupJob {
   }
 }
 
-/** The last entry that the store has, in a state or in the log. */
+/** Returns the index of the last entry that the store has, in either a snapshot or the log. */
 function lastStoredIndex({ states, log }: BackupSlot): number {
   const snapshotIndex = decodeSnapshotMeta(states.at(-1)!)?.appliedIndex ?? 0;
   return log.at(-1)?.last ?? snapshotIndex;
@@ -284,7 +307,10 @@ function isLogLarge({ states, log }: BackupSlot): boolean {
   );
 }
 
-/** The topology with these tables only, and without the manager's: a restored cluster has its own. */
+/**
+ * Returns the topology with only the named tables. Always omits the placement manager's metadata table,
+ * because a restored cluster creates its own.
+ */
 function selectTables(full: Topology, names: readonly string[]): Topology {
   const topology = { ...full, tables: userTables(full.tables) };
   if (names.length === 0) return topology;
@@ -297,7 +323,7 @@ function hasPendingSplitOrMerge({ tables }: Topology): boolean {
   return tables.some(({ cuts = [], merges = [] }) => cuts.length + merges.length > 0);
 }
 
-/** Which groups have which keys. */
+/** Returns a comparable encoding of the assignment of key ranges to Raft groups. */
 function slotLayout({ tables }: Topology): string {
   return JSON.stringify(tables.map(({ groups, starts }) => [starts, groups.map(({ groupId }) => groupId)]));
 }

@@ -1,6 +1,4 @@
-/**
- * Reads a cluster for a backup: each slot from the node that leads it now.
- */
+/** Reads a cluster's data for a backup. Each slot is read from its current leader. */
 import { status } from '@grpc/grpc-js';
 import type { GroupInfo, NodeInfo, Topology } from '../cluster/topology.js';
 import { newestTopology } from '../pm/initial-metadata.js';
@@ -10,23 +8,23 @@ import { NotReadable, RemoteSlotReader } from '../rpc/services/backup-service.js
 import { fetchTopology } from '../rpc/services/topology-service.js';
 import { type Env, pause } from '../runtime/env.js';
 
-/** A slot that has no leader for this long ends the backup. What earlier runs have saved stays. */
+/** The backup fails if a slot has no leader for this long. Earlier backups are not affected. */
 const LEADER_WAIT_MS_MAX = 60_000;
 const RETRY_MS = 200;
 
 export class ClusterSource {
   private readonly clients = new Map<string, RemoteSlotReader>();
-  /** Where each group was last read. */
+  /** The address from which each Raft group was last read, by group ID. */
   private readonly leaders = new Map<number, string>();
 
   constructor(
-    /** Addresses at which nodes reach each other. */
+    /** The peer addresses of the nodes. */
     private readonly addresses: readonly string[],
     private readonly security: Security,
     private readonly env: Env,
   ) {}
 
-  /** The newest topology that any node knows. */
+  /** Returns the newest topology that any node has. */
   async topology(): Promise<Topology> {
     const requests = this.addresses.map((address) => fetchTopology(address, this.security, this.env));
     const results = await Promise.allSettled(requests);
@@ -36,7 +34,10 @@ export class ClusterSource {
     throw new Error(explainUnreachable(this.addresses, error));
   }
 
-  /** Runs `read` at the slot's leader. While it has none, or the connection breaks, `read` begins anew, maybe at another node. */
+  /**
+   * Runs `read` against the slot's leader. If there is no leader or the connection fails, calls `read` again
+   * from the start, possibly on another node.
+   */
   async readFromLeader<Result>(
     { groupId }: GroupInfo,
     read: (slots: RemoteSlotReader) => Promise<Result>,
@@ -55,7 +56,7 @@ export class ClusterSource {
           this.leaders.set(groupId, address);
           return result;
         } catch (thrown) {
-          // An error of the backup's store would be the same with any other node.
+          // Trying another node does not help with other errors, such as a failure of the backup store.
           if (!(thrown instanceof NotReadable) || thrown.reason === 'gone') throw thrown;
           error = thrown;
         }

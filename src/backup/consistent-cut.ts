@@ -1,10 +1,14 @@
 /**
- * Finds the last entry of each slot to restore, so that no unit over several slots is restored by half. Pure.
+ * Computes a consistent cut for a restore: the last log entry to restore in each slot, such that no
+ * cross-slot transaction is partially restored.
  *
- * A time, or the ends of logs that were read one after the other, cut through units over several slots (docs/units.md). What a unit did in
- * one slot (`finish`) is there only with its decision in another (`commit`), and that only with all of its `lock`s: so where one of them is
- * within the cut, slots are restored a little further, as long as it takes. What is decided by then is finished by the restored cluster
- * itself, and what isn't is given up, as after a crash.
+ * A point in time, or the ends of logs that were read one after another, can fall in the middle of a
+ * two-phase commit (docs/units.md). A participant's `finish` record requires the coordinator's `commit`
+ * record, which in turn requires all of the transaction's `lock` records. If the cut includes a record but
+ * not its prerequisites, it is extended until it includes them too.
+ *
+ * The restored cluster then behaves as after a crash: it completes the transactions that were committed and
+ * aborts the rest.
  */
 import { decodeEntry } from '../slot/model/log-entry.js';
 
@@ -15,7 +19,7 @@ export interface TxnLogRecord {
   readonly txnId: string;
 }
 
-/** The steps of units that an entry of the log holds. */
+/** Yields the two-phase commit records in a log entry. */
 export function* extractTxnRecords(groupId: number, index: number, data: Buffer): Iterable<TxnLogRecord> {
   for (const body of decodeEntry(data).bodies) {
     if (body.kind !== 'step') continue;
@@ -25,7 +29,10 @@ export function* extractTxnRecords(groupId: number, index: number, data: Buffer)
   }
 }
 
-/** `cut` has the last entry of each group, `steps` all steps that may lie on the other side of it than the rest of their unit. */
+/**
+ * Returns the consistent cut. `lastIndexes` is the initial last index of each Raft group. `records` must
+ * include the records of every transaction that may straddle the cut.
+ */
 export function extendToConsistentCut(
   lastIndexes: ReadonlyMap<number, number>,
   records: readonly TxnLogRecord[],

@@ -1,4 +1,7 @@
-/** Backups in a folder, which may be one of another machine. It holds users' data, so only its owner may read it. */
+/**
+ * A backup store in a directory, which may be on a network file system. Backups contain user data, so only
+ * the owner can read the files.
+ */
 import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { syncDirectory } from '../util/sync-directory.js';

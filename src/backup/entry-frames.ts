@@ -1,4 +1,7 @@
-/** Reads runs of log entries from bytes that are cut anywhere. Each run stands behind a u32 of its length. */
+/**
+ * Incremental decoder for the log entries in a backup. Entries are stored in frames, each prefixed with its
+ * length as a u32. The input may be split at any byte.
+ */
 import type { BinlogEntry } from '../storage/binlog/binlog.js';
 import { decodeEntries } from '../storage/binlog/record.js';
 
@@ -8,7 +11,7 @@ export class EntryFrameDecoder {
   private chunks: Buffer[] = [];
   private bytes = 0;
 
-  /** The entries whose runs end with this piece. */
+  /** Buffers the chunk and returns the entries of all frames that it completes. */
   add(chunk: Buffer): readonly BinlogEntry[] {
     this.chunks.push(chunk);
     this.bytes += chunk.length;

@@ -1,33 +1,44 @@
 /**
- * The manifest of a backup. Each run writes `packs/` of what is new and, last, a manifest that names everything that it takes to restore,
- * what earlier runs wrote included: `runs/<time>.json`. Format 1.
+ * The backup manifest (format 1), and functions to read, write and prune manifests.
  *
- * For each slot it has at least one state, and the log from the oldest state on.
+ * Each backup writes its new data to `packs/` and finally writes a manifest to `runs/<time>.json`. The
+ * manifest references everything needed for a restore, including data written by earlier backups. For each
+ * slot it lists at least one snapshot, and the Raft log since the oldest snapshot.
  */
 import type { Topology } from '../cluster/topology.js';
 import { decodeMeta, type StateMeta } from '../slot/state/record-codec.js';
 import type { BackupStore } from './store.js';
 
-/** A part of a pack. */
+/** A byte range in a pack. `at` is its offset and `bytes` its length. */
 export interface Extent {
   readonly pack: string;
   readonly at: number;
   readonly bytes: number;
-  /** CRC32C. */
+  /** CRC32C of the range. */
   readonly checksum: number;
 }
 
+/** A snapshot of one slot's state, as stored in a backup. */
 export interface BackupSnapshot {
-  /** Earlier times can't be restored from this state: other slots may lack their parts of its units. */
+  /**
+   * The earliest time that can be restored from this snapshot. At earlier times, other slots may lack their
+   * part of a cross-slot transaction that the snapshot contains.
+   */
   readonly usableFromMs: number;
-  /** For the same reason the log must be restored at least up to this entry. */
+  /** The log must be restored at least up to this index, for the same reason. */
   readonly settledIndex: number;
-  /** The state's meta as in the engine, in base64; empty when the slot never had an entry. */
+  /**
+   * The snapshot's metadata in the storage engine's encoding, as base64. Empty if the slot has never had a
+   * log entry.
+   */
   readonly meta: string;
   readonly rows: readonly Extent[];
 }
 
-/** Runs of entries, each behind a u32 of its length. */
+/**
+ * A range of log entries, from index `first` to `last`. The entries are stored in frames, each prefixed with
+ * its length as a u32.
+ */
 export interface BackupLogRange {
   readonly first: number;
   readonly last: number;
@@ -36,17 +47,20 @@ export interface BackupLogRange {
 
 export interface BackupSlot {
   readonly groupId: number;
-  /** Sorted by age, the oldest first. */
+  /** The slot's snapshots, oldest first. */
   readonly states: readonly BackupSnapshot[];
-  /** Pieces of the log, without gaps between them. */
+  /** Contiguous ranges of the slot's log. */
   readonly log: readonly BackupLogRange[];
-  /** The last entry to restore, unless a time is named. The log goes on behind it, as units over several slots may need more. */
+  /**
+   * The last index to restore if no time is specified. The stored log extends further, because cross-slot
+   * transactions may need later entries.
+   */
   readonly settledIndex: number;
 }
 
 export interface Manifest {
   readonly format: 1;
-  /** The backup has everything that was acknowledged before this time. */
+  /** The backup contains every write that was acknowledged before this time. */
   readonly throughMs: number;
   readonly topology: Topology;
   readonly slots: readonly BackupSlot[];
@@ -56,17 +70,18 @@ const MANIFESTS_PREFIX = 'runs/';
 export const PACKS_PREFIX = 'packs/';
 
 export async function writeManifest(store: BackupStore, manifest: Manifest): Promise<void> {
-  // Names order the runs. After the cluster's clock was set back, a run must still be named later than the runs before it.
+  // Backups are ordered by name, so the name must sort after all existing ones even if the cluster's clock
+  // was set back.
   const newestMs = parseManifestTime((await listManifests(store)).at(-1) ?? '');
   const nameMs = newestMs > manifest.throughMs ? newestMs + 1 : manifest.throughMs;
   const name = new Date(nameMs).toISOString().replace(/:/g, '-');
   await store.put(`${MANIFESTS_PREFIX}${name}.json`, Buffer.from(JSON.stringify(manifest)));
 }
 
-/** Called with a sentence for each thing that is left out. */
+/** Receives a message for each manifest that is skipped. */
 export type WarningCallback = (text: string) => void;
 
-/** The newest complete manifest. */
+/** Returns the newest valid manifest. */
 export async function readLatestManifest(
   store: BackupStore,
   note: WarningCallback,
@@ -74,7 +89,7 @@ export async function readLatestManifest(
   return readFirstValidManifest(store, (await listManifests(store)).reverse(), note);
 }
 
-/** The first manifest that has everything up to that time. */
+/** Returns the oldest valid manifest that contains all writes up to `timeMs`. */
 export async function findManifestCovering(
   store: BackupStore,
   timeMs: number,
@@ -85,8 +100,9 @@ export async function findManifestCovering(
 }
 
 /**
- * Removes runs that end before that time, except the newest, and the packs that only they name: a pack that the oldest run left doesn't name is
- * named by no later one either.
+ * Deletes the backups that end before `timeMs`, except for the newest backup, along with the packs that only
+ * they reference. It is enough to check the oldest retained manifest: if it does not reference an old pack,
+ * no later manifest does either.
  */
 export async function pruneBackupsBefore(
   store: BackupStore,
@@ -101,7 +117,7 @@ export async function pruneBackupsBefore(
   const used = referencedPacks(oldestRetained);
   for (const name of expired) {
     const manifest = await readManifest(store, name);
-    // The manifest goes last: where this ends half-way, the next run finds the packs by it.
+    // Delete the manifest last, so that an interrupted prune can still find its packs next time.
     const packs = manifest === undefined ? [] : referencedPacks(manifest);
     for (const pack of packs) if (!used.has(pack)) await store.remove(pack);
     await store.remove(name);
@@ -116,7 +132,10 @@ function referencedPacks({ slots }: Manifest): ReadonlySet<string> {
   return new Set(extents.map(({ pack }) => pack));
 }
 
-/** The slot without states, and log entries behind them, that only serve earlier times. */
+/**
+ * Returns the slot without the snapshots and log ranges that are only needed to restore to times before
+ * `timeMs`.
+ */
 export function trimSlotBefore(slot: BackupSlot, timeMs: number): BackupSlot {
   const first = slot.states.findLastIndex(({ usableFromMs }) => usableFromMs <= timeMs);
   if (first <= 0) return slot;
@@ -125,13 +144,13 @@ export function trimSlotBefore(slot: BackupSlot, timeMs: number): BackupSlot {
   return { ...slot, states, log: slot.log.filter(({ last }) => last > snapshotIndex) };
 }
 
-/** The time in a manifest's name; NaN when it is no manifest. */
+/** Returns the time in a manifest's name, or NaN if the name is not that of a manifest. */
 function parseManifestTime(name: string): number {
   const [, time = ''] = /^runs\/(.*)\.json$/.exec(name) ?? [];
   return Date.parse(time.replace(/T(\d+)-(\d+)-/, 'T$1:$2:'));
 }
 
-/** Names of manifests, oldest first. */
+/** Returns the names of all manifests, oldest first. */
 async function listManifests(store: BackupStore): Promise<string[]> {
   return (await store.list(MANIFESTS_PREFIX)).filter((name) => !Number.isNaN(parseManifestTime(name)));
 }
@@ -149,7 +168,9 @@ async function readFirstValidManifest(
   return undefined;
 }
 
-/** Undefined when the manifest isn't complete, as when a copy of the backup was interrupted. */
+/**
+ * Returns undefined if the manifest is incomplete, for example because copying the backup was interrupted.
+ */
 async function readManifest(store: BackupStore, name: string): Promise<Manifest | undefined> {
   const bytes = await store.get(name);
   if (bytes === undefined) throw new Error(`backup manifest ${name} no longer exists`);
@@ -170,7 +191,7 @@ function tryParseManifest(text: string): Manifest | undefined {
   }
 }
 
-/** The state's meta: the last entry of the log that it contains. */
+/** Decodes the snapshot's metadata, which includes the index of the last log entry that it contains. */
 export function decodeSnapshotMeta({ meta }: BackupSnapshot): StateMeta | undefined {
   return meta === '' ? undefined : decodeMeta(Buffer.from(meta, 'base64'));
 }

@@ -1,4 +1,7 @@
-/** A backup's place as users write it: a folder, or `s3://bucket/path` with AWS' own variables beside it. */
+/**
+ * Opens the backup store for a location given on the command line: a local directory or `s3://bucket/path`.
+ * S3 is configured through the standard AWS environment variables.
+ */
 
 import { expandPath } from '../runtime/config-parsing.js';
 import type { Env } from '../runtime/env.js';

@@ -1,9 +1,10 @@
 /**
- * Packs: objects of a few megabytes, in which pieces of many slots lie one behind the other. A store would be slow with an object for each
- * slot's last few entries.
+ * Writes and reads packs: backup objects of a few megabytes that hold data from many slots, concatenated.
+ * Packing avoids the cost of a separate object for each slot's few new log entries.
  *
- * A run that ends without a manifest removes its packs. For one that is killed `unfinished/<run>` stays, and a later run removes its packs:
- * a day after the mark was last renewed, which a run does as long as it lives.
+ * A backup that fails before writing its manifest deletes its own packs. To clean up after a backup that was
+ * killed, each backup maintains an in-progress marker, `unfinished/<id>`, and refreshes it while it runs. A
+ * later backup deletes the packs of any marker that has not been refreshed for a day.
  */
 import { crc32c } from '@node-rs/crc32';
 import type { Env } from '../runtime/env.js';
@@ -11,14 +12,14 @@ import { type Extent, PACKS_PREFIX } from './manifest.js';
 import type { BackupStore } from './store.js';
 
 const PACK_BYTES = 8 * 1024 * 1024;
-/** Packs that are being sent. With this many `add` waits. */
+/** Maximum number of concurrent pack uploads. At this limit, `add` blocks. */
 const UPLOADS_IN_FLIGHT_MAX = 4;
 const MARKER_PREFIX = 'unfinished/';
 const MARKER_REFRESH_MS = 60 * 60_000;
 const ABANDONED_AFTER_MS = 24 * MARKER_REFRESH_MS;
 
 export class PackWriter {
-  /** Bytes of all pieces. */
+  /** Total number of bytes added. */
   bytes = 0;
   private readonly backupId: string;
   private packNumber = 0;
@@ -35,7 +36,10 @@ export class PackWriter {
     this.backupId = [random.u32(), random.u32()].map((word) => word.toString(16).padStart(8, '0')).join('');
   }
 
-  /** Answers the piece's place. The piece is in the store once `finish` has resolved. */
+  /**
+   * Appends the bytes to the current pack and returns their location. They are only guaranteed to be in the
+   * store after `finish` resolves.
+   */
   async add(bytes: Buffer): Promise<Extent> {
     const extent = { pack: this.name, at: this.bufferedBytes, bytes: bytes.length, checksum: crc32c(bytes) };
     this.chunks.push(bytes);
@@ -46,7 +50,10 @@ export class PackWriter {
     return extent;
   }
 
-  /** Once this has resolved, a manifest may name the packs. */
+  /**
+   * Uploads the remaining data and removes the marker. A manifest may reference the packs only after this
+   * resolves.
+   */
   async finish(): Promise<void> {
     if (this.bufferedBytes > 0) this.uploadPack();
     await Promise.all(this.uploads);
@@ -55,7 +62,7 @@ export class PackWriter {
     await this.store.remove(this.markerName);
   }
 
-  /** Removes the packs, as the run ends without a manifest. */
+  /** Deletes the packs of a backup that will not write a manifest. */
   async discard(): Promise<void> {
     await Promise.allSettled(this.uploads);
     if (this.packNumber > 0) await removeBackupPacks(this.store, this.backupId);
@@ -91,7 +98,7 @@ export class PackWriter {
     this.chunks = [];
     this.bufferedBytes = 0;
     this.uploads.add(upload);
-    // A failed one stays in the list: the next caller that waits gets its error.
+    // A failed upload stays in the set, so that the next caller that waits for it receives the error.
     upload.then(
       () => this.uploads.delete(upload),
       () => {},
@@ -99,7 +106,7 @@ export class PackWriter {
   }
 }
 
-/** Removes the packs of runs that were killed. */
+/** Deletes the packs of backups that were killed. */
 export async function removeAbandoned(store: BackupStore, nowMs: number): Promise<void> {
   for (const markerName of await store.list(MARKER_PREFIX)) {
     const markerTimeMs = Date.parse(String(await store.get(markerName)));
@@ -108,19 +115,25 @@ export async function removeAbandoned(store: BackupStore, nowMs: number): Promis
   }
 }
 
-/** The mark goes first: a run that is alive after all finds it missing, and writes no manifest. */
+/**
+ * Deletes the marker first. If the backup is in fact still running, it notices the missing marker and does
+ * not write a manifest.
+ */
 async function removeBackupPacks(store: BackupStore, backupId: string): Promise<void> {
   await store.remove(MARKER_PREFIX + backupId);
   for (const pack of await store.list(`${PACKS_PREFIX}${backupId}-`)) await store.remove(pack);
 }
 
-/** Reads pieces. Most lie side by side in few packs, so the last pack is kept. */
+/**
+ * Reads extents from packs. Caches the most recently used packs, because most extents are adjacent within a
+ * few packs.
+ */
 export class PackReader {
   private readonly packs = new Map<string, Promise<Buffer | undefined>>();
 
   constructor(private readonly store: BackupStore) {}
 
-  /** Rejects when the bytes are not those that were written. */
+  /** Reads an extent. Rejects if its pack is missing or the checksum does not match. */
   async read({ pack, at, bytes, checksum }: Extent): Promise<Buffer> {
     const contents = await this.open(pack);
     const extent = contents?.subarray(at, at + bytes);

@@ -1,9 +1,11 @@
 /**
- * Restores a backup as a cluster of one node, in a folder that `talus start` can run and `talus init` can adopt (adopt-restored-cluster.ts): the node's engine and binlog are written as the node
- * itself would have left them, and the metadata is founded anew from the topology of that time.
+ * Restores a backup as a single-node cluster, in a directory that `talus start` can run or `talus init` can
+ * adopt (`adopt-restored-cluster.ts`). It writes the storage engine and the binlog as the node itself would
+ * have left them, and rebuilds the placement manager's metadata from the topology in the backup.
  *
- * The node finds its slots with states and logs, elects itself, applies what is behind the states, and finishes what units over several slots
- * had decided. So nothing here needs to know what commands do.
+ * On startup, the node finds a snapshot and a log for each slot, elects itself leader, applies the log, and
+ * completes the cross-slot transactions that were committed. The restore therefore never has to interpret
+ * commands.
  */
 
 import { join } from 'node:path';
@@ -45,15 +47,15 @@ import type { BackupStore } from './store.js';
 export interface RestoreRequest {
   readonly store: BackupStore;
   readonly manifest: Manifest;
-  /** Undefined: everything that the backup's last run had. */
+  /** The point in time to restore to. If undefined, restores everything in the manifest. */
   readonly toMs: number | undefined;
-  /** Must be empty, or not exist. */
+  /** The target directory. It must be empty or not exist. */
   readonly directory: string;
   readonly env: Env;
   readonly progress: (slotsDone: number, slots: number) => void;
 }
 
-/** Most by which slots' clocks differ. */
+/** The maximum assumed difference between the clocks of two slots. */
 const CLOCK_SKEW_MS_MAX = 5 * 60_000;
 const NODE_ID = 1;
 const NODE_NAME = 'node-1';
@@ -97,7 +99,7 @@ export async function restore(request: RestoreRequest): Promise<Topology> {
   await engine.close();
   await writeJson(files, TOPOLOGY_FILE, topology);
   await initializeMetadata(join(directory, 'pm-1'), topology, env);
-  // Written last: without this file the folder belongs to no node.
+  // Write the identity file last. Without it, the directory does not belong to any node.
   await writeJson(
     files,
     IDENTITY_FILE,
@@ -115,6 +117,7 @@ function planSlotRestore(slot: BackupSlot, toMs = Number.POSITIVE_INFINITY): Slo
   return { slot, state, snapshotIndex: decodeSnapshotMeta(state)?.appliedIndex ?? 0 };
 }
 
+/** Returns the last log index to restore for each Raft group. */
 async function computeConsistentCut(
   packs: PackReader,
   plans: readonly SlotPlan[],
@@ -153,14 +156,14 @@ async function* entriesAfter(
   }
 }
 
-/** Writes one slot's part of the node's data. */
+/** Writes one slot's snapshot and log into the restored node's engine and binlog. */
 class SlotWriter {
   constructor(
     private readonly packs: PackReader,
     private readonly engine: Engine,
     private readonly binlog: Binlog,
     private readonly descriptor: ReplicaDescriptor,
-    /** Id of the replica and of its state: both are counted from 1 in a new folder. */
+    /** The ID of both the replica and its state. In a new directory, both are numbered from 1. */
     private readonly id: number,
   ) {}
 
@@ -213,7 +216,10 @@ class SlotWriter {
 
 const BATCH_BYTES = 4 * 1024 * 1024;
 
-/** The log up to `last`, some megabytes at a time. Entries that changed the group's members are emptied: the restored group has other ones. */
+/**
+ * Yields the log entries up to index `last` in batches of a few megabytes. Configuration changes are replaced
+ * with empty entries, because the restored group has different members.
+ */
 async function* batchEntries(
   entries: AsyncIterable<BinlogEntry>,
   last: number,
@@ -232,7 +238,7 @@ async function* batchEntries(
   if (batch.length > 0) yield batch;
 }
 
-/** The topology with the same tables and slots, all of them on one node of another cluster. */
+/** Returns a topology with the same tables and slots, all placed on the only node of a new cluster. */
 function singleNodeTopology(topology: Topology, clusterId: string): Topology {
   const { removedNodeIds: _, nodes, tables, ...rest } = topology;
   const [{ boot: _boot, registeredEpoch: _epoch, machine: _machine, ...node }] = nodes as [

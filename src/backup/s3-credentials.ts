@@ -1,9 +1,10 @@
 /**
- * The region and the credentials for S3, resolved like the AWS CLI resolves them.
+ * Resolves the region and credentials for S3 in the same way as the AWS CLI.
  *
- * Credentials come from the AWS SDK's default provider chain: profiles (static keys, assumed roles, SSO, `credential_process`), a web identity,
- * the container's role and the instance's role. The SDK reads `process.env`. It is imported on first use, so a backup that has its keys and its
- * region in the environment never loads it. This file adds retries, and a cache that outlasts a short outage of the credentials service.
+ * Credentials come from the AWS SDK's default provider chain: profiles (static keys, assumed roles, SSO,
+ * `credential_process`), a web identity, the container's role and the instance's role. The SDK reads
+ * `process.env`. It is imported on first use, so a backup whose keys and region are in the environment never
+ * loads it. This file adds retries, and a cache that survives a short outage of the credentials service.
  */
 import { readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
@@ -22,12 +23,12 @@ type Profile = Readonly<Record<string, string | undefined>>;
 
 /** Credentials are renewed this long before they expire. */
 const RENEW_BEFORE_MS = 5 * 60_000;
-/** Pause after a failed renewal, while the old credentials are still valid. */
+/** Delay before retrying a failed renewal while the old credentials are still valid. */
 const RENEW_RETRY_MS = 30_000;
 const REQUEST_TIMEOUT_MS = 5000;
 const ATTEMPTS = 4;
 const RETRY_MS = 250;
-/** No further attempt starts after this time, so a machine outside AWS gets its error soon. */
+/** No new attempt starts after this time, so that a machine outside AWS fails quickly. */
 const RETRY_WINDOW_MS = 10_000;
 /** The hosts that the SDK contacts over plain HTTP for a container's credentials. */
 const SDK_CONTAINER_HOST = /^(?:localhost|127\.[\d.]+|\[::1\]|169\.254\.170\.23?|\[fd00:ec2::23\])$/;
@@ -47,7 +48,7 @@ export class AwsCredentials {
     return this.loading;
   }
 
-  /** Called when S3 rejects the credentials: the next call loads them again. */
+  /** Discards the cached credentials, so that the next call reloads them. Called when S3 rejects them. */
   invalidate(): void {
     this.cached = undefined;
   }
@@ -91,7 +92,10 @@ function expiryMs({ expiration }: AwsKeys): number {
   return expiration?.getTime() || Number.POSITIVE_INFINITY;
 }
 
-/** These take precedence over AWS_PROFILE, as in the AWS CLI. The SDK for JavaScript alone prefers the profile. */
+/**
+ * Returns the keys from the environment, if set. They take precedence over AWS_PROFILE, as in the AWS CLI.
+ * The JavaScript SDK would prefer the profile.
+ */
 function keysFromEnvironment(): AwsKeys | undefined {
   const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = process.env;
   if (!accessKeyId && !secretAccessKey) return undefined;
@@ -109,7 +113,10 @@ function profilePaths(): readonly [credentials: string, config: string] {
   ];
 }
 
-/** Reads the files again and gives their text to the SDK, which would cache them for ever and cannot decode the UTF-16 that PowerShell writes. */
+/**
+ * Rereads the profile files and passes their text to the SDK. The SDK would otherwise cache them forever, and
+ * cannot decode the UTF-16 that PowerShell writes.
+ */
 async function loadProfile(): Promise<Profile | undefined> {
   const { externalDataInterceptor, parseKnownFiles } = await import('@smithy/core/config');
   for (const path of profilePaths())
@@ -117,7 +124,7 @@ async function loadProfile(): Promise<Profile | undefined> {
   return (await parseKnownFiles({}))[process.env.AWS_PROFILE || 'default'];
 }
 
-/** The SDK would send the line break at the end of the file as a part of the token. */
+/** Reads a token file and trims it. The SDK would send the trailing newline as part of the token. */
 async function readToken(path: string | undefined): Promise<string | undefined> {
   return path ? readFile(path).then((bytes) => decodeText(bytes).trim()) : undefined;
 }
@@ -128,7 +135,7 @@ async function loadKeys(): Promise<AwsKeys> {
     import('@smithy/core/config'),
   ]);
   const { env } = process;
-  // The warning is about future releases of the SDK, which a user of Talus does not choose.
+  // The warning concerns future SDK releases, which Talus users cannot act on.
   env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true';
   // A token file that cannot be read matters only if the chain reaches it, and then the SDK reports it.
   const [webToken, fileToken] = await Promise.all(
@@ -154,7 +161,10 @@ async function loadKeys(): Promise<AwsKeys> {
   });
 }
 
-/** A container endpoint that Talus supports and the SDK does not: plain HTTP on another host, such as a sidecar of Docker Compose. */
+/**
+ * Returns the container credentials URL if it is one that Talus supports but the SDK does not: plain HTTP to
+ * another host, such as a Docker Compose sidecar.
+ */
 function plainContainerUrl(): URL | undefined {
   const { AWS_CONTAINER_CREDENTIALS_RELATIVE_URI: relative, AWS_CONTAINER_CREDENTIALS_FULL_URI: full } =
     process.env;
@@ -177,15 +187,18 @@ async function fetchContainerKeys(url: URL, token: string | undefined): Promise<
   };
 }
 
-/** `$fault` is set in the errors of STS and SSO. */
+/** `$fault` is set on errors from STS and SSO. */
 type SdkError = Error & { readonly $fault?: 'client' | 'server' };
 
-/** The chain reports this when every source was absent or has failed, without the reasons. */
+/**
+ * Returns true for the error that the provider chain throws when every source was absent or failed. The error
+ * does not include the reasons.
+ */
 function isChainExhausted({ message }: SdkError): boolean {
   return message.startsWith('Could not load credentials from any providers');
 }
 
-/** The last source of the chain; undefined if it is disabled. */
+/** Returns the name of the last source in the provider chain, or undefined if that source is disabled. */
 function metadataService(): string | undefined {
   const { env } = process;
   if (env.AWS_CONTAINER_CREDENTIALS_RELATIVE_URI || env.AWS_CONTAINER_CREDENTIALS_FULL_URI)

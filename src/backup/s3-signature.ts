@@ -1,9 +1,9 @@
-/** AWS' signature of a call, version 4. Pure. */
+/** AWS Signature Version 4 (SigV4) for S3 requests. */
 import { createHash, createHmac } from 'node:crypto';
 
 export interface S3Request {
   readonly method: 'GET' | 'PUT' | 'DELETE';
-  /** Name of the object in the bucket. */
+  /** The object's key in the bucket. */
   readonly key: string;
   readonly query?: Readonly<Record<string, string>>;
   readonly body?: Buffer;
@@ -16,7 +16,10 @@ export interface Credentials {
   readonly sessionToken?: string | undefined;
 }
 
-/** Escapes as RFC 3986 says; `encodeURIComponent` leaves some characters out. */
+/**
+ * Percent-encodes text according to RFC 3986, including the characters that `encodeURIComponent` leaves
+ * unescaped.
+ */
 function uriEncode(text: string): string {
   return encodeURIComponent(text).replace(
     /[!'()*]/g,
@@ -27,7 +30,7 @@ function uriEncode(text: string): string {
 const sha256 = (data: string | Buffer): string => createHash('sha256').update(data).digest('hex');
 const hmac = (key: string | Buffer, text: string): Buffer => createHmac('sha256', key).update(text).digest();
 
-/** The call's URL and headers, valid for some minutes. */
+/** Returns the URL and signed headers for a request. The signature is valid for a few minutes. */
 export function signRequest(
   { method, key, query = {}, body = Buffer.alloc(0) }: S3Request,
   base: URL,
@@ -46,7 +49,7 @@ export function signRequest(
     host: base.host,
     'x-amz-content-sha256': sha256(body),
     'x-amz-date': timestamp,
-    // Buckets with Object Lock refuse writes without a checksum.
+    // Buckets with Object Lock reject writes that have no checksum.
     ...(method === 'PUT' && { 'content-md5': createHash('md5').update(body).digest('base64') }),
     ...(sessionToken !== undefined && { 'x-amz-security-token': sessionToken }),
   };

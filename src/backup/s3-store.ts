@@ -1,7 +1,9 @@
 /**
- * Stores backups in S3, or in a server that speaks its protocol (MinIO, Ceph, R2): four calls, signed by AWS' version 4.
+ * A backup store in S3 or an S3-compatible service, such as MinIO, Ceph or R2. It uses four API calls, signed
+ * with AWS Signature Version 4.
  *
- * Where an endpoint is named the bucket stands in the path, which all such servers understand; AWS itself wants it in the host's name.
+ * Custom endpoints use path-style URLs, which all compatible services support. AWS itself uses
+ * virtual-hosted-style URLs.
  */
 import { type Env, pause } from '../runtime/env.js';
 import { type AwsCredentials, resolveRegion } from './s3-credentials.js';
@@ -11,9 +13,9 @@ import { elementTexts } from './xml.js';
 
 export interface S3Settings {
   readonly bucket: string;
-  /** Put before each name; empty, or ends in a slash. */
+  /** Prepended to every object name. Either empty or ends with a slash. */
   readonly prefix: string;
-  /** `http://host:port`; undefined: AWS. */
+  /** A custom endpoint such as `http://host:port`, or undefined for AWS. */
   readonly endpoint: string | undefined;
 }
 
@@ -22,9 +24,9 @@ const RETRY_MS = 250;
 const REQUEST_TIMEOUT_MS = 120_000;
 const NOT_FOUND = 404;
 const SERVER_ERROR = 500;
-/** Errors for keys that have expired or were replaced. */
+/** Error codes for credentials that have expired or were rotated. */
 const CREDENTIALS_EXPIRED = /ExpiredToken|TokenRefreshRequired|InvalidToken|InvalidAccessKeyId/;
-/** Client errors that a later attempt may not get. */
+/** Client errors (4xx) that are worth retrying. */
 const TRANSIENT = /^(?:408|429)\b|^\d+ (?:RequestTimeout|OperationAborted|SlowDown)\b/;
 
 export class S3Store implements BackupStore {
@@ -61,7 +63,10 @@ export class S3Store implements BackupStore {
     await this.sendWithRetries({ method: 'DELETE', key: this.settings.prefix + name });
   }
 
-  /** Undefined when there is no such object. All calls may be repeated. */
+  /**
+   * Sends a request and returns the response body, or undefined if the object does not exist. All requests
+   * are idempotent, so they are safe to retry.
+   */
   private async sendWithRetries(request: S3Request): Promise<Buffer | undefined> {
     this.region ??= resolveRegion();
     const region = await this.region;
@@ -110,7 +115,10 @@ export class S3Store implements BackupStore {
   }
 }
 
-/** The status, S3's error code and message, and the bucket's region if the request went to another one. */
+/**
+ * Describes a failed response: the HTTP status, S3's error code and message, and the bucket's region if the
+ * request was sent to a different one.
+ */
 function explainFailure({ status, headers }: Response, xml: string, region: string): string {
   const [code, message, namedRegion] = ['Code', 'Message', 'Region'].map(
     (name) => elementTexts(xml, name)[0],
@@ -123,7 +131,10 @@ function explainFailure({ status, headers }: Response, xml: string, region: stri
   return `${status}${code ? ` ${code}` : ''}${message ? `: ${message}` : ''}${advice}`;
 }
 
-/** The URL of the bucket. A certificate for `*.s3...` doesn't cover a bucket with dots in its name. */
+/**
+ * Returns the bucket's URL. Uses path style if the bucket name contains dots, because AWS's wildcard
+ * certificate does not cover such names.
+ */
 export function bucketUrl({
   bucket,
   endpoint,

@@ -1,11 +1,12 @@
 /**
- * A store for backups: named objects, each written whole or not at all, and never changed.
+ * The interface of a backup store, which holds named objects. Objects are written atomically and never
+ * modified in place.
  */
 export interface BackupStore {
   put(name: string, bytes: Buffer): Promise<void>;
-  /** Undefined when there is no object of that name. */
+  /** Returns the object's contents, or undefined if it does not exist. */
   get(name: string): Promise<Buffer | undefined>;
-  /** Names with this prefix, sorted. */
+  /** Returns the names that start with `prefix`, in sorted order. */
   list(prefix: string): Promise<readonly string[]>;
   remove(name: string): Promise<void>;
 }

@@ -1,7 +1,7 @@
-/** Reads the text between tags in AWS' answers, which are flat enough to be read without a parser. */
+/** Extracts element text from S3's XML responses, which are simple enough not to need a full parser. */
 const ENTITIES: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" };
 
-/** The texts of all elements of that name. */
+/** Returns the text of every element with the given name. */
 export function elementTexts(xml: string, name: string): readonly string[] {
   const matches = xml.matchAll(new RegExp(`<${name}>([^<]*)</${name}>`, 'g'));
   return [...matches].map(([, text]) =>

@@ -1,13 +1,15 @@
-/** The command line: every failure ends as one line on stderr and exit code 1. */
+/** Entry point of the `talus` CLI. Every failure is reported as one line on stderr, with exit code 1. */
 import { type Command, CommanderError } from 'commander';
 import { createProgram } from './program.js';
 
-// Users can't act on warnings about deprecated features in libraries, such as gRPC's TLS to an address.
+// Hide deprecation warnings from libraries, such as gRPC's warning about TLS to an IP address. Users cannot
+// act on them.
 process.noDeprecation = true;
 
 const program = createProgram();
 
-// Set on each, since subcommands do not inherit it: bad options throw here instead of exiting with text of their own.
+// Make invalid options throw instead of exiting with Commander's own message. Subcommands do not inherit
+// this, so set it on every command.
 for (const command of allCommands(program)) {
   command
     .exitOverride((error) => rethrowWithUsage(error, command))
@@ -26,7 +28,9 @@ function allCommands(command: Command): readonly Command[] {
   return [command, ...command.commands.flatMap((sub) => allCommands(sub))];
 }
 
-/** Adds the command's usage to the error: so it shows what is missing or too much. */
+/**
+ * Rethrows a parse error. If arguments are missing or unexpected, appends the command's usage to the message.
+ */
 function rethrowWithUsage(error: CommanderError, command: Command): never {
   if (error.code === 'commander.missingArgument' || error.code === 'commander.excessArguments')
     error.message = `${error.message.replace(/\.$/, '')} (${formatUsage(command)})`;
@@ -40,10 +44,13 @@ function formatUsage(command: Command): string {
   return `usage: ${names.join(' ')} ${command.usage()}`;
 }
 
-/** Exit code that shells report for a program that SIGPIPE ended. */
+/** The exit code that shells report for a process terminated by SIGPIPE. */
 const EXIT_SIGPIPE = 141;
 
-/** The reader has closed the pipe, as in `talus binlog dump DIR | head`: a command ends then, a process that serves runs on. */
+/**
+ * Handles a write error on stdout or stderr, such as the closed pipe in `talus binlog dump DIR | head`.
+ * Server commands keep running, and all other commands exit.
+ */
 function onOutputError(error: NodeJS.ErrnoException): void {
   if (['start', 'node', 'pm', 'init', 'join'].includes(process.argv[2] ?? '')) return;
   process.exit(error.code === 'EPIPE' ? EXIT_SIGPIPE : 1);
@@ -51,13 +58,15 @@ function onOutputError(error: NodeJS.ErrnoException): void {
 
 function handleError(error: unknown): void {
   if (error instanceof CommanderError && error.exitCode === 0) return;
-  // Bare `talus`, or a group without its subcommand: help was shown, and that is not a success.
+  // A required subcommand was missing. Commander has already printed the help text, but the exit code must
+  // indicate failure.
   if (error instanceof CommanderError && error.code === 'commander.help') {
     process.exitCode = 1;
     return;
   }
   const message = error instanceof Error ? error.message : String(error);
   process.stderr.write(`talus: ${message.replace(/^error: /, '').replaceAll('\n', ' ')}\n`);
-  // A start that failed half-way may hold sockets and timers, which must not keep it alive.
+  // Exit explicitly, because a failed startup may have left sockets and timers that would keep the process
+  // alive.
   process.exit(1);
 }

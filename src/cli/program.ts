@@ -1,6 +1,8 @@
 /**
- * All commands, each registered by its file. A command imports what only it needs when it runs: else a node would load PM, and
- * `talus status` both.
+ * Builds the command tree of the `talus` CLI. Each command is registered by its own file.
+ *
+ * Commands load their dependencies with dynamic imports when they run. Otherwise a node would load the
+ * placement manager's code, and `talus status` would load the code of both.
  */
 import { Command } from 'commander';
 import { packageVersion } from '../rpc/grpc/package-root.js';
@@ -27,7 +29,8 @@ export function createProgram(): Command {
   const program = new Command('talus')
     .description('A persistent, Redis-compatible key-value database, replicated with Raft')
     .version(packageVersion())
-    // `node` and `pm` run a process, or take a subcommand: an option belongs to the last word before it.
+    // `node` and `pm` either run a process or take a subcommand, so an option must apply to the last command
+    // name before it.
     .enablePositionalOptions()
     .addHelpText(
       'after',

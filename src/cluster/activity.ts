@@ -1,33 +1,37 @@
 /**
- * What a node reports to PM of its work: what it did since its last report, and the state of its process. Plain data. PM keeps an hour of it in
- * memory, for the board and `talus top`, and uses it to find overloaded slots.
+ * Activity statistics that a node sends to the placement manager (PM) with each report: the work done since
+ * the previous report, and the state of the process. PM keeps one hour of them in memory for the dashboard
+ * and `talus top`, and uses them to find overloaded slots. These types mirror protobuf messages.
  */
 
 export interface Activity {
-  /** Time since the last report. */
+  /** Length of the reporting interval, that is, the time since the previous report. */
   readonly spanMs: number;
-  /** Commands that were called. */
+  /** One entry for each command that was called during the interval. */
   readonly commands: readonly CommandActivity[];
   readonly errors: readonly ErrorActivity[];
-  /** The slots that the node leads and that had work. */
+  /** The slots that this node leads and that served commands during the interval. */
   readonly slots: readonly SlotActivity[];
   readonly slowCommands: readonly SlowCommand[];
   readonly process: ProcessState | null;
-  /** Missing unless the node tracks hot keys (HOTKEYS START). */
+  /** Absent unless hot key tracking is enabled on the node (`HOTKEYS START`). */
   readonly hotKeys?: HotKeysState | null;
 }
 
 export interface CommandActivity {
   readonly name: string;
   readonly calls: number;
-  /** Failed calls, refused ones included. */
+  /** Number of calls that failed, including rejected calls. */
   readonly failed: number;
-  /** A sparse histogram: pairs of a bucket of util/latency-histogram.ts and its number of calls. Blocking calls are not counted. */
+  /**
+   * A sparse latency histogram, stored as pairs of bucket index (see `util/latency-histogram.ts`) and call
+   * count. Blocking calls are not counted.
+   */
   readonly latencies: readonly number[];
 }
 
 export interface ErrorActivity {
-  /** The reply's first word. */
+  /** The error code, which is the first word of the error reply. */
   readonly code: string;
   readonly count: number;
 }
@@ -35,58 +39,75 @@ export interface ErrorActivity {
 export interface SlotActivity {
   readonly groupId: number;
   readonly commands: number;
-  /** Where a slot that keeps its node busy could be split. Missing in reports of earlier versions. */
+  /**
+   * Candidate split keys, reported for a slot that keeps its node busy. Absent in reports from older
+   * versions.
+   */
   readonly cuts?: readonly PossibleCut[];
 }
 
-/** What a split at one place would do, by a sample of the commands, transactions and scripts that the slot ran lately. */
+/**
+ * A candidate split key, and how it would divide the load. The counts come from a sample of the commands,
+ * transactions and scripts that the slot ran recently.
+ */
 export interface PossibleCut {
   /** The first hash slot that would move to the new slot. */
   readonly at: number;
-  /** The first key that would move, in a table by range; else empty. */
+  /** In a range-partitioned table, the first key that would move to the new slot. Empty otherwise. */
   readonly atKey: Uint8Array;
-  /** How many samples used only keys before the split point (`left`), and only keys from it on (`right`). */
+  /**
+   * Number of sampled requests that used only keys before the split key (`left`), or only keys at or after it
+   * (`right`).
+   */
   readonly left: number;
   readonly right: number;
-  /** How many used keys on both sides: they would span two slots. */
+  /**
+   * Number of sampled requests that used keys on both sides, and would therefore span two slots after the
+   * split.
+   */
   readonly across: number;
 }
 
 export interface SlowCommand {
   readonly atMs: number;
   readonly micros: number;
-  /** The command's name and arguments as raw bytes, truncated and without secrets. */
+  /** The command name and arguments as raw bytes, truncated and with secrets redacted. */
   readonly words: readonly Uint8Array[];
   readonly address: string;
   readonly clientName: string;
 }
 
 export interface ProcessState {
-  /** Processor time that the process used in the span, on all cores together. */
+  /** CPU time that the process used during the interval, summed over all cores. */
   readonly cpuMs: number;
-  /** How long the event loop was busy in the span. The node is saturated when that is the whole span. */
+  /**
+   * Time that the event loop was busy during the interval. The node is saturated when this equals the length
+   * of the interval.
+   */
   readonly loopBusyMs: number;
-  /** Idle processor time of the node's machine in the span, on all cores together. 0 also where the node is of an earlier version. */
+  /**
+   * Idle CPU time of the node's machine during the interval, summed over all cores. Older versions report 0.
+   */
   readonly machineIdleMs?: number;
   readonly memoryBytes: number;
   readonly clients: number;
-  /** Free bytes of the disk that holds the data; 0: not known. */
+  /** Free space on the disk that holds the data directory, or 0 if unknown. */
   readonly diskFreeBytes: number;
   readonly diskBytes: number;
-  /** Below `free-bytes-min`: writes are refused, or soon will be. */
+  /** True if free space is below `free-bytes-min`, so that writes are rejected or soon will be. */
   readonly diskLow: boolean;
-  /** Why clients should not use the node now; empty: they may. */
+  /** The reason why the node is not ready for clients. Empty if the node is ready. */
   readonly waitsFor: string;
 }
 
 export interface HotKeysState {
   readonly isRunning: boolean;
-  /** The hottest first. */
+  /** Sorted with the hottest key first. */
   readonly keys: readonly HotKey[];
 }
 
 export interface HotKey {
   readonly key: Uint8Array;
-  /** Share of the time that all commands with keys took, in thousandths. */
+  /** This key's share of the time spent on all commands that have keys, in thousandths. */
   readonly perMille: number;
 }

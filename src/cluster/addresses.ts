@@ -1,12 +1,13 @@
 /**
- * Which nodes can be at the address that the topology has for them. Pure.
+ * Resolves conflicts between nodes that have the same peer address in the topology.
  *
- * A new node may get the address of a lost one. The lost node's entry then leads to the new node, so it is not dialled any more. A node that comes
- * back to its address, or gets another one, registers anew and is the latest there.
+ * A new node may reuse the address of a failed node. The failed node's entry then points to the new node, so
+ * it must no longer be dialed. A node that returns to its old address, or moves to a new one, registers again
+ * and thereby becomes the latest node at that address.
  */
 import type { NodeInfo } from './topology.js';
 
-/** All nodes but those whose peer address another node has taken over. */
+/** Returns all nodes except those whose peer address has been taken over by another node. */
 export function latestAtEachAddress(nodes: readonly NodeInfo[]): readonly NodeInfo[] {
   const latest = new Map<string, NodeInfo>();
   for (const node of nodes) {
@@ -17,7 +18,10 @@ export function latestAtEachAddress(nodes: readonly NodeInfo[]): readonly NodeIn
   return [...latest.values()];
 }
 
-/** Entries of earlier versions have no epoch of registration: there the node with the larger id is the later one. */
+/**
+ * Returns whether `node` registered after `other`. Entries written by older versions have no registration
+ * epoch, so the larger node id wins.
+ */
 function isLater(node: NodeInfo, other: NodeInfo): boolean {
   const [epoch, otherEpoch] = [node.registeredEpoch ?? 0, other.registeredEpoch ?? 0];
   return epoch === otherEpoch ? node.nodeId > other.nodeId : epoch > otherEpoch;

@@ -1,4 +1,7 @@
-/** Groups of a table whose slots are being split or merged: no other split, merge or balancing of leaders begins for them. */
+/**
+ * Returns the ids of the table's Raft groups that are being split or merged. No other split, merge or leader
+ * balancing may start for these groups.
+ */
 import type { TableInfo } from './topology.js';
 
 export function splittingOrMergingGroups({ cuts: splits = [], merges = [] }: TableInfo): ReadonlySet<number> {

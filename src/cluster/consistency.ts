@@ -1,33 +1,36 @@
-/** The types of the replica consistency check (node/consistency/) that nodes and PM share. */
+/**
+ * Types for the replica consistency check, shared by the nodes that run the check and the placement manager
+ * (PM) that reports its results.
+ */
 
-/** Replicas of a slot whose digests differed. */
+/** Describes a slot whose replicas computed different digests. */
 export interface Mismatch {
   readonly groupId: number;
-  /** Whether a majority of the voters had equal digests. Only then is anything repaired. */
+  /** True if a majority of the voters computed the same digest. Replicas are repaired only in that case. */
   readonly hasMajority: boolean;
-  /** With a majority, the nodes whose replicas are rebuilt. Without one, all nodes that were compared. */
+  /** If a majority agrees, the nodes whose replicas are rebuilt. Otherwise, all nodes that were compared. */
   readonly nodeIds: readonly number[];
 }
 
-/** A position in a slot's rows. It means the same on every replica. */
+/** A position in a slot's rows. It identifies the same data on every replica. */
 export interface RowCursor {
-  /** An engine key without its state id. */
+  /** A storage engine key, without the state id prefix. */
   readonly row: Buffer;
-  /** If the row is the record of a large value: the first of its pages that is still to be read. */
+  /** If the row is the record of a large value, the first of its pages that has not been read yet. */
   readonly page: number;
 }
 
-/** The progress of one pass over a slot. Any leader of the slot can continue it. */
+/** The progress of one pass of the check over a slot. Any leader of the slot can resume the pass. */
 export interface Pass extends RowCursor {
-  /** The log index of the pass' first step; 0 before that step. */
+  /** The log index of the first step of the pass, or 0 before that step. */
   readonly startIndex: number;
-  /** How many times in a row the current step had to be repeated. */
+  /** Number of consecutive retries of the current step. */
   readonly retries: number;
   readonly rows: number;
   readonly bytes: number;
   /** The nodes whose replicas took part in every step so far. */
   readonly checkedNodeIds: readonly number[];
-  /** The worst mismatch so far. */
+  /** The most severe mismatch found so far. */
   readonly mismatch: Mismatch | null;
   readonly isDone: boolean;
 }
@@ -37,10 +40,13 @@ export const NEW_PASS: Pass = {
   ...{ checkedNodeIds: [], mismatch: null, isDone: false },
 };
 
-/** Asks a slot's leader to continue a pass. */
+/** A request for a slot's leader to continue a pass. */
 export interface PassRequest {
   readonly groupId: number;
-  /** The keys that the slot is expected to have, written like `ReplicaReport.keysOf`. A split or a merge ends the pass. */
+  /**
+   * The key range that the slot is expected to have, in the format of `ReplicaReport.keysOf`. A split or
+   * merge ends the pass.
+   */
   readonly keysOf: string;
   readonly pass: Pass;
 }

@@ -1,22 +1,27 @@
 /**
- * Redis' numbered databases, which are tables: database 0 is table default, and database 3 is a table called `3` that comes into
- * being when it is first selected. All belong to the default user, and its password opens them.
+ * Maps Redis' numbered databases to tables. Database 0 is the table `default`. Database 3 is a table named
+ * `3`, which is created when a client first selects it. All databases belong to the default user and are
+ * protected by that user's password.
  *
- * Operators can't call a table by digits alone, so these names are free. A table's id is the database's number, unless a table that is
- * gone had it; tables that were made under such an id before there were databases keep it, and SELECT leads to them.
+ * Operators cannot create a table whose name consists only of digits, so these names never conflict. The
+ * table id equals the database number, unless a dropped table already used that id. Tables that were given
+ * such an id before Talus supported databases keep it, and `SELECT` with that number selects them.
  */
 import { DEFAULT_TABLE_ID, type TableInfo } from './topology.js';
 
-/** Redis' own default. Table ids below it are kept for databases. */
+/**
+ * The number of databases, which matches Redis' default. Table ids below this value are reserved for
+ * databases.
+ */
 export const DATABASES_MAX = 16;
 
-/** The number of a database; undefined for a table that an operator named. */
+/** Returns the table's database number, or undefined for a table that an operator named. */
 export function databaseNumber({ tableId, name }: Pick<TableInfo, 'tableId' | 'name'>): number | undefined {
   if (tableId === DEFAULT_TABLE_ID) return 0;
   return /^\d+$/.test(name) ? Number(name) : undefined;
 }
 
-/** The table that `SELECT <number>` selects. */
+/** Returns the table that `SELECT <number>` selects. */
 export function findDatabaseTable(tables: readonly TableInfo[], number: number): TableInfo | undefined {
   return (
     tables.find((table) => databaseNumber(table) === number) ??

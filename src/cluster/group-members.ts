@@ -1,11 +1,19 @@
 /**
- * A group's desired members, and whether what its leader has applied is what is desired. Pure.
+ * Helpers for Raft group membership. They return the members that the placement manager (PM) wants a group to
+ * have, and compare them with the configuration that the group reports.
  */
 import type { GroupInfo, GroupMember, ReportedConfiguration } from './topology.js';
 
-/** A member's id is `incarnation * 2^32 + nodeId` and must stay a safe integer. */
+/**
+ * The largest incarnation. A member's Raft id is `incarnation * 2^32 + nodeId`, which must remain a safe
+ * integer.
+ */
 export const INCARNATION_MAX = 2 ** 21 - 1;
 
+/**
+ * Returns the members that PM wants the group to have. These are the initial voters until the membership is
+ * first changed.
+ */
 export function desiredMembers(group: GroupInfo): readonly GroupMember[] {
   return group.members ?? group.birthNodeIds.map((nodeId) => ({ nodeId, incarnation: 0 }));
 }
@@ -14,7 +22,10 @@ export function desiredNodeIds(group: GroupInfo): readonly number[] {
   return group.members?.map(({ nodeId }) => nodeId) ?? group.birthNodeIds;
 }
 
-/** Whether the group has exactly the desired members, all of them voters, and no change of members under way. */
+/**
+ * Returns whether the group has exactly the desired members, all of them are voters, and no membership change
+ * is in progress.
+ */
 export function matchesDesiredMembers(group: GroupInfo, configuration: ReportedConfiguration): boolean {
   const { voters, learners, joint } = configuration;
   if (joint || learners.length > 0) return false;

@@ -1,9 +1,11 @@
 /**
- * The reason for stopping a replica whose committed entries are missing from its leader's log. That happens only after another member's disk was
- * rolled back. The replica is reported like a damaged one, but it is not rebuilt automatically: it may hold the last copy of acknowledged writes.
+ * Builds and recognizes the reason for stopping a replica whose committed entries are missing from its
+ * leader's log. This can only happen after another member's disk was rolled back. The replica is reported
+ * like a corrupt replica, but is not rebuilt automatically, because it may hold the last copy of acknowledged
+ * writes.
  */
 
-/** Stored in `damage.json` and sent to the placement manager, so this text must not change. */
+/** This prefix is stored in `damage.json` and sent to the placement manager, so it must not change. */
 const PREFIX = 'acknowledged writes were lost: ';
 
 export function lostCommitsReason(index: number, commitIndex: number, term: number): string {

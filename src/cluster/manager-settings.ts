@@ -1,11 +1,12 @@
 /**
- * Settings of what the placement manager does by itself. The keys are the same for a process of its own (pm/config.ts) and for
- * a node that carries it (node/config/config.ts).
+ * Settings that control the automatic actions of the placement manager (PM): creating the default table,
+ * replacing dead nodes, splitting slots and balancing leaders. A standalone PM (`pm/config.ts`) and a node
+ * that runs the built-in PM (`node/config/config.ts`) accept the same keys.
  */
 import { z } from 'zod';
 
 const GIB = 2 ** 30;
-/** Redis Cluster's number of hash slots. */
+/** The number of hash slots in Redis Cluster. */
 const SLOTS_MAX = 16_384;
 export const REPLICAS_MAX = 7;
 

@@ -1,15 +1,21 @@
 /**
- * The table that holds the placement manager's metadata where the nodes carry the manager: one slot, placed, replicated and repaired like
- * any other. Its name is one that no operator can give a table, and no client can select it.
+ * The system table in which the built-in placement manager (PM) stores its metadata. The table has a single
+ * slot, which is placed, replicated and repaired like any other slot. Its name is not a valid name for a user
+ * table, and clients cannot select it.
  */
 import type { TableInfo } from './topology.js';
 
 export const MANAGER_TABLE = '@manager';
 
-/** Enough to survive the loss of two nodes; there are fewer while there are fewer machines. */
+/**
+ * Five replicas tolerate the loss of two nodes. The table has fewer replicas while the cluster has fewer than
+ * five machines.
+ */
 export const MANAGER_TABLE_REPLICAS = 5;
 
-/** The manager's table with one replica, on this node. PM adds the others as machines join. */
+/**
+ * Returns the metadata table with a single replica on the given node. PM adds more replicas as machines join.
+ */
 export function managerTable(tableId: number, groupId: number, nodeId: number): TableInfo {
   return {
     ...{ tableId, name: MANAGER_TABLE, mode: 'quorum', slots: 1 },
@@ -22,14 +28,14 @@ export function isManagerTable({ name }: Pick<TableInfo, 'name'>): boolean {
   return name === MANAGER_TABLE;
 }
 
-/** All tables but the manager's own. */
+/** Returns all tables except PM's metadata table. */
 export function userTables<Table extends Pick<TableInfo, 'name'>>(
   tables: readonly Table[],
 ): readonly Table[] {
   return tables.some(isManagerTable) ? tables.filter((table) => !isManagerTable(table)) : tables;
 }
 
-/** The group of the manager's slot; undefined where the manager is a process of its own. */
+/** Returns the Raft group id of the metadata slot, or undefined if the cluster uses a standalone PM. */
 export function managerGroupId(tables: readonly TableInfo[]): number | undefined {
   return tables.find(isManagerTable)?.groups[0]?.groupId;
 }

@@ -1,12 +1,16 @@
 /**
- * The manager's metadata in a slot: its transactions, which are steps in the slot's log (slot/model/internal-commands.ts), what a record is among the slot's rows,
- * and how the store (pm/stores/slot.ts) reaches the replica on its own node.
+ * The metadata slot, in which the built-in placement manager (PM) stores its metadata. This file defines
+ * metadata transactions, which are internal commands in the slot's log (`slot/model/internal-commands.ts`),
+ * the encoding of metadata records as rows, and the interface through which the store (`pm/stores/slot.ts`)
+ * accesses the local replica.
  *
- *   a transaction's reply   the revision after it; REFUSED: a compare did not hold, and nothing was done
- *   row of a record         `metadata/` key: varint revision | value
- *   row of the revision     `metadata`: varint
+ * - A transaction returns the new revision, or `COMPARE_FAILED` if a comparison failed and nothing was
+ *   written.
+ * - A record is stored in the row `metadata/<key>`, as a varint revision followed by the value.
+ * - The current revision is stored in the row `metadata`, as a varint.
  *
- * The rows are internal records of the slot's state: all in memory, in every checkpoint and snapshot, and seen by no client.
+ * These rows are internal records of the slot's state. They are always in memory, are part of every
+ * checkpoint and snapshot, and are invisible to clients.
  */
 import { ByteReader, ByteWriter, toLatin1 } from '../util/bytes.js';
 
@@ -22,7 +26,10 @@ export type MetadataWrite =
   | { readonly kind: 'delete'; readonly key: string };
 
 export interface MetadataTxn {
-  /** The least revision that the transaction gets: the manager's wall clock in milliseconds, or more (pm/stores/slot.ts). */
+  /**
+   * A lower bound for the transaction's revision. It is at least PM's wall clock time in milliseconds (see
+   * `pm/stores/slot.ts`).
+   */
   readonly atMs: number;
   readonly compares: readonly MetadataCompare[];
   readonly writes: readonly MetadataWrite[];
@@ -36,7 +43,10 @@ export interface MetadataRow {
 export const REVISION_ROW = 'metadata';
 export const RECORD_ROW_PREFIX = 'metadata/';
 
-/** Names of rows hold one character a byte. */
+/**
+ * Returns the name of the row that stores a record. Row names are Latin-1 strings, with one character per
+ * byte.
+ */
 export function recordKeyToRowName(key: string): string {
   return RECORD_ROW_PREFIX + toLatin1(Buffer.from(key));
 }
@@ -59,32 +69,43 @@ export function encodeRevision(revision: number): Buffer {
   return new ByteWriter(8).varint(revision).finish();
 }
 
-/** The revision in a record's row, or in the row of the revision; 0: there is no such row. */
+/** Decodes the revision from a record's row or from the revision row. Returns 0 if the row does not exist. */
 export function decodeRevision(row: Buffer | undefined): number {
   return row === undefined ? 0 : new ByteReader(row).varint();
 }
 
 export type MetadataTxnOutcome =
   | { readonly kind: 'done'; readonly revision: number }
-  /** Nothing happened, and nothing will. `isPermanent`: asking again, here or at the next leader, won't help. */
+  /**
+   * The transaction was not applied and never will be. If `isPermanent` is true, retrying will not help, even
+   * at the next leader.
+   */
   | { readonly kind: 'refused'; readonly reason: string; readonly isPermanent: boolean }
   | { readonly kind: 'unknown' };
 
-/** The manager's slot, as the node that carries the manager reaches it. */
+/** The interface through which a built-in PM accesses the metadata slot on its own node. */
 export interface MetadataSlot {
-  /** The slot's group; it changes when lost metadata is recovered. Undefined if the cluster has no manager's slot. */
+  /**
+   * The slot's Raft group id, which changes when lost metadata is recovered. Undefined if the cluster has no
+   * metadata slot.
+   */
   readonly groupId: number | undefined;
-  /** The term in which this node leads the slot, once it has applied all entries of earlier terms; else 0. */
+  /**
+   * The term in which this node leads the slot, once it has applied all entries from earlier terms. 0
+   * otherwise.
+   */
   readonly leaderTerm: number;
-  /** `host:port` of the manager on the node that leads, as far as is known. */
+  /** The `host:port` of the PM on the slot's leader, if the leader is known. */
   readonly leaderAddress: string | undefined;
-  /** Rows of the replica here, by name; undefined: there is none. */
+  /** Returns the rows of the local replica, or undefined if this node has no replica. */
   rows(): MetadataRows | undefined;
-  /** Proposes a transaction, if this node leads. */
+  /** Proposes a transaction. This succeeds only if this node is the leader. */
   propose(txn: MetadataTxn): Promise<MetadataTxnOutcome>;
-  /** Resolves with true once the local replica has applied all that was committed before the call. */
+  /** Resolves with true once the local replica has applied every entry that was committed before the call. */
   catchUp(): Promise<boolean>;
-  /** Called when rows, replica or leader may have changed. At most one listener; undefined: none. */
+  /**
+   * Called when the rows, the local replica or the leader may have changed. There is at most one listener.
+   */
   onChange: (() => void) | undefined;
 }
 

@@ -1,15 +1,22 @@
 /**
- * A node's observations of its peers and of the followers that it leads. It is part of every report to the placement manager, which derives the
- * cluster's risks from it. Only problems are listed, so the report of a healthy node is empty.
+ * A node's observations of its peers, and of the followers in the Raft groups that it leads. Every report to
+ * the placement manager (PM) includes them, and PM derives from them the risks that `talus status` shows.
+ * Only problems are listed, so the report is empty in a healthy cluster.
  */
 
-/** A peer must be unreachable for this long before it is a risk: longer than a reconnection takes. */
+/**
+ * A peer is reported as a risk after it has been unreachable for this long, which is longer than a
+ * reconnection takes.
+ */
 export const UNREACHABLE_AFTER_MS = 3000;
-/** A follower is lagging once it has lacked a log entry for this long. */
+/** A follower is considered lagging once it has been missing a log entry for this long. */
 export const LAGGING_AFTER_MS = 10_000;
 
 export interface NodeHealth {
-  /** Every node of the topology that this node does not exchange heartbeats with, however briefly. */
+  /**
+   * Every node in the topology with which this node is not exchanging heartbeats, even if the outage has only
+   * just begun.
+   */
   readonly unreachablePeers: readonly UnreachablePeer[];
   /** Reachable peers whose manager port does not accept connections from this node. */
   readonly blockedManagerNodeIds: readonly number[];

@@ -1,20 +1,31 @@
 /**
- * The difference between two versions of a table: some bytes for each copy that moved and each slot that was split or merged, however many slots
- * the table has. Nodes receive and save it, and PM stores it. Pure: `withTableChange(before, tableChangeBetween(before, after))` is `after`.
+ * Delta encoding for table definitions. A delta takes a few bytes for each replica that moved and each slot
+ * that was split or merged, regardless of how many slots the table has. The placement manager (PM) stores
+ * these deltas and sends them to the nodes, which save them too.
+ *
+ * Invariant: `applyTableChange(before, diffTable(before, after))` equals `after`.
  */
 import type { GroupInfo, Position, TableInfo } from './topology.js';
 
 export interface TableChange {
-  /** The table afterwards, without its groups and starts. */
+  /** The table after the change, without its `groups` and `starts`. */
   readonly settings: TableInfo;
-  /** Slots that were merged into others, by their numbers before the change, ascending. Higher numbers go down. */
+  /**
+   * The slots that were merged into other slots, by their numbers before the change, in ascending order.
+   * Higher-numbered slots shift down.
+   */
   readonly goneSlots: readonly number[];
-  /** Groups and starts that are new or have changed, by their slots' numbers after the change, ascending. */
+  /**
+   * New or changed groups and start positions, by their slot numbers after the change, in ascending order.
+   */
   readonly groups: readonly { readonly slot: number; readonly group: GroupInfo }[];
   readonly starts: readonly { readonly slot: number; readonly at: Position }[];
 }
 
-/** Undefined if a change can't say it, because the table has lost its list of starts. */
+/**
+ * Computes the delta between two versions of a table. Returns undefined if `after` no longer has a `starts`
+ * list, which a delta cannot express.
+ */
 export function diffTable(before: TableInfo, after: TableInfo): TableChange | undefined {
   if (before.starts !== undefined && after.starts === undefined) return undefined;
   const { goneSlots, differingSlots } = compareSlots(before.groups, after.groups);
@@ -29,7 +40,10 @@ export function diffTable(before: TableInfo, after: TableInfo): TableChange | un
   };
 }
 
-/** Lists that the change leaves alone stay the same objects: what is derived from them is cached by identity. */
+/**
+ * Applies a delta to a table. Unchanged lists keep their object identity, because values derived from them
+ * are cached by identity.
+ */
 export function applyTableChange(before: TableInfo, change: TableChange): TableInfo {
   const { settings, goneSlots } = change;
   const groups = withEntries(
@@ -51,13 +65,19 @@ export function isEmptyTableChange(before: TableInfo, change: TableChange): bool
 }
 
 export interface SlotDifference {
-  /** Numbers in `before` of the groups that `after` lacks. */
+  /** Slot numbers in `before` of the groups that are missing from `after`. */
   readonly goneSlots: readonly number[];
-  /** Numbers in `after` of the groups that are new, or other objects than before. A group that has not changed is the same object, mostly. */
+  /**
+   * Slot numbers in `after` of the groups that are new or are not the same object as before. An unchanged
+   * group is usually the same object.
+   */
   readonly differingSlots: readonly number[];
 }
 
-/** Groups keep their order, and new ones come last. One that is out of order counts as gone and new. */
+/**
+ * Compares two lists of groups. Groups are expected to keep their order, with new groups at the end. A group
+ * that is out of order is treated as removed and added again.
+ */
 export function compareSlots(before: readonly GroupInfo[], after: readonly GroupInfo[]): SlotDifference {
   const goneSlots: number[] = [];
   const differingSlots: number[] = [];
@@ -72,7 +92,10 @@ export function compareSlots(before: readonly GroupInfo[], after: readonly Group
   return { goneSlots, differingSlots };
 }
 
-/** Compares plain data by its JSON. Mostly both are the same object, which saves that work. */
+/**
+ * Compares plain data by its JSON encoding. Both arguments are usually the same object, in which case nothing
+ * is encoded.
+ */
 export function isSameData(value: object, other: object | undefined): boolean {
   return value === other || (other !== undefined && JSON.stringify(value) === JSON.stringify(other));
 }

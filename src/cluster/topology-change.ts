@@ -1,6 +1,8 @@
 /**
- * The difference between two topologies, so that each node gets some bytes and not a hundred thousand slots when one copy moves. Pure:
- * `withChange(before, changeBetween(before, after))` is `after`.
+ * Delta encoding for the cluster topology. When one replica moves, the placement manager (PM) sends each node
+ * a few bytes instead of a topology that may have a hundred thousand slots.
+ *
+ * Invariant: `applyTopologyChange(before, diffTopology(before, after))` equals `after`.
  */
 import { groupBy } from '../util/group-by.js';
 import { FIRST_LEVEL, TABLE_CHANGES_LEVEL } from './features.js';
@@ -14,27 +16,30 @@ import {
 import type { GroupInfo, NodeInfo, TableInfo, Topology, UserInfo } from './topology.js';
 
 export interface TopologyChange {
-  /** Epoch of the topology that it changes. */
+  /** The epoch of the topology to which this delta applies. */
   readonly fromEpoch: number;
   readonly epoch: number;
   readonly featureLevel?: number;
   /** Nodes that are new or have changed. */
   readonly nodes: readonly NodeInfo[];
   readonly goneNodeIds: readonly number[];
-  /** New tables; below `TABLE_CHANGES_LEVEL` also those that have changed in more than single groups. If a table's `groups` is empty, the earlier ones stay. */
+  /**
+   * New tables. Below `TABLE_CHANGES_LEVEL`, this also includes tables in which more than individual groups
+   * changed. If a table's `groups` is empty, its previous groups are kept.
+   */
   readonly tables: readonly TableInfo[];
   readonly goneTableIds: readonly number[];
-  /** From `TABLE_CHANGES_LEVEL` on: the changes of tables that were there before. Absent: none. */
+  /** Deltas for existing tables. Used from `TABLE_CHANGES_LEVEL` on, and absent if there are none. */
   readonly tableChanges?: readonly TableChange[];
-  /** Only below `TABLE_CHANGES_LEVEL`. */
+  /** Used only below `TABLE_CHANGES_LEVEL`. */
   readonly groups: readonly GroupChange[];
-  /** This list and the two below are sent whole, and are absent if unchanged. */
+  /** This list and the next two are sent in full when they change, and are absent otherwise. */
   readonly droppedTableIds?: readonly number[];
   readonly removedNodeIds?: readonly number[];
   readonly users?: readonly UserInfo[];
 }
 
-/** A changed group, or that of a new last slot, in a table that was there before. */
+/** A changed group in an existing table, or the group of a slot that was appended to the table. */
 export interface GroupChange {
   readonly tableId: number;
   readonly slot: number;
@@ -82,7 +87,7 @@ export function applyTopologyChange(before: Topology, change: TopologyChange): T
   };
 }
 
-/** What a change of the topology says about one table. */
+/** The part of a topology delta that concerns one table. */
 interface TableDiff {
   readonly table?: TableInfo;
   readonly change?: TableChange;
@@ -95,7 +100,10 @@ function diffForCurrentNodes(before: TableInfo, after: TableInfo): TableDiff {
   return isEmptyTableChange(before, change) ? {} : { change };
 }
 
-/** Older nodes need all starts with each split, and all groups with each merge. */
+/**
+ * Computes a table's delta in the older format, which includes all start positions after a split and all
+ * groups after a merge.
+ */
 function diffForOlderNodes(before: TableInfo, after: TableInfo): TableDiff {
   if (after.groups.length < before.groups.length) return { table: after };
   const { tableId } = after;
@@ -127,7 +135,7 @@ function tablesAfter(before: Topology, change: TopologyChange): readonly TableIn
   return mergeById(before.tables, [...changed.values()], change.goneTableIds, ({ tableId }) => tableId);
 }
 
-/** Sorted by id, as in PM's topology. */
+/** Applies updates and deletions to a list. The result is sorted by id, as in PM's topology. */
 function mergeById<T>(
   before: readonly T[],
   changed: readonly T[],

@@ -1,43 +1,66 @@
 /**
- * The topology that PM sends to the nodes, with its epoch, and what nodes report to PM. Plain data, JSON-safe. Nodes keep the newest topology on
- * disk and run on without PM. For each group it has the desired members: the real ones are in the group's own log, and only the initial
- * voters, written when their table was made, are created with a vote (docs/consistency.md, "New replicas").
+ * The cluster topology, which the placement manager (PM) publishes to the nodes, and the reports that nodes
+ * send back to PM. All of these types are plain, JSON-safe data, and most property names are part of stored
+ * or wire formats.
+ *
+ * Each node saves the latest topology on disk, so it keeps running while PM is unavailable. The topology
+ * lists the desired members of each Raft group. The actual membership is recorded in the group's own log.
+ * Only a group's initial voters, which are fixed when its table is created, start out with a vote
+ * (docs/consistency.md, "New replicas").
  */
 import type { Mismatch } from './consistency.js';
 import type { NodeHealth } from './node-health.js';
 
-/** Where a key stands in its table (slot/model/position.ts): its hash slot, or its name. */
+/**
+ * A key's position in its table (`slot/model/position.ts`): its hash slot, or the key itself in a
+ * range-partitioned table.
+ */
 export type Position = number | string;
 
-/** Id of the table that PM makes by itself, and that a new connection uses. */
+/** The id of the default table, which PM creates automatically and which new connections use. */
 export const DEFAULT_TABLE_ID = 0;
 
 export interface Topology {
   readonly clusterId: string;
-  /** Grows with every change; a node ignores what is not newer than what it has. */
+  /**
+   * The version of the topology, which increases with every change. A node ignores a topology that is not
+   * newer than the one it has.
+   */
   readonly epoch: number;
   readonly nodes: readonly NodeInfo[];
   readonly tables: readonly TableInfo[];
-  /** Nodes delete the data of these tables only: a table that is merely missing (an old backup of the metadata) loses nothing. */
+  /**
+   * Nodes delete data only for the tables listed here. A table that is merely missing, for example because
+   * the metadata was restored from an old backup, keeps its data.
+   */
   readonly droppedTableIds?: readonly number[];
-  /** The lowest level of all nodes (features.ts). Absent: the PM is too old to know levels. */
+  /** The lowest feature level of all nodes (`cluster/features.ts`). Absent if PM predates feature levels. */
   readonly featureLevel?: number;
-  /** Removed by an operator, for good: other nodes ignore them when they come back. */
+  /** Nodes that an operator has permanently removed. Other nodes ignore them if they come back. */
   readonly removedNodeIds?: readonly number[];
-  /** Made by ACL SETUSER. Absent: there are only the owners of tables. */
+  /** Users created by `ACL SETUSER`. If absent, the only users are the table owners. */
   readonly users?: readonly UserInfo[];
 }
 
-/** A user with rights of its own. One named `default` restricts the default user. */
+/** An ACL user. A user named `default` restricts the permissions of the default user. */
 export interface UserInfo {
   readonly name: string;
-  /** What it may do, as ACL LIST shows it, passwords as SHA-256 hashes (commands/acl/). One character a byte. */
+  /**
+   * The user's ACL rules in the format of `ACL LIST`, with passwords as SHA-256 hashes. This is a Latin-1
+   * string, with one character per byte.
+   */
   readonly rules: string;
-  /** Names of the only tables that it may use. Absent: databases, and tables that need no password. */
+  /**
+   * The only tables that the user may access. If absent, the user may access numbered databases and tables
+   * without a password.
+   */
   readonly tables?: readonly string[];
 }
 
-/** A compare-and-set of one user: `before` is what the caller has read, `after` what it wants. Undefined: no such user. */
+/**
+ * A compare-and-set operation on one user. `before` is the value that the caller read, and `after` is the new
+ * value. Undefined means that the user does not exist.
+ */
 export interface UserChange {
   readonly name: string;
   readonly before: UserInfo | undefined;
@@ -46,131 +69,188 @@ export interface UserChange {
 
 export interface NodeInfo {
   readonly nodeId: number;
-  /** What the operator calls it, e.g. `node-1`. */
+  /** The name that operators use for the node, such as `node-1`. */
   readonly name: string;
   readonly host: string;
-  /** gRPC between nodes. */
+  /** The port for gRPC traffic between nodes. */
   readonly peerPort: number;
   readonly respPort: number;
   readonly clusterPort: number;
   readonly httpPort: number;
-  /** Port for admin and placement calls. Absent: the node doesn't carry the manager. */
+  /** The port for admin and placement calls. Absent if the node does not run the built-in PM. */
   readonly managerPort?: number;
   readonly zone: string;
-  /** The machine, if the operator names it: two replicas of a slot never share one. */
+  /**
+   * The name of the physical host, if the operator configured one. Two replicas of a slot are never placed on
+   * the same machine.
+   */
   readonly machine?: string;
-  /** The node's newest start that PM knows. */
+  /** The most recent start of the node that PM knows about. */
   readonly boot?: Boot;
-  /** Epoch in which the node last registered anew. Of several nodes at one address only the latest is still there. */
+  /**
+   * The epoch in which the node's registration was last updated. If several nodes have the same address, only
+   * the latest is still running there.
+   */
   readonly registeredEpoch?: number;
 }
 
-/** One start of a node's process on its data folder. */
+/** Identifies one start of a node's process on its data directory. */
 export interface Boot {
-  /** Grows with each start. */
+  /** The boot counter, which increases with each start. */
   readonly number: number;
-  /** Random: two starts of the same number are two copies of one folder. */
+  /**
+   * A random id. Two starts with the same `number` and different ids come from two copies of the same data
+   * directory.
+   */
   readonly id: string;
 }
 
+/**
+ * A table: an independent keyspace that is divided into slots (shards), each replicated by one Raft group.
+ */
 export interface TableInfo {
   readonly tableId: number;
   readonly name: string;
   readonly slots: number;
-  /** Members that each slot is to have now. */
+  /** The number of replicas that each slot should currently have. */
   readonly replicas: number;
-  /** More replicas than now were asked for: PM adds them as machines join. Absent: the table has what was asked for. */
+  /**
+   * The requested number of replicas, if it is higher than `replicas`. PM adds the missing replicas as
+   * machines join.
+   */
   readonly replicasWanted?: number;
   readonly mode: 'quorum' | 'async';
-  /** `scrypt$N$r$p$salt$hash` (util/password.ts); undefined: no password is needed. */
+  /**
+   * The password hash, as `scrypt$N$r$p$salt$hash` (`util/password.ts`). Undefined if the table has no
+   * password.
+   */
   readonly passwordHash?: string;
-  /** Hash of the previous password, which stays valid until it is dropped. */
+  /** The hash of the previous password, which remains valid until an operator drops it. */
   readonly olderPasswordHash?: string;
-  /** Keys lie in the order of their names, and slots are split between them; absent: by hash. */
+  /**
+   * Set if the table is range-partitioned, so that each slot holds a contiguous range of keys. If absent, the
+   * table is hash-partitioned.
+   */
   readonly by?: 'range';
-  /** Where each slot's interval begins, by slot; absent: none was ever split (slot/model/table-layout.ts). */
+  /**
+   * The first position of each slot's range, indexed by slot. Absent if no slot was ever split
+   * (`slot/model/table-layout.ts`).
+   */
   readonly starts?: readonly Position[];
-  /** Slots that are to be split. Their leaders carry it out, and clients of the keys that go are sent to the new slot. */
+  /**
+   * Pending splits. Each slot's leader performs its split, and redirects requests for the keys that moved to
+   * the new slot.
+   */
   readonly cuts?: readonly Cut[];
-  /** Slots that are to be merged with a neighbour; also carried out by their leaders. */
+  /** Pending merges of adjacent slots, which are also performed by the slots' leaders. */
   readonly merges?: readonly Merge[];
-  /** Set once slots were merged: a group with an id up to this one that is missing here is gone, not new. */
+  /**
+   * Set once any slots have been merged. If a group with an id up to this value is missing from `groups`, it
+   * was merged away and is not a new group.
+   */
   readonly newestGroupId?: number;
-  /** Used by PM only: how many slots there were before it split some by itself. It merges them again down to that number. */
+  /**
+   * The number of slots before PM started splitting automatically. Automatic merging stops at this number.
+   * Only PM uses this field.
+   */
   readonly chosenSlots?: number;
-  /** Set on the manager's own table where `talus pm move` has made it: its empty slot waits for the metadata of the old home. */
+  /**
+   * Set on PM's metadata table if `talus pm move` created it. Its slot starts empty and waits for the
+   * metadata from the source store.
+   */
   readonly movedIn?: true;
-  /** One group for each slot, in slot order. */
+  /** One Raft group for each slot, in slot order. */
   readonly groups: readonly GroupInfo[];
 }
 
+/** A pending split of a slot. */
 export interface Cut {
   readonly groupId: number;
   /** The first position that moves to the new slot. */
   readonly at: Position;
-  /** The new slot's group: it gets the old slot's positions from `at` on. */
+  /**
+   * The Raft group id of the new slot (the right-hand side), which takes over the positions from `at` onward.
+   */
   readonly sisterId: number;
 }
 
+/** A pending merge of two adjacent slots. */
 export interface Merge {
-  /** The target: the group that stays and gets the keys of both. */
+  /** The target of the merge. This group remains and receives the keys of both slots. */
   readonly groupId: number;
-  /** The source: the group that is dissolved. */
+  /** The source of the merge. This group is dissolved. */
   readonly guestId: number;
 }
 
+/** The Raft group that replicates one slot. */
 export interface GroupInfo {
-  /** Cluster-wide, never reused: a group lives as long as its slot. */
+  /** Unique across the cluster and never reused. A group exists for as long as its slot does. */
   readonly groupId: number;
   /**
-   * The initial voters: these nodes, and no others, start with a vote (member id = node id, incarnation 0). Never changes. Empty: the group
-   * was made by a split, and its first members got their state from another group's, each on its node.
+   * The initial voters. Only these nodes start out with a vote, as incarnation 0, so their member ids equal
+   * their node ids. The list never changes. It is empty if the group was created by a split, in which case
+   * each initial member took its state from the original group's replica on the same node.
    */
   readonly birthNodeIds: readonly number[];
-  /** Desired members of the group; absent: the initial voters. The group's leader makes the changes. */
+  /**
+   * The desired members of the group. If absent, they are the initial voters. The group's leader performs the
+   * membership changes.
+   */
   readonly members?: readonly GroupMember[];
-  /** The incarnation of the next new member: each is given once, for ever. Absent: 1. */
+  /** The incarnation to assign to the next new member. Incarnations are never reused. Defaults to 1. */
   readonly nextIncarnation?: number;
-  /** Set by an operator when the group has lost its majority for good. */
+  /** Set when an operator forces the recovery of a group that has permanently lost quorum. */
   readonly recovery?: Recovery;
 }
 
-/** The order to recover a group that lost its majority: the survivor becomes its only voter, and then adds other members. */
+/**
+ * An instruction to perform unsafe recovery of a group that has lost quorum. The `survivor` becomes the only
+ * voter and then adds other members.
+ */
 export interface Recovery {
   readonly survivor: GroupMember;
-  /** The members that were lost. The group ignores them, and a replica that is listed here destroys itself. */
+  /**
+   * The abandoned members. The group ignores them, and a replica that finds itself in this list destroys
+   * itself.
+   */
   readonly givenUp: readonly GroupMember[];
 }
 
-/** A replica as its group knows it. A node that holds the group a second time is another member, with another incarnation. */
+/**
+ * Identifies a replica within its Raft group. A node that leaves the group and later rejoins is a new member
+ * with a new incarnation.
+ */
 export interface GroupMember {
   readonly nodeId: number;
   /** 0 for the initial voters. */
   readonly incarnation: number;
 }
 
-/** Sent by a node every second, and at once when leadership changes. */
+/** The status report that a node sends to PM every second, and immediately after a leadership change. */
 export interface NodeReport {
   readonly nodeId: number;
   readonly epoch: number;
   readonly pid: number;
-  /** Version of the node's program. Absent: it is too old to report one. */
+  /** The version of the node's software. Absent if the node is too old to report it. */
   readonly version?: string;
-  /** End of the node's TLS certificate, in milliseconds since 1970. Absent without TLS. */
+  /** The expiry time of the node's TLS certificate, in Unix milliseconds. Absent if TLS is not used. */
   readonly certificateEndsMs?: number;
   readonly replicas: readonly ReplicaReport[];
-  /** Desired members on this node that are damaged and have to be replaced. */
+  /** Desired members on this node that are corrupt and must be replaced. */
   readonly damaged?: readonly CorruptMember[];
-  /** Slots with a replica on this node in which the consistency check found a mismatch, until a later pass finds none. */
+  /**
+   * Slots with a replica on this node in which the consistency check found a mismatch. A slot stays listed
+   * until a later pass finds no mismatch.
+   */
   readonly mismatches?: readonly Mismatch[];
-  /** Absent in reports of earlier versions. */
+  /** Absent in reports from older versions. */
   readonly health?: NodeHealth;
 }
 
 export interface CorruptMember {
   readonly groupId: number;
   readonly incarnation: number;
-  /** What is wrong, as a text for operators. */
+  /** A description of the corruption, for operators. */
   readonly why: string;
 }
 
@@ -180,63 +260,90 @@ export interface ReplicaReport {
   readonly leaderNodeId: number;
   readonly term: number;
   readonly lastIndex: number;
-  /** Term of the last entry. Absent: reported by an earlier version. */
+  /** The term of the last log entry. Absent in reports from older versions. */
   readonly lastTerm?: number;
   readonly commitIndex: number;
   readonly appliedIndex: number;
   readonly keys: number;
-  /** Approximate bytes of its rows on the disk. Absent: not measured yet, or reported by an earlier version. */
+  /**
+   * The approximate size of the replica's data on disk. Absent if it has not been measured yet, and in
+   * reports from older versions.
+   */
   readonly bytes?: number;
-  /** The replica's interval of keys, as text (slot/model/position.ts); empty during a merge into it. Absent: reported by an earlier version. */
+  /**
+   * The replica's key range as text (`slot/model/position.ts`). Empty while another slot is being merged into
+   * it, and absent in reports from older versions.
+   */
   readonly keysOf?: string;
-  /** Reported by a leader in a table by range: where its slot had best be split. */
+  /** The suggested split key. Only the leader of a slot in a range-partitioned table reports it. */
   readonly cutAt?: string;
-  /** The configuration that it has applied. Absent: a follower of an earlier version. */
+  /** The Raft configuration that the replica has applied. Followers that run an older version omit it. */
   readonly configuration?: ReportedConfiguration;
 }
 
 export interface ReportedConfiguration {
-  /** While joint: the new voters. */
+  /** The voters. In a joint configuration, these are the incoming voters. */
   readonly voters: readonly GroupMember[];
   readonly learners: readonly GroupMember[];
   readonly joint: boolean;
-  /** While joint: the old voters, of which a majority is needed, too. Absent: none, or reported by an earlier version. */
+  /**
+   * The outgoing voters of a joint configuration, of which a majority is also required. Absent if there are
+   * none, and in reports from older versions.
+   */
   readonly votersOutgoing?: readonly GroupMember[];
 }
 
-/** PM's order to give leadership of a group to another node. It is a hint: a node that no longer leads ignores it. */
+/**
+ * A request from PM to transfer a group's leadership to another node. It is only a hint, and a node that is
+ * no longer the leader ignores it.
+ */
 export interface TransferOrder {
   readonly groupId: number;
   readonly toNodeId: number;
 }
 
-/** The node's side of its session with PM. rpc/placement/placement-client.ts implements it, and so does the simulator. */
+/**
+ * The node's side of its session with PM. It is implemented by `rpc/placement/placement-client.ts` and by the
+ * simulator.
+ */
 export interface PlacementClient {
-  /** Why there is no session with PM; empty while there is one, or nothing is known yet. */
+  /**
+   * The reason why there is no session with PM. Empty while a session is open, or if no failure is known yet.
+   */
   readonly sessionError?: string;
-  /** `host:port` of the PM that there is a session with. */
+  /** The `host:port` of the PM at the other end of the current session. */
   readonly sessionAddress?: string | undefined;
-  /** Registers, trying again until it works, and keeps the session up. */
+  /** Registers with PM, retrying until that succeeds, and then keeps a session open. */
   start(handlers: PlacementHandlers): void;
   report(report: NodeReport): void;
-  /** Called when the node that carries the manager at this address has gone silent, and when it is back. */
+  /**
+   * Called when the node that runs the built-in PM at this address stops responding, and again when it comes
+   * back.
+   */
   onPmNodeLivenessChanged?(address: string, isDown: boolean): void;
-  /** Asks for a numbered database, which a later topology then holds. Rejects if that failed, or the outcome is unknown. */
+  /**
+   * Requests the creation of a numbered database, which then appears in a later topology. Rejects if the
+   * request failed or its outcome is unknown.
+   */
   openDatabase(number: number): Promise<void>;
   /**
-   * Resolves with the epoch of a topology that holds the change. If `isDone` is false, another client changed the user first and nothing was changed:
-   * that topology shows the other change. Rejects if the change was refused, or the outcome is unknown.
+   * Changes an ACL user, and resolves with the epoch of a topology that includes the change. If `isDone` is
+   * false, another client changed the user first and this change was not applied, so that topology shows the
+   * other client's change. Rejects if PM rejected the change or the outcome is unknown.
    */
   changeUser(change: UserChange): Promise<{ readonly epoch: number; readonly isDone: boolean }>;
   close(): Promise<void>;
 }
 
 export interface PlacementHandlers {
-  /** Called with the identity that PM gave: the node saves it before anything else happens. */
+  /** Called with the identity that PM assigned. The node must save it before doing anything else. */
   onRegistered(identity: { readonly clusterId: string; readonly nodeId: number }): Promise<void>;
   onTopology(topology: Topology): void;
   onTransfers(orders: readonly TransferOrder[]): void;
-  /** Called with the text that says what the cluster is waiting for; empty if it waits for nothing. */
+  /**
+   * Called with a description of the condition that the cluster is waiting for, or with an empty string once
+   * the wait is over.
+   */
   onNotice?(text: string): void;
   onUp(): void;
   onDown(reason: string): void;

@@ -1,9 +1,11 @@
 /**
- * The cluster's own certificate authority: `talus init` makes it, and every node that has its key issues and renews its own certificate.
+ * The cluster's built-in certificate authority (CA). `talus init` creates it, and every node that has its key
+ * issues and renews its own certificate.
  *
- * Each node has the key, as each has the cluster token and a copy of the data: so no machine is special, and new ones can join whichever is
- * lost. The authority signs nothing but this cluster's certificates. They name the cluster and no address (rpc/security/credentials.ts), so that a node
- * whose address changes needs no other.
+ * Every node has the CA key, just as every node has the cluster token and replicas of the data. No node is
+ * special, so new nodes can still join after any node is lost. The CA signs only this cluster's certificates.
+ * They identify a cluster member rather than an address (`rpc/security/credentials.ts`), so a node keeps its
+ * certificate when its address changes.
  */
 import {
   createPrivateKey,
@@ -15,20 +17,23 @@ import {
 } from 'node:crypto';
 import { MEMBER_NAME } from '../rpc/security/credentials.js';
 
-/** In PEM. */
+/** A certificate and its private key, in PEM format. */
 export interface CertificateAndKey {
   readonly certificate: string;
   readonly key: string;
 }
 
 const DAY_MS = 86_400_000;
-/** Certificates begin a day early: clocks of machines differ, most of all before they have found their time server. */
+/**
+ * Certificates are backdated by a day to tolerate clock skew, especially on machines that have not
+ * synchronized their clocks yet.
+ */
 const BACKDATED_MS = DAY_MS;
-/** The authority's own certificate is never renewed, so it has to outlive the machines. */
+/** The CA certificate is never renewed, so it must outlive the cluster. */
 const CA_LIFETIME_MS = 30 * 365 * DAY_MS;
 /**
- * The authority is valid from this date at the latest, and for its full lifetime after it. So a cluster that was founded with a wrong clock
- * still trusts its authority once the clock is corrected.
+ * The CA is valid from this date at the latest, and for at least its full lifetime after it. A cluster that
+ * was created with a wrong clock therefore still trusts its CA once the clock is corrected.
  */
 const CA_EPOCH_MS = Date.UTC(2025, 0, 1);
 const NODE_CERTIFICATE_LIFETIME_MS = 365 * DAY_MS;
@@ -38,7 +43,7 @@ export async function createCa(nowMs: number): Promise<CertificateAndKey> {
   const { publicKey, privateKey } = generateKeyPair();
   const { createCertificate } = await import('./certificate.js');
   const certificate = createCertificate({
-    // Two clusters' authorities of one name would be tried for each other's certificates.
+    // The name is random, because verifiers would confuse two clusters' CAs that had the same name.
     subject: `Talus cluster ${randomBytes(8).toString('hex')}`,
     subjectKey: publicKey,
     authorityKey: privateKey,
@@ -48,7 +53,7 @@ export async function createCa(nowMs: number): Promise<CertificateAndKey> {
   return { certificate, key: exportKeyPem(privateKey) };
 }
 
-/** Issues a certificate with a new key to the node that is called `name`. */
+/** Issues a certificate with a new key for the node named `name`. */
 export async function issueCertificate(
   ca: CertificateAndKey,
   name: string,
@@ -68,20 +73,23 @@ export async function issueCertificate(
   return { certificate, key: exportKeyPem(privateKey) };
 }
 
-/** True when a third of the certificate's life or less is left, or if it is not valid yet: it was issued while the clock was ahead. */
+/**
+ * Returns true if at most a third of the certificate's lifetime remains, or if it is not valid yet because it
+ * was issued while the clock was ahead.
+ */
 export function needsRenewal(certificate: string | Buffer, nowMs: number): boolean {
   const { validFrom, validTo } = new X509Certificate(certificate);
   const [fromMs, untilMs] = [Date.parse(validFrom), Date.parse(validTo)];
   return nowMs < fromMs || (untilMs - nowMs) * 3 <= untilMs - fromMs;
 }
 
-/** A short fingerprint in tickets: the first half of the SHA-256 of the authority's certificate. */
+/** Returns the CA fingerprint used in join tokens: the first half of the certificate's SHA-256 hash. */
 export function caFingerprint(certificate: string | Buffer): Buffer {
   const { fingerprint256 } = new X509Certificate(certificate);
   return Buffer.from(fingerprint256.replaceAll(':', ''), 'hex').subarray(0, FINGERPRINT_BYTES);
 }
 
-/** Derives a secret that all holders of the authority's key share. `use` gives each purpose a secret of its own. */
+/** Derives a secret that all holders of the CA key share. Each `purpose` yields a different secret. */
 export function deriveSecret(caKey: string, purpose: string): Buffer {
   const { d } = createPrivateKey(caKey).export({ format: 'jwk' });
   return Buffer.from(hkdfSync('sha256', Buffer.from(d!, 'base64url'), '', `talus ${purpose}`, 32));

@@ -1,5 +1,6 @@
 /**
- * Renews a process's own certificate before it expires, where the authority's key is configured. Certificates that an operator has made are left alone.
+ * Automatic certificate renewal: replaces a process's own TLS certificate before it expires, if the CA key is
+ * configured. Certificates that Talus did not issue are never touched.
  */
 import { X509Certificate } from 'node:crypto';
 import { readFile, rename, writeFile } from 'node:fs/promises';
@@ -16,10 +17,13 @@ export interface CertificateFiles {
   readonly tlsCaKeyFile?: string | undefined;
 }
 
-/** A corrected clock can make the certificate invalid at any moment. */
+/** The check is frequent because a clock correction can invalidate the certificate at any moment. */
 const CHECK_INTERVAL_MS = 10_000;
 
-/** Renews the certificate if it is due. Processes call it before they first read the files: after a long stop the old one may have expired. */
+/**
+ * Renews the certificate if it is due, and returns true if it did. A process calls this before it first loads
+ * the files, because the certificate may have expired during a long downtime.
+ */
 export async function renewCertificate(files: CertificateFiles, nowMs: number): Promise<boolean> {
   const { tlsCertFile, tlsKeyFile, tlsCaFile, tlsCaKeyFile } = files;
   if (!tlsCertFile || !tlsKeyFile || !tlsCaFile || !tlsCaKeyFile) return false;
@@ -28,11 +32,13 @@ export async function renewCertificate(files: CertificateFiles, nowMs: number): 
   const isIssuedByTalus = current.subjectAltName?.includes(MEMBER_NAME) ?? false;
   if (!isIssuedByTalus || !needsRenewal(current.toString(), nowMs)) return false;
   const ca = { certificate: await read(tlsCaFile), key: await read(tlsCaKeyFile) };
-  // A clock from before the authority existed is wrong, and would replace a good certificate with an expired one.
+  // A clock that is earlier than the start of the CA's validity must be wrong, and would replace a good
+  // certificate with an expired one.
   if (nowMs < Date.parse(new X509Certificate(ca.certificate).validFrom)) return false;
   const next = await issueCertificate(ca, current.subject.replace(/^CN=/, ''), nowMs);
   const chain = next.certificate + ca.certificate;
-  // One file for both changes at once; two are read again until they fit.
+  // A combined file is replaced atomically. With separate files, the reader retries until the key matches the
+  // certificate.
   if (tlsCertFile === tlsKeyFile) await replaceFile(tlsCertFile, next.key + chain);
   else {
     await replaceFile(tlsKeyFile, next.key);
@@ -41,7 +47,10 @@ export async function renewCertificate(files: CertificateFiles, nowMs: number): 
   return true;
 }
 
-/** Checks the certificate every few seconds; returns a function that ends this. rpc/security/secret-files.ts notices the new content of the files. */
+/**
+ * Checks the certificate periodically, and returns a function that stops the checks.
+ * `rpc/security/secret-files.ts` reloads the renewed files.
+ */
 export function startCertificateRenewal(files: CertificateFiles, env: Env): () => void {
   if (files.tlsCaKeyFile === undefined) return () => {};
   const renew = async (): Promise<void> => void (await renewCertificate(files, env.wallMs()));

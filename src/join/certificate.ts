@@ -1,7 +1,9 @@
 /**
- * Writes an X.509 certificate, which Node can read and sign but not make. It says only what this cluster needs.
+ * Creates X.509 certificates, which Node.js can parse but not generate. They contain only the fields that a
+ * Talus cluster needs.
  *
- * Loaded when one is made, which is at the first start and once in some months: the library takes a tenth of a second.
+ * This module is imported lazily, because its ASN.1 library takes about 100 ms to load and is needed only at
+ * the first start and for a renewal every few months.
  */
 import { createHash, type KeyObject, randomBytes, sign, X509Certificate } from 'node:crypto';
 import { AsnConvert, OctetString } from '@peculiar/asn1-schema';
@@ -36,7 +38,7 @@ import {
 export interface CertificateOptions {
   readonly subject: string;
   readonly subjectKey: KeyObject;
-  /** Undefined: it signs itself, and others. */
+  /** The issuing CA's certificate. If it is undefined, the result is a self-signed CA certificate. */
   readonly ca?: X509Certificate;
   readonly authorityKey: KeyObject;
   readonly dnsName?: string;
@@ -48,7 +50,7 @@ const ECDSA_WITH_SHA256 = '1.2.840.10045.4.3.2';
 const COMMON_NAME = '2.5.4.3';
 const SERIAL_BYTES = 16;
 
-/** In PEM. */
+/** Returns the signed certificate in PEM format. */
 export function createCertificate(options: CertificateOptions): string {
   const { ca, authorityKey: caKey, subjectKey, fromMs, untilMs } = options;
   const subject = createName(options.subject);
@@ -96,13 +98,19 @@ function publicKeyInfo(key: KeyObject): SubjectPublicKeyInfo {
   return AsnConvert.parse(key.export({ type: 'spki', format: 'der' }), SubjectPublicKeyInfo);
 }
 
-/** The SHA-1 of the public key, as RFC 5280 suggests in section 4.2.1.2. It only helps verifiers to find the issuer. */
+/**
+ * Returns the SHA-1 hash of the public key, as suggested in RFC 5280, section 4.2.1.2. It only helps
+ * verifiers find the issuer.
+ */
 function computeKeyId(key: KeyObject): ArrayBuffer {
   const bits = new Uint8Array(publicKeyInfo(key).subjectPublicKey);
   return toArrayBuffer(createHash('sha1').update(bits).digest());
 }
 
-/** The identifier that the authority's certificate states. Authorities of older releases state none. */
+/**
+ * Returns the subject key identifier of the CA certificate. CAs created by older releases have none, so it is
+ * computed for them.
+ */
 function caKeyId(ca: X509Certificate): ArrayBuffer {
   const { extensions } = AsnConvert.parse(ca.raw, Certificate).tbsCertificate;
   const extension = extensions?.find(({ extnID }) => extnID === id_ce_subjectKeyIdentifier);
@@ -115,12 +123,12 @@ function createName(commonName: string): Name {
   return new Name([new RelativeDistinguishedName([new AttributeTypeAndValue({ type: COMMON_NAME, value })])]);
 }
 
-/** The authority's name exactly as its certificate encodes it: verifiers compare the bytes. */
+/** Returns the CA's name exactly as its certificate encodes it, because verifiers compare the bytes. */
 function parseSubject(ca: X509Certificate): Name {
   return AsnConvert.parse(ca.raw, Certificate).tbsCertificate.subject;
 }
 
-/** A positive number whose first byte isn't zero, as DER wants it. */
+/** Returns a random serial number that is positive and has no leading zero byte, as DER requires. */
 function randomSerialNumber(): Buffer {
   const bytes = randomBytes(SERIAL_BYTES);
   bytes[0] = (bytes[0]! & 0x3f) | 0x40;

@@ -1,8 +1,9 @@
 /**
- * The new machine's side of joining a cluster.
+ * The client side of `talus join`: adds a new node to an existing cluster by using a join token.
  *
- * Two connections. The first reads the other side's certificates and sends nothing; only where one of them bears the ticket's mark, the second one
- * trusts that authority, and shows the ticket.
+ * Joining takes two connections. The first only reads the server's certificate chain. If one of the
+ * certificates matches the CA fingerprint in the token, the second connection trusts that CA and presents the
+ * token's secret. The secret is therefore never sent to an unverified server.
  */
 import { X509Certificate } from 'node:crypto';
 import { connect, type DetailedPeerCertificate, type TLSSocket } from 'node:tls';
@@ -15,15 +16,15 @@ import type { JoinToken } from './join-token.js';
 import { type JoinRequest, type JoinResponse, joinService } from './join-wire.js';
 
 export interface JoinResult extends JoinResponse {
-  /** `host:port` of the manager that has answered. */
+  /** The `host:port` of the placement manager that responded. */
   readonly manager: string;
-  /** This machine's address on the network that leads to the cluster. */
+  /** This machine's address on the network through which it reaches the cluster. */
   readonly ownAddress: string;
 }
 
 const TIMEOUT_MS = 5000;
 
-/** Rejects with one line that says what to do. */
+/** Tries each address until one accepts the join. Rejects with a one-line error for the operator. */
 export async function joinCluster(
   joinToken: JoinToken,
   addresses: readonly string[],
@@ -42,7 +43,10 @@ export async function joinCluster(
   throw new Error(`cannot reach any node of the cluster: ${failures.join('; ')}`);
 }
 
-/** The cluster's refusal of a ticket or a name. Other machines of it would answer the same. */
+/**
+ * The cluster rejected the join token or the node name. Its other nodes would do the same, so they are not
+ * tried.
+ */
 class JoinRejected extends Error {}
 
 async function joinAt(
@@ -84,12 +88,12 @@ function securityTrustingCa(ca: Buffer): CallerSecurity {
 }
 
 interface ServerProbe {
-  /** DER, from the server's own to the root of its chain. */
+  /** The certificate chain in DER format, from the server's own certificate to the root. */
   readonly certificates: readonly Buffer[];
   readonly ownAddress: string;
 }
 
-/** Reads the server's certificates. Sends nothing but the TLS handshake. */
+/** Fetches the server's certificate chain. Sends nothing but the TLS handshake. */
 function fetchCertificates(address: string): Promise<ServerProbe> {
   const at = address.lastIndexOf(':');
   const host = address.slice(0, at).replace(/^\[(.*)\]$/, '$1');

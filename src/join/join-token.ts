@@ -1,10 +1,13 @@
 /**
- * A ticket: what a new machine needs to find the cluster, to know it from others, and to be let in.
+ * The join token: a string that lets a new node find a cluster, verify the cluster's identity, and prove that
+ * it may join (as in kubeadm). `talus init` and `talus ticket` print one, and `talus join` uses it.
  *
- *   t1_  base64url of: mark of the authority (16 bytes) | end, in minutes since 1970 (4) | proof (16) | addresses, with commas | checksum (4)
+ * A token is `t1_` followed by the base64url encoding of: CA fingerprint (16 bytes), expiry in minutes since
+ * 1970 (4 bytes), MAC (16 bytes), comma-separated addresses, and checksum (4 bytes).
  *
- * The proof is a hash of the end under a secret that all nodes have (certificate-authority.ts): so each of them can make and check tickets, nothing has to
- * be kept, and a ticket serves for any number of machines until it ends.
+ * The MAC is an HMAC of the expiry, keyed with a secret that every node derives from the CA key
+ * (`certificate-authority.ts`). Any node can therefore create and validate tokens without storing anything,
+ * and one token can be used by any number of nodes until it expires.
  */
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
 import { ADDRESS_PATTERN } from '../runtime/config-parsing.js';
@@ -16,10 +19,11 @@ import {
 } from './certificate-authority.js';
 
 export interface JoinToken {
+  /** The fingerprint of the cluster's CA certificate. */
   readonly fingerprint: Buffer;
-  /** The part that is sent to the cluster: end and proof. */
+  /** The part of the token that is sent to the cluster: the expiry and the MAC. */
   readonly secret: Buffer;
-  /** `host:port` of managers. */
+  /** The `host:port` addresses of the cluster's placement managers. */
   readonly addresses: readonly string[];
 }
 
@@ -46,7 +50,7 @@ export function createJoinToken(
   return PREFIX + Buffer.concat([content, computeChecksum(content)]).toString('base64url');
 }
 
-/** Throws an error of one line when the text is not a complete ticket. */
+/** Parses a join token. Throws a one-line error if it is incomplete or malformed. */
 export function parseJoinToken(text: string): JoinToken {
   const bytes = Buffer.from(text.slice(PREFIX.length), 'base64url');
   const content = bytes.subarray(0, -CHECKSUM_BYTES);
@@ -70,7 +74,7 @@ export function parseJoinToken(text: string): JoinToken {
   };
 }
 
-/** Why a shown secret is refused; undefined: it is valid. */
+/** Returns the reason for rejecting the secret that a joining node presented, or undefined if it is valid. */
 export function validateJoinSecret(secret: Buffer, caKey: string, nowMs: number): string | undefined {
   const expiry = secret.subarray(0, EXPIRY_BYTES);
   const mac = secret.subarray(EXPIRY_BYTES);

@@ -1,4 +1,7 @@
-/** talus.join.v1.JoinService as both ends see it: how a new machine comes into a cluster. */
+/**
+ * The messages and the service definition of talus.join.v1.JoinService, through which a new node joins a
+ * cluster.
+ */
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import { loadProto, serviceDefinition } from '../rpc/grpc/proto.js';
 
@@ -6,7 +9,7 @@ export interface JoinRequest {
   readonly secret: Buffer;
   readonly name: string;
   readonly isNameChosen: boolean;
-  /** The address and the RESP port of the new node. Earlier versions send neither. */
+  /** The address and the RESP port of the new node. Earlier releases send neither. */
   readonly host?: string;
   readonly port?: number;
 }
@@ -17,6 +20,7 @@ export interface JoinResponse {
   readonly authorityCertificate: string;
   readonly authorityKey: string;
   readonly managers: readonly string[];
+  /** True if the cluster uses the built-in placement manager, which runs inside the nodes. */
   readonly nodesCarryManager: boolean;
 }
 

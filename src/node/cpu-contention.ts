@@ -1,18 +1,23 @@
 /**
- * The factor by which the event loop's work takes longer than its processor time, because the processor is shared: more nodes than cores, a
- * container's quota, neighbours of a virtual machine.
+ * Measures CPU contention: the ratio of the event loop's busy time to the CPU time that the process actually
+ * got. The ratio exceeds 1 when the CPU is shared, for example with more nodes than cores, a container CPU
+ * quota, or other virtual machines on the host.
  *
- * A node multiplies the silence that it announces for a long command by this factor. Otherwise peers would take a starved node for dead.
+ * Before a long-running command, a node tells its peers how long it will send no heartbeats, and multiplies
+ * that estimate by this factor. Otherwise peers would consider a CPU-starved node dead.
  */
 import type { ProcessStats } from './stats/process-stats.js';
 
 type CpuStats = Pick<ProcessStats, 'loop' | 'cpu'>;
 
-/** Least busy time from which a new factor is computed. */
+/** Minimum event-loop busy time needed to compute a new factor. */
 const BUSY_MS_MIN = 100;
 const CONTENTION_FACTOR_MAX = 20;
 
-/** Returns a function that gives the factor since its last measurement, or the previous factor if there was too little work since. */
+/**
+ * Returns a function that measures the contention factor since the previous measurement. If the event loop
+ * was barely busy since then, the function returns the previous factor.
+ */
 export function createCpuContentionMeter(stats: CpuStats): () => number {
   let factor = 1;
   let previous = sampleTimes(stats);
@@ -20,7 +25,8 @@ export function createCpuContentionMeter(stats: CpuStats): () => number {
     const current = sampleTimes(stats);
     const busyMs = current.busyMs - previous.busyMs;
     if (busyMs < BUSY_MS_MIN) return factor;
-    // Processor time includes other threads and may exceed the loop's busy time, hence the floor of 1.
+    // CPU time includes other threads and may exceed the event loop's busy time, so the factor is clamped to
+    // at least 1.
     factor = Math.min(
       CONTENTION_FACTOR_MAX,
       Math.max(1, busyMs / Math.max(1, current.cpuMs - previous.cpuMs)),

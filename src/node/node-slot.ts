@@ -1,4 +1,4 @@
-/** A replica of the node: a Slot whose replies are Redis'. */
+/** A slot replica on this node: a `Slot` whose commands return Redis replies. */
 import type { Reply } from '../resp/reply.js';
 import type { Slot } from '../slot/slot.js';
 

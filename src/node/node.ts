@@ -1,9 +1,12 @@
 /**
- * A node: creates its parts and connects them. No other file knows all of them.
+ * The composition root of a Talus node: creates all components of the node and wires them together. No other
+ * file depends on all of them.
  *
- * Clock, disk, network and randomness come in through NodeWorld, so that a whole node runs in the simulator as it runs in a process. A node
- * opens its disk, gets an identity from PM (saved before anything else happens), connects to its peers, and follows the topology. The topology is
- * saved too: a node that has an identity serves without PM.
+ * The clock, disk, network and random source are injected through `NodeRuntime`, so the same node runs in the
+ * simulator and in a real process. At startup a node opens its data directory, obtains an identity from the
+ * placement manager (PM) and persists it before doing anything else, connects to its peers, and applies the
+ * cluster topology. The topology is persisted too, so a node that has an identity can serve clients while PM
+ * is down.
  */
 
 import type { PlacementClient, Topology } from '../cluster/topology.js';
@@ -75,7 +78,10 @@ import { DistTxnManager } from './txn/dist-txn-manager.js';
 
 export type { Identity };
 
-/** Wraps the observer, so that the manager's replica also learns of applied entries and installed snapshots. */
+/**
+ * Wraps `observer` so that the replica of PM's metadata slot is also notified of applied entries and
+ * installed snapshots.
+ */
 function withManagerNotifications(observer: NodeObserver, manager: () => ManagerReplica): NodeObserver {
   return {
     ...observer,
@@ -90,6 +96,10 @@ function withManagerNotifications(observer: NodeObserver, manager: () => Manager
   };
 }
 
+/**
+ * A running node: its storage, its slot replicas, request routing, and the connections to its peers and to
+ * PM.
+ */
 export class Node implements SessionDeps {
   readonly router: Router;
   readonly leaders: LeaderCache;
@@ -98,17 +108,20 @@ export class Node implements SessionDeps {
   readonly pubsub: PubSub;
   readonly checker: ConsistencyChecker;
   readonly clusterClock: ClusterClock;
-  /** The placement manager's slot, for the manager that this node carries. */
+  /** Gives the built-in PM on this node access to the slot that stores PM's metadata. */
   readonly manager: ManagerReplica;
   readonly health: HealthMonitor;
   readonly users = new Users(this);
-  /** A random id of this start of the node; not a member's incarnation. */
+  /**
+   * A random id that is generated each time the node starts. It is unrelated to the incarnation of a Raft
+   * member.
+   */
   readonly incarnation: string;
   readonly scripts = new ScriptManager(() => new SessionQueue(this.router, `${this.incarnation}:scripts`));
   private identity: Identity | undefined;
   private readonly routing = new RoutingTopology();
   private pendingAdoption: Promise<void> = Promise.resolve();
-  /** The newest topology received. It is adopted once the previous one is on disk. */
+  /** The newest topology received from PM. It is adopted after the previous topology has been persisted. */
   private newestTopology = TopologyView.empty.topology;
   private transport: PeerTransport | undefined;
   private outbox: Outbox | undefined;
@@ -121,7 +134,7 @@ export class Node implements SessionDeps {
   private readonly nodeHeartbeat: NodeHeartbeat;
   private readonly heartbeats: HeartbeatContent;
   private readonly receivers: Receivers;
-  /** Whether the session with the placement manager is up. */
+  /** Whether the session with PM is established. */
   placementUp = false;
   stopping = false;
   readonly readiness = new Readiness(this);
@@ -145,7 +158,7 @@ export class Node implements SessionDeps {
     this.writeWithRetry = createRetryingWriter(env, () => this.closed);
     this.topologyFile = new TopologyFile(runtime.files);
     this.incarnation = env.random.u32().toString(36) + env.random.u32().toString(36);
-    // Nothing can be sent before there are peers.
+    // Sends fail until the node has an identity and has created its transport.
     const peerSender: Pick<PeerTransport, 'send' | 'unsentBytes'> = {
       send: (to, name, bytes) => this.transport?.send(to, name, bytes) ?? false,
       unsentBytes: (to, name) => this.transport?.unsentBytes(to, name) ?? 0,
@@ -200,7 +213,8 @@ export class Node implements SessionDeps {
   private createLeaders({ env }: NodeRuntime): LeaderCache {
     return new LeaderCache(env, {
       membersOf: (groupId) => this.members(groupId),
-      // This node's own replica is asked like the others: in a group of one it is the only one that knows.
+      // Query the local replica like any other member. In a single-member group, no other replica knows the
+      // leader.
       queryLeader: (nodeId, groupId, onReply) => {
         if (nodeId === this.nodeId) onReply(this.replicas.leadership(groupId));
         else this.forwarder.queryLeader(nodeId, groupId, onReply);
@@ -221,7 +235,9 @@ export class Node implements SessionDeps {
     });
   }
 
-  /** Opens the node's data and starts all parts. Rejects with a message for the operator. */
+  /**
+   * Opens the node's data and starts all components. If that fails, rejects with a message for the operator.
+   */
   static async open(
     runtime: NodeRuntime,
     settings: NodeSettings,
@@ -309,7 +325,10 @@ export class Node implements SessionDeps {
     return this.identity?.clusterId ?? '';
   }
 
-  /** The topology by which requests are routed. It may include splits and merges that PM has not published yet. */
+  /**
+   * Returns the topology used to route requests. It may include completed splits and merges that PM has not
+   * published yet.
+   */
   topology(): TopologyView {
     return this.routing.view;
   }
@@ -334,24 +353,29 @@ export class Node implements SessionDeps {
     return this.runtime.env.monotonicMs();
   }
 
-  /** A new client connection's handler. */
+  /** Creates the request handler for a new client connection. */
   openSession(connection: Connection, port: Port): RequestHandler {
     return new ClientSession(this, connection, port);
   }
 
-  /** Hands leaderships over to other nodes, for at most `timeoutMs`. */
+  /** Marks the node as stopping and transfers its leaderships to other nodes. Gives up after `timeoutMs`. */
   async transferLeaderships(timeoutMs: number): Promise<void> {
     this.stopping = true;
-    // Announce the stop at once, or other stopping nodes would hand their leaderships over to this one.
+    // Announce the shutdown immediately. Otherwise other nodes that are shutting down could transfer their
+    // leaderships to this node.
     this.sendHeartbeat();
-    // PM would give leaderships to a node that has none, but not to one that has closed its session.
+    // Close the session first. PM moves leaderships to a node that has none, unless that node has closed its
+    // session.
     await this.placement?.close();
     const { replicas, nodeHeartbeat, runtime } = this;
     const desired = (groupId: number) => this.topologyView.desired(groupId);
     await drainLeaderships({ env: runtime.env, replicas, nodeHeartbeat, desired }, timeoutMs);
   }
 
-  /** Stops everything and closes the disk; nothing acknowledged depends on this. */
+  /**
+   * Stops all components and closes the storage. Acknowledged writes are durable whether or not this method
+   * runs.
+   */
   async close(): Promise<void> {
     this.stopping = true;
     this.closed = true;
@@ -368,7 +392,8 @@ export class Node implements SessionDeps {
     this.scheduler.close();
     this.replicas.splitMergeApplier.close();
     await this.snapshots.close();
-    // A last checkpoint spares the next start a replay. It must come before the slots close, which can't be checkpointed afterwards.
+    // A final checkpoint avoids replaying the log at the next startup. It must run before the slots close,
+    // because a closed slot cannot be checkpointed.
     await this.checkpointer.runRound();
     await this.checkpointer.close();
     for (const slot of this.replicas.all) slot.close();
@@ -378,7 +403,7 @@ export class Node implements SessionDeps {
     await this.topologyFile.close();
   }
 
-  /** Finishes what a crash has interrupted, and starts all parts. */
+  /** Completes any snapshot installation that a crash interrupted, then starts all components. */
   private async recover(recovery: OpenedBinlog, states: StoredStates): Promise<void> {
     if (recovery.replicasMayBeMissing) this.replicas.unidentified.suspectLoss(recovery.corruption[0]!);
     const stored = await finishInstalls(this.engine, states, recovery.replicas.values());
@@ -453,7 +478,10 @@ export class Node implements SessionDeps {
     this.outbox = new Outbox(transport, this.receivers.codec);
   }
 
-  /** Starts a new placement manager here from `topology`, after the former one's metadata was lost or moved. Rejects unless the epoch is newer. */
+  /**
+   * Initializes a new built-in PM on this node from `topology`, after the previous PM's metadata was lost or
+   * migrated. Rejects unless `topology` has a newer epoch than the node's.
+   */
   async initializeManager(topology: Topology): Promise<void> {
     const { clusterId, epoch } = topology;
     if (clusterId !== this.clusterId)
@@ -467,8 +495,9 @@ export class Node implements SessionDeps {
   }
 
   /**
-   * Saves a topology and then follows it, one at a time: a node must not act on a topology that it would not know after a restart. Of those
-   * that come meanwhile only the newest is saved.
+   * Persists a topology and then applies it. The order matters: a node must not act on a topology that it
+   * would forget in a restart. Topologies are adopted one at a time, and if several arrive in the meantime,
+   * only the newest is adopted.
    */
   private adopt(topology: Topology): Promise<void> {
     if (topology.epoch > this.newestTopology.epoch) this.newestTopology = topology;
@@ -514,7 +543,8 @@ export class Node implements SessionDeps {
     try {
       dispatchPeerMessage(this.receivers, from, stream, message);
     } catch (error) {
-      // Invalid messages of a peer are ignored; a broken invariant of our own stops the process.
+      // A malformed message from a peer is logged and dropped. Any other error is a local bug and stops the
+      // process.
       if ((error as Error).name !== 'FormatError') return this.runtime.fatal(error);
       this.runtime.env.log.error('malformed message from a peer', { from, lane: stream, why: String(error) });
     }
@@ -531,7 +561,7 @@ export class Node implements SessionDeps {
     this.notifyManagerReachability(peer, false);
   }
 
-  /** Tells the placement client that a peer which carries the manager has failed or is back. */
+  /** Notifies the placement client that a peer which runs the built-in PM has gone down or come back. */
   private notifyManagerReachability(peer: NodeId, isDown: boolean): void {
     const address = this.manager.groupId === undefined ? undefined : this.topologyView.managerAddress(peer);
     if (address !== undefined) this.placement?.onPmNodeLivenessChanged?.(address, isDown);
@@ -542,7 +572,10 @@ export class Node implements SessionDeps {
     this.clusterClock.tick();
   }
 
-  /** Sends a heartbeat to every peer. `busyMs` announces a long command, during which no heartbeat follows. */
+  /**
+   * Sends a heartbeat to every peer. `busyMs` announces a long-running command, during which this node will
+   * send no heartbeats.
+   */
   sendHeartbeat(busyMs = 0): void {
     const heartbeat = this.heartbeats.encodeNext(this.stopping, busyMs);
     for (const { nodeId } of this.topologyView.topology.nodes) {
@@ -558,7 +591,7 @@ export class Node implements SessionDeps {
     this.reporter.soon();
   }
 
-  /** Nodes that have a replica of the group, or will have one soon. */
+  /** Returns the ids of the nodes that have a replica of the group or are about to get one. */
   members(groupId: number): readonly number[] {
     const configuration = this.replicas.get(groupId)?.status.configuration;
     const location = this.topologyView.locate(groupId) ?? this.topology().locate(groupId);

@@ -1,6 +1,7 @@
 /**
- * Ties a running process to its node id, whatever its address and whichever copy of the data directory it runs on: the number of this start,
- * the detection of rollbacks, and the discovery of peers that have moved.
+ * Node presence: ties a running process to its node id, even if the node's address has changed or its data
+ * directory was copied. It maintains the boot counter, detects a data directory that was rolled back, and
+ * discovers peers whose addresses have changed. `node/process.ts` creates it before it opens the node.
  */
 import type { Boot } from '../cluster/topology.js';
 import {
@@ -29,7 +30,7 @@ export interface PresenceDeps {
   readonly config: NodeConfig;
   readonly env: Env;
   readonly security: Security;
-  /** Undefined while the node is being opened. */
+  /** Returns the node, or undefined while the node is still being opened. */
   node(): Node | undefined;
   placement(): GrpcPlacementClient | undefined;
 }
@@ -51,7 +52,10 @@ export class Presence {
     this.timer = every(deps.env, TICK_INTERVAL_MS, () => this.tick());
   }
 
-  /** Gives this start its number. `last` is the previous start with this data directory. */
+  /**
+   * Increments the boot counter and records this boot. `previousBoot` is the last boot that used this data
+   * directory.
+   */
   static async start(deps: PresenceDeps, previousBoot: Boot | undefined): Promise<Presence> {
     const { config, env } = deps;
     const files = nodeFiles(config.dataDir);
@@ -65,10 +69,10 @@ export class Presence {
     return new Presence(deps, boot, history, guard);
   }
 
-  /** Serves the address service on the peer port and the manager port. */
+  /** Handles address exchange requests, on both the peer port and the manager port. */
   readonly exchangeAddresses: ExchangeHandler = (request) => this.discovery?.handle(request);
 
-  /** Creates the transport, and starts to look for peers that it can't reach. */
+  /** Creates the peer transport and starts discovering the addresses of peers that it cannot reach. */
   connect(
     identity: Identity,
     limits: Partial<TransportLimits>,
@@ -104,7 +108,10 @@ export class Presence {
     return transport;
   }
 
-  /** The manager address that a node has announced since the topology recorded its start `storedBoot`, if any. */
+  /**
+   * Returns the PM address that a node has announced since `storedBoot`, the boot recorded for that node in
+   * the topology. Returns undefined if there is none.
+   */
   announcedManagerAddress(nodeId: number, storedBoot: Boot | undefined): string | undefined {
     const { config } = this.deps;
     if (nodeId === this.nodeId) return config.manager ? ownManagerAddress(config) : undefined;
@@ -112,7 +119,7 @@ export class Presence {
     return location?.managerPort ? managerAddress(location) : undefined;
   }
 
-  /** The options of the placement client that say where managers may be, and what to report about this start. */
+  /** Returns the placement client options that list possible PM addresses and describe this boot. */
   placementOptions(): Pick<
     PlacementClientOptions,
     'discoveredAddresses' | 'ownManager' | 'boot' | 'rollbackWarning'
@@ -133,7 +140,7 @@ export class Presence {
     };
   }
 
-  /** To be called when the node has closed its data. */
+  /** Records a clean shutdown. Must be called after the node has closed its data. */
   async close(): Promise<void> {
     this.timer.cancel();
     this.discovery?.close();
@@ -146,7 +153,7 @@ export class Presence {
     const { records } = node.binlog.stats;
     void this.history.tick(records !== this.recordsWritten);
     this.recordsWritten = records;
-    // A manager without a leader may serve an old topology.
+    // Wait until the built-in PM has a leader, because a PM without a leader may serve a stale topology.
     const { groupId, leaderAddress } = node.manager;
     if (node.placementUp && (groupId === undefined || leaderAddress !== undefined))
       void this.rollbackGuard.releaseIfCaughtUp();

@@ -1,5 +1,6 @@
 /**
- * A node process: the real sockets, disk and peers around a Node, and how it starts and stops.
+ * The node process: runs a `Node` with real sockets, disk and peer connections, and implements startup and
+ * graceful shutdown.
  */
 import type { TlsOptions } from 'node:tls';
 import type { MetadataSlot } from '../cluster/metadata-slot.js';
@@ -72,11 +73,11 @@ import { SpanExporter } from './stats/span-exporter.js';
 import { createSystemStats } from './stats/system-stats.js';
 import { readTopology } from './topology/topology-file.js';
 
-/** How long a stopping node tries to hand its leaderships over. */
+/** How long a node that is shutting down tries to transfer its leaderships. */
 const LEADERSHIP_TRANSFER_TIMEOUT_MS = 2000;
 const DRAIN_POLL_MS = 50;
 
-/** The parts of a node that a manager inside it uses. */
+/** The components of a node that the built-in placement manager (PM) uses. */
 export interface BuiltInManagerDeps {
   readonly slot: MetadataSlot;
   readonly env: Env;
@@ -90,10 +91,13 @@ export interface BuiltInManagerDeps {
   readonly rollbackWarning: (nodeId: number) => string;
 }
 
-/** Starts the manager; resolves when its ports are open. */
+/** Starts the built-in PM. Resolves when its ports are open. */
 export type StartManager = (node: BuiltInManagerDeps) => Promise<{ close(): Promise<void> }>;
 
-/** Runs until SIGTERM or SIGINT. Rejects with one line when it cannot start. `notes`: warnings about the configuration, for the log. */
+/**
+ * Runs a node until the process receives SIGTERM or SIGINT. Rejects with a one-line message if the node
+ * cannot start. `notes` are configuration warnings to log.
+ */
 export async function runNode(
   config: NodeConfig,
   notes: readonly string[] = [],
@@ -111,10 +115,12 @@ export async function runNode(
   for (const note of [...notes, ...(await bootstrapWarnings(config))]) env.log.warn(note);
   logConfigWarnings(config, env);
   const fatal = (error: unknown): void => {
-    // A write that waits for disk space throws this only when the process stops. Its data is in the binlog, or was not acknowledged.
+    // A write that is waiting for disk space throws `DiskFull` only during shutdown. Its data is either in
+    // the binlog or was never acknowledged.
     if (error instanceof DiskFull)
       return env.log.warn('shut down while a write was waiting for free disk space', {});
-    // Everything acknowledged is on disk; to go on with a broken invariant could lose it.
+    // All acknowledged writes are on disk. Exit now, because continuing with a broken invariant could lose
+    // them.
     if (isCorruption(error)) markEngineSuspect(config.dataDir);
     directory.log.error('fatal', { why: error instanceof Error ? error.stack : String(error) });
     process.stderr.write(
@@ -138,6 +144,7 @@ export async function runNode(
   await directory.close();
 }
 
+/** Returns the node's storage on the real file system and LevelDB, as opposed to the simulator's. */
 export function realDisk({ dataDir, poolBytes }: NodeConfig): NodeDisk {
   const options = { openFilesMax: openTablesMax(poolBytes), writeBufferBytes: writeBufferBytes(poolBytes) };
   return {
@@ -160,7 +167,7 @@ class NodeProcess {
   private peers: PeerServer | undefined;
   private transport: GrpcTransport | undefined;
   private placement: GrpcPlacementClient | undefined;
-  /** The placement manager, if it runs inside this node. */
+  /** The built-in PM, if this node runs one. */
   private manager: Awaited<ReturnType<StartManager>> | undefined;
   private presence!: Presence;
   private activity!: ActivityReader;
@@ -184,7 +191,7 @@ class NodeProcess {
     this.startedAtMs = env.monotonicMs();
   }
 
-  /** Starts the node. `last`: the previous start with this data folder. */
+  /** Starts the node. `previousBoot` is the last boot that used this data directory. */
   async start(previousBoot: Boot | undefined): Promise<void> {
     const { config, env } = this;
     const stats = this.stats();
@@ -242,20 +249,25 @@ class NodeProcess {
     env.log.info('listening on all ports', this.ports);
   }
 
-  /** Stops the node: it reports that it is not ready, hands leaderships over, gives clients time to leave, and closes everything. */
+  /**
+   * Shuts down gracefully: reports the node as not ready, transfers its leaderships, gives clients time to
+   * disconnect, and closes all components.
+   */
   async stop(): Promise<void> {
-    // Stay open this long even without connections: a load balancer sends new clients until it next calls /readyz.
+    // Keep listening for this long even without connections, because a load balancer keeps sending new
+    // clients until it next polls /readyz.
     const noticeEndMs = this.env.monotonicMs() + this.config.drainNoticeMs;
     await this.node.transferLeaderships(LEADERSHIP_TRANSFER_TIMEOUT_MS);
     const deadlineMs = this.env.monotonicMs() + this.config.drainTimeoutMs;
     const shouldKeepServing = (nowMs: number): boolean =>
       nowMs < noticeEndMs || (this.connections() > 0 && nowMs < deadlineMs);
     while (shouldKeepServing(this.env.monotonicMs())) {
-      // Again, because an election or an earlier order may have made this node a leader once more.
+      // Transfer again, because an election or an earlier transfer order may have made this node a leader in
+      // the meantime.
       await this.node.transferLeaderships(DRAIN_POLL_MS);
       await pause(this.env, DRAIN_POLL_MS);
     }
-    // Connections are closed without a reply, like in Redis: clients connect to another node.
+    // As in Redis, connections are closed without a reply. Clients then reconnect to another node.
     const stopped = Promise.all(this.servers.map((server) => server.stop(1000)));
     this.node.router.forwarder.blocked.disconnectAll();
     await stopped;
@@ -323,7 +335,10 @@ class NodeProcess {
     return new SpanExporter(this.env, { endpoint, perThousand, nodeName: name });
   }
 
-  /** Wraps the engine, so that on a full disk it waits for room and is then reopened. `replaceEngine` replaces it once; later it only reopens. */
+  /**
+   * Wraps the engine so that, when the disk is full, it waits for free space and then reopens.
+   * `replaceEngine` replaces the engine only the first time; later attempts reopen the replacement.
+   */
   private createEngineOpener(): EngineOpener {
     const { config, disk, env } = this;
     const directory = disk.engine(env, this.fatal);
@@ -405,7 +420,8 @@ class NodeProcess {
   }
 
   private openSession(connection: Connection, kind: Port): RequestHandler {
-    // EarlyHost stands in only until the node is open: later sessions use the node directly.
+    // `StartupSessionDeps` is a substitute for the node during startup. Sessions that start later use the
+    // node directly.
     const clientSession = new ClientSession(this.sessionDeps.node ?? this.sessionDeps, connection, kind);
     const session = this.node?.router.tracer?.wrapSession(clientSession) ?? clientSession;
     const isRemote = !isLoopback(connection.remoteAddress.replace(/:\d+$/, ''));

@@ -1,4 +1,7 @@
-/** The interfaces between a node and its environment, and to its observers. */
+/**
+ * The interfaces through which a node performs I/O and notifies observers. `node/process.ts` implements them
+ * for a real process, and the simulator replaces them with fakes.
+ */
 import type { Boot, PlacementClient } from '../cluster/topology.js';
 import type { PeerTransport } from '../rpc/transport/transport.js';
 import type { Env } from '../runtime/env.js';
@@ -10,29 +13,37 @@ import type { RollbackGuard } from './identity/rollback-guard.js';
 import type { NodeSlot } from './node-slot.js';
 import type { TraceSink } from './trace-sink.js';
 
-/** A node's environment: the five seams that the simulator replaces, and the handler of fatal errors. */
+/**
+ * Everything that a node needs from its environment: the clock and random source, files, the storage engine,
+ * peer connections, the placement manager (PM), and a handler for fatal errors.
+ */
 export interface NodeRuntime {
   readonly env: Env;
   readonly files: Files;
-  /** What operators call the node. */
+  /** The node's name, as shown to operators. */
   readonly name?: string;
   openEngine(): Promise<Engine>;
-  /** Puts a damaged engine aside, and opens an empty one. */
+  /** Moves a corrupt engine to a quarantine directory and opens an empty one. */
   replaceEngine?(): Promise<Engine>;
-  /** Opens the streams to and from the peers, under this identity. Called once. */
+  /** Opens the streams to and from the peers, using this identity. Called once. */
   connectPeers(identity: Identity): Promise<PeerTransport>;
-  /** Creates the client of PM. `registrationKey` is already on disk. */
+  /** Creates the PM client. `registrationKey` has already been persisted. */
   placement(registrationKey: string, identity: Identity | undefined): PlacementClient;
-  /** Tests whether a TCP port of another node accepts connections. Without it, no ports are probed. */
+  /** Tests whether a TCP port on another node accepts connections. If this is absent, no ports are probed. */
   canConnect?(host: string, port: number): Promise<boolean>;
-  /** The manager address that a node has announced, if it is at least as new as the topology's, which has the start `storedBoot`. */
+  /**
+   * Returns the PM address that a node has announced, if the announcement is at least as recent as
+   * `storedBoot`, the node's boot in the topology.
+   */
   announcedManagerAddress?(nodeId: number, storedBoot: Boot | undefined): string | undefined;
   readonly rollbackGuard?: RollbackGuard;
-  /** Where spans of requests go; without it nothing is traced. */
+  /** The destination for trace spans. If this is absent, tracing is disabled. */
   readonly traces?: TraceSink | undefined;
-  /** The factor by which lack of processor time slows the node's work (cpu-contention.ts); 1 by default. */
+  /**
+   * Returns the factor by which CPU contention slows down the node (`node/cpu-contention.ts`). Defaults to 1.
+   */
   cpuContention?(): number;
-  /** Stops the process. The node must not go on working after this call. */
+  /** Stops the process. The node must not do any more work after this call. */
   fatal(error: unknown): void;
 }
 

@@ -1,5 +1,6 @@
 /**
- * Checks of the machine before a node process writes anything: its ports are free, and no other process has its engine open.
+ * Startup checks that run before a node process writes anything: its ports must be free, and no other process
+ * may have its storage engine open.
  */
 import { join } from 'node:path';
 import { requireFreePort } from '../rpc/net/port-check.js';
@@ -13,7 +14,7 @@ export async function requirePorts(config: NodeConfig): Promise<void> {
   await requireFreePorts(config);
 }
 
-/** All ports that the node listens on, by what messages call them. */
+/** Returns all ports that the node listens on, keyed by the name used for each in error messages. */
 export function namedPorts(config: NodeConfig): Readonly<Record<string, number>> {
   const { manager, managerPort, managerHttpPort = managerPort + 1 } = config;
   const { resp, cluster, peer, http } = resolvePorts(config);
@@ -26,7 +27,10 @@ export function namedPorts(config: NodeConfig): Readonly<Record<string, number>>
   };
 }
 
-/** Rejects when a port is taken, also by another one of the node's own listeners. */
+/**
+ * Rejects if a port is already in use, or if two of the node's own listeners are configured with the same
+ * port.
+ */
 export async function requireFreePorts(config: NodeConfig): Promise<void> {
   const names = new Map<number, string>();
   for (const [name, port] of Object.entries(namedPorts(config))) {
@@ -38,8 +42,9 @@ export async function requireFreePorts(config: NodeConfig): Promise<void> {
 }
 
 /**
- * Rejects when another process has the engine open: its writes would look like damage. That process may run in another container with the same
- * volume, so that neither its sockets nor its pid can be seen.
+ * Rejects if another process has the engine open, because that process's writes would look like corruption.
+ * The other process may run in another container that shares the volume, so neither its sockets nor its pid
+ * need be visible here.
  */
 export async function requireUnlockedEngine({ dataDir }: NodeConfig): Promise<void> {
   const engine = join(dataDir, 'engine');

@@ -1,11 +1,11 @@
-/** One step of a traced request, as node/stats/tracer.ts records it. */
+/** An OpenTelemetry span: one step of a traced request, as recorded by `node/stats/tracer.ts`. */
 export interface Span {
-  /** The trace's id, then this span's id. */
+  /** The trace id followed by the span id. */
   readonly context: Buffer;
-  /** The parent span's context; undefined: this span begins the trace. */
+  /** The parent span's context, or undefined for the root span of a trace. */
   readonly parent: Buffer | undefined;
   readonly name: string;
-  /** `server`: the request came from a client or another node. */
+  /** `server` means that the request came from a client or another node. */
   readonly kind: 'server' | 'client' | 'internal';
   /** Wall-clock time, with fractions of a millisecond. */
   readonly startMs: number;
@@ -14,8 +14,9 @@ export interface Span {
   readonly error: string | undefined;
 }
 
+/** The destination for a node's finished spans. */
 export interface TraceSink {
-  /** Number of traced requests in a thousand; may be a fraction. */
+  /** The sampling rate: the number of requests traced per thousand. May be a fraction. */
   readonly perThousand: number;
   addSpan(span: Span): void;
 }

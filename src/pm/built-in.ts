@@ -1,8 +1,9 @@
 /**
- * The manager that a node carries: the server of a PM process (server.ts) on the node's own slot (stores/slot.ts).
+ * The built-in placement manager (PM), which runs inside a data node. It is the same server as a standalone
+ * PM (`pm/server.ts`), but stores its metadata in a Raft-replicated slot (`pm/stores/slot.ts`).
  *
- * Each node of such a cluster has one. It is the leading PM while its node leads the manager's slot. Otherwise it forwards calls to the leading one,
- * and redirects nodes' sessions there.
+ * In such a cluster every node runs a PM. The PM on the node that leads the metadata slot is the PM leader.
+ * The others forward calls to the leader and redirect node sessions to it.
  */
 import type { MetadataSlot } from '../cluster/metadata-slot.js';
 import type { Topology } from '../cluster/topology.js';
@@ -27,26 +28,29 @@ export interface BuiltInPmSettings
   readonly managerHttpPort?: number | undefined;
 }
 
-/** The node that carries the manager, as the manager sees it. */
+/** The services that the built-in PM needs from the node that runs it. */
 export interface BuiltInPmDeps {
   readonly slot: MetadataSlot;
   readonly env: Env;
   readonly security: Security;
-  /** The certificate of the client port, if that uses TLS. The HTTP port shows it: browsers are more likely to trust it than the cluster's own. */
+  /**
+   * The certificate of the client port, if that port uses TLS. The HTTP port presents it, because browsers
+   * are more likely to trust it than the cluster's internal certificate.
+   */
   readonly clientCertificate: (() => ServerCertificate) | undefined;
-  /** The key that the node registers with. */
+  /** The key with which the node registers. */
   readonly registrationKey: string;
-  /** Empty before the node has registered. */
+  /** Returns the cluster id, or an empty string if the node has not registered yet. */
   clusterId(): string;
-  /** The newest topology that the node knows. */
+  /** Returns the latest topology that the node knows. */
   topology(): Topology;
   isReachable(nodeId: number): boolean;
   readonly exchangeAddresses: ExchangeHandler;
-  /** The node's warning about a rollback of its disk, if `nodeId` is its own; else empty. */
+  /** Returns the node's disk rollback warning if `nodeId` is its own id, and an empty string otherwise. */
   readonly rollbackWarning: (nodeId: number) => string;
 }
 
-/** Rejects with a one-line Error when a port can't be opened. */
+/** Starts the built-in PM. Rejects with a one-line error if a port cannot be opened. */
 export async function startBuiltInPm(settings: BuiltInPmSettings, node: BuiltInPmDeps): Promise<Pm> {
   const { slot, env, security, registrationKey } = node;
   const { managerPort: port, managerHttpPort: httpPort } = settings;
@@ -54,7 +58,8 @@ export async function startBuiltInPm(settings: BuiltInPmSettings, node: BuiltInP
   const clusterId = () => node.clusterId();
   const store = new SlotStore(slot, env);
   const advertise = ownManagerAddress(settings);
-  // With `bootstrap`, table default waits for all nodes listed in `pm`. Otherwise one is enough: slots get more copies as machines join.
+  // With `bootstrap`, the default table is created once all nodes listed in `pm` are up. Otherwise one node
+  // is enough, and slots gain replicas as machines join.
   const bootstrapNodes = settings.bootstrap ? new Set(settings.pm).size : 1;
   const config = { ...settings, port, httpPort, advertise, bootstrapNodes };
   const initialState = () =>

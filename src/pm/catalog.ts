@@ -1,13 +1,17 @@
 /**
- * PM's in-memory copy of its metadata. All changes go through `commit`.
+ * The in-memory metadata cache of the placement manager (PM). Every metadata change goes through `commit`,
+ * which uses optimistic concurrency control.
  *
- * Every PM follows the store by a watch; the leading one also writes. A commit compares the cluster record's revision and the
- * leader's key: of two PMs that both believe they lead only one can write, and a change is always made from the newest state.
- * After a conflict or an unknown outcome the store is read back: the write has happened if the cluster record has its `commitId`.
+ * Every PM follows the metadata store through a watch, and the leader also writes to it. Each commit is
+ * conditional on the revisions of the cluster record and of the leader key. As a result, only one of two PMs
+ * that both believe they are the leader can write, and a change is always computed from the latest state.
+ * After a conflict or an unknown outcome, the catalog reads the store back. The write succeeded if the
+ * cluster record has its `commitId`.
  *
- * Commits run one after another. The copy only moves forward, by revision, and keeps answering reads while the store is unreachable. A store that
- * `talus pm move` has marked (pm/migration/migration-state.ts) has no state to read or to change. A damaged store, which lacks one of a table's records, is not
- * changed either; reads are then answered from the last complete state, if there was one.
+ * Commits run one at a time. The cache only moves to higher revisions, and keeps serving reads while the
+ * store is unreachable. A store that `talus pm move` has marked (`pm/migration/migration-state.ts`) can be
+ * neither read nor changed. A corrupt store, in which one of a table's records is missing, cannot be changed
+ * either, but reads are served from the last complete state if there was one.
  */
 
 import type { Env } from '../runtime/env.js';
@@ -40,11 +44,14 @@ import {
 export interface CatalogOptions {
   readonly store: MetadataStore;
   readonly env: Env;
-  /** The compare that proves this PM's leadership; undefined while it doesn't lead. */
+  /**
+   * Returns the fencing comparison that proves this PM's leadership, or undefined if this PM is not the
+   * leader.
+   */
   fence(): StoreCompare | undefined;
-  /** Makes the initial metadata for an empty store. Absent: the store starts with an empty cluster. */
+  /** Builds the initial metadata for an empty store. If absent, the store starts with an empty cluster. */
   readonly initialState?: (() => State) | undefined;
-  /** Called after every change of the state, whichever PM made it. */
+  /** Called after every state change, regardless of which PM made it. */
   onState(state: State): void;
 }
 
@@ -54,9 +61,12 @@ export class Catalog {
   private readonly records = new Map<string, StoreRecord>();
   private revision = 0;
   private current: State | undefined;
-  /** What is wrong with the store's records; undefined if they make a whole state. */
+  /** Describes the corruption in the store's records. Undefined if the records form a complete state. */
   private corruption: string | undefined;
-  /** When this PM was last elected or received moved metadata, on the monotonic clock, and the nodes that were registered then. */
+  /**
+   * The monotonic time at which this PM was last elected or received migrated metadata, and the nodes that
+   * were registered at that time.
+   */
   leadershipStart: { readonly atMs: number; readonly nodeIds: readonly number[] } | undefined;
   private commitQueue: Promise<unknown> = Promise.resolve();
   private readonly watch: Watch;
@@ -68,17 +78,20 @@ export class Catalog {
     });
   }
 
-  /** Undefined until the store was reached and some PM has led once, and while the store is marked by `talus pm move`. */
+  /**
+   * The current metadata. Undefined until the store has been read and some PM has initialized it, and while
+   * the store is marked by `talus pm move`.
+   */
   get state(): State | undefined {
     return this.current?.cluster.move === undefined ? this.current : undefined;
   }
 
-  /** Like `state`, but also while the store is marked by `talus pm move`. */
+  /** Like `state`, but also available while the store is marked by `talus pm move`. */
   get storedState(): State | undefined {
     return this.current;
   }
 
-  /** The state, or UNAVAILABLE with the reason why there is none. */
+  /** Returns the current metadata. Throws `UNAVAILABLE` with the reason if there is none. */
   requireState(): State {
     this.rejectIfMigrating();
     if (this.current !== undefined) return this.current;
@@ -90,7 +103,10 @@ export class Catalog {
     this.watch.close();
   }
 
-  /** Called on election: reads all that earlier leaders wrote, and writes the initial metadata if the store has none. */
+  /**
+   * Reads everything that previous leaders wrote, and writes the initial metadata if the store has none.
+   * Called when this PM is elected.
+   */
   initialize(): Promise<void> {
     return this.enqueue(async () => {
       await this.reload();
@@ -100,8 +116,9 @@ export class Catalog {
   }
 
   /**
-   * Commits one change. `decide` gets the newest state and returns the change, or undefined when there is nothing to do; it may run again after a
-   * conflict. Resolves with the resulting state. The message of an UNAVAILABLE says whether the change may have happened.
+   * Commits one change and resolves with the resulting state. `decide` receives the latest state and returns
+   * the change, or undefined if there is nothing to do. It may be called again after a conflict. The message
+   * of an `UNAVAILABLE` error states whether the change may have been applied.
    */
   commit(decide: (state: State) => Change | undefined): Promise<State> {
     return this.enqueue(async () => {
@@ -116,7 +133,10 @@ export class Catalog {
     });
   }
 
-  /** Whether the store lacks the cluster record that `initialState` would supply. A state that this PM still has in memory doesn't count then. */
+  /**
+   * True if the store has no cluster record and `initialState` can supply one. In that case, any state that
+   * this PM still has in memory is stale.
+   */
   private get needsInitialState(): boolean {
     return this.options.initialState !== undefined && !this.records.has(CLUSTER_KEY);
   }
@@ -149,7 +169,7 @@ export class Catalog {
     if (this.corruption !== undefined)
       throw new PmError('UNAVAILABLE', `nothing was changed: ${this.corruption}`);
     const state = this.current;
-    // State that is left in memory from an earlier manager's slot must not be written into a new one.
+    // State that is still in memory from a previous metadata slot must not be written into a new slot.
     if (state === undefined || this.needsInitialState)
       throw new PmError(
         'UNAVAILABLE',
@@ -170,7 +190,7 @@ export class Catalog {
     };
     const after = applyChange(state, cluster, change);
     checkIds(state.cluster, after.cluster);
-    // Records that stay the same are not written: a large table has many, and few of them change.
+    // Skip records that are unchanged. A large table has many records, and few of them change at a time.
     const writes = encodeChange(after, change, this.records).filter(
       (write) => write.kind === 'delete' || this.records.get(write.key)?.value !== write.value,
     );
@@ -201,7 +221,8 @@ export class Catalog {
       );
     }
     const committed = await this.readBack(after.cluster.commitId);
-    // Only the last commit leaves its id. Once a later leader has committed, the store no longer shows whether this one came before.
+    // The store holds only the id of the last commit. Once a later leader has committed, there is no way to
+    // tell whether this commit succeeded.
     if (isUnknown && committed === undefined && (this.current?.cluster.epoch ?? 0) > after.cluster.epoch)
       throw new PmError(
         'UNAVAILABLE',
@@ -212,7 +233,7 @@ export class Catalog {
     return committed;
   }
 
-  /** Reloads the store. Returns the state if the last commit in it is the one with this id, else undefined. */
+  /** Reloads the store. Returns the state if its last commit has the given id, and undefined otherwise. */
   private async readBack(commitId: string): Promise<State | undefined> {
     try {
       await this.reload();
@@ -227,14 +248,15 @@ export class Catalog {
   }
 
   private applyOwnWrites(revision: number, writes: readonly StoreWrite[]): void {
-    // The watch may have delivered this revision already, or a newer one.
+    // The watch may already have delivered this revision or a newer one.
     if (revision <= this.revision) return;
     for (const write of writes) {
       if (write.kind === 'put') this.records.set(write.key, { key: write.key, value: write.value, revision });
       else this.records.delete(write.key);
     }
     this.revision = revision;
-    // Decode the records as every other PM does: a table's next change is stored as a difference from the decoded objects (table-records.ts).
+    // Decode the records the same way as every other PM, because a table's next delta is computed against the
+    // decoded objects (`pm/table-records.ts`).
     this.rebuild();
   }
 
@@ -259,7 +281,8 @@ export class Catalog {
   }
 
   private applyChanges(changes: readonly StoreChange[]): void {
-    // Skips revisions that were applied already. The changes of a transaction arrive together, so they are all new or all old.
+    // Skip revisions that were already applied. The changes of one transaction arrive together, so they are
+    // either all new or all old.
     const appliedRevision = this.revision;
     for (const change of changes) {
       const revision = change.kind === 'put' ? change.record.revision : change.revision;
@@ -276,7 +299,10 @@ export class Catalog {
     if (state) this.publish(state);
   }
 
-  /** Damage is recorded, not thrown: where nodes carry the manager, an exception here would stop every one of them. */
+  /**
+   * Decodes the records. Corruption is recorded instead of thrown, because with the built-in PM an exception
+   * here would crash every node.
+   */
   private tryDecode(): State | undefined {
     try {
       const state = decodeState([...this.records.values()]);
@@ -302,13 +328,15 @@ export class Catalog {
   }
 }
 
-/** 128 bits, so that no two clusters and no two commits share one. */
+/** Returns a random id of 128 bits, which is enough to be unique among clusters and among commits. */
 export function newId(env: Env): string {
   const randomHex = (): string => env.random.u32().toString(16).padStart(8, '0');
   return randomHex() + randomHex() + randomHex() + randomHex();
 }
 
-/** An id that is given out twice would mix the data of two nodes or two slots. */
+/**
+ * Asserts that no id counter decreased. Assigning an id twice would mix the data of two nodes or two slots.
+ */
 function checkIds(before: ClusterRecord, after: ClusterRecord): void {
   for (const name of ['nextNodeId', 'nextTableId', 'nextGroupId'] as const)
     invariant(after[name] >= before[name], 'id counter decreased', {

@@ -1,5 +1,6 @@
 /**
- * PM's settings, each with its bounds, default and a line for --help.
+ * The configuration schema of a standalone placement manager (PM): each setting with its valid range, default
+ * value and `--help` text.
  */
 import { z } from 'zod';
 import { managerSettings } from '../cluster/manager-settings.js';

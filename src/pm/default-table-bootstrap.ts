@@ -1,9 +1,9 @@
 /**
- * Makes table `default` once enough nodes are alive. Until then no client can be served, and the reason is shown in the log, in status, and in
- * /readyz of each node.
+ * Creates the default table of a new cluster once enough nodes are alive. No client can be served until then,
+ * so the reason for waiting is shown in the log, in `talus status`, and in each node's `/readyz`.
  *
- * Nodes that found a cluster together also wait until the manager's slot has all its replicas: a cluster that reports ready must survive the loss of
- * any one node.
+ * If several nodes bootstrap a cluster together, creation also waits until the metadata slot of the placement
+ * manager (PM) has all its replicas. A cluster that reports ready must survive the loss of any one node.
  */
 import { isManagerTable } from '../cluster/manager-table.js';
 import type { Env } from '../runtime/env.js';
@@ -17,25 +17,28 @@ import type { NewTable } from './validate.js';
 export interface DefaultTableBootstrapOptions {
   readonly env: Env;
   readonly nodeRegistry: NodeRegistry;
-  /** Nodes that must be alive before the table is made. */
+  /** The number of nodes that must be alive before the table is created. */
   readonly nodes: number;
   readonly table: TableDefaults;
-  /** Undefined while this PM can't change anything. */
+  /** Returns the metadata, or undefined while this PM is unable to change it. */
   state(): State | undefined;
   create(desired: NewTable): Promise<State>;
-  /** Gives table default the configured password. */
+  /** Sets the configured password on the default table. */
   setPassword(password: string): Promise<void>;
 }
 
 export class DefaultTableBootstrap {
   private isCreating = false;
   private notice = '';
-  /** Why the last attempt to make the table failed. */
+  /** The error from the last failed attempt to create the table. */
   private failure: string | undefined;
 
   constructor(private readonly options: DefaultTableBootstrapOptions) {}
 
-  /** Called by each tick and for each new session: makes the table, or sets its password, if that is still to be done. */
+  /**
+   * Creates the table or sets its password, if that has not been done yet. Called on every tick and for every
+   * new node session.
+   */
   advance(): void {
     const state = this.options.state();
     if (state === undefined) return;
@@ -45,7 +48,9 @@ export class DefaultTableBootstrap {
     else if (password !== undefined) void this.options.setPassword(password);
   }
 
-  /** The risk that table default doesn't exist yet, with the reason. Empty once it does. */
+  /**
+   * Returns a risk that explains why the default table does not exist yet, or an empty list once it exists.
+   */
   risks(state: State): readonly Risk[] {
     if (findTable(state, DEFAULT_TABLE_NAME) !== undefined) return [];
     const unmetCondition = this.unmetCondition(state);
@@ -67,11 +72,15 @@ export class DefaultTableBootstrap {
     for (const session of this.options.nodeRegistry.sessions()) session.sendNotice(text);
   }
 
-  /** The condition that must hold before the table is made; undefined if none is left. */
+  /**
+   * Describes the condition that must be met before the table is created. Returns undefined if all conditions
+   * are met.
+   */
   private unmetCondition(state: State): string | undefined {
     const { nodeRegistry, nodes } = this.options;
     const alive = state.nodes.filter(({ nodeId }) => nodeRegistry.isAlive(nodeId)).length;
-    // Nodes that carry the manager have no setting `bootstrap-nodes` (built-in.ts).
+    // The built-in PM has no `bootstrap-nodes` setting. It waits for the nodes listed in `pm` instead (see
+    // `pm/built-in.ts`).
     const setting = state.tables.some(isManagerTable)
       ? 'the nodes listed in the pm setting'
       : 'bootstrap-nodes';

@@ -1,6 +1,7 @@
 /**
- * PM's refusals: a gRPC status and a sentence for the caller. Thrown anywhere below the services, sent by them.
- * Anything else that is thrown is a bug of PM and answers INTERNAL.
+ * The error type of the placement manager (PM): a gRPC status code and a message for the caller. Any PM code
+ * may throw it, and the gRPC services return it to the client. Any other exception is a bug in PM and is
+ * returned as `INTERNAL`.
  */
 import { status } from '@grpc/grpc-js';
 
@@ -20,7 +21,7 @@ export class PmError extends Error {
   constructor(
     readonly code: PmErrorCode,
     message: string,
-    /** For UNAVAILABLE: where the leading PM listens. */
+    /** The address of the PM leader, which may accompany an `UNAVAILABLE` error. */
     readonly leaderAddress?: string,
   ) {
     super(message);

@@ -1,11 +1,14 @@
 /**
- * How a group is stored in its table's record:
+ * The compact encoding of a Raft group inside its table's metadata record. A group is stored as an array in
+ * one of three forms:
  *
- *   as created      [groupId, node, node, ...]                                      the initial voters
- *   changed since   [[groupId, node, node, ...], nextIncarnation, node, incarnation, node, incarnation, ...]
- *   recovered       the same, and at its end [node, incarnation, ...]: the survivor, then the members that were given up
+ * - Membership unchanged since creation: `[groupId, node, node, ...]`, which lists the initial voters.
+ * - Membership changed: `[[groupId, node, node, ...], nextIncarnation, node, incarnation, node, incarnation,
+ *   ...]`.
+ * - After unsafe recovery: the second form followed by `[node, incarnation, ...]`, which lists the survivor
+ *   and then the abandoned members.
  *
- * The first form is all that earlier versions wrote.
+ * Older versions wrote only the first form.
  */
 
 import type { GroupInfo, GroupMember, Recovery } from '../cluster/topology.js';

@@ -1,9 +1,12 @@
 /**
- * Metadata that is built from a node's topology: the first of a new cluster (node/disk/init-cluster.ts), and that which replaces lost metadata
- * (recover-metadata.ts). A slot made by `talus pm move` gets only a mark instead, and waits for the metadata (pm/migration/migration-state.ts). Pure.
+ * Builds the metadata of the placement manager (PM) from a node's topology. This is done to bootstrap a new
+ * cluster (`node/disk/init-cluster.ts`) and to replace lost metadata (`pm/recover-metadata.ts`). A metadata
+ * slot created by `talus pm move` gets only a reservation marker instead, and waits for the migrated metadata
+ * (`pm/migration/migration-state.ts`).
  *
- * In a recovery, changes that no node knows of are lost, and may have given out ids. So every counter skips far ahead, and so does the epoch: the new
- * topology is then newer than that of any node that was down.
+ * A recovery loses any changes that no node has seen, and those changes may have assigned ids. Every id
+ * counter therefore skips far ahead. So does the epoch, which makes the new topology newer than that of any
+ * node that was down.
  */
 
 import { DATABASES_MAX } from '../cluster/databases.js';
@@ -16,17 +19,20 @@ import { reservedState } from './migration/destination.js';
 import { slotMigrationId } from './migration/migration-state.js';
 import { emptyState, MODEL_VERSION, type NodeRecord, type State } from './model.js';
 
-/** Epoch of a new cluster's topology before any manager has written. */
+/** The epoch of a new cluster's topology, before any PM has written to it. */
 const FIRST_EPOCH = 1;
 
 export interface InitialMetadataOptions {
-  /** Registration key of the node whose manager writes the initial metadata. */
+  /** The registration key of the node whose built-in PM writes the initial metadata. */
   readonly registrationKey: string;
   readonly commitId: string;
   readonly nowMs: number;
 }
 
-/** The initial metadata for an empty manager's slot, from the topology of the node that leads it. */
+/**
+ * Returns the initial metadata for an empty metadata slot, built from the topology of the node that leads the
+ * slot.
+ */
 export function buildInitialState(topology: Topology, options: InitialMetadataOptions): State {
   const { registrationKey, commitId, nowMs } = options;
   const { clusterId, epoch, nodes, tables } = topology;
@@ -49,18 +55,24 @@ export function buildInitialState(topology: Topology, options: InitialMetadataOp
   };
 }
 
-/** How far a recovery advances each counter: further than a PM counts while a topology is on its way to the nodes. */
+/**
+ * How far a recovery advances each counter. This is more than a PM can consume while a topology is on its way
+ * to the nodes.
+ */
 const EPOCHS_SKIPPED = 10_000;
 const IDS_SKIPPED = 1000;
 const GROUP_IDS_SKIPPED = 1_000_000;
 const INCARNATIONS_SKIPPED = 100;
 
-/** The topology with the latest epoch. It holds all that older ones of the same cluster do. */
+/** Returns the topology with the highest epoch, which supersedes all older topologies of the same cluster. */
 export function newestTopology(topologies: readonly Topology[]): Topology {
   return topologies.reduce((newest, other) => (other.epoch > newest.epoch ? other : newest));
 }
 
-/** The topology with the manager's table dropped. Nodes then destroy its replicas, so that the old manager can't run beside the new one. */
+/**
+ * Returns the topology with the metadata table dropped. Nodes then destroy its replicas, so that the old PM
+ * cannot run alongside the new one.
+ */
 export function withoutManagerTable(topology: Topology): Topology {
   const { tables, droppedTableIds = [] } = topology;
   const droppedIds = tables.filter(isManagerTable).map(({ tableId }) => tableId);
@@ -68,7 +80,10 @@ export function withoutManagerTable(topology: Topology): Topology {
   return { ...topology, tables: userTables(tables), droppedTableIds: [...droppedTableIds, ...droppedIds] };
 }
 
-/** The topology with a new manager's table whose only voter is this node. Its epoch is above any that a node knows. */
+/**
+ * Returns the topology with a new metadata table whose only voter is the given node. Its epoch is higher than
+ * any that a node has seen.
+ */
 export function withNewManagerTable(topology: Topology, nodeId: number): Topology {
   const without = withoutManagerTable(topology);
   const groupIds = topology.tables.flatMap(({ groups }) => groups.map(({ groupId }) => groupId));
@@ -81,6 +96,7 @@ export function withNewManagerTable(topology: Topology, nodeId: number): Topolog
   return { ...without, epoch: topology.epoch + EPOCHS_SKIPPED, tables: [...without.tables, table] };
 }
 
+/** Rebuilds lost metadata from the newest topology that any node has. */
 export function buildRecoveredState(topology: Topology, commitId: string, nowMs: number): State {
   const {
     clusterId,
@@ -109,7 +125,8 @@ export function buildRecoveredState(topology: Topology, commitId: string, nowMs:
       ...(droppedTableIds.length > 0 && { droppedTableIds }),
       commitId,
     },
-    // Each node sends its key and its build's level when it registers the next time (nodes/registration.ts).
+    // Each node supplies its registration key and feature level the next time it registers
+    // (`pm/nodes/registration.ts`).
     nodes: nodes.map(
       (node): NodeRecord => ({ ...node, registrationKey: '', ...(featureLevel && { featureLevel }) }),
     ),
@@ -122,7 +139,7 @@ export function buildRecoveredState(topology: Topology, commitId: string, nowMs:
   };
 }
 
-/** Skips incarnations that the lost PM may have given out: none may be used twice. */
+/** Skips the incarnations that the lost PM may have assigned, because an incarnation must never be reused. */
 function withLaterIncarnations(group: GroupInfo): GroupInfo {
   const nextIncarnation = Math.min((group.nextIncarnation ?? 1) + INCARNATIONS_SKIPPED, INCARNATION_MAX);
   return { ...group, members: desiredMembers(group), nextIncarnation };

@@ -1,11 +1,17 @@
 /**
- * Spreads leadership: which groups should get another leader, and on which node, so that nodes lead about equally many, of each table and overall.
- * Pure. leader-balancer.ts uses it for running groups, and pm/operations/move-plan.ts for the first leaders of a new table.
+ * The leader balancing algorithm. It decides which Raft groups should transfer their leadership, and to which
+ * nodes, so that every node leads about the same number of groups, both per table and overall.
+ * `pm/leader-balancer.ts` uses it for running groups, and `pm/replica-placement.ts` uses it to choose the
+ * first leaders of a new table. It performs no I/O.
  *
- * Leadership can go only where a replica is, so the way from a full node to an empty one may lead over others: A hands a group to B, and B another
- * one to C. Nodes are the vertices of a graph, "u leads a group that v could lead" the edges; a shortest path from a node to one that leads at least
- * two fewer improves the spread with the fewest transfers. When no such path is left, nothing better exists. Each table is evened first. Then the
- * totals over all tables are evened, along edges that leave each table as even as it was.
+ * Leadership can only move to a node that has a replica, so relieving an overloaded node may take a chain of
+ * transfers: A hands one group to B, and B hands another group to C. This is modeled as a graph whose
+ * vertices are the nodes, with an edge from u to v if u leads a group that v could lead. The shortest path
+ * from a node to one that leads at least two fewer groups improves the balance with the fewest transfers.
+ * When no such path remains, the assignment is optimal.
+ *
+ * Each table is balanced first. The totals over all tables are then balanced, using only edges that do not
+ * make any table less balanced.
  */
 import { groupBy } from '../util/group-by.js';
 
@@ -13,11 +19,16 @@ export interface GroupLeadership {
   readonly groupId: number;
   readonly tableId: number;
   readonly leaderNodeId: number;
-  /** Nodes that may lead the group: its leader's, and those whose replicas could take over now. */
+  /**
+   * The nodes that may lead the group: the current leader, and the nodes whose replicas could take over now.
+   */
   readonly targetNodeIds: readonly number[];
 }
 
-/** Like `balanceLeaders`, but with preferred nodes: they get and keep every group that they can lead, and only the other groups are spread. */
+/**
+ * Like `balanceLeaders`, but first assigns to the preferred nodes every group that they can lead. Only the
+ * remaining groups are balanced.
+ */
 export function placeLeaders(
   groups: readonly GroupLeadership[],
   isPreferred: (nodeId: number) => boolean,
@@ -34,8 +45,9 @@ export function placeLeaders(
 }
 
 /**
- * Group -> node that should lead it instead; groups that should stay are absent. Stops after the path that reaches
- * `movesMax`: a caller that acts on a few at a time need not pay for a plan of thousands.
+ * Returns a map from group id to the node that should become the group's leader. Groups that keep their
+ * leader are omitted. Planning stops after the path that reaches `movesMax`, so a caller that performs a few
+ * transfers at a time does not pay for planning thousands.
  */
 export function balanceLeaders(
   groups: readonly GroupLeadership[],
@@ -58,7 +70,7 @@ interface Edge {
   readonly to: number;
 }
 
-/** The plan so far: the leader of each group, and how many groups each node leads. */
+/** The assignment being planned: the leader of each group, and the number of groups that each node leads. */
 class LeaderAssignment {
   private readonly leaderOf = new Map<number, number>();
   private readonly byTable = new Map<number, Counts>();
@@ -89,11 +101,15 @@ class LeaderAssignment {
     return this.byTable.get(tableId)!;
   }
 
-  /** Makes `counts` as even as moves of these groups can. Without `allowed` a group may move to any of its targets. */
+  /**
+   * Balances `counts` as far as possible by moving the given groups. Without `allowed`, a group may move to
+   * any of its target nodes.
+   */
   balance(movable: readonly GroupLeadership[], counts: Counts, allowed?: MoveFilter): void {
     const groupsLed = new Map([...counts.keys()].map((nodeId) => [nodeId, new Set<GroupLeadership>()]));
     for (const group of movable) groupsLed.get(this.leaderOf.get(group.groupId)!)!.add(group);
-    // A search may visit every node, and a move changes the edges of only two nodes: all other edges are cached for the next search.
+    // A search may visit every node, but a move changes the edges of only two nodes. All other edges stay
+    // cached for the next search.
     const edgeCache = new Map<number, readonly Edge[]>();
     const edgesOf = (from: number): readonly Edge[] => {
       if (!edgeCache.has(from)) edgeCache.set(from, this.edges(from, groupsLed.get(from)!, allowed));
@@ -112,18 +128,19 @@ class LeaderAssignment {
         edgeCache.delete(to);
         this.move(group, to);
       }
-      // What is allowed may have changed for any node.
+      // A move may have changed the result of `allowed` for any node.
       if (allowed !== undefined) edgeCache.clear();
     }
   }
 
-  /** A path that makes `counts` more even; undefined when there is none. */
+  /** Returns a path of transfers that makes `counts` more balanced, or undefined if there is none. */
   private nextPath(counts: Counts, edgesOf: (from: number) => readonly Edge[]): readonly Edge[] | undefined {
     if (this.movesLeft <= 0) return undefined;
-    // The node that leads most gives up groups first.
+    // Start with the node that leads the most groups.
     const sources = [...counts.keys()].sort((a, b) => counts.get(b)! - counts.get(a)! || a - b);
     if (sources.length === 0 || counts.get(sources[0]!)! - counts.get(sources.at(-1)!)! < 2) return undefined;
-    // Nodes that a failed search from a fuller node has reached are skipped: no path from them can succeed either.
+    // Skip nodes that a failed search from a more loaded node has already reached, because a search from them
+    // would fail too.
     const reached = new Set<number>();
     for (const source of sources) {
       if (reached.has(source)) continue;
@@ -133,7 +150,7 @@ class LeaderAssignment {
     return undefined;
   }
 
-  /** True when the table's spread does not grow by moving `group`. */
+  /** Returns whether `group` can move to the node `to` without making its table less balanced. */
   keepsTableBalanced(group: GroupLeadership, to: number): boolean {
     const counts = this.countsForTable(group.tableId);
     return counts.get(to)! < counts.get(this.leaderOf.get(group.groupId)!)!;
@@ -144,7 +161,10 @@ class LeaderAssignment {
     return new Map(moved.map((group) => [group.groupId, this.leaderOf.get(group.groupId)!]));
   }
 
-  /** A node's outgoing edges, sorted by target, one for each target. A group that has moved already is preferred: it costs no further transfer. */
+  /**
+   * Returns a node's outgoing edges, one per target node, sorted by target. Prefers groups that have already
+   * moved, because moving them again costs no additional transfer.
+   */
   private edges(from: number, groupsLed: Iterable<GroupLeadership>, allowed?: MoveFilter): readonly Edge[] {
     const out = new Map<number, Edge>();
     for (const group of groupsLed) {
@@ -175,8 +195,8 @@ class LeaderAssignment {
 }
 
 /**
- * The shortest path from `source` to a node that leads at least two groups fewer. Among equally short ones the one to the node
- * that leads fewest, so that nothing is moved twice; then the one to the smaller id.
+ * Returns the shortest path from `source` to a node that leads at least two fewer groups. Ties go to the node
+ * that leads the fewest groups, so that no group has to move twice, and then to the smaller node id.
  */
 function shortestPath(
   edgesOf: (from: number) => readonly Edge[],

@@ -1,12 +1,17 @@
 /**
- * Decides when leaders move to other nodes, and how many at a time. leader-balance-plan.ts picks the leaders to move; once all nodes lead equally many
- * groups, leader-swap.ts does. An operator may name a preferred node: it gets all leaderships that it can have, under the conditions below, and
- * other nodes get them only while it is away.
+ * The leader balancer of the placement manager (PM). It decides when to transfer Raft leadership between
+ * nodes, and limits the rate of transfers. `pm/leader-balance-plan.ts` chooses the transfers that equalize
+ * leader counts. Once the counts are equal, `pm/leader-swap.ts` balances by load. If the operator configured
+ * a preferred node, that node receives every leadership it can take, and other nodes lead those groups only
+ * while it is down.
  *
- * An election or a returning node must never set off a storm of transfers. So a leader is moved only when the group's members are the desired ones,
- * it has led for `STABLE_AFTER_MS`, and its successor has been up as long and is nearly caught up. After a transfer order the group is left alone for
- * `TRANSFER_COOLDOWN_MS`, whether its leader moved or not. Each round sends a few orders, and counts those of the last seconds as carried out: else it would
- * relieve the same node twice.
+ * An election or a restarted node must never trigger a storm of transfers, so these rules apply:
+ * - A leader moves only if its group has the desired members, it has led for `STABLE_AFTER_MS`, and the
+ *   target has been up for as long and is nearly caught up.
+ * - After a transfer is requested, the group is left alone for `TRANSFER_COOLDOWN_MS`, whether or not the
+ *   transfer succeeded.
+ * - Each round requests only a few transfers, and assumes that recently requested transfers have succeeded.
+ *   Otherwise it would relieve the same node twice.
  */
 
 import { splittingOrMergingGroups } from '../cluster/changing-groups.js';
@@ -21,17 +26,20 @@ import type { State } from './model.js';
 import type { LeaderView, NodeRegistry } from './nodes/registry.js';
 
 const STABLE_AFTER_MS = 10_000;
-/** An order counts as carried out for this long. */
+/** A requested transfer is assumed to have succeeded for this long. */
 const TRANSFER_PENDING_MS = 10_000;
 const TRANSFER_COOLDOWN_MS = 30_000;
-/** A leader that an operator chose stays longer than one that the balancer chose. */
+/** A leader that an operator chose is left alone for longer than one that the balancer chose. */
 const MANUAL_TRANSFER_COOLDOWN_MS = 300_000;
 /**
- * Planning visits every slot, so after a plan without orders the next one waits this long per slot: five seconds with ten thousand slots, less than
- * the manager's tick with a hundred.
+ * Planning visits every slot, so after a round without transfers the next round is delayed by this much per
+ * slot. That is five seconds for ten thousand slots, and less than one PM tick for a hundred.
  */
 const IDLE_DELAY_MS_PER_SLOT = 0.5;
-/** A round sends at most this many orders, or `TRANSFERS_PER_ROUND_FRACTION` of all slots if that is more: the number of rounds doesn't grow with the slots. */
+/**
+ * A round requests at most this many transfers, or `TRANSFERS_PER_ROUND_FRACTION` of all slots if that is
+ * more. This keeps the number of rounds from growing with the number of slots.
+ */
 const TRANSFERS_PER_ROUND = 32;
 const TRANSFERS_PER_ROUND_FRACTION = 0.01;
 const LAG_ENTRIES_MAX = 1000;
@@ -44,22 +52,24 @@ export class LeaderBalancer {
   constructor(
     private readonly env: Env,
     private readonly nodeRegistry: NodeRegistry,
-    /** Name of the node that shall lead all it can; undefined: leaders are spread. */
+    /**
+     * The name of the node that should lead every group it can. If undefined, leaders are distributed evenly.
+     */
     private readonly preferredLeader?: string,
   ) {}
 
-  /** Leaves the group alone for a while: an operator has just chosen its leader. */
+  /** Excludes the group from balancing for a while, because an operator has just chosen its leader. */
   startCooldown(groupId: number): void {
     this.cooldownUntilMs.set(groupId, this.env.monotonicMs() + MANUAL_TRANSFER_COOLDOWN_MS);
     this.pending.delete(groupId);
   }
 
-  /** The transfer orders to send now, keyed by the node that leads their groups. */
+  /** Returns the transfers to request now, keyed by the node that currently leads each group. */
   plan(state: State): ReadonlyMap<number, readonly TransferOrder[]> {
     const nowMs = this.env.monotonicMs();
     if (nowMs < this.nextPlanMs) return new Map();
     this.dropExpired();
-    // The manager's own table is left out: the manager would have to move with its slot's leader.
+    // Skip PM's metadata table, because moving its leader would move PM leadership as well.
     const groups = userTables(state.tables).flatMap((table) => {
       const changing = splittingOrMergingGroups(table);
       return table.groups.flatMap((group) => this.leadership(table.tableId, group, changing));
@@ -79,7 +89,10 @@ export class LeaderBalancer {
     return groupBy(orders, ({ groupId }) => this.nodeRegistry.leaderOf(groupId)!.nodeId);
   }
 
-  /** The group as input for balancing; empty without a leader. A group that must keep its leader counts too, with that node as its only target. */
+  /**
+   * Describes the group for the balancing algorithm, or returns an empty list if it has no leader. A group
+   * that must keep its leader is still counted, with that leader as its only target.
+   */
   private leadership(
     tableId: number,
     group: GroupInfo,
@@ -89,7 +102,7 @@ export class LeaderBalancer {
     if (leader === undefined) return [];
     const { groupId } = group;
     const leaderNodeId = this.pending.get(groupId)?.toNodeId ?? leader.nodeId;
-    // Two slots that are being merged must keep one leader.
+    // Two slots that are being merged must stay with the same leader node.
     const mayMove = !changing.has(groupId) && this.isStable(group, leader);
     const others = mayMove ? this.eligibleFollowers(group, leader) : [];
     const load = this.nodeRegistry.sustainedLoadOf(groupId);
@@ -119,12 +132,18 @@ export class LeaderBalancer {
   }
 }
 
-/** Ids of the nodes with this name. There are several when a node was wiped and joined again; only one of them is alive. */
+/**
+ * Returns the ids of the nodes with this name. There are several if a node was wiped and joined again, but
+ * only one of them is alive.
+ */
 export function preferredNodeIds(state: State, name: string | undefined): ReadonlySet<number> {
   return new Set(state.nodes.filter((node) => node.name === name).map(({ nodeId }) => nodeId));
 }
 
-/** A leader of an earlier version doesn't report its configuration, and can't change it either. */
+/**
+ * Returns whether the group has its desired members. A leader that runs an older version neither reports nor
+ * changes its configuration.
+ */
 function hasDesiredMembers(group: GroupInfo, { configuration }: ReplicaReport): boolean {
   return configuration === undefined
     ? group.members === undefined

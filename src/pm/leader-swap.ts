@@ -1,26 +1,34 @@
 /**
- * Picks two slots to exchange their leaders, when all nodes lead equally many slots but one node has much more load. Pure; used by leader-balancer.ts.
+ * Load-based leader balancing. When all nodes lead the same number of slots but one node has much more load,
+ * this picks two slots whose leaders should trade places. `pm/leader-balancer.ts` calls it.
  *
- * An exchange leaves the numbers of leaderships as they are, so it never works against leader-balance-plan.ts; and since it briefly interrupts both slots, it is
- * made only if it relieves the busiest node by much. Each call returns one exchange at most.
+ * A swap does not change any node's leader count, so it never conflicts with `pm/leader-balance-plan.ts`.
+ * Because a swap briefly interrupts both slots, it is proposed only if it significantly relieves the busiest
+ * node. Each call returns at most one swap.
  */
 import type { GroupLeadership } from './leader-balance-plan.js';
 
 export interface LoadedLeadership extends GroupLeadership {
-  /** Sustained commands a second (pm/nodes/slot-loads.ts). Bursts don't count: they are over before the slot has a new leader. */
+  /**
+   * The sustained load in commands per second (`pm/nodes/slot-loads.ts`). Bursts are ignored, because they
+   * end before the slot has a new leader.
+   */
   readonly load: number;
 }
 
-/** A node is relieved when its load is this many times the average. */
+/** A node is overloaded when its load is this multiple of the average. */
 const OVERLOAD_FACTOR = 1.25;
-/** Below this average, in commands a second and node, no exchange is worth its cost. */
+/** Below this average load, in commands per second per node, no swap is worth its cost. */
 const AVERAGE_LOAD_MIN = 500;
-/** An exchange must lower the highest load by this part of the average. */
+/** A swap must lower the highest node load by this fraction of the average. */
 const IMPROVEMENT_MIN = 0.1;
-/** Slots of the busiest node that are considered, and slots of other nodes for each of them. */
+/**
+ * The number of slots considered on the busiest node, and the number of swap partners considered for each of
+ * them.
+ */
 const CANDIDATES_MAX = 32;
 
-/** Group -> node that should lead it instead, for two groups or none. */
+/** Returns a map from group id to new leader node. The map has either two entries or none. */
 export function planLeaderSwap(groups: readonly LoadedLeadership[]): ReadonlyMap<number, number> {
   const loads = new Map<number, number>();
   for (const { targetNodeIds, leaderNodeId, load } of groups) {
@@ -53,7 +61,7 @@ function hottest(groups: readonly LoadedLeadership[]): readonly LoadedLeadership
   return [...groups].sort((a, b) => b.load - a.load || a.groupId - b.groupId).slice(0, CANDIDATES_MAX);
 }
 
-/** The least loaded slots of the same table that could swap leaders with `given`. */
+/** Returns the least loaded slots of the same table that could swap leaders with `hot`. */
 function swapCandidates(
   hot: LoadedLeadership,
   groups: readonly LoadedLeadership[],

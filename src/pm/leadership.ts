@@ -1,8 +1,9 @@
 /**
- * Which of several PMs leads. The store's campaign decides; the fence it gives goes into every write.
+ * Leader election among placement managers (PMs). The metadata store runs the election and gives the winner a
+ * fencing token, which every metadata write must include.
  *
- * While the store is unreachable no PM can be elected, and the last leader keeps serving nodes from memory. It sends them to another PM only when
- * that one is known to lead.
+ * While the store is unreachable, no PM can be elected, and the last leader keeps serving nodes from memory.
+ * It redirects nodes to another PM only when that PM is known to be the leader.
  */
 
 import type { Env, Timer } from '../runtime/env.js';
@@ -12,11 +13,14 @@ import { type Campaign, LEADER_KEY, type MetadataStore, type StoreCompare } from
 export interface LeadershipOptions {
   readonly store: MetadataStore;
   readonly env: Env;
-  /** Where others reach this PM's gRPC. */
+  /** The address at which other processes reach this PM's gRPC port. */
   readonly address: string;
-  /** Called on election, to read what former leaders wrote. Rejects when the store fails; called again while this PM leads. */
+  /**
+   * Called after an election to read what previous leaders wrote. Rejects if the store fails, and is then
+   * retried for as long as this PM is the leader.
+   */
   initialize(): Promise<void>;
-  /** Called when this PM wins or loses leadership, and when another leader becomes known. */
+  /** Called when this PM gains or loses leadership, and when another leader becomes known. */
   onChange(): void;
 }
 
@@ -27,7 +31,9 @@ export class Leadership {
   private heldFence: StoreCompare | undefined;
   private isInitialized = false;
   private knownLeader: string | undefined;
-  /** The leader that other managers have named while the store names none (health/leader-search.ts). */
+  /**
+   * The leader that other PMs reported while the store did not identify one (`pm/health/leader-search.ts`).
+   */
   private discoveredLeader: string | undefined;
   private timer: Timer | undefined;
 
@@ -35,7 +41,7 @@ export class Leadership {
     const { store, env, address } = options;
     this.campaign = store.campaign(address, {
       onElected: (fence) => {
-        // Revision 0 would ask for the key to be absent, and fence nothing.
+        // Revision 0 would only require the key to be absent, which fences nothing.
         invariant(
           fence.key === LEADER_KEY && fence.revision > 0,
           'elected PM leader without a valid fencing token',
@@ -64,30 +70,32 @@ export class Leadership {
     });
   }
 
-  /** The compare that every write must carry; undefined while this PM doesn't lead. */
+  /**
+   * Returns the fencing comparison that every write must include, or undefined if this PM is not the leader.
+   */
   fence(): StoreCompare | undefined {
     return this.heldFence;
   }
 
-  /** True once this PM is elected and has read all that former leaders wrote. */
+  /** True once this PM has been elected and has read everything that previous leaders wrote. */
   get isLeading(): boolean {
     return this.heldFence !== undefined && this.isInitialized;
   }
 
-  /** Address of the leading PM, if it is another one. */
+  /** The address of the PM leader, if that is a different PM. */
   get otherLeader(): string | undefined {
     if (this.heldFence !== undefined) return undefined;
     return this.knowsLeader ? this.knownLeader : this.discoveredLeader;
   }
 
-  /** Whether the store has elected this PM, or names another one. */
+  /** True if the store has elected this PM, or identifies another PM as the leader. */
   get knowsLeader(): boolean {
     return (
       this.heldFence !== undefined || (this.knownLeader ?? this.options.address) !== this.options.address
     );
   }
 
-  /** This PM's address while it leads. */
+  /** This PM's address if it is the leader, and undefined otherwise. */
   get leadingAddress(): string | undefined {
     return this.isLeading ? this.options.address : undefined;
   }
@@ -99,7 +107,9 @@ export class Leadership {
     this.options.onChange();
   }
 
-  /** Why the metadata can't be changed now; undefined if it can, here or at the leading PM. */
+  /**
+   * The reason why the metadata cannot be changed now. Undefined if this PM or the PM leader can change it.
+   */
   get unavailableReason(): string | undefined {
     const { unavailableReason } = this.options.store;
     if (unavailableReason !== undefined) return unavailableReason;
@@ -108,7 +118,7 @@ export class Leadership {
       : 'no placement manager (PM) leader is elected';
   }
 
-  /** Gives up leadership at once, so that the next PM need not wait for the lease to expire. */
+  /** Resigns leadership immediately, so that the next PM does not have to wait for the lease to expire. */
   async resign(): Promise<void> {
     this.timer?.cancel();
     this.heldFence = undefined;

@@ -1,11 +1,14 @@
 /**
- * What PM does: registers nodes, makes, changes and drops tables, sends the topology to all nodes, and keeps leaders spread.
+ * The core of the placement manager (PM), the control plane of a Talus cluster. It registers nodes, creates,
+ * changes and drops tables, publishes the topology to all nodes, and balances leaders.
  *
- * Save, then send: a node's id, and a table's groups with their initial voters and desired members, are committed in the store
- * before any node gets them. Every step can be repeated after a crash at any point: a registration key that is known gets the id
- * it has, a table that exists is not made again, and what was committed but not sent goes out with the next topology.
+ * Decisions are persisted before they are published. A node's id, and a table's Raft groups with their
+ * initial voters and desired members, are committed to the metadata store before any node sees them. Every
+ * step is idempotent, so PM may crash at any point: a known registration key gets its existing id, an
+ * existing table is not created again, and anything committed but not yet published is included in the next
+ * topology.
  *
- * Only the leading PM's manager acts; the others keep a copy of the metadata and answer reads.
+ * Only the PM leader makes changes. The other PMs cache the metadata and serve reads.
  */
 
 import { findDatabaseTable } from '../cluster/databases.js';
@@ -65,30 +68,39 @@ import { checkDatabase, checkNewTable, checkNode, checkReplicas, type NewTable }
 export interface ManagerOptions extends PasswordHashing {
   readonly store: MetadataStore;
   readonly env: Env;
-  /** The comparison that makes a write to the store fail once this PM has lost leadership; undefined while it doesn't lead. */
+  /**
+   * Returns the fencing comparison that makes a write fail once this PM has lost leadership, or undefined if
+   * this PM is not the leader.
+   */
   fence(): StoreCompare | undefined;
   readonly initialState?: CatalogOptions['initialState'];
-  /** Nodes that must be alive before table `default` is made. */
+  /** The number of nodes that must be alive before the default table is created. */
   readonly bootstrapNodes: number;
   readonly defaultTable: TableDefaults;
   readonly balanceLeaders: boolean;
-  /** The replicas of a node that is down for this long are replaced by new ones on other nodes. Absent or 0: only an operator does that. */
+  /**
+   * When a node has been down for this long, its replicas are rebuilt on other nodes. If absent or 0, only an
+   * operator can replace a node.
+   */
   readonly replaceAfterMs?: number;
-  /** Slots beyond these limits are split. Absent: only an operator splits slots. */
+  /** Slots that exceed these limits are split automatically. If absent, only an operator can split slots. */
   readonly autoSplitLimits?: AutoSplitLimits;
-  /** Why the metadata can't be changed now; undefined if it can. */
+  /** Returns the reason why the metadata cannot be changed now, or undefined if it can. */
   readonly unavailableReason?: () => string | undefined;
-  /** The address of the leading PM, if that is another one. */
+  /** Returns the address of the PM leader, if that is a different PM. */
   readonly otherLeader?: () => string | undefined;
-  /** This PM's address while it leads. */
+  /** Returns this PM's address if it is the leader. */
   readonly leadingAddress?: () => string | undefined;
-  /** Asks the PM at an address about its cluster. */
+  /** Queries the PM at the given address for its cluster. */
   readonly queryPm?: (address: string) => Promise<AdminCluster>;
-  /** Sends this PM's address to a node that has no session here. */
+  /** Sends this PM's address to a node that has no session with it. */
   readonly sendAddress?: (node: NodeInfo, cluster: ClusterRecord) => Promise<void>;
-  /** Whether the node that carries this PM can reach the given node. */
+  /** Returns whether the node that runs this built-in PM can reach the given node. */
   readonly isReachable?: ((nodeId: number) => boolean) | undefined;
-  /** Name of the node that should lead every slot of which it has a replica, a new table's slots from the start. */
+  /**
+   * The name of a node that should lead every slot it has a replica of. It also becomes the first leader of a
+   * new table's slots.
+   */
   readonly preferredLeader?: string | undefined;
 }
 
@@ -108,7 +120,10 @@ export class Manager {
   readonly autoSplitter: AutoSplitter;
   readonly migration: MetadataMigration;
   readonly stalledOperations = new StalledOperations();
-  /** Its `check` holds decisions back until nodes have reported, and refuses them if the store was restored from an older copy. */
+  /**
+   * Delays decisions until the nodes have reported, and rejects them if the store was restored from an
+   * outdated backup.
+   */
   private readonly metadataGuard: StaleMetadataGuard;
   private readonly balancer: LeaderBalancer;
   private currentTopology: Topology | undefined;
@@ -182,7 +197,7 @@ export class Manager {
     return this.catalog.requireState();
   }
 
-  /** Called on election: reads what earlier leaders wrote. Rejects when the store fails. */
+  /** Reads what previous leaders wrote. Called when this PM is elected. Rejects if the store fails. */
   initialize(): Promise<void> {
     return this.metadataGuard.load();
   }
@@ -193,7 +208,7 @@ export class Manager {
     );
   }
 
-  /** True while this PM has just begun to lead and not all nodes have reported to it yet. */
+  /** True while this PM has just become the leader and some nodes have not reported to it yet. */
   get isAwaitingReports(): boolean {
     return !this.metadataGuard.hasNodeReports;
   }
@@ -202,7 +217,7 @@ export class Manager {
     return this.options.leadingAddress?.();
   }
 
-  /** The cluster's risks for operators, the worst first. */
+  /** Returns the risks to show to operators, the most severe first. */
   risks(): readonly Risk[] {
     const { notice } = this.foreignClusterGuard;
     const unavailableReason = this.options.unavailableReason?.();
@@ -236,7 +251,8 @@ export class Manager {
     this.foreignClusterGuard.rejectForeignNode(registration.clusterId);
     const known = this.findRegisteredNode(registration);
     if (known && isSameNode(known, registration)) {
-      // Save the new start number in the background: the node may run even if the store is unreachable.
+      // Save the new boot counter in the background, so that the node can start even if the store is
+      // unreachable.
       if (!isBootRecorded(known, registration.boot)) void this.putNode(registration).catch(() => {});
       return this.identity(known.nodeId);
     }
@@ -252,8 +268,11 @@ export class Manager {
   }
 
   /**
-   * A PM that doesn't lead may lag behind: after a restart its replica of the metadata is only as new as the last checkpoint. So a node that
-   * registered later gets UNAVAILABLE. If refused for good, it would not start, though the next election may need its vote.
+   * Returns the record of a registering node, or undefined for a new node.
+   *
+   * A PM that is not the leader may have stale metadata, because after a restart its replica is only as
+   * recent as the last checkpoint. A node that registered later therefore gets the retryable `UNAVAILABLE`. A
+   * permanent rejection would keep the node from starting, although the next election may need its vote.
    */
   private findRegisteredNode(from: Omit<Registration, 'address'>): NodeRecord | undefined {
     const state = this.state();
@@ -270,7 +289,9 @@ export class Manager {
     return this.catalog.commit((current) => planRegistration(current, registration));
   }
 
-  /** A session may begin only for a node that is known under this key. */
+  /**
+   * Opens a session for a node and sends it the topology. Throws unless the node is registered with this key.
+   */
   openSession(session: NodeSession, clusterId: string, registrationKey: string): void {
     this.findRegisteredNode({ registrationKey, nodeId: session.nodeId, clusterId });
     const { topology } = this;
@@ -300,8 +321,9 @@ export class Manager {
   }
 
   /**
-   * Sets the desired number of replicas of each slot: `replicas`, or as many as there are machines for until others join
-   * (pm/replicas/replica-count.ts). The slots' leaders carry it out. Asking for the same again changes nothing.
+   * Sets the desired number of replicas for each slot of a table. If there are too few machines, the table
+   * gets as many replicas as fit until more machines join (`pm/replicas/replica-count.ts`). The slots'
+   * leaders perform the membership changes. This call is idempotent.
    */
   async setReplicas(name: string, replicas: number): Promise<State> {
     checkReplicas(replicas);
@@ -313,7 +335,7 @@ export class Manager {
     return state;
   }
 
-  /** Makes one of Redis' numbered databases when it is first selected. */
+  /** Creates a numbered database when a client first selects it. */
   async openDatabase(number: number): Promise<State> {
     checkDatabase(number);
     const exists = findDatabaseTable(this.state().tables, number) !== undefined;
@@ -331,7 +353,7 @@ export class Manager {
     this.options.env.log.info('table dropped', { name });
   }
 
-  /** Sends the order and waits until the new leader reports. */
+  /** Requests a leadership transfer, and waits until the new leader reports. */
   async transferLeader(table: string, slot: number, toNodeId: number): Promise<{ fromNodeId: number }> {
     const group = requireSlot(this.state(), table, slot);
     const { groupId } = group;
@@ -348,7 +370,7 @@ export class Manager {
       const reason = `cannot transfer leadership: the replica of slot ${slot} of table ${table} on node ${toNodeId} is being removed`;
       throw new PmError('FAILED_PRECONDITION', reason);
     }
-    // The balancer must not move the leadership back at once.
+    // Keep the balancer from moving the leadership straight back.
     this.balancer.startCooldown(groupId);
     this.nodeRegistry.sessionOf(leader.nodeId)?.sendTransfers([{ groupId, toNodeId }]);
     await this.awaitLeader(groupId, toNodeId);
@@ -364,7 +386,7 @@ export class Manager {
 
   private async createChecked(desired: NewTable): Promise<State> {
     await this.metadataGuard.check();
-    // Checked here to save the costly hash, and again inside the commit, on the newest state.
+    // Check now to avoid the expensive password hash. The commit checks again against the latest state.
     rejectIfTableExists(this.state(), desired);
     const passwordHash = desired.password ? await this.options.hashPassword(desired.password) : undefined;
     const state = await this.catalog.commit((current) =>
@@ -385,7 +407,7 @@ export class Manager {
   }
 
   private publishTopology(state: State): void {
-    // `talus pm move` has marked this store, so its topology is not the cluster's.
+    // `talus pm move` has marked this store, so its topology is not authoritative and must not be published.
     const { move } = state.cluster;
     if (move !== undefined) {
       this.options.env.log.warn('this PM is inactive because of a metadata migration', {
@@ -431,7 +453,10 @@ export class Manager {
     return { clusterId: this.state().cluster.clusterId, nodeId };
   }
 
-  /** Resolves when all living nodes know the newest state: a client may go to any of them right after a change. */
+  /**
+   * Resolves when all live nodes have the latest topology, or the wait times out. A client may connect to any
+   * node right after a change.
+   */
   waitForTopologyPropagation(): Promise<void> {
     return this.nodeRegistry.waitForEpoch(this.catalog.state?.cluster.epoch ?? 0);
   }

@@ -1,12 +1,18 @@
 /**
- * What PM keeps: one `cluster` record (identity, epoch, counters), one record per node and per removed node, one or more per table
- * (table-records.ts), one for all users and one for all operations. Plain data, no I/O.
+ * The metadata model of the placement manager (PM), and its encoding as records in the metadata store. There
+ * is one `cluster` record (identity, epoch and id counters), one record per node and per removed node, one or
+ * more records per table (`pm/table-records.ts`), one record for all users, and one for all operations. This
+ * file performs no I/O.
  *
  * Invariants:
- *   - Every change rewrites the cluster record, and compares its revision, so all changes are serialized.
- *   - Counters only grow and are taken in the same transaction as what they number: no id is ever given twice.
- *   - A table's records hold its groups, with initial voters and desired members; they are written before any node gets them.
- *   - The initial voters never change. A group's incarnations are numbered in the transaction that first desires them.
+ * - Every change rewrites the cluster record and is conditional on its revision, so all changes are
+ *   serialized.
+ * - Id counters only increase, and are updated in the same transaction as the object that receives the id. No
+ *   id is ever assigned twice.
+ * - A table's records contain its Raft groups with their initial voters and desired members. They are written
+ *   before any node sees them.
+ * - The initial voters never change. A member's incarnation is assigned in the transaction that first makes
+ *   it a desired member.
  */
 
 import { databaseNumber } from '../cluster/databases.js';
@@ -27,25 +33,36 @@ import type { Operation } from './operations/operation.js';
 import type { StoreRecord, StoreWrite } from './store.js';
 import { type ChangeCounts, decodeTables, isChunked, tableDeletes, tableWrites } from './table-records.js';
 
-/** Prefix of all keys that PM lists and watches. */
+/** The prefix of all keys that PM lists and watches. */
 export const METADATA_PREFIX = 'meta/';
 export const CLUSTER_KEY = 'meta/cluster';
 const NODE_PREFIX = 'meta/nodes/';
 const REMOVED_PREFIX = 'meta/removed/';
-/** One record holds all users: they are few, and change together when a table is dropped. */
+/**
+ * All users share one record, because there are few of them and they change together when a table is dropped.
+ */
 const USERS_KEY = 'meta/users';
 const OPERATIONS_KEY = 'meta/operations';
 
 export const DEFAULT_TABLE_NAME = 'default';
-/** Version of metadata that the first release can read: no table is in parts, and none was split or merged. */
+/**
+ * The metadata format that the first release can read. No table is stored in chunks, and no slot has been
+ * split or merged.
+ */
 export const MODEL_VERSION = 1;
 const VERSION_WITH_CHUNKS = 2;
 const VERSION_WITH_SPLITS = 3;
-/** Version of a store that `talus pm move` has marked. Earlier releases would ignore the mark and keep managing: this number stops them. */
+/**
+ * The format of a store that `talus pm move` has marked. Older releases would ignore the marker and keep
+ * managing the cluster, so this version makes them stop.
+ */
 const VERSION_WITH_MIGRATION = 4;
-/** Version of a store in which a table has change records (table-records.ts). */
+/** The format of a store in which some table has change records (`pm/table-records.ts`). */
 const VERSION_WITH_CHANGES = 5;
-/** How many ids of dropped tables are kept. A node that was down for more drops than this never deletes the data of the oldest. */
+/**
+ * The number of dropped table ids that are retained. A node that stays down while more tables than this are
+ * dropped never deletes the data of the oldest ones.
+ */
 export const DROPPED_TABLES_MAX = 10_000;
 
 export interface ClusterRecord {
@@ -55,50 +72,66 @@ export interface ClusterRecord {
   readonly nextNodeId: number;
   readonly nextTableId: number;
   readonly nextGroupId: number;
-  /** Absent: 1. */
+  /** Defaults to 1. */
   readonly nextOperationId?: number;
-  /** The newest `DROPPED_TABLES_MAX`. Nodes delete the data of the tables named here, never of tables that are merely missing. */
+  /**
+   * The ids of the last `DROPPED_TABLES_MAX` dropped tables. Nodes delete data only for these tables, never
+   * for a table that is merely missing.
+   */
   readonly droppedTableIds?: readonly number[];
-  /** Hash of the configured password that table default was last given. */
+  /** The hash of the password from PM's configuration that was last applied to the default table. */
   readonly obeyedPasswordHash?: string;
-  /** Set by `talus pm move` while this store awaits the metadata, and after the metadata has left it. No commit is possible then. */
+  /**
+   * The migration state. `talus pm move` sets it while this store waits for the metadata, and after the
+   * metadata has moved out. No commit is possible while it is set.
+   */
   readonly move?: MigrationState;
-  /** How many change records the tables have in this store (table-records.ts). Absent: none has any. */
+  /**
+   * The number of change records that each table has in this store (`pm/table-records.ts`). Absent if no
+   * table has any.
+   */
   readonly changeCounts?: ChangeCounts;
-  /** Random, new in each transaction: shows whose transaction was the last one. */
+  /**
+   * A random id that is new in each transaction. A writer uses it to find out whether the last transaction
+   * was its own.
+   */
   readonly commitId: string;
 }
 
 export interface NodeRecord extends NodeInfo {
   readonly registrationKey: string;
-  /** Feature level of the node's build; absent: the first. */
+  /** The feature level of the node's build. Defaults to `FIRST_LEVEL`. */
   readonly featureLevel?: number;
-  /** Set while an operator drains the node: it gets no new copies. */
+  /** Set while an operator is draining the node. A draining node receives no new replicas. */
   readonly draining?: true;
 }
 
-/** The tombstone of a node that an operator removed: enough to recognize and refuse it if it comes back. */
+/**
+ * The tombstone of a node that an operator removed. It lets PM recognize and reject the node if it comes
+ * back.
+ */
 export interface RemovedNode {
   readonly nodeId: number;
   readonly name: string;
   readonly registrationKey: string;
-  /** Wall clock; for display only. */
+  /** Wall clock time, for display only. */
   readonly removedAtMs: number;
 }
 
+/** The complete cluster metadata, decoded from the store. */
 export interface State {
   readonly cluster: ClusterRecord;
   /** Sorted by id. */
   readonly nodes: readonly NodeRecord[];
   readonly removedNodes: readonly RemovedNode[];
   readonly tables: readonly TableInfo[];
-  /** Made by ACL SETUSER, sorted by name. */
+  /** Users created by `ACL SETUSER`, sorted by name. */
   readonly users: readonly UserInfo[];
-  /** Running operations and the newest that ended, sorted by id. */
+  /** Running operations and the most recently finished ones, sorted by id. */
   readonly operations: readonly Operation[];
 }
 
-/** A change of the state, before it is numbered and written. */
+/** A change to the metadata, before it is assigned an epoch and written. */
 export interface Change {
   readonly cluster?: Partial<
     Pick<
@@ -113,10 +146,12 @@ export interface Change {
     >
   >;
   readonly putNode?: NodeRecord;
-  /** Takes the place of the node's record. */
+  /** Replaces the node's record with this tombstone. */
   readonly removeNode?: RemovedNode;
   readonly putTable?: TableInfo;
-  /** Further tables. Each takes at least one write, and a transaction of etcd has at most 128. */
+  /**
+   * Additional tables to write. Each needs at least one write, and an etcd transaction allows at most 128.
+   */
   readonly putTables?: readonly TableInfo[];
   readonly dropTableId?: number;
   /** Replaces all users. */
@@ -142,7 +177,10 @@ export function emptyState(clusterId: string): State {
   return { cluster: initialClusterRecord(clusterId), ...nothing };
 }
 
-/** Undefined while the cluster record has not been written. */
+/**
+ * Decodes the metadata from the store's records. Returns undefined if the cluster record has not been written
+ * yet.
+ */
 export function decodeState(records: readonly StoreRecord[]): State | undefined {
   const clusterRecord = records.find(({ key }) => key === CLUSTER_KEY);
   if (clusterRecord === undefined) return undefined;
@@ -155,7 +193,7 @@ export function decodeState(records: readonly StoreRecord[]): State | undefined 
       found: version,
     },
   );
-  // While `talus pm move` fills this store, the other records may be incomplete.
+  // While `talus pm move` is filling this store, the other records may be incomplete.
   if (cluster.move?.kind === 'awaited') return { ...emptyState(cluster.clusterId), cluster };
   const withPrefix = (prefix: string): readonly StoreRecord[] =>
     records.filter(({ key }) => key.startsWith(prefix));
@@ -174,7 +212,10 @@ export function decodeState(records: readonly StoreRecord[]): State | undefined 
   };
 }
 
-/** The store's writes for a change, the cluster record first. `after` is the state with the change, `records` are those of the store without it. */
+/**
+ * Returns the store writes for a change, with the cluster record first. `after` is the state with the change
+ * applied, and `records` are the store's records before the change.
+ */
 export function encodeChange(
   after: State,
   change: Change,
@@ -182,7 +223,7 @@ export function encodeChange(
 ): readonly StoreWrite[] {
   const { dropTableId } = change;
   const stored = { records, changeCounts: after.cluster.changeCounts ?? {} };
-  // PMs are upgraded before the nodes, so every PM has at least the nodes' feature level.
+  // PMs are upgraded before nodes, so every PM supports at least the nodes' feature level.
   const supportsDeltas = clusterFeatureLevel(after) >= TABLE_CHANGES_LEVEL;
   const writes = simpleRecordWrites(change);
   const counts = { ...stored.changeCounts };
@@ -198,7 +239,7 @@ export function encodeChange(
   return [clusterWrite(after, counts), ...writes];
 }
 
-/** The writes that store a whole state in an empty store, the cluster record first. */
+/** Returns the writes that save a complete state to an empty store, with the cluster record first. */
 export function encodeState(state: State): readonly StoreWrite[] {
   const { nodes, removedNodes, tables, users, operations } = state;
   const nothing = { records: new Map(), changeCounts: {} };
@@ -223,7 +264,7 @@ function clusterWrite(state: State, counts: ChangeCounts): StoreWrite {
   return { kind: 'put', key: CLUSTER_KEY, value };
 }
 
-/** The writes for all of a change but the cluster record and the tables. */
+/** Returns the writes for everything in a change except the cluster record and the tables. */
 function simpleRecordWrites({ putNode, removeNode, users, operations }: Change): StoreWrite[] {
   const writes: StoreWrite[] = [];
   if (users) writes.push({ kind: 'put', key: USERS_KEY, value: JSON.stringify(users) });
@@ -237,7 +278,10 @@ function simpleRecordWrites({ putNode, removeNode, users, operations }: Change):
   return writes;
 }
 
-/** The state after `change`, as decodeState would read it back, apart from `changeCounts`. */
+/**
+ * Returns the state after `change`. Apart from `changeCounts`, it equals what `decodeState` would read back
+ * from the store.
+ */
 export function applyChange(state: State, cluster: ClusterRecord, change: Change): State {
   const { putNode, removeNode, dropTableId } = change;
   const idOf = (node: { readonly nodeId: number }): number => node.nodeId;
@@ -260,7 +304,7 @@ export function applyChange(state: State, cluster: ClusterRecord, change: Change
   };
 }
 
-/** Runs before the table is written: once it is in the store, every manager would read it. */
+/** Validates a table before it is written, because once it is in the store every PM reads it. */
 function checkTable({ tables }: State, table: TableInfo, dropTableId: number | undefined): void {
   const { tableId, name, slots, groups } = table;
   invariant(dropTableId === undefined, 'a single change must not both write and drop a table', {
@@ -280,7 +324,10 @@ function tablesPutBy({ putTable, putTables = [] }: Change): readonly TableInfo[]
   return putTable === undefined ? putTables : [putTable, ...putTables];
 }
 
-/** Slots were or are being split or merged, or keys lie by range: earlier versions would look for keys in the wrong slots. */
+/**
+ * Returns whether the table is range-partitioned, or has past or pending splits or merges. Older versions
+ * would route the keys of such a table to the wrong slots.
+ */
 export function needsSplitSupport({ by, cuts: splits, merges, starts }: TableInfo): boolean {
   return (by ?? splits ?? merges ?? starts) !== undefined;
 }
@@ -292,7 +339,7 @@ function versionFor({ move, changeCounts }: ClusterRecord, tables: readonly Tabl
   return tables.some(isChunked) ? VERSION_WITH_CHUNKS : MODEL_VERSION;
 }
 
-/** The part of the state that nodes get. */
+/** Returns the part of the metadata that is published to the nodes. */
 export function buildTopology(state: State): Topology {
   return {
     clusterId: state.cluster.clusterId,
@@ -306,7 +353,7 @@ export function buildTopology(state: State): Topology {
   };
 }
 
-/** The lowest level of all nodes. */
+/** Returns the lowest feature level of all nodes. */
 export function clusterFeatureLevel({ nodes }: State): number {
   return minOf(
     nodes.map((node) => node.featureLevel ?? FIRST_LEVEL),
@@ -314,13 +361,15 @@ export function clusterFeatureLevel({ nodes }: State): number {
   );
 }
 
-/** Leaves out what only PM needs. */
+/** Omits the fields that only PM needs. */
 function toNodeInfo(node: NodeRecord): NodeInfo {
   const { registrationKey: _secret, featureLevel: _featureLevel, draining: _draining, ...info } = node;
   return info;
 }
 
-/** Whether the node may get new copies. */
+/**
+ * Returns whether new replicas may be placed on the node, which requires that it is alive and not draining.
+ */
 export function acceptsReplicas(node: NodeRecord, view: { isAlive(nodeId: number): boolean }): boolean {
   return node.draining !== true && view.isAlive(node.nodeId);
 }
@@ -339,8 +388,9 @@ function upsert<T>(list: readonly T[], item: T, idOf: (item: T) => number): read
 }
 
 /**
- * Gives all numbered databases the default user's password, whatever their own records say. A database's record still holds a password, possibly an
- * outdated one, so that an earlier release doesn't take it for unprotected.
+ * Gives every numbered database the default user's password, regardless of what its own record contains. A
+ * database's record still stores a password, possibly an outdated one, so that older releases do not treat
+ * the database as unprotected.
  */
 function withDatabasePasswords(tables: readonly TableInfo[]): readonly TableInfo[] {
   const { passwordHash, olderPasswordHash } = tables.find(({ name }) => name === DEFAULT_TABLE_NAME) ?? {};
@@ -365,7 +415,10 @@ function withoutPassword({
   return table;
 }
 
-/** The group behind a table's name and a slot's number, as an operator types them. */
+/**
+ * Returns the Raft group for a table name and slot number given by an operator. Throws if the table or slot
+ * does not exist.
+ */
 export function requireSlot(state: State, tableName: string, slot: number): GroupInfo {
   const table = findTable(state, tableName);
   if (table === undefined)

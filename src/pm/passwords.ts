@@ -1,11 +1,13 @@
 /**
- * Passwords of tables that are in use: set, changed, dropped.
+ * Sets and rotates the passwords of existing tables.
  *
- * Two may be valid at once, so that clients can move to the new one at their own pace; open connections stay. Repeating a change
- * is harmless: setting the newest password again leaves the older one valid.
+ * Two passwords can be valid at the same time, so that clients can switch to the new one gradually. Open
+ * connections are not closed. Changes are idempotent: setting the current password again keeps the previous
+ * password valid.
  *
- * Table default can also get its password from PM's configuration. The hash of the one that was last applied is kept in the
- * cluster record: a restart with the same password doesn't undo what an operator has changed since.
+ * The default table can also get its password from the configuration of the placement manager (PM). The
+ * cluster record stores the hash of the configured password that was last applied, so restarting PM with the
+ * same configuration does not undo a later change by an operator.
  */
 
 import { databaseNumber } from '../cluster/databases.js';
@@ -19,22 +21,22 @@ import type { StaleMetadataGuard } from './stale-metadata-guard.js';
 import { checkPassword, rejectIfManagerTable } from './validate.js';
 
 export interface PasswordHashing {
-  /** Turns a password into what may be stored. */
+  /** Hashes a password for storage. */
   hashPassword(password: string): Promise<string>;
   verifyPassword(password: string, hash: string): Promise<boolean>;
 }
 
 export interface PasswordChange {
-  /** The new password. Undefined: only drop the older one. */
+  /** The new password. If undefined, the change only drops the previous password. */
   readonly password?: string;
-  /** Makes the newest password the only valid one. */
+  /** If true, the previous password stops being valid. */
   readonly dropOld: boolean;
 }
 
 type Hashes = Pick<TableInfo, 'passwordHash' | 'olderPasswordHash'>;
 
 export class Passwords {
-  /** True while the configured password is being set, and after that has succeeded. */
+  /** True while the configured password is being applied, and after that has succeeded. */
   private isConfiguredSet = false;
 
   constructor(
@@ -52,7 +54,10 @@ export class Passwords {
     return state;
   }
 
-  /** Gives table default the configured password, once in the life of this process. After a failure the next call tries again. */
+  /**
+   * Applies the configured password to the default table, once per process. After a failure, the next call
+   * tries again.
+   */
   async setConfigured(password: string): Promise<void> {
     if (this.isConfiguredSet) return;
     this.isConfiguredSet = true;

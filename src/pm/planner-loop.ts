@@ -1,14 +1,22 @@
 /**
- * Changes that the leading PM makes by itself, in one loop: each planner in its turn names the next change that it wants, which is then committed.
+ * The reconciliation loop of the placement manager (PM), through which the PM leader makes all automatic
+ * metadata changes. In each round, every planner proposes its next change, and the loop commits it.
  *
- * The planners, in their order: pm/replicas/rebuild-corrupt.ts (damaged members), pm/replicas/dead-node-replacement.ts (replicas of lost nodes), pm/slots/split-merge-planner.ts (splits and
- * merges under way), pm/replicas/up-replicate.ts (missing copies), pm/slots/auto-split.ts (which slots to split or merge), pm/operations/replica-mover.ts (operators' moves of copies).
+ * The planners run in this order:
+ * - `pm/replicas/rebuild-corrupt.ts` replaces corrupt replicas.
+ * - `pm/replicas/dead-node-replacement.ts` replaces the replicas of dead nodes.
+ * - `pm/slots/split-merge-planner.ts` advances splits and merges that are in progress.
+ * - `pm/replicas/up-replicate.ts` adds missing replicas.
+ * - `pm/slots/auto-split.ts` chooses slots to split or merge.
+ * - `pm/operations/replica-mover.ts` performs the replica moves that operators requested.
  *
- * A planner decides on the state and on what the nodes report, and is asked again inside the commit, on the newest state. So a PM that dies leaves
- * nothing half done: the next one plans from the present state. Each planner gets one change per round, so that none holds up the others.
+ * A planner decides from the metadata and the nodes' reports, and is called again inside the commit with the
+ * latest metadata. A PM that crashes therefore leaves nothing partially applied, and the next leader simply
+ * plans from the current state. Each planner commits at most one change per round, so that it cannot starve
+ * the others.
  *
- * A planner whose invariant breaks is not asked again. The process keeps running: the planner has changed nothing, and where nodes carry the manager,
- * each new leader would plan from the same state and stop in turn.
+ * A planner that violates an invariant is disabled, but the process keeps running. The planner has changed
+ * nothing, and with the built-in PM each new leader would plan from the same state and crash in turn.
  */
 
 import type { Env } from '../runtime/env.js';
@@ -19,49 +27,61 @@ import type { StaleMetadataGuard } from './stale-metadata-guard.js';
 
 export interface PlannedAction {
   readonly change: Change;
-  /** For the log, once the change is committed. */
+  /** The message and fields to log once the change is committed. */
   readonly successLog?: readonly [text: string, fields: Readonly<Record<string, unknown>>];
 }
 
 export interface Planner {
-  /** Log message when the planner's change fails. */
+  /** The message to log when the planner's change fails. */
   readonly failureMessage: string;
-  /** Whether clients or lost copies wait for it: it is then asked at each report of a node, not only once a second. */
+  /**
+   * True if clients or lost replicas are waiting for this planner. An urgent planner runs after every node
+   * report, not just once per second.
+   */
   readonly isUrgent: boolean;
-  /** The next change; undefined when nothing is to be done now. A PmError says why it can't be done yet. */
+  /**
+   * Returns the next change, or undefined if there is nothing to do now. Throws a `PmError` if a change is
+   * needed but is not possible yet.
+   */
   next(state: State): PlannedAction | undefined;
-  /** Called while this PM doesn't lead. The planner drops its observations: they would be stale when this PM leads again. */
+  /**
+   * Called while this PM is not the leader. The planner discards its observations, which would be stale by
+   * the time this PM leads again.
+   */
   reset?(): void;
 }
 
 export class PlannerLoop {
   private isBusy = false;
-  /** Each planner's last failure. It is logged once, and the change is tried again in each round. */
+  /**
+   * The last failure of each planner. A failure is logged only once, although the change is retried in every
+   * round.
+   */
   private readonly failures = new Map<Planner, string>();
-  /** Planners whose invariant broke. */
+  /** Planners that were disabled because they violated an invariant. */
   private readonly disabled = new Set<Planner>();
 
   constructor(
     private readonly env: Pick<Env, 'log'>,
     private readonly catalog: Pick<Catalog, 'commit' | 'state'>,
     private readonly metadataGuard: Pick<StaleMetadataGuard, 'hasNodeReports' | 'check'>,
-    /** The planners, in the order in which they are asked. */
+    /** The planners, in the order in which they run. */
     private readonly planners: readonly Planner[],
   ) {}
 
-  /** Called once a second. `isLeading`: this PM may change the metadata. */
+  /** Runs all planners. Called once per second. `isLeading` is true if this PM may change the metadata. */
   tick(isLeading: boolean): void {
     if (isLeading) this.startRound(this.planners);
     else for (const planner of this.planners) planner.reset?.();
   }
 
-  /** Called when a node has reported. */
+  /** Runs the urgent planners. Called after each node report. */
   onReport(isLeading: boolean): void {
     if (isLeading) this.startRound(this.planners.filter(({ isUrgent }) => isUrgent));
   }
 
   private startRound(planners: readonly Planner[]): void {
-    // Until all nodes have reported, most seem to be down.
+    // Until all nodes have reported, most of them appear to be down.
     if (this.isBusy || !this.metadataGuard.hasNodeReports) return;
     const pending = planners.filter((planner) => this.hasWork(planner));
     if (pending.length === 0) return;

@@ -1,8 +1,9 @@
 /**
- * A PM process: its folder and store around the server, and how it starts and stops.
+ * Starts and stops a standalone placement manager (PM) process, which consists of a data directory, a
+ * metadata store and the PM server.
  *
- * What the operator got wrong (a port in use, a folder that cannot be written, a bad option) rejects with an Error of one line. A temporary fault,
- * such as an unreachable etcd, is waited out.
+ * Operator errors, such as a port in use, an unwritable directory or an invalid option, fail the start with a
+ * one-line error. PM waits out temporary faults, such as an unreachable etcd.
  */
 
 import { renewCertificate, startCertificateRenewal } from '../join/certificate-renewal.js';
@@ -18,12 +19,12 @@ import type { PmConfig } from './config.js';
 import { type Pm, startPmServer } from './server.js';
 import { openStore } from './stores/open.js';
 
-/** Resolves when the ports are open. */
+/** Starts PM, and resolves once its ports are open. */
 export async function startPm(config: PmConfig, notes: readonly string[] = []): Promise<Pm> {
   await renewCertificate(config, systemEnv(silentLog).wallMs());
   const security = loadSecurityFromSettings(config);
   const { dataDir, host, port, logTo, logLevel } = config;
-  // These checks run before the data folder is opened.
+  // Run these checks before opening the data directory.
   await rejectIfDirectoryLocked(dataDir);
   requireSafeListen(security, host, "PM's gRPC port");
   await requireFreePort('the gRPC port', host, port);
@@ -38,9 +39,12 @@ export async function startPm(config: PmConfig, notes: readonly string[] = []): 
   }
 }
 
-/** Runs until SIGTERM or SIGINT; a second signal ends the wait for a graceful stop. `notes` on the configuration go into the log. */
+/**
+ * Runs PM until SIGTERM or SIGINT. A second signal aborts the graceful shutdown. `notes` are configuration
+ * warnings to write to the log.
+ */
 export async function runPm(config: PmConfig, notes: readonly string[] = []): Promise<void> {
-  // Listen for signals before starting: one that arrives during the start must not leave a pid file behind.
+  // Install the signal handlers first, so that a signal during startup does not leave a pid file behind.
   const stopped = waitForStopSignal();
   const pm = await startPm(config, notes);
   await stopped;

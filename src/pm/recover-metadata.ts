@@ -1,8 +1,11 @@
 /**
- * `talus pm recover`: asks the nodes for their topologies and rebuilds the cluster's metadata from them, in a folder (or an etcd prefix) that holds
- * none. Rejects with one sentence for the operator, and has then written nothing.
+ * Disaster recovery for the metadata of the placement manager (PM), behind `talus pm recover`. It collects
+ * the topologies that the nodes have saved and rebuilds the metadata from them, in a directory or etcd prefix
+ * that has none. On failure it rejects with a one-sentence message for the operator, and leaves no usable
+ * metadata behind.
  *
- * Every node that is known must answer, or be named in `--without`: one that doesn't may be the only one that knows the newest table.
+ * Every known node must either respond or be listed in `--without`, because a node that does not respond may
+ * be the only one that knows about the newest table.
  */
 
 import { latestAtEachAddress } from '../cluster/addresses.js';
@@ -31,15 +34,15 @@ import type { MetadataStore } from './store.js';
 import { openStore } from './stores/open.js';
 
 export interface RecoverRequest {
-  /** `host:port` of nodes' peer ports. One is enough: its topology names the others. */
+  /** The peer addresses (`host:port`) of some nodes. One is enough, because its topology lists the others. */
   readonly fromNodes: readonly string[];
-  /** Names or numbers of nodes that are lost for good. */
+  /** The names or ids of nodes that are permanently lost. */
   readonly without: readonly string[];
 }
 
-/** How long the manager must be without a leader to count as lost: longer than an election takes. */
+/** How long PM must be without a leader to be considered lost. This is longer than an election takes. */
 const LEADERLESS_MS = 10_000;
-/** A leader that has lost its majority steps down within this time. */
+/** A leader that has lost quorum steps down within this time. */
 const LEADER_STEP_DOWN_MS = 5000;
 const PM_TIMEOUT_MS = 2000;
 const POLL_MS = 500;
@@ -52,7 +55,8 @@ export async function recoverMetadata(config: PmConfig, request: RecoverRequest)
   try {
     const { topology } = await collectTopologies(request, security, env);
     const rebuilt = buildRecoveredState(withoutManagerTable(topology), newId(env), env.wallMs());
-    // Record the configured password as applied, as the lost PM had: otherwise it would replace one that an operator has set since.
+    // Record the configured password as already applied, as the lost PM had. Otherwise it would overwrite a
+    // password that an operator has set since.
     const { defaultTablePassword: password } = config;
     const applied = password !== undefined && { obeyedPasswordHash: await hashPassword(password) };
     const state = { ...rebuilt, cluster: { ...rebuilt.cluster, ...applied } };
@@ -71,8 +75,9 @@ export async function recoverMetadata(config: PmConfig, request: RecoverRequest)
 }
 
 /**
- * Like `recover`, for nodes that carry the manager: one remaining node starts a new manager's slot alone, which then gets copies on the others.
- * Resolves as soon as that node has accepted the new topology.
+ * Like `recoverMetadata`, but for a cluster with the built-in PM. One surviving node starts a new metadata
+ * slot as its only voter, and the slot is then replicated to the other nodes. Resolves as soon as that node
+ * has accepted the new topology.
  */
 export async function recoverMetadataInNodes(
   request: RecoverRequest,
@@ -81,7 +86,8 @@ export async function recoverMetadataInNodes(
 ): Promise<{ readonly node: NodeInfo; readonly topology: Topology }> {
   const { topology, reachable } = await collectTopologies(request, security, env);
   await rejectIfPmHasLeader(managerAddresses(topology.nodes), security, env);
-  // A reinstalled machine has the name of the node that it replaced, so only silent nodes count as lost.
+  // A reinstalled machine has the same name as the node that it replaced, so only nodes that do not respond
+  // are considered lost.
   const candidates = reachable.filter(({ managerPort }) => managerPort !== undefined);
   const node = candidates.find((candidate) => !isListedIn(request.without, candidate)) ?? candidates[0];
   if (node === undefined)
@@ -94,8 +100,8 @@ export async function recoverMetadataInNodes(
 }
 
 /**
- * Throws if a manager still leads: a second one would split the cluster. It waits out an election, and also a leader that has lost its majority but
- * not stepped down yet, as happens right after the other machines died.
+ * Throws if a PM leader still exists, because a second one would cause a split brain. Waits long enough for
+ * an election to finish, and for a leader that has just lost quorum to step down.
  */
 async function rejectIfPmHasLeader(
   addresses: readonly string[],
@@ -120,7 +126,10 @@ async function rejectIfPmHasLeader(
   }
 }
 
-/** A manager answers reads without a leader, too, but then reports the risk `no-pm`. */
+/**
+ * Returns whether a PM leader exists. A PM serves reads even without a leader, but then reports the risk
+ * `no-pm`.
+ */
 async function hasLeader(client: AdminClient): Promise<boolean> {
   const cluster = await client.getCluster().catch(() => undefined);
   return cluster?.risks?.some(({ kind }) => kind === 'no-pm') === false;
@@ -195,7 +204,10 @@ function peerAddress({ host, peerPort }: NodeInfo): string {
   return hostPort(host, peerPort);
 }
 
-/** Writes the cluster record last: without it the other records don't count, and a second attempt writes them again. */
+/**
+ * Writes the rebuilt metadata to an empty store. The cluster record is written last. The other records are
+ * ignored without it, so a second attempt can simply write them again.
+ */
 export async function writeMetadata(store: MetadataStore, state: State): Promise<void> {
   const existing = await store.list(METADATA_PREFIX);
   const before = decodeState(existing.records);

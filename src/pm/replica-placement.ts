@@ -1,16 +1,20 @@
 /**
- * Which nodes shall hold a new table's slots. Pure and deterministic.
+ * Replica placement for a new table: chooses the nodes that will hold each slot. The algorithm is
+ * deterministic and performs no I/O.
  *
- * Two members of a slot never share a machine, if the nodes name their machines; hosts and zones are shared only if there are too few.
+ * Two replicas of a slot never share a machine (physical host), provided that the nodes have the `machine`
+ * setting. They share a host address or a zone only if there are too few of them.
  *
- * A *set* is the nodes of one slot. It is picked member by member. The criteria, in order of priority:
- *   1. zones, then hosts: as few copies as possible share one;
- *   2. load: nodes with fewer replicas first, so that counts differ by at most one wherever criterion 1 leaves a choice;
- *   3. shared sets: nodes that have shared fewer sets with the members, so that what a dead node led spreads over all others
- *      and not over the same two;
- *   4. the smaller node id.
- * Then the members are put in order (the first one campaigns first), so that each node stands first, second, ... about equally
- * often. Size and traffic of slots are unknown when a table is made and not considered.
+ * The replica set of each slot is picked one member at a time, by these criteria in order of priority:
+ * - Zones, then hosts: as few replicas as possible share one.
+ * - Load: nodes with fewer replicas come first, so that replica counts differ by at most one wherever the
+ *   first criterion leaves a choice.
+ * - Shared sets: nodes that share fewer replica sets with the chosen members come first. This spreads a
+ *   failed node's leaderships over all other nodes, instead of over the same two.
+ * - The smaller node id.
+ *
+ * The members of each set are then put in campaign order, so that every node has each rank about equally
+ * often. The size and traffic of the slots are unknown when a table is created, so they are not considered.
  */
 
 import { desiredNodeIds } from '../cluster/group-members.js';
@@ -18,12 +22,12 @@ import type { GroupInfo } from '../cluster/topology.js';
 import { invariant } from '../util/assert.js';
 import { balanceLeaders, type GroupLeadership } from './leader-balance-plan.js';
 
-/** Stands for the id of the new table, which has none yet. */
+/** A placeholder for the id of the new table, which has not been assigned yet. */
 const NEW_TABLE_ID = -1;
 
-/** The machine that a node runs on. */
+/** Identifies the machine (physical host) on which a node runs. */
 export interface MachineLocation {
-  /** Undefined: the node names none, and counts as alone on its machine. */
+  /** If undefined, the node is assumed to have a machine to itself. */
   readonly machine?: string;
 }
 
@@ -31,7 +35,7 @@ export interface PlacementNode extends MachineLocation {
   readonly nodeId: number;
   readonly host: string;
   readonly zone: string;
-  /** Replicas of other tables that the node holds. */
+  /** The number of replicas of other tables on the node. */
   readonly replicas: number;
 }
 
@@ -39,25 +43,28 @@ export interface PlacementRequest {
   readonly nodes: readonly PlacementNode[];
   readonly slots: number;
   readonly replicas: number;
-  /** Leaderships of other tables: new leaders are spread with them in mind, so that none has to move right afterwards. */
+  /**
+   * The leaders of other tables. New leaders are balanced against them, so that no leader has to move right
+   * after the table is created.
+   */
   readonly existingLeaders?: readonly GroupLeadership[];
 }
 
 export interface Candidate extends PlacementNode {
-  /** Replicas on the node: those of other tables, and those planned so far. */
+  /** The number of replicas on the node, counting other tables and the replicas planned so far. */
   load: number;
-  /** How many sets of this table it shares with each other node. */
+  /** The number of this table's replica sets that the node shares with each other node, keyed by node id. */
   readonly setsShared: Map<number, number>;
 }
 
-/** The nodes as candidates, sorted by id: the order breaks ties. */
+/** Converts nodes to candidates, sorted by id. The order breaks ties. */
 export function toCandidates(nodes: readonly PlacementNode[]): readonly Candidate[] {
   return [...nodes]
     .sort((a, b) => a.nodeId - b.nodeId)
     .map((node) => ({ ...node, load: node.replicas, setsShared: new Map() }));
 }
 
-/** The initial voters of each slot, in the order in which they campaign. */
+/** Returns the initial voters of each slot, in the order in which they campaign. */
 export function planPlacement(request: PlacementRequest): readonly (readonly number[])[] {
   const machineCount = countMachines(request.nodes);
   invariant(request.replicas <= machineCount, 'replica count exceeds the number of machines', {
@@ -70,7 +77,10 @@ export function planPlacement(request: PlacementRequest): readonly (readonly num
   return inCampaignOrder(sets, request.existingLeaders ?? []);
 }
 
-/** How many copies of a slot these nodes can hold on different machines. */
+/**
+ * Returns the number of distinct machines among these nodes, which is the most replicas of one slot that they
+ * can hold.
+ */
 export function countMachines(nodes: readonly MachineLocation[]): number {
   const machines = nodes.flatMap(({ machine }) => (machine === undefined ? [] : [machine]));
   return nodes.length - machines.length + new Set(machines).size;
@@ -83,7 +93,7 @@ export function sharesMachineWithAny(
   return candidate.machine !== undefined && members.some(({ machine }) => machine === candidate.machine);
 }
 
-/** How many replicas each node shall hold. */
+/** Returns the number of desired replicas on each node. */
 export function replicasByNode(groups: readonly GroupInfo[]): ReadonlyMap<number, number> {
   const counts = new Map<number, number>();
   for (const group of groups) {
@@ -110,7 +120,10 @@ function pickReplicaSet(candidates: readonly Candidate[], size: number): readonl
   return members.map((member) => member.nodeId);
 }
 
-/** Whether `one` goes better with the members than `other`. Candidates come in order of id, so a tie keeps the smaller one. */
+/**
+ * Returns whether `candidate` is a better addition to `members` than `other`. Candidates are considered in id
+ * order, so a tie keeps the smaller id.
+ */
 export function isBetterCandidate(
   candidate: Candidate,
   other: Candidate,
@@ -137,7 +150,10 @@ function setsSharedWith(candidate: Candidate, members: readonly Candidate[]): nu
   return members.reduce((sum, member) => sum + (candidate.setsShared.get(member.nodeId) ?? 0), 0);
 }
 
-/** Orders each set. The first members, which will lead, are spread by leader-balance-plan.ts; each later rank goes to the node that has had it least often. */
+/**
+ * Puts each set in campaign order. The first members will become the leaders, and are balanced by
+ * `pm/leader-balance-plan.ts`. Each later rank goes to the node that has had that rank least often.
+ */
 function inCampaignOrder(
   sets: readonly (readonly number[])[],
   existingLeaders: readonly GroupLeadership[],

@@ -1,6 +1,7 @@
 /**
- * PM put together: store, manager, leadership, and the gRPC and HTTP ports. A PM process (process.ts) and a node (built-in.ts) both start it,
- * and hand in the store and the environment, as tests do.
+ * The placement manager (PM) server. It wires together the metadata store, the manager, leader election, and
+ * the gRPC and HTTP ports. A standalone PM (`pm/process.ts`), the built-in PM (`pm/built-in.ts`) and tests
+ * all start it, each with its own store and environment.
  */
 import { Server } from '@grpc/grpc-js';
 import { ReflectionService } from '@grpc/reflection';
@@ -38,7 +39,10 @@ import { type PlacementOptions, placementHandlers } from './services/placement.j
 import type { AutoSplitLimits } from './slots/auto-split.js';
 import type { MetadataStore } from './store.js';
 
-/** The server's settings: from the configuration of a PM process, or of a node that carries the manager. */
+/**
+ * The server's settings, taken from the configuration of a standalone PM or of the node that runs the
+ * built-in PM.
+ */
 export type ServerSettings = Pick<
   PmConfig,
   | keyof ReturnType<typeof managerSettings>
@@ -57,30 +61,36 @@ export interface PmDeps {
   readonly security: Security;
   readonly initialState?: ManagerOptions['initialState'];
   readonly isReachable?: ManagerOptions['isReachable'];
-  /** The cluster of the node that carries this PM; empty before it has registered. */
+  /**
+   * Returns the cluster id of the node that runs this built-in PM, or an empty string if the node has not
+   * registered yet.
+   */
   readonly clusterId?: () => string;
-  /** The certificate that the HTTP port shows. Absent: the process's own for gRPC, if it has one. */
+  /**
+   * Returns the certificate that the HTTP port presents. Defaults to the process's gRPC certificate, if it
+   * has one.
+   */
   readonly httpCertificate?: (() => ServerCertificate) | undefined;
   readonly pmProcess?: MigrationServiceDeps['pmProcess'];
-  /** Sends PM's address to a node that has no session here. Absent: no node gets it. */
+  /** Sends PM's address to a node that has no session with this PM. If absent, the address is not sent. */
   readonly sendAddress?: typeof announcePmAddress;
-  /** The address service of the node that carries this PM. */
+  /** The address exchange handler of the node that runs this built-in PM. */
   readonly exchangeAddresses?: ExchangeHandler;
 }
 
 export interface Pm {
   readonly manager: Manager;
   readonly leadership: Leadership;
-  /** The port that was bound, also where the configuration says 0. */
+  /** The port that was actually bound, which differs from the configuration if that specifies port 0. */
   readonly port: number;
   readonly httpPort: number;
-  /** Gives leadership up, ends sessions, closes ports and store. */
+  /** Resigns leadership, ends all sessions, and closes the ports and the store. */
   close(): Promise<void>;
 }
 
 const PLACEMENT_SERVICE = 'talus.placement.v1.PlacementService';
 const STOP_TIMEOUT_MS = 2000;
-/** Shorter than a new node's timeout for its registration, which waits for this answer. */
+/** Must be shorter than a new node's registration timeout, because the registration waits for this query. */
 const QUERY_PM_TIMEOUT_MS = 1500;
 const SERVER_OPTIONS = {
   'grpc.max_receive_message_length': MESSAGE_BYTES_MAX,
@@ -89,11 +99,15 @@ const SERVER_OPTIONS = {
   'grpc.keepalive_timeout_ms': 3000,
 };
 
-/** Rejects with a one-line Error when a port can't be opened; the caller must then close the store. Otherwise `Pm.close` closes it. */
+/**
+ * Starts the server. Rejects with a one-line error if a port cannot be opened, in which case the caller must
+ * close the store. Otherwise `Pm.close` closes the store.
+ */
 export async function startPmServer(config: ServerSettings, deps: PmDeps): Promise<Pm> {
   const { security } = deps;
   const server = new Server(SERVER_OPTIONS);
-  // A second server on the same port, for new machines that have no certificate yet (services/joins.ts).
+  // A second server on the same port handles joining nodes, which have no certificate yet
+  // (`pm/services/joins.ts`).
   const joinServer = config.tlsCaKeyFile === undefined ? undefined : new Server();
   const { host } = config;
   const portName = "PM's gRPC port";
@@ -143,7 +157,8 @@ function createManagerAndLeadership(
   { store, env, security, sendAddress, initialState, isReachable }: PmDeps,
   address: string,
 ): { readonly manager: Manager; readonly leadership: Leadership } {
-  // Manager and leadership need each other, but only once both exist: the store never calls back at once.
+  // The manager and the leadership refer to each other. This is safe because the store never calls back
+  // synchronously, so both exist by the first callback.
   const refs: { leadership?: Leadership } = {};
   const manager = new Manager({
     store,
@@ -186,7 +201,7 @@ function createManagerAndLeadership(
 }
 
 export function toAutoSplitLimits(config: ServerSettings): AutoSplitLimits {
-  // Splitting a busy slot helps only where its halves get different leaders.
+  // Splitting a hot slot helps only if the two halves can get different leaders.
   const balancesLeaders = config.balanceLeaders && config.preferredLeader === undefined;
   return {
     bytes: config.splitBytes,
@@ -305,7 +320,7 @@ async function stop(
   await deps.store.close();
 }
 
-/** Lets running calls end, and aborts those that take longer than `STOP_TIMEOUT_MS`. */
+/** Waits for running calls to finish, and aborts those that take longer than `STOP_TIMEOUT_MS`. */
 function stopGrpcServer(server: Server, env: Env): Promise<void> {
   return new Promise((resolve) => {
     const timer = env.after(STOP_TIMEOUT_MS, () => server.forceShutdown());

@@ -1,9 +1,11 @@
 /**
- * Whether this PM may change its metadata: not while nodes have seen a later epoch than the store holds. That proves that the store was restored from
- * an older copy, and its counters would give the same ids a second time.
+ * Keeps the placement manager (PM) from making decisions based on stale metadata. If any node has seen a
+ * later epoch than the metadata store holds, the store was restored from an outdated backup, and its counters
+ * would assign ids that are already in use. PM must not change such metadata.
  *
- * Nodes report the epoch that they have seen. So a PM that has just begun to lead waits for the reports of all nodes, for `REPORT_WAIT_MS` at most. Without
- * them it would count most nodes as down. That wait begins when it has read what earlier leaders wrote; until then it decides nothing either.
+ * Nodes include their epoch in every report, so a newly elected PM waits up to `REPORT_WAIT_MS` for all nodes
+ * to report. Without those reports it would also consider most nodes down. The wait starts once PM has loaded
+ * what previous leaders wrote, and PM makes no decisions before that either.
  */
 import { type Env, pause } from '../runtime/env.js';
 import type { Catalog } from './catalog.js';
@@ -12,14 +14,14 @@ import type { NodeRegistry } from './nodes/registry.js';
 import type { StoreCompare } from './store.js';
 
 const REPORT_WAIT_MS = 5000;
-/** The shorter wait for a node that the node which carries this PM can't reach either. */
+/** A shorter wait, used for a node that is also unreachable from the node that runs this built-in PM. */
 const UNREACHABLE_REPORT_WAIT_MS = 1500;
-/** How long a call waits for a newly elected PM to finish reading the store. */
+/** How long a call waits for a newly elected PM to finish loading the metadata. */
 const LOAD_WAIT_MS = 2000;
 const POLL_MS = 50;
 
 export class StaleMetadataGuard {
-  /** The fence of the election after which the store was last read. */
+  /** The fencing token of the election after which the metadata was last loaded. */
   private loadedWithFence: StoreCompare | undefined;
 
   constructor(
@@ -27,24 +29,26 @@ export class StaleMetadataGuard {
     private readonly catalog: Pick<Catalog, 'leadershipStart' | 'initialize' | 'requireState'>,
     private readonly nodeRegistry: Pick<NodeRegistry, 'maxReportedEpoch' | 'hasReportedInSession'>,
     private readonly fence: () => StoreCompare | undefined,
-    /** Whether the node that carries this PM can reach the given node. */
+    /** Returns whether the node that runs this built-in PM can reach the given node. */
     private readonly isReachable: (nodeId: number) => boolean = () => true,
   ) {}
 
-  /** Called on election: reads what earlier leaders wrote. */
+  /** Loads what previous leaders wrote. Called when this PM is elected. */
   async load(): Promise<void> {
     const fence = this.fence();
     await this.catalog.initialize();
     this.loadedWithFence = fence;
   }
 
-  /** True from an election until the store is read. */
+  /** True from an election until the metadata has been loaded. */
   get isLoading(): boolean {
     const fence = this.fence();
     return fence !== undefined && fence !== this.loadedWithFence;
   }
 
-  /** Whether all nodes have reported since this PM began to lead, or the wait for them is over. */
+  /**
+   * True once all nodes have reported since this PM became the leader, or the wait for them has timed out.
+   */
   get hasNodeReports(): boolean {
     if (this.isLoading) return false;
     const { leadershipStart } = this.catalog;

@@ -1,22 +1,31 @@
 /**
- * Where PM keeps what must not be lost: a small revisioned map, after etcd's model. It is implemented by etcd (stores/etcd.ts), a local
- * LevelDB (stores/embedded.ts), a slot in the nodes (stores/slot.ts), and a shared map in the simulator.
+ * The interface of the metadata store, in which the placement manager (PM) keeps its durable state. It is a
+ * small key-value store with revisions, modeled on etcd. The implementations are etcd (`pm/stores/etcd.ts`),
+ * a local LevelDB (`pm/stores/embedded.ts`), a Raft-replicated slot in the nodes (`pm/stores/slot.ts`), and a
+ * shared map in the simulator.
  *
- * Guarantees that PM relies on:
- *   - The revision grows with every committed transaction; a record bears the revision of its last change.
- *   - A transaction is atomic and durable when it answers `committed`, and has done nothing when it answers `conflict` (but see stores/etcd.ts).
- *   - A StoreError leaves the outcome of a transaction unknown; nothing here retries one.
- *   - A watch reports every change in order. When it cannot (a lost connection, compacted history) it restarts with a full snapshot: `onSnapshot`.
- *   - At most one candidate holds the leader's key; its record's revision fences every write of the one elected.
+ * PM relies on these guarantees:
+ * - The revision increases with every committed transaction, and each record has the revision of its last
+ *   change.
+ * - A transaction that returns `committed` is atomic and durable. One that returns `conflict` has had no
+ *   effect (but see `pm/stores/etcd.ts`).
+ * - After a `StoreError`, the outcome of a transaction is unknown. The store does not retry it.
+ * - A watch delivers every change in order. If it cannot, because the connection was lost or the history was
+ *   compacted, it restarts with a full snapshot (`onSnapshot`).
+ * - At most one candidate holds the leader key. The revision of that key is the fencing token for all of the
+ *   leader's writes.
  */
 export interface StoreRecord {
   readonly key: string;
   readonly value: string;
-  /** Revision of the record's last change. */
+  /** The revision of the record's last change. */
   readonly revision: number;
 }
 
-/** The key's record must bear this revision; 0: the key must be absent. */
+/**
+ * A transaction precondition: the key's record must have this revision. Revision 0 means that the key must
+ * not exist.
+ */
 export interface StoreCompare {
   readonly key: string;
   readonly revision: number;
@@ -31,9 +40,9 @@ export type TxnResult =
   | { readonly kind: 'conflict' };
 
 export interface StoreView {
-  /** Revision of the store when it was read. */
+  /** The revision of the store at the time of the read. */
   readonly revision: number;
-  /** In key order. */
+  /** Sorted by key. */
   readonly records: readonly StoreRecord[];
 }
 
@@ -42,9 +51,9 @@ export type StoreChange =
   | { readonly kind: 'delete'; readonly key: string; readonly revision: number };
 
 export interface WatchHandlers {
-  /** Called first, and again whenever changes may have been missed. */
+  /** Called when the watch starts, and again whenever changes may have been missed. */
   onSnapshot(view: StoreView): void;
-  /** The changes of one or more transactions, in order. */
+  /** Called with the changes of one or more transactions, in order. */
   onChanges(changes: readonly StoreChange[]): void;
 }
 
@@ -53,42 +62,56 @@ export interface Watch {
 }
 
 export interface CampaignHandlers {
-  /** This PM leads until `onLost`; every write must carry `fence`. */
+  /**
+   * Called when this PM is elected. It is the leader until `onLost`, and every write must include `fence`.
+   */
   onElected(fence: StoreCompare): void;
-  /** This PM may lead no more. The campaign goes on by itself. */
+  /** Called when this PM has lost leadership. The campaign continues automatically. */
   onLost(reason: string): void;
-  /** Called when the leader changes. `candidate` is the value that it campaigned with, and may be this PM's. Undefined: no PM leads. */
+  /**
+   * Called when the leader changes. `candidate` is the value with which the leader campaigned, and may be
+   * this PM's own. It is undefined if there is no leader.
+   */
   onLeader(candidate: string | undefined): void;
 }
 
 export interface Campaign {
-  /** Gives leadership up at once, and campaigns no more. */
+  /** Resigns leadership immediately and stops campaigning. */
   resign(): Promise<void>;
 }
 
 export interface MetadataStore {
-  /** Why the store can't be used now, as a text for operators. Undefined if no fault is known. */
+  /**
+   * The reason why the store is currently unusable, as a message for operators. Undefined if no fault is
+   * known.
+   */
   readonly unavailableReason: string | undefined;
   get(key: string): Promise<StoreRecord | undefined>;
   list(prefix: string): Promise<StoreView>;
   txn(compares: readonly StoreCompare[], writes: readonly StoreWrite[]): Promise<TxnResult>;
-  /** Handlers are never called before `watch` has returned. */
+  /** Watches all keys with the given prefix. The handlers are never called before `watch` has returned. */
   watch(prefix: string, handlers: WatchHandlers): Watch;
-  /** `candidate` is what the others see as the leader. At most one campaign a store. */
+  /**
+   * Campaigns for leadership. `candidate` is the value by which other PMs see this one as the leader. A store
+   * runs at most one campaign.
+   */
   campaign(candidate: string, handlers: CampaignHandlers): Campaign;
   close(): Promise<void>;
 }
 
-/** The one key that a leader holds; outside every prefix that PM lists. */
+/** The key that the leader holds. It is outside every prefix that PM lists. */
 export const LEADER_KEY = 'leader';
 
-/** The store did not answer, or answered with an error of its own: what was asked may have happened. */
+/** The store did not respond, or returned an error. The request may or may not have been applied. */
 export class StoreError extends Error {
   override readonly name = 'StoreError';
 
   constructor(
     message: string,
-    /** True if the store refused the write with a reason. Retrying won't help; only an earlier attempt whose answer was lost may have happened. */
+    /**
+     * True if the store explicitly rejected the write, so retrying will not help. Only an earlier attempt
+     * whose response was lost may have been applied.
+     */
     readonly isRejection = false,
   ) {
     super(message);

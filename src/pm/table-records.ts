@@ -1,21 +1,21 @@
 /**
- * How a table is stored in the metadata. Its groups are in its own record while they are few, as the first release wrote them:
+ * The storage format of a table in the metadata store of the placement manager (PM).
  *
- *   meta/tables/<id>            the table, `groups` as rows (group-row.ts)
+ * A table with few slots is a single record, `meta/tables/<id>`, whose `groups` are encoded as rows
+ * (`pm/group-row.ts`). This is the format of the first release.
  *
- * A table of many slots has them in parts, so that no record comes near etcd's limit of 1.5 MiB:
+ * A table with many slots is stored in chunks, so that no record comes close to etcd's limit of 1.5 MiB. Its
+ * main record then has empty `groups`, and each record `meta/groups/<id>/<chunk>` holds `GROUPS_PER_RECORD`
+ * rows in slot order. A table that has outgrown the single record is converted the next time it is written in
+ * full.
  *
- *   meta/tables/<id>            the table, `groups` empty
- *   meta/groups/<id>/<part>     `GROUPS_PER_RECORD` rows, in slot order
+ * A large table is not rewritten in full for every split, merge or replica move. Instead, deltas
+ * (`cluster/table-change.ts`) are layered on top of it as change records, `meta/changes/<id>/<number>`. They
+ * are numbered from 1, each applies to the layer below it, and the cluster record stores how many there are.
  *
- * A table that has outgrown the first form gets the second when it is next written whole.
- *
- * A large table is not written whole for each split, merge or move. Changes (cluster/table-change.ts) lie on top of it, each on the one before:
- *
- *   meta/changes/<id>/<number>  from 1 on; the cluster record says how many there are
- *
- * Each change record is at most half the size of the layer below it. A larger one is merged with the change below, or at the bottom the table is
- * written whole. So a table has at most about ten, few enough for one transaction of etcd, and a changed slot is rewritten about ten times.
+ * A change record is at most half the size of the layer below it. A larger delta is merged with the change
+ * record below, or causes a full rewrite if there is none. A table therefore has at most about ten change
+ * records, which fit in one etcd transaction, and a changed slot is rewritten about ten times.
  */
 
 import { applyTableChange, diffTable, type TableChange } from '../cluster/table-change.js';
@@ -29,15 +29,20 @@ import type { StoreRecord, StoreWrite } from './store.js';
 const TABLE_PREFIX = 'meta/tables/';
 const GROUPS_PREFIX = 'meta/groups/';
 const CHANGES_PREFIX = 'meta/changes/';
-/** A record of so many groups has 20 to 50 kB. */
+/** A record with this many groups takes 20 to 50 kB. */
 export const GROUPS_PER_RECORD = 1024;
-/** A table of at most so many slots is always written whole: that takes a few kilobytes, and earlier versions can read it. */
+/**
+ * A table with at most this many slots is always written in full. That takes only a few kilobytes, and older
+ * versions can read it.
+ */
 export const FULL_WRITE_SLOTS_MAX = 128;
 
-/** How many change records each table has, by its id. A table without any is absent. */
+/**
+ * The number of change records of each table, keyed by table id. Tables without change records are omitted.
+ */
 export type ChangeCounts = Readonly<Record<number, number>>;
 
-/** What the store holds. */
+/** The current contents of the store. */
 export interface StoredTables {
   readonly records: ReadonlyMap<string, StoreRecord>;
   readonly changeCounts: ChangeCounts;
@@ -45,7 +50,7 @@ export interface StoredTables {
 
 export interface TableWrites {
   readonly writes: readonly StoreWrite[];
-  /** How many change records the table has afterwards. */
+  /** The number of change records that the table has after these writes. */
   readonly changeCount: number;
 }
 
@@ -58,7 +63,10 @@ export interface ChangeRow extends Omit<TableChange, 'groups' | 'starts'> {
   readonly starts: readonly (readonly [slot: number, at: Position])[];
 }
 
-/** The table as it was written whole, or as it is after one of its changes. `length` is the size of this layer's own records. */
+/**
+ * The table as it was last written in full, or as it is after one of its change records. `length` is the size
+ * of this layer's own records.
+ */
 interface Layer {
   readonly table: TableInfo;
   readonly length: number;
@@ -68,7 +76,10 @@ export function isChunked({ groups }: TableInfo): boolean {
   return groups.length > GROUPS_PER_RECORD;
 }
 
-/** The writes that replace the stored table. `supportsDeltas`: all PMs of the cluster can read change records. */
+/**
+ * Returns the writes that replace the stored table. `supportsDeltas` is true if all PMs in the cluster can
+ * read change records.
+ */
 export function tableWrites(table: TableInfo, stored: StoredTables, supportsDeltas: boolean): TableWrites {
   const { tableId, name, slots, groups } = table;
   invariant(groups.length === slots, "a table's group count must equal its slot count", {
@@ -102,7 +113,10 @@ export function tableDeletes(tableId: number, stored: StoredTables): readonly St
   return [...chunkKeys(base.table), TABLE_PREFIX + tableId, ...allChangeKeys(tableId, stored)].map(deletion);
 }
 
-/** Sorted by id. Throws DATA_LOSS if a record is missing: a table without some of its slots must reach no node. */
+/**
+ * Decodes all tables, sorted by id. Throws `DATA_LOSS` if a record is missing, because a table with missing
+ * slots must never be published to the nodes.
+ */
 export function decodeTables(stored: StoredTables): readonly TableInfo[] {
   return [...stored.records.keys()]
     .filter((key) => key.startsWith(TABLE_PREFIX))
@@ -110,7 +124,10 @@ export function decodeTables(stored: StoredTables): readonly TableInfo[] {
     .sort((a, b) => a.tableId - b.tableId);
 }
 
-/** The table's own record comes last: where records are written one by one (recover-metadata.ts), no reader finds it without its parts. */
+/**
+ * Returns the writes that store the table in full. The main record comes last, so that when records are
+ * written one by one (`pm/recover-metadata.ts`), no reader finds it without its chunks.
+ */
 function fullWrites(table: TableInfo): readonly StoreWrite[] {
   const rows = table.groups.map(encodeGroupRow);
   const chunks = chunkKeys(table).map((key, at): StoreWrite => {
@@ -125,14 +142,18 @@ function deletion(key: string): StoreWrite {
   return { kind: 'delete', key };
 }
 
-/** The whole table first, then each change. None if the table is not stored. */
+/**
+ * Returns the base layer followed by one layer per change record, or an empty list if the table is not
+ * stored.
+ */
 function readLayers(tableId: number, stored: StoredTables): readonly Layer[] {
   const mainRecord = stored.records.get(TABLE_PREFIX + tableId);
   if (mainRecord === undefined) return [];
   const table = decodeMainRecord(mainRecord, []);
   const requireRecord = (key: string): StoreRecord =>
     stored.records.get(key) ?? throwCorruptTable(table, `record ${key} is missing`);
-  // The number of slots says which parts count: the build of commit 859279b left obsolete parts in the store.
+  // The slot count determines which chunks are valid, because an earlier build left obsolete chunks in the
+  // store.
   const chunks = table.groups.length > 0 ? [] : chunkKeys(table).map(requireRecord);
   const layers = [baseLayer(mainRecord, chunks)];
   for (const key of allChangeKeys(tableId, stored))
@@ -161,8 +182,9 @@ const deltaLayer = memoizeDecoder(({ value }, [below]: readonly Layer[]): Layer 
 });
 
 /**
- * Caches `decode` while the record and what else it reads are the same objects. Every PM decodes all records after each change, and unchanged
- * tables must remain the same objects: the topology change for the nodes is found by comparing object identity.
+ * Memoizes `decode` for as long as the record and its other inputs are the same objects. Every PM decodes all
+ * records after each change, and unchanged tables must keep their object identity, because the topology delta
+ * for the nodes is computed by comparing identities.
  */
 function memoizeDecoder<Input, T>(
   decode: (record: StoreRecord, inputs: readonly Input[]) => T,
@@ -177,7 +199,10 @@ function memoizeDecoder<Input, T>(
   };
 }
 
-/** Ignores rows beyond the last slot: the build of commit 859279b read the rows of obsolete parts back, and stored them again. */
+/**
+ * Throws if the table has fewer groups than slots. Ignores groups beyond the last slot, because an earlier
+ * build read rows from obsolete chunks and stored them again.
+ */
 function checkSlotCount(table: TableInfo): TableInfo {
   const { slots, groups } = table;
   if (groups.length < slots)
@@ -203,7 +228,7 @@ function decodeChange(value: string): TableChange {
   return { ...row, groups, starts: row.starts.map(([slot, at]) => ({ slot, at })) };
 }
 
-/** None for a table of few slots. */
+/** Returns the keys of the table's chunks, or an empty list if the table fits in its main record. */
 function chunkKeys({ tableId, slots }: TableInfo): readonly string[] {
   const count = slots > GROUPS_PER_RECORD ? Math.ceil(slots / GROUPS_PER_RECORD) : 0;
   return Array.from({ length: count }, (_, chunk) => `${GROUPS_PREFIX}${tableId}/${chunk}`);

@@ -1,5 +1,6 @@
 /**
- * The changes that make a table or a numbered database, give its slots more replicas or fewer, and drop it. Pure.
+ * Computes the metadata changes that create a table or a numbered database, change a table's replica count,
+ * and drop a table. These functions perform no I/O. The placement manager (PM) commits their results.
  */
 
 import { DATABASES_MAX, findDatabaseTable } from '../cluster/databases.js';
@@ -47,17 +48,20 @@ export interface TableWithPasswordHash extends Omit<NewTable, 'password'> {
   readonly passwordHash: string | undefined;
 }
 
-/** What nodes have reported. */
+/** The state of nodes and replicas according to the nodes' reports. */
 export interface NodeRegistryView extends ReplicasView {
-  /** Undefined while the group has no leader. */
+  /** Returns the group's voters, or undefined if the group has no leader. */
   votersOf(groupId: number): readonly GroupMember[] | undefined;
 }
 
-/** A table starts with one slot and is split as it grows, so no command on a small table spans several slots. */
+/** A table starts with one slot and is split as it grows, so commands on a small table never span slots. */
 export const SLOTS_DEFAULT = 1;
 const REPLICAS_DEFAULT = 3;
 
-/** What the placement of a new table depends on: which nodes live, which lead, and which are to lead where they can. */
+/**
+ * The inputs for placing a new table: which nodes are alive, which nodes lead existing groups, and which
+ * nodes are preferred as leaders.
+ */
 export interface PlacementView {
   isAlive(nodeId: number): boolean;
   leaderOf(groupId: number): { readonly nodeId: number } | undefined;
@@ -105,12 +109,12 @@ export function rejectIfTableExists(state: State, { name, mode }: Pick<NewTable,
   throw new PmError('ALREADY_EXISTS', `table ${JSON.stringify(name)} already exists${modeHint}`);
 }
 
-/** Ids below `DATABASES_MAX` belong to numbered databases. */
+/** Returns an unused table id. Ids below `DATABASES_MAX` are reserved for numbered databases. */
 export function nextUserTableId({ cluster }: State): number {
   return Math.max(cluster.nextTableId, DATABASES_MAX);
 }
 
-/** The change that makes this table, with its groups placed on these nodes. */
+/** Returns the change that creates this table and places its Raft groups on the given nodes. */
 export function planTableOnNodes(
   state: State,
   table: Omit<TableInfo, 'groups'>,
@@ -124,7 +128,7 @@ export function planTableOnNodes(
     replicas: table.replicas,
     existingLeaders: currentLeaderships(state, view),
   });
-  // The first initial voter campaigns first.
+  // The first initial voter campaigns first, so put preferred nodes first and nodes that are down last.
   const rank = (nodeId: number): number => (!view.isAlive(nodeId) ? 2 : view.preferred.has(nodeId) ? 0 : 1);
   const firstGroupId = state.cluster.nextGroupId;
   const isFresh = allGroups(state).every(({ groupId }) => groupId < firstGroupId);
@@ -140,7 +144,10 @@ export function planTableOnNodes(
   };
 }
 
-/** The present leaders, each as its group's only choice: none moves for a new table. */
+/**
+ * Returns the current leaders, each as its group's only candidate, so that no existing leader moves because
+ * of a new table.
+ */
 function currentLeaderships(state: State, view: PlacementView): readonly GroupLeadership[] {
   return state.tables.flatMap(({ tableId, groups }) =>
     groups.flatMap(({ groupId }) => {
@@ -153,9 +160,12 @@ function currentLeaderships(state: State, view: PlacementView): readonly GroupLe
 }
 
 /**
- * Gives each of the table's groups `wanted` desired members, or as many as there are machines for. Undefined when that many are desired
- * already, whether or not their copies exist yet.
- * Members that stay keep their incarnation. A node that is added is always a new member, also where it held the group before.
+ * Returns the change that gives each of the table's groups `wanted` desired members, or as many as fit on the
+ * available machines. Returns undefined if that is already the desired number, even if some of those replicas
+ * do not exist yet.
+ *
+ * Members that remain keep their incarnation. An added node always becomes a new member, even if it held a
+ * replica of the group before.
  */
 export function planSetReplicas(
   state: State,
@@ -167,7 +177,7 @@ export function planSetReplicas(
   if (!table) throw new PmError('NOT_FOUND', `table ${JSON.stringify(name)} does not exist`);
   const nodes = state.nodes.map((node) => ({ ...node, alive: acceptsReplicas(node, nodeRegistry) }));
   const machines = countMachines(nodes.filter(({ alive }) => alive));
-  // Existing copies are kept even if their nodes are down.
+  // Keep existing replicas even if their nodes are down.
   const replicas = Math.max(feasibleReplicaCount(wanted, machines), Math.min(wanted, table.replicas));
   const { replicasWanted: _before, ...rest } = table;
   const after = { ...rest, ...replicaCountFields(wanted, replicas) };
@@ -205,7 +215,7 @@ export function planDropTable(state: State, name: string): Change {
   const table = findTable(state, name);
   if (!table) throw new PmError('NOT_FOUND', `table ${JSON.stringify(name)} does not exist`);
   const dropped = [...(state.cluster.droppedTableIds ?? []), table.tableId];
-  // A later table of the same name must not inherit these users' rights.
+  // Revoke access to the table, so that these users do not gain access to a future table with the same name.
   const users = state.users.map((user) =>
     user.tables === undefined
       ? user
@@ -218,7 +228,10 @@ export function planDropTable(state: State, name: string): Change {
   };
 }
 
-/** The group with these nodes desired: members that stay keep their incarnation, new ones get the next. */
+/**
+ * Returns the group with the given nodes as its desired members. Existing members keep their incarnation, and
+ * new members get the next one.
+ */
 export function withMembers(group: GroupInfo, nodeIds: readonly number[]): GroupInfo {
   invariant(new Set(nodeIds).size === nodeIds.length, 'a node must not hold two replicas of the same slot', {
     groupId: group.groupId,
@@ -236,11 +249,14 @@ export function withMembers(group: GroupInfo, nodeIds: readonly number[]): Group
 }
 
 /**
- * The change that makes a numbered database, with the settings of table default; undefined when it exists.
+ * Returns the change that creates a numbered database with the settings of the default table, or undefined if
+ * the database already exists.
  *
- * - It begins with one slot, as every table, however many table default has: it is split as it grows.
- * - It is made while a node is down, too: clients select it when they start, whatever state the cluster is in. Its replicas may then include nodes
- *   that are down, never so many that a slot would be without a majority.
+ * - The database starts with one slot, regardless of how many the default table has, and is split as it
+ *   grows.
+ * - It can be created while a node is down, because clients select their database on startup whatever state
+ *   the cluster is in. Some of its replicas may then be placed on nodes that are down, but never so many that
+ *   a slot lacks a quorum.
  */
 export function planCreateDatabase(state: State, number: number, view: PlacementView): Change | undefined {
   if (findDatabaseTable(state.tables, number) !== undefined) return undefined;
@@ -248,7 +264,7 @@ export function planCreateDatabase(state: State, number: number, view: Placement
   if (defaultTable === undefined)
     throw new PmError('UNAVAILABLE', 'the default table has not been created yet');
   const { mode, passwordHash } = defaultTable;
-  // Nodes clear the data of every dropped table id, so such an id is never used again.
+  // Nodes delete the data of every dropped table id, so such an id must never be reused.
   const wasDropped = state.cluster.droppedTableIds?.includes(number) === true;
   const tableId = wasDropped ? nextUserTableId(state) : number;
   const password = passwordHash === undefined ? {} : { passwordHash };

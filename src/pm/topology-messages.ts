@@ -1,4 +1,7 @@
-/** Encodes topology updates for services/placement.ts. Most nodes have the same previous topology, so the last message is cached. */
+/**
+ * Encodes the topology updates that `pm/services/placement.ts` sends to the nodes. Most nodes have the same
+ * previous topology, so the last message is cached.
+ */
 
 import type { Topology } from '../cluster/topology.js';
 import { diffTopology } from '../cluster/topology-change.js';
@@ -15,7 +18,10 @@ interface CachedMessage {
 export class TopologyMessages {
   private last: CachedMessage | undefined;
 
-  /** `before` is the topology that the node has; undefined: it needs the whole one. */
+  /**
+   * Returns a delta from `before`, the topology that the node already has. If `before` is undefined, returns
+   * the full topology.
+   */
   messageFor(before: Topology | undefined, after: Topology): SessionResponse {
     const { last } = this;
     if (last?.before === before && last?.after === after) return last.message;

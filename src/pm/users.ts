@@ -1,8 +1,9 @@
 /**
- * Users that operators make beside the owners of tables (ACL SETUSER): kept with the metadata, sent with the topology.
+ * Stores the ACL users that operators create with `ACL SETUSER`, in addition to the implicit owner of each
+ * table. Users are part of the metadata of the placement manager (PM), and are published with the topology.
  *
- * Nodes interpret the rules. PM makes sure that no change is lost, that no name stands for two users, and that there are no users while a node
- * is too old to know them.
+ * The nodes interpret the ACL rules. PM only ensures that concurrent changes are not lost, that user names
+ * are unique, and that no users exist while some node is too old to support them.
  */
 import { USERS_LEVEL } from '../cluster/features.js';
 import type { UserChange, UserInfo } from '../cluster/topology.js';
@@ -12,7 +13,7 @@ import { PmError } from './errors.js';
 import { buildTopology, type Change, DEFAULT_TABLE_NAME, findTable, type State } from './model.js';
 import type { StaleMetadataGuard } from './stale-metadata-guard.js';
 
-/** All users are sent with each topology, and are one record of the store. */
+/** These limits exist because all users are stored in one record and sent with every full topology. */
 const USERS_MAX = 1000;
 const RULES_BYTES_MAX = 512 * 1024;
 
@@ -23,7 +24,10 @@ export class Users {
     private readonly metadataGuard: Pick<StaleMetadataGuard, 'check'>,
   ) {}
 
-  /** `isDone` is false when the user has changed since the caller read it. */
+  /**
+   * Applies a compare-and-set change to one user. `isDone` is false if the user has changed since the caller
+   * read it.
+   */
   async change(request: UserChange): Promise<{ readonly state: State; readonly isDone: boolean }> {
     await this.metadataGuard.check();
     let isDone = false;
@@ -49,7 +53,7 @@ export class Users {
   }
 }
 
-/** Undefined when the user has changed since the caller read it. */
+/** Returns the metadata change, or undefined if the user has changed since the caller read it. */
 function planUserChange(state: State, { name, before, after }: UserChange): Change | undefined {
   const existing = state.users.find((user) => user.name === name);
   if (!usersEqual(existing, before)) return undefined;

@@ -1,6 +1,6 @@
 /**
- * What PM accepts from outside, checked before anything is decided: each refusal names the field, the value and what was
- * expected. Pure.
+ * Validates the arguments of requests to the placement manager (PM) before any decision is made. Each error
+ * names the field, the value and what was expected.
  */
 
 import { DATABASES_MAX } from '../cluster/databases.js';
@@ -12,7 +12,7 @@ import { PmError } from './errors.js';
 
 export interface NewTable {
   readonly name: string;
-  /** Undefined: the default. */
+  /** If undefined, the default is used. */
   readonly slots?: number;
   readonly replicas?: number;
   readonly mode: 'quorum' | 'async';
@@ -42,7 +42,10 @@ export function checkNewTable(desired: NewTable): void {
   if (desired.password !== undefined) checkPassword(desired.password);
 }
 
-/** Refuses what must not be done to the manager's own table. Operators may look at it, move it, and set its number of copies. */
+/**
+ * Throws if `name` is PM's metadata table. Operators may only inspect that table, move its replicas and set
+ * its replica count.
+ */
 export function rejectIfManagerTable(name: string, explanation: string): void {
   if (isManagerTable({ name }))
     throw new PmError('FAILED_PRECONDITION', `table ${name} stores the cluster's metadata; ${explanation}`);
@@ -78,7 +81,7 @@ export function checkNode(node: Omit<NodeInfo, 'nodeId'>, registrationKey: strin
   if (node.host === '' || node.host.length > 253)
     throw invalidArgument('address.host', node.host, 'a host name or an IP address');
   for (const field of ['peerPort', 'respPort', 'clusterPort', 'httpPort'] as const) {
-    // A listener that is switched off has port 0. The peer port can't be switched off.
+    // A disabled listener has port 0. The peer port cannot be disabled.
     const min = field === 'peerPort' ? 1 : 0;
     if (!isWithin(node[field], min, 65535))
       throw invalidArgument(`address.${field}`, node[field], `a port from ${min} to 65535`);

@@ -1,14 +1,17 @@
 /**
- * How long a follower takes to acknowledge entries. One append is timed at a time. The shortest recent time stands for the distance, as load
- * makes answers later and never sooner.
+ * Round-trip time estimate for one follower: measures how long the follower takes to acknowledge entries. The
+ * leader uses it to find its nearest followers (`raft/deferred-followers.ts`).
+ *
+ * Only one append is timed at a time. The estimate is the minimum of the recent samples, because load can
+ * only increase the latency, so the minimum best reflects network distance.
  */
 import type { Index } from './message.js';
 
-/** The shortest time is that of this many answers, and of as many before them. */
+/** Number of samples per window. The minimum is taken over the current and the previous window. */
 const WINDOW_SAMPLES = 8;
 
 export class AckLatency {
-  /** The entry whose acknowledgement is being timed; 0: none. */
+  /** Index of the entry whose acknowledgment is being timed, or 0 if no sample is in progress. */
   private timedIndex: Index = 0;
   private timedAtMs = 0;
   private currentWindowMinMs = Number.POSITIVE_INFINITY;
@@ -31,18 +34,21 @@ export class AckLatency {
     this.sampleCount = 0;
   }
 
-  /** Stops timing, as the message may have been lost. */
+  /** Abandons the sample in progress, because the append may have been lost. */
   cancelSample(): void {
     this.timedIndex = 0;
   }
 
-  /** The shortest recent time; 0: not known yet. */
+  /** The minimum recent latency, or 0 if there is no sample yet. */
   get minMs(): number {
     const min = Math.min(this.currentWindowMinMs, this.previousWindowMinMs);
     return min === Number.POSITIVE_INFINITY ? 0 : min;
   }
 
-  /** How long the acknowledgement that is being timed has been due. */
+  /**
+   * Returns how long the append that is being timed has gone unacknowledged, or 0 if no sample is in
+   * progress.
+   */
   outstandingMs(nowMs: number): number {
     return this.timedIndex === 0 ? 0 : nowMs - this.timedAtMs;
   }

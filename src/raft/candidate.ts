@@ -1,10 +1,17 @@
 /**
- * Asking for votes: first, as a pre-candidate, whether an election could be won at all; then, in a new term with the own
- * vote saved, for real. A transfer skips the first question: the leader asked for the election.
+ * The candidate and pre-candidate roles of Raft leader election (Raft paper, section 5.2).
  *
- * Invariants: a pre-candidate changed neither term nor vote; votes are counted once a voter, of this term and kind only.
- * The own vote may be counted at once: requests leave only after it is saved, so no other vote comes before; and a group
- * of one leads silently until its log, and with it the vote, is on disk (see Leader.announced).
+ * A member first runs a pre-vote (Raft thesis, section 9.6) to learn whether it could win an election without
+ * disrupting the group. If it could, it increments its term, persists its own vote and requests real votes. A
+ * leadership transfer skips the pre-vote, because the leader itself requested the election.
+ *
+ * Invariants:
+ * - A pre-candidate changes neither its term nor its vote.
+ * - Each voter is counted once, and only for the current term and stage (pre-vote or vote).
+ *
+ * A candidate may count its own vote before the vote is durable. Vote requests are sent only after it is
+ * durable, so no other vote can arrive earlier. The leader of a single-voter group sends nothing until its
+ * log, and with it the vote, is on disk (see `Leader.isTermDurable`).
  */
 import { votersOf } from './membership.js';
 import { type MemberId, type Message, NO_MEMBER } from './message.js';
@@ -32,7 +39,10 @@ export class Candidate {
 
   wake(): void {}
 
-  /** Sends the requests. Departs at once when the own vote decides. */
+  /**
+   * Votes for this member and sends the vote requests. Returns the next role immediately if the member's own
+   * vote decides the election.
+   */
   start(): RoleTransition | undefined {
     const { id, log, configuration, voteGuard } = this.state;
     if (voteGuard?.allows(log, configuration) !== false) this.votes.set(id, true);
@@ -81,7 +91,8 @@ export class Candidate {
     for (const id of votersOf(state.configuration)) {
       if (id === state.id) continue;
       const body = { kind: stage, lastIndex, lastTerm, transfer };
-      // A pre-vote changes nothing. But a vote's term, and the own vote in it, must be on disk before any other member knows of them.
+      // A pre-vote changes no persistent state. For a real vote, the new term and this member's own vote must
+      // be durable before any other member learns of them.
       if (stage === 'preVote') state.send(id, body, state.term + 1);
       else state.sendAfterSave(id, body);
     }

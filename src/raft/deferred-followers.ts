@@ -1,24 +1,36 @@
 /**
- * Finds followers that no client waits for: with the leader, one of two others makes a majority. Entries go to that one at once, and to the
- * rest a little later, along with those that come meanwhile ("thrifty" in Moraru et al., There Is More Consensus in
- * Egalitarian Parliaments, 2013). A round of the log then costs one follower its message, its sync and its answer, and not all of them.
+ * Thrifty replication (Moraru et al., "There Is More Consensus in Egalitarian Parliaments", 2013): selects
+ * the followers that are not needed for a quorum, so that the leader can defer their appends.
  *
- * The same follower comes first for all groups of a node, so that their entries share messages and syncs: the nearest, by the shortest
- * recent answers; `followerRank` breaks ties. A follower that owes an answer for too long does not count until the answer comes.
+ * In a group of three, the leader and one follower form a quorum. `Replication` sends entries to that
+ * follower immediately. The other follower receives them slightly later, batched with the entries proposed in
+ * the meantime. Each round of replication then costs a message, a sync and a reply on one follower instead of
+ * on all of them.
  *
- * Invariant: the followers that get entries at once make a majority with the leader, or all get them at once. The choice affects only how long a
- * commit takes, and that by no more than `spareSendMs` and the way to a deferred follower.
+ * All groups led by a node prefer the same follower, so that their entries share messages and syncs. The
+ * preferred follower is the one with the lowest recent acknowledgment latency, and `followerRank` breaks
+ * ties. A follower whose acknowledgment is overdue is not counted until the acknowledgment arrives.
+ *
+ * Invariant: either the leader and the followers that are not deferred form a quorum, or no follower is
+ * deferred. The choice affects only commit latency, and adds at most `spareSendMs` plus the round trip to a
+ * deferred follower.
  */
 import { isJoint } from './membership.js';
 import type { MemberId } from './message.js';
 import type { Progress } from './progress.js';
 import type { RaftState } from './state.js';
 
-/** A follower doesn't count while its answer is late by this many times `spareSendMs`. */
+/**
+ * A follower is not counted toward the quorum while an acknowledgment has been outstanding for more than this
+ * multiple of `spareSendMs`.
+ */
 const LATE_ACK_FACTOR = 2;
-/** Smaller differences come from load, not from distance. */
+/**
+ * Latencies up to this value are considered equal, because such small differences are caused by load, not by
+ * network distance.
+ */
 const NEAR_MS = 4;
-/** Distance of a follower that can't be counted on. */
+/** The distance assigned to a follower that the leader cannot rely on. */
 const UNAVAILABLE = Number.POSITIVE_INFINITY;
 
 export class DeferredFollowers {
@@ -27,7 +39,9 @@ export class DeferredFollowers {
     private readonly peers: ReadonlyMap<MemberId, Progress>,
   ) {}
 
-  /** Whether the follower is deferred: others make the majority. */
+  /**
+   * Returns true if appends to this follower may be deferred because other members form a quorum without it.
+   */
   isDeferred(id: MemberId, progress: Progress): boolean {
     const { configuration, isVoter, settings } = this.state;
     if (settings.spareSendMs === 0 || !isVoter || isJoint(configuration)) return false;
@@ -47,7 +61,7 @@ export class DeferredFollowers {
     return distance === otherDistance ? followerRank(id) < followerRank(other) : distance < otherDistance;
   }
 
-  /** Distance of a follower, in doublings of `NEAR_MS`. */
+  /** Returns the follower's latency on a logarithmic scale: 0 up to `NEAR_MS`, plus 1 for each doubling. */
   private distance({ ackLatency, state, down }: Progress): number {
     const { nowMs, settings } = this.state;
     const isLate = ackLatency.outstandingMs(nowMs) > LATE_ACK_FACTOR * settings.spareSendMs;

@@ -1,14 +1,15 @@
 /**
- * Memory for the data of entries while the tail holds them: they lie next to each other, with nothing else beside them.
+ * A slab allocator for the payloads of cached Raft log entries. Each `EntryCache` has its own allocator.
  *
- * When it arrives, a small entry is a slice of something larger: of a message with many entries, or of the slab that Node cuts its
- * small buffers from, beside short-lived data. The tail holds entries for minutes, and would keep all of that in memory. It lets go of
- * the oldest first, and so of whole slabs. So each tail has one of these.
+ * A small entry arrives as a slice of a larger buffer: either a message with many entries, or the pool from
+ * which Node.js allocates small, short-lived buffers. The cache holds entries for minutes and would keep
+ * those larger buffers alive. Copying the payloads into dedicated slabs avoids that. The cache evicts its
+ * oldest entries first, so slabs become garbage as a whole.
  */
 import { copyIfSmallSlice } from '../util/bytes.js';
 
 const SLAB_BYTES = 8192;
-/** Larger entries get memory of their own. */
+/** Payloads larger than this get their own buffer instead of a part of a slab. */
 const SLAB_ENTRY_BYTES_MAX = 2048;
 
 const EMPTY_BUFFER = Buffer.alloc(0);
@@ -17,7 +18,7 @@ export class EntryAllocator {
   private slab = EMPTY_BUFFER;
   private usedBytes = 0;
 
-  /** Copies the bytes, so that they keep nothing in memory but other entries. */
+  /** Returns a copy of `data` that shares its underlying memory only with other entries. */
   copy(data: Buffer): Buffer {
     const { length } = data;
     if (length === 0) return EMPTY_BUFFER;

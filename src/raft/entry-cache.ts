@@ -1,21 +1,26 @@
 /**
- * The newest entries, held in memory: for followers, for the disk, and to be applied.
+ * The entry cache: holds the most recent Raft log entries in memory, so that they can be sent to followers,
+ * written to disk and applied. `RaftLog` decides which entries may be evicted.
  *
- * Invariants: indexes are contiguous from `first`; `bytes` is the sum of the entries' costs.
- * Left out: which entries may be dropped; the log decides that.
+ * Invariants:
+ * - The cached indexes are contiguous, starting at `first`.
+ * - `bytes` is the sum of `entryBytes` over the cached entries.
  */
 import { invariant } from '../util/assert.js';
 import { EntryAllocator } from './entry-allocator.js';
 import type { Entry, Index, Term } from './message.js';
 
-/** Estimated cost of an entry beside its data: object, headers on wire and disk. */
+/**
+ * Estimated size of an entry in addition to its data: the object itself, and its headers on the wire and on
+ * disk.
+ */
 const entryOverheadBytes = 64;
 
 export function entryBytes(entry: Entry): number {
   return entry.data.length + entryOverheadBytes;
 }
 
-/** Bytes of data in the entries between `from` and `to` that belong to this term. */
+/** Returns the total data size of the entries of `term` in the inclusive range from `from` to `to`. */
 export function bytesOfTerm(
   term: Term,
   log: { entry(index: Index): Entry | undefined },
@@ -31,12 +36,15 @@ export function bytesOfTerm(
 }
 
 export class EntryCache {
-  /** Index of the first entry held, or of the next one to come when none is. */
+  /** Index of the first cached entry, or of the next entry to be pushed if the cache is empty. */
   first: Index;
   bytes = 0;
   private entries: Entry[] = [];
   private readonly allocator = new EntryAllocator();
-  /** Slots at the front of `entries` that are no longer used; reclaimed when they outnumber the rest. */
+  /**
+   * Number of evicted elements at the front of `entries`. The array is compacted when they make up half of
+   * it.
+   */
   private evictedCount = 0;
 
   constructor(first: Index) {
@@ -82,7 +90,7 @@ export class EntryCache {
     this.evictedCount = 0;
   }
 
-  /** Empties it; the next entry will be `first`. */
+  /** Empties the cache. The next entry must have the index `first`. */
   reset(first: Index): void {
     this.entries = [];
     this.evictedCount = 0;
@@ -90,13 +98,16 @@ export class EntryCache {
     this.first = first;
   }
 
-  /** [from, to], both held. */
+  /** Returns the entries in the inclusive range from `from` to `to`, all of which must be cached. */
   range(from: Index, to: Index): Entry[] {
     const start = this.evictedCount + from - this.first;
     return this.entries.slice(start, start + to - from + 1);
   }
 
-  /** From `from` on, up to about `bytesMax`, but at least one when there is one. */
+  /**
+   * Returns the entries starting at `from`, up to about `bytesMax`. Returns at least one entry if there is
+   * any.
+   */
   batch(from: Index, bytesMax: number): Entry[] {
     const batch: Entry[] = [];
     let bytes = 0;

@@ -1,10 +1,14 @@
 /**
- * Following: take the leader's entries, acknowledge them once they are durable, promise the vote, and campaign when
- * nothing is heard for an election time-out. A member without a vote forgets its leader then.
+ * The Raft follower role: appends the leader's entries, acknowledges them once they are durable, grants the
+ * leader's lease, and campaigns if it hears nothing from the leader for an election timeout. A non-voter does
+ * not campaign; it only forgets its leader.
  *
- * Invariants: commit follows only what the leader's message itself verified; an accepting reply leaves after the entries
- * that it speaks of are saved; at most one such reply a stretch of log is on its way to the disk. It sleeps, waiting for no
- * time-out, only when its leader said so and nothing is left to save, commit or apply; any other message wakes it.
+ * Invariants:
+ * - The commit index advances only over entries that the leader's message has shown to match.
+ * - An acknowledgment is sent only after the entries that it covers are durable.
+ * - At most one acknowledgment for a given range of the log is waiting for the disk.
+ * - The follower quiesces (stops its election timer) only if the leader asked it to and nothing is left to
+ *   save, commit or apply. Any other message wakes it.
  */
 import { type Index, type MemberId, type Message, NO_MEMBER, type Term } from './message.js';
 import { ForwardedReads } from './read-index.js';
@@ -16,7 +20,10 @@ export class Follower {
   readonly kind = 'follower';
   private readonly state: RaftState;
   private readonly reads: ForwardedReads;
-  /** The highest index that a reply of this term, sent or waiting for the disk, accepts. */
+  /**
+   * The highest index acknowledged in this term, including acknowledgments that are still waiting for the
+   * disk.
+   */
   private acceptedIndex: Index = 0;
   private isQuiesced = false;
 
@@ -50,7 +57,10 @@ export class Follower {
     return { kind: 'campaign', stage: 'preVote', transfer: false };
   }
 
-  /** Whether it may campaign: it is a voter, its promise has run out, and it knows its configuration. */
+  /**
+   * Returns true if this member may campaign: it is a voter, its lease promise has expired, and it has
+   * applied every committed configuration change.
+   */
   mayCampaign(): boolean {
     const { state } = this;
     return state.isVoter && !state.configurationPending && !state.leasePromise.forbids(state.id, state.nowMs);
@@ -88,7 +98,10 @@ export class Follower {
     }
   }
 
-  /** When to give up the leader, and to campaign. A member that must first apply its configuration tries again after a while. */
+  /**
+   * Returns the time at which this member considers the leader lost and campaigns. A member that must first
+   * apply a configuration change checks again after a heartbeat interval.
+   */
   private electionDeadlineMs(): number {
     const { state } = this;
     if (!state.isVoter) return state.leader === NO_MEMBER ? Number.POSITIVE_INFINITY : state.electionDueMs;
@@ -122,7 +135,8 @@ export class Follower {
     if (this.reportConflict(message.previousIndex, message.previousTerm)) return;
     if (message.previousIndex < log.commitIndex) {
       if (message.entries.some(({ index, term, data }) => this.reportConflict(index, term, data))) return;
-      // All up to commit is known to match: a late message, or a leader that is still finding out.
+      // The log is known to match up to the commit index. Either the message was delayed, or the leader is
+      // still probing.
       this.accept(message.from, log.commitIndex);
       return;
     }
@@ -138,10 +152,14 @@ export class Follower {
     this.accept(message.from, lastMatchedIndex);
   }
 
-  /** Returns true, and reports it in the next Ready, if the leader's entry proves that the leader lacks committed entries. */
+  /**
+   * Returns true if the leader's entry proves that the leader lacks committed entries, and reports the
+   * conflict in the next `Ready`.
+   */
   private reportConflict(index: Index, term: Term, data?: Buffer): boolean {
     const { log } = this.state;
-    // A member that forgot its vote can elect a second leader in one term, and then only the data differs.
+    // A member that lost the record of its vote can elect a second leader in the same term. The conflicting
+    // entries then differ only in their data.
     const localEntry = data !== undefined && index <= log.commitIndex ? log.entry(index) : undefined;
     const isConflict =
       log.contradictsCommitted(index, term) || (localEntry !== undefined && !localEntry.data.equals(data!));
@@ -149,7 +167,10 @@ export class Follower {
     return isConflict;
   }
 
-  /** True when applying is far behind. The follower then doesn't answer, so that the leader's window fills and it asks again later. */
+  /**
+   * Returns true if applying has fallen far behind. The follower then ignores appends as a form of
+   * backpressure: the leader's in-flight window fills up, and the leader probes again later.
+   */
   private isOverloaded(): boolean {
     const { log, settings } = this.state;
     return log.unappliedBytes > settings.memoryBytesMax + settings.inflightBytesMax;
@@ -157,7 +178,8 @@ export class Follower {
 
   private accept(to: MemberId, index: Index): void {
     const { state } = this;
-    // The reply that accepts this much already waits for the disk; a second one would only ask for a sync of its own.
+    // An acknowledgment that covers this index is already waiting for the disk. A second one would only force
+    // an extra sync.
     if (index > state.log.savedIndex && index <= this.acceptedIndex) return;
     this.acceptedIndex = Math.max(this.acceptedIndex, index);
     const body = { kind: 'appendReply', index, rejected: false, hintIndex: 0, hintTerm: 0 } as const;
@@ -176,8 +198,9 @@ export class Follower {
   }
 
   /**
-   * Asks for a snapshot. A member that was created empty lacks the configuration that the log's first entry depends on, so not even a whole log
-   * will do. No other member refuses what follows index 0 with an empty hint, so the leader recognizes the request by that.
+   * Requests a snapshot from the leader. A member that was created empty lacks the configuration on which the
+   * first log entry depends, so it cannot start from the log even if nothing has been compacted. The request
+   * is a rejection of index 0 with an empty hint, which no other member ever sends.
    */
   private requestSnapshot(to: MemberId): void {
     this.state.sendAfterSave(to, {
@@ -192,7 +215,7 @@ export class Follower {
   private reject(message: MessageOfKind<'append'>): void {
     const { log } = this.state;
     const highest = Math.min(message.previousIndex, log.lastIndex);
-    // The leader has all that is committed, so there is no need to look below it.
+    // The leader has every committed entry, so the hint never needs to be below the commit index.
     const hintIndex = Math.max(log.findConflictByTerm(highest, message.previousTerm), log.commitIndex);
     const hintTerm = log.term(hintIndex) ?? 0;
     const index = message.previousIndex;
@@ -205,10 +228,14 @@ export class Follower {
     });
   }
 
-  /** Answers a heartbeat without waiting for the disk: the answer promises nothing that a restarted member, which abstains, would deny. */
+  /**
+   * Replies to a heartbeat without waiting for the disk. That is safe because the reply only promises not to
+   * vote, and a restarted member abstains from voting anyway.
+   */
   private handleHeartbeat(message: MessageOfKind<'heartbeat'>): void {
     const { state } = this;
-    // A leader never sends a member a commit beyond what that member has acknowledged in this very term.
+    // A leader never sends a commit index beyond what this member has acknowledged in the current term, so a
+    // higher one means that the disk has lost entries.
     if (message.commit > state.log.lastIndex) state.outbox.lostAckedIndex = message.commit;
     state.log.commitTo(Math.min(message.commit, state.log.lastIndex));
     state.leasePromise.grant(message.from, state.nowMs);
@@ -218,19 +245,25 @@ export class Follower {
     state.send(message.from, { kind: 'heartbeatReply', readRound, sentAtMs, quiesced: this.isQuiesced });
   }
 
-  /** A durable, committed entry of the leader's own term follows everything that earlier leaders committed. */
+  /**
+   * Returns true if a committed entry of the leader's term is durable here. Such an entry follows every entry
+   * that earlier leaders committed.
+   */
   private hasCaughtUp(commit: Index): boolean {
     const { log, term } = this.state;
     return commit <= log.savedIndex && log.term(commit) === term;
   }
 
-  /** Whether everything up to the leader's last entry is here, durable and applied. */
+  /** Returns true if the log ends at `index` and every entry is durable and applied. */
   private isIdleAt(index: Index): boolean {
     const { lastIndex, savedIndex, appliedIndex } = this.state.log;
     return lastIndex === index && savedIndex === index && appliedIndex === index;
   }
 
-  /** The driver installs the snapshot and calls restored(). Here only a snapshot that needs no install is answered. */
+  /**
+   * Acknowledges a snapshot that does not need to be installed because the log already covers it. Any other
+   * snapshot is installed by the driver, which then calls `restored`.
+   */
   private handleSnapshot(message: MessageOfKind<'snapshot'>): void {
     const { log } = this.state;
     const { index, term } = message.metadata;
@@ -239,14 +272,17 @@ export class Follower {
     if (index <= log.commitIndex) this.accept(message.from, log.commitIndex);
   }
 
-  /** The leader wants this member to lead, and so lifts the promise that was given to it. */
+  /**
+   * Starts an election immediately for a leadership transfer. By requesting the transfer, the leader has
+   * released this member from its lease promise.
+   */
   private handleTimeoutNow(): RoleTransition | undefined {
     const { state } = this;
     if (!state.isVoter || state.configurationPending) return undefined;
     return { kind: 'campaign', stage: 'vote', transfer: true };
   }
 
-  /** Called after a snapshot was installed. */
+  /** Acknowledges a snapshot to the leader after the driver has installed it. */
   restored(index: Index): void {
     if (this.state.leader !== NO_MEMBER) this.accept(this.state.leader, index);
   }

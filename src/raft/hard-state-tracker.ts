@@ -1,13 +1,16 @@
 /**
- * Knows which hard state was handed out and what of it may still be on its way to the disk, and so when a Ready must bring a synced
- * record of its own.
+ * Hard state tracking: decides when a `Ready` must include the hard state, and when it must be synced
+ * (compare etcd's `MustSync`). It tracks which hard state was last handed to the driver, and whether that
+ * write may still be in progress.
  *
- * The driver (slot/raft-scheduler.ts) makes them durable, and sends messagesAfterSave when its Ready's records are. A Ready without records
- * would have nothing to wait for. But its messages may tell of a vote that an earlier Ready is still writing: then the hard state
- * is written once more. The binlog keeps the order, so when this record is durable, the vote before it is, too.
+ * The driver (`slot/raft-scheduler.ts`) sends the `messagesAfterSave` of a `Ready` once the records of that
+ * `Ready` are durable. A `Ready` without records would have nothing to wait for, yet its messages may reveal
+ * a vote that an earlier `Ready` is still writing. In that case the hard state is written again as a barrier.
+ * The binlog preserves order, so the earlier vote is durable when the barrier is.
  *
- * The commit index is a hint, and waits for the next entries, except when it has passed a configuration entry: a member that restarted without
- * it would go by the configuration before, and need the votes of members that are gone.
+ * The persisted commit index is only a hint, and normally waits for the next entries to be synced. The
+ * exception is a commit index that passes a configuration entry. A member that restarted without it would use
+ * the previous configuration, and might need votes from members that no longer exist.
  */
 import type { HardState, Message } from './message.js';
 import type { RaftState } from './state.js';
@@ -15,7 +18,10 @@ import type { RaftState } from './state.js';
 export class HardStateTracker {
   private readonly state: RaftState;
   private lastEmitted: HardState;
-  /** The newest Ready that changed term or vote, and the newest known durable. */
+  /**
+   * Sequence number of the latest `Ready` that changed the term or vote. `durableSequence` is that of the
+   * latest `Ready` known to be durable.
+   */
   private termOrVoteSequence = 0;
   private durableSequence = 0;
 
@@ -37,7 +43,7 @@ export class HardStateTracker {
     this.durableSequence = Math.max(this.durableSequence, sequence);
   }
 
-  /** The part of a Ready that concerns the hard state. */
+  /** Returns the `hardState` and `mustSync` fields for the `Ready` with this sequence number and contents. */
   take(
     sequence: number,
     contents: {
@@ -59,7 +65,10 @@ export class HardStateTracker {
     return { hardState, mustSync: needsSync || barrier };
   }
 
-  /** Whether term or vote has changed, on which other members may come to rely. A commit index alone is a hint. */
+  /**
+   * True if the term or vote has changed. Other members may come to rely on these, whereas the commit index
+   * is only a hint.
+   */
   private get hasTermOrVoteChanged(): boolean {
     return this.lastEmitted.term !== this.state.term || this.lastEmitted.votedFor !== this.state.votedFor;
   }

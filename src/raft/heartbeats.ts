@@ -1,11 +1,13 @@
 /**
- * When a leader sends heartbeats, and to which followers.
+ * Heartbeat scheduling for a Raft leader: decides when heartbeats are sent, and to which followers.
  *
- * While all is well the followers take turns: half of them get each heartbeat, so that a thousand groups cost half as much. A lease,
- * check-quorum and the notice of a commit need a majority, which the leader and half of the others make up. A heartbeat goes to all as soon as
- * anything needs more: a read round, a group that is about to sleep, a change of members, a follower that has not answered.
+ * In a healthy group the followers alternate, and each heartbeat goes to only half of them. This halves the
+ * heartbeat traffic of a node with thousands of groups. It is sufficient because the lease, CheckQuorum and
+ * commit notification need only a quorum, which the leader and half of its followers form. Heartbeats go to
+ * all followers during a ReadIndex round, while the group is about to quiesce, during a configuration change,
+ * and while any follower has not replied.
  *
- * Invariant: a follower that has answered everything gets at least every second heartbeat.
+ * Invariant: a follower that has replied to all of its heartbeats receives at least every second heartbeat.
  */
 import { isJoint } from './membership.js';
 import type { MemberId } from './message.js';
@@ -17,7 +19,7 @@ import type { MessageBody, RaftState } from './state.js';
 
 export interface HeartbeatDeps {
   readonly replication: Replication;
-  /** Reads whose rounds ask all followers, and are confirmed by the answers. */
+  /** Pending ReadIndex rounds. Their heartbeats go to all followers, and the replies confirm them. */
   readonly reads: Pick<ReadRounds, 'latestRound' | 'busy'>;
   readonly quiescence: Pick<Quiescence, 'isQuiesceRequested'>;
 }
@@ -34,7 +36,7 @@ export class Heartbeats {
     this.dueMs = state.nowMs;
   }
 
-  /** Sends the heartbeats that the timer asks for. */
+  /** Sends the heartbeats that are due when the heartbeat timer fires. */
   sendScheduled(): void {
     this.round++;
     if (!this.canAlternate()) return this.broadcast();
@@ -62,7 +64,10 @@ export class Heartbeats {
     this.sendMessage(progress.id, { kind: 'heartbeat', commit, readRound, sentAtMs: nowMs, quiesce });
   }
 
-  /** The commit index for a follower: no more than it has acknowledged. */
+  /**
+   * Returns the commit index to send to a follower, capped at the last index that the follower has
+   * acknowledged.
+   */
   private commitFor(progress: Progress): number {
     return Math.min(progress.match, this.state.log.commitIndex);
   }
@@ -71,7 +76,8 @@ export class Heartbeats {
     const { configuration, isVoter, settings } = this.state;
     const { reads, replication, quiescence } = this.deps;
     const { all } = replication;
-    // A follower that gets every second heartbeat must neither campaign nor see its promise end between two of them.
+    // Alternating is safe only if neither the follower's election timer nor its lease promise can expire
+    // between two of its heartbeats.
     const isFrequentEnough =
       4 * settings.heartbeatMs <= settings.electionTimeoutMs && 2 * settings.heartbeatMs < settings.leaseMs;
     if (

@@ -1,13 +1,21 @@
 /**
- * Leading: append, replicate, count, commit; confirm reads; keep the lease; hand over.
+ * The Raft leader role: appends proposals, replicates and commits entries, confirms reads, maintains the
+ * leader lease, and transfers leadership.
  *
- * Invariants: the log only grows here; an entry is committed by counting only if its term is the own one, and the leader
- * counts itself only for what its own disk holds, and only if it is a voter; one configuration change is unapplied at a
- * time, none before an entry of this term is committed; a leader that a quorum has not answered for an election time-out
- * steps down, by the clock and not by the number of ticks; one that is no voter only hands over.
- * It sleeps only when a quorum sleeps with it and all that can be reached does; asleep it has no lease, doesn't ask whether it
- * still leads, and answers no read before it has asked.
- * Left out: what goes to whom (replication.ts), reads (read-index.ts), transfer's own life (leadership-transfer.ts), sleep's (quiescence.ts).
+ * Invariants:
+ * - A leader only appends to its log.
+ * - A leader commits by counting replicas only for entries of its own term (Raft paper, section 5.4.2). It
+ *   counts itself only if it is a voter, and only for entries that are durable on its own disk.
+ * - At most one configuration change is unapplied at a time, and none is accepted before an entry of the
+ *   current term is committed.
+ * - CheckQuorum: a leader steps down if a quorum has not replied for an election timeout, measured by the
+ *   clock rather than in ticks.
+ * - A leader that is not a voter rejects proposals and only works toward transferring leadership.
+ * - A leader quiesces only after a quorum, including every reachable follower, has quiesced. While quiesced
+ *   it has no lease and does not run CheckQuorum, so it must confirm its leadership before it serves a read.
+ *
+ * See also `raft/replication.ts` (sending entries), `read-index.ts` (ReadIndex), `leadership-transfer.ts` and
+ * `raft/quiescence.ts`.
  */
 
 import { bytesOfTerm } from './entry-cache.js';
@@ -32,21 +40,31 @@ export class Leader {
   readonly transfer = new LeadershipTransfer();
   private readonly state: RaftState;
   private readonly reads: ReadRounds;
-  /** Index of this term's first entry, a no-op. Once it is committed, all before it is, and reads may be served. */
+  /**
+   * Index of the no-op entry that starts this term. Committing it commits all earlier entries, after which
+   * reads may be served.
+   */
   private readonly termStartIndex: Index;
-  /** No configuration may be proposed before everything up to this index is applied. */
+  /**
+   * A configuration change may be proposed only after the log is applied up to this index (etcd's
+   * `pendingConfIndex`).
+   */
   private pendingConfigurationIndex: Index;
   private uncommittedBytes = 0;
   private readonly heartbeats: Heartbeats;
-  /** Sends a heartbeat without waiting for the timer: a follower should know of a commit soon. */
+  /**
+   * If true, the next flush broadcasts a heartbeat without waiting for the timer, for example so that
+   * followers learn of a commit promptly.
+   */
   private needsHeartbeat = false;
   /**
-   * False while no other member can know of this leadership. One that was elected by its own vote alone must send nothing of its
-   * term before the disk holds it: after a crash it could lead the same term again with other entries.
+   * False while this term may not be durable yet, which is possible only for a leader that was elected by its
+   * own vote alone. Such a leader must not send messages until the term is on disk. Otherwise it could crash,
+   * restart and lead the same term again with different entries.
    */
   private isTermDurable: boolean;
   private readonly quiescence: Quiescence;
-  /** See RaftStatus. */
+  /** See `RaftStatus.isFailover`. */
   readonly isFailover: boolean;
 
   constructor(state: RaftState, isTransfer: boolean) {
@@ -74,7 +92,10 @@ export class Leader {
     return this.quiescence.quiesced;
   }
 
-  /** Called when the peer's node seems to be gone. A leader that sleeps without a quorum would be taken for one that can serve: it wakes, and steps down. */
+  /**
+   * Handles a report that the peer's node appears to be down. A quiesced leader without a reachable quorum
+   * would still look able to serve requests, so it wakes up in order to step down.
+   */
   unreachable(peer: MemberId): void {
     this.replication.unreachable(peer);
     const { id: self } = this.state;
@@ -83,7 +104,10 @@ export class Leader {
     if (this.quiescence.quiesced && this.quorumOf((id) => (isReachable(id) ? 1 : 0)) === 0) this.wake();
   }
 
-  /** Called for every message and request: the group is in use. */
+  /**
+   * Records activity and wakes the group if it is quiesced or about to quiesce. Called for every message and
+   * request.
+   */
   wake(): void {
     if (this.quiescence.recordActivity()) this.needsHeartbeat = true;
   }
@@ -99,7 +123,8 @@ export class Leader {
     this.maybeLeaveJoint();
     this.maybeTransferAfterRemoval();
     if (nowMs >= this.heartbeats.dueMs) {
-      // The round's heartbeats may have been lost. A new round confirms its reads, too, so these don't hold up later ones.
+      // The heartbeats of the outstanding read round may have been lost. A new round also confirms the reads
+      // of earlier rounds, so they cannot block later reads.
       if (this.reads.hasQueuedReads && this.hasCommittedInTerm) this.reads.startRound();
       this.quiescence.beforeHeartbeat(this.busy);
       if (this.needsHeartbeat) this.broadcastHeartbeat();
@@ -156,7 +181,7 @@ export class Leader {
     this.reads.add(context, this.state.id);
   }
 
-  /** Sends what has gathered. Called last before a Ready is made. */
+  /** Sends the messages that have accumulated. Called just before a `Ready` is built. */
   flush(): void {
     if (this.quiescence.quiesced) return;
     if (this.reads.hasQueuedReads) this.serveReads();
@@ -169,28 +194,30 @@ export class Leader {
     this.reads.rejectAll();
   }
 
-  /** Called when more entries are durable here. */
+  /** Called when more entries have become durable on this member. */
   onSaved(): void {
     if (this.state.log.savedIndex >= this.termStartIndex) this.isTermDurable = true;
     this.maybeCommit();
   }
 
-  /** Called when a configuration was applied. */
+  /** Called after a configuration change has been applied. */
   onConfigurationApplied(): void {
     const { state } = this;
     this.replication.setMembers(membersOf(state.configuration));
     if (!isVoter(state.configuration, this.transfer.to)) this.transfer.abort();
     this.maybeCommit();
-    // Members that a round waited for may have been removed.
+    // A read round may have been waiting for members that are now removed.
     this.confirmReads();
     this.needsHeartbeat ||= !state.isVoter;
     this.maybeTransferAfterRemoval();
   }
 
   /**
-   * A leader that is no voter (any more) takes no proposals. It leads on until all of its log is committed, which no other member would report
-   * afterwards, and until a successor can take over that knows the configuration and holds all of the log. If it left at once, its voters might
-   * wait for the votes of members that know the newer configuration and may not campaign themselves.
+   * Starts a leadership transfer if this leader is not a voter. Such a leader rejects proposals, but keeps
+   * leading until its entire log is committed, because no other member would announce that commit afterward.
+   * It also waits for a successor that knows the new configuration and has the entire log. If it stepped down
+   * immediately, the remaining voters might need the votes of members that know the newer configuration and
+   * are not allowed to campaign themselves.
    */
   private maybeTransferAfterRemoval(): void {
     const { isVoter, log } = this.state;
@@ -206,7 +233,11 @@ export class Leader {
     if (successor !== NO_MEMBER) this.transferTo(successor);
   }
 
-  /** Leaves a joint configuration. Called after applying, and on ticks if a transfer had delayed it. Always admitted, as it frees the group. */
+  /**
+   * Appends the entry that leaves a joint configuration, once the joint configuration has been applied.
+   * Called after applying, and on ticks in case a transfer delayed it. The entry bypasses the limits on
+   * proposals, because the group needs it to make progress.
+   */
   maybeLeaveJoint(): void {
     const { configuration, log } = this.state;
     if (
@@ -218,7 +249,10 @@ export class Leader {
     this.appendConfiguration(encodeMembershipChange({ kind: 'leaveJoint' }));
   }
 
-  /** Refuses when the successor could not win, or doesn't answer: proposals would wait for nothing. */
+  /**
+   * Starts a leadership transfer. Returns false if the target could not win an election or is unresponsive,
+   * because the transfer would block proposals for no benefit.
+   */
   transferTo(to: MemberId): boolean {
     const { configuration, id, nowMs, settings } = this.state;
     const progress = this.replication.peers.get(to);
@@ -236,7 +270,10 @@ export class Leader {
     return this.quorumAckedAtMs + leaseMs - leaseMarginMs > nowMs;
   }
 
-  /** Whether a quorum follows this leader, which therefore answers no candidate: it keeps the promise that it made to itself. */
+  /**
+   * Returns true if a quorum acknowledged this leader within the last `leaseMs`. The leader then grants no
+   * votes, just as a follower bound by its lease promise grants none.
+   */
   hasRecentQuorum(nowMs: number): boolean {
     return this.quorumAckedAtMs + this.state.settings.leaseMs > nowMs;
   }
@@ -262,7 +299,10 @@ export class Leader {
     return { kind: 'accepted', index, term };
   }
 
-  /** The caller has checked that no earlier change is still unapplied. */
+  /**
+   * Appends a configuration entry. The caller must have checked that no earlier configuration change is
+   * unapplied.
+   */
   appendConfiguration(data: Buffer): ProposeResult {
     const result = this.append('configuration', data);
     this.pendingConfigurationIndex = this.state.log.lastIndex;
@@ -333,7 +373,10 @@ export class Leader {
     return this.quorumOf((id) => (id === this.state.id ? 1 : 0)) === 1;
   }
 
-  /** When a quorum last followed this leader, by the sending times of the heartbeats that it answered. */
+  /**
+   * The latest time at which a quorum is known to have followed this leader, based on the send times of the
+   * acknowledged heartbeats.
+   */
   private get quorumAckedAtMs(): number {
     return this.quorumOf(this.replication.ackedAtMs);
   }

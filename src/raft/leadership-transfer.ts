@@ -1,17 +1,21 @@
 /**
- * Hands leadership over: the leader stops taking proposals, lets the successor catch up, and asks it to campaign at once.
+ * The state of a leadership transfer (Raft thesis, section 3.10). The leader stops accepting proposals, waits
+ * for the target to catch up, and then sends it `handleTimeoutNow` so that it campaigns immediately.
  *
- * Invariants: at most one transfer at a time; it ends with this leadership, or after one election time-out.
- * A successor that was asked to campaign may do so late, and others may answer it in spite of their promises. So from then on this leader has no lease
- * for the rest of its term, even if the transfer seems to have failed.
+ * At most one transfer is in progress at a time. It ends when the leader steps down, or after one election
+ * timeout.
+ *
+ * The target may act on `handleTimeoutNow` arbitrarily late, and other members vote for it despite their
+ * lease promises. Once `handleTimeoutNow` has been sent, the leader therefore has no lease for the rest of
+ * its term, even if the transfer appears to have failed.
  */
 import { type MemberId, NO_MEMBER } from './message.js';
 
 export class LeadershipTransfer {
   to: MemberId = NO_MEMBER;
-  /** The successor was asked to campaign. */
+  /** True if `handleTimeoutNow` has been sent to the current target. */
   sentTimeoutNow = false;
-  /** Some successor was asked to campaign in this term. */
+  /** True if `handleTimeoutNow` has been sent to any target in this term. */
   leaseRevoked = false;
   private dueMs = Number.POSITIVE_INFINITY;
 

@@ -1,11 +1,14 @@
 /**
- * The follower's half of a lease: the leader that it promised its vote to, and until when.
+ * The follower's side of the leader lease (Raft thesis, section 6.4.1): a promise not to help elect another
+ * leader until the lease expires.
  *
- * Acknowledging a heartbeat promises no vote and no pre-vote to anyone else for leaseMs, its own candidacy included. The
- * promise begins here later than the heartbeat was sent there, so it outlives the leader's own count. A restarted voter
- * has forgotten its promises and abstains as if it had just made one.
+ * By acknowledging a heartbeat, a follower promises not to grant a vote or pre-vote to any other member,
+ * including itself, for `leaseMs`. The promise starts when the heartbeat is received, which is later than
+ * when it was sent, so the promise outlasts the lease as the leader measures it. A restarted voter has
+ * forgotten its promises, so it abstains as if it had just made one.
  *
- * A higher term does not end a promise; only a transfer, by which the leader itself gave its lease up, goes around it.
+ * A higher term does not end a promise. Only a leadership transfer overrides it, because the leader has then
+ * given up its lease.
  */
 import { type MemberId, NO_MEMBER } from './message.js';
 

@@ -1,17 +1,20 @@
 /**
- * The replicated log as the core sees it: a memory tail, the terms of all that is kept, and the cursors.
+ * The Raft core's in-memory view of the replicated log (etcd's `raftLog`): a cache of recent entries, the
+ * terms of all retained entries, and the indexes that track each entry's progress. The driver does the disk
+ * I/O, and the roles decide what may be appended.
  *
- * Invariants, in the order of a healthy entry's life:
- *   compacted <= applied <= delivered <= commit <= last      (delivered: handed out to be applied)
- *   delivered <= saved <= handed <= last                     (handed: given out to be saved)
- *   nothing at or below commit is ever truncated
- *   entries above min(applied, saved) are in memory
- * commit may run ahead of saved: others may have committed what this disk is still writing. Such entries wait.
+ * Invariants:
+ * - `compactedIndex <= appliedIndex <= deliveredIndex <= commitIndex <= lastIndex`
+ * - `deliveredIndex <= savedIndex <= inProgressIndex <= lastIndex`
+ * - No entry at or below `commitIndex` is ever truncated.
+ * - Every entry above `min(appliedIndex, savedIndex)` is in memory.
  *
- * `saved` follows the batches handed out, in their order, not bare indexes: after a truncation and a re-append the same
- * (index, term) may be on its way to disk twice with another entry in between, and only the last of them counts.
+ * `commitIndex` may be ahead of `savedIndex`, because other members can commit entries that this member is
+ * still writing. Such entries are not applied until they are durable here.
  *
- * Left out: the disk (the driver's), and who may append what (the roles').
+ * `savedIndex` advances by tracking write batches in order, not by index alone. After a truncation and a new
+ * append, the same (index, term) can be on its way to the disk twice, with a different entry in between, and
+ * only the last write counts.
  */
 import { invariant } from '../util/assert.js';
 import { EntryCache, entryBytes } from './entry-cache.js';
@@ -27,22 +30,26 @@ interface InProgressBatch {
 }
 
 export class RaftLog {
+  /** Index of the last entry discarded by log compaction. The retained log starts right after it. */
   compactedIndex: Index;
   compactedTerm: Term;
   lastIndex: Index;
   commitIndex: Index;
   appliedIndex: Index;
+  /** The last index known to be durable on this member. */
   savedIndex: Index;
-  /** Bytes of entries that are committed and not applied: a slow state machine makes this replica hold them. */
+  /** Size of the entries that are committed but not yet applied. It grows when the state machine is slow. */
   unappliedBytes = 0;
-  /** Indexes of the configuration entries not yet applied. */
+  /** Indexes of the configuration entries that have not been applied yet. */
   readonly pendingConfigurations: Index[] = [];
 
-  /** Entries that were replaced by others since takeCut() was last called. */
+  /** Entries overwritten by a leader's conflicting entries since the last call to `takeTruncated`. */
   private truncated: Entry[] = [];
+  /** The last index handed to the driver to be applied. */
   private deliveredIndex: Index;
+  /** The last index handed to the driver to be saved. */
   private inProgressIndex: Index;
-  /** Handed out and not yet reported saved, oldest first. */
+  /** Batches handed to the driver and not yet reported durable, oldest first. */
   private inProgress: InProgressBatch[] = [];
   private readonly cache: EntryCache;
   private readonly terms: TermRuns;
@@ -72,10 +79,12 @@ export class RaftLog {
     this.inProgressIndex = lastIndex;
     this.terms = new TermRuns(start.terms);
     this.cache = this.recoverCache(start);
-    // A torn last batch may have kept the hint and lost the entries that it counts. No other member knows of these.
+    // A torn final batch may have persisted the commit hint but lost the entries that it covers, so the hint
+    // is capped at `lastIndex` below. This member never acknowledged those entries.
     this.commitIndex = appliedIndex;
-    // A second configuration entry was proposed only because the first was applied: whoever holds it knows the first to be
-    // committed, whatever the hint says. Election quorums rest on that, see membership.ts.
+    // A leader proposes a configuration change only after the previous one is applied. A log with two
+    // configuration entries therefore proves that the first is committed, regardless of the hint. Election
+    // safety depends on this; see `raft/membership.ts`.
     const provenCommit = this.pendingConfigurations.at(-2) ?? 0;
     this.commitTo(Math.min(Math.max(commitHint, appliedIndex, provenCommit), lastIndex));
   }
@@ -84,12 +93,15 @@ export class RaftLog {
     return this.term(this.lastIndex)!;
   }
 
-  /** First index held in memory; what is older and kept must be loaded. */
+  /** The first index held in memory. Older retained entries must be loaded from disk. */
   get firstCachedIndex(): Index {
     return this.cache.first;
   }
 
-  /** Term of an entry; undefined outside of [compacted, last]. */
+  /**
+   * Returns the term of the entry at `index`, or undefined if `index` is outside `[compactedIndex,
+   * lastIndex]`.
+   */
   term(index: Index): Term | undefined {
     if (index > this.lastIndex || index < this.compactedIndex) return undefined;
     if (index === this.compactedIndex) return this.compactedTerm;
@@ -100,19 +112,25 @@ export class RaftLog {
     return this.term(index) === term;
   }
 
-  /** Whether a log that has an entry of `term` at `index` must lack some of the entries that are committed here. Terms never fall along a log. */
+  /**
+   * Returns true if a log that has an entry of `term` at `index` must lack some of the entries committed
+   * here. Relies on terms never decreasing along a log.
+   */
   contradictsCommitted(index: Index, term: Term): boolean {
     if (index > this.commitIndex) return term < this.term(this.commitIndex)!;
     return index < this.compactedIndex ? term > this.compactedTerm : term !== this.term(index);
   }
 
-  /** Raft's freshness: last term first, then length. */
+  /**
+   * Returns true if a log that ends at the given index and term is at least as up to date as this one (Raft
+   * paper, section 5.4.1). The last terms are compared first, then the lengths.
+   */
   isUpToDate(lastIndex: Index, lastTerm: Term): boolean {
     const localTerm = this.lastTerm;
     return lastTerm > localTerm || (lastTerm === localTerm && lastIndex >= this.lastIndex);
   }
 
-  /** Appends a leader's own entry. */
+  /** Appends one entry at the end of the log. */
   append(entry: Entry): void {
     invariant(entry.index === this.lastIndex + 1, 'appended entry does not directly follow the last index', {
       index: entry.index,
@@ -125,8 +143,8 @@ export class RaftLog {
   }
 
   /**
-   * Merges a leader's entries that follow a matching entry. Truncates at a real conflict only, so that a late, short message
-   * never cuts a longer log that matches it.
+   * Appends a leader's entries, which must follow a matching entry. Truncates only at an actual conflict, so
+   * that a delayed, shorter append never removes matching entries that follow it.
    */
   merge(entries: readonly Entry[]): void {
     let position = 0;
@@ -137,7 +155,10 @@ export class RaftLog {
     for (; position < entries.length; position++) this.append(entries[position]!);
   }
 
-  /** Checks that at most one configuration is pending: a leader proposes one only when the one before is applied, and its appends show that by their commit. */
+  /**
+   * Asserts that at most one configuration entry is uncommitted. A leader proposes a configuration change
+   * only after the previous one is applied, and the commit index in its appends reflects that.
+   */
   checkOneConfigurationPending(): void {
     const secondLast = this.pendingConfigurations.at(-2);
     invariant(
@@ -151,8 +172,8 @@ export class RaftLog {
   }
 
   /**
-   * Where a leader and a follower that disagree may still agree: the last index at or below `index` whose term is at
-   * most `term`. What is compacted is committed, thus agreed upon.
+   * Returns the last index at or below `index` whose term is at most `term`. This is the best guess for where
+   * two diverging logs still match. Compacted entries are committed, so they always match.
    */
   findConflictByTerm(index: Index, term: Term): Index {
     if (index <= this.compactedIndex) return index;
@@ -182,7 +203,10 @@ export class RaftLog {
     this.trimCache();
   }
 
-  /** Entries to save that were not handed out yet; `sequence` names the Ready that carries them. */
+  /**
+   * Returns the entries that have not been handed to the driver for saving yet, and marks them as in
+   * progress. `sequence` identifies the `Ready` that carries them.
+   */
   takeUnsaved(sequence: number): Entry[] {
     if (this.inProgressIndex === this.lastIndex) return [];
     const first = this.inProgressIndex + 1;
@@ -192,7 +216,10 @@ export class RaftLog {
     return this.cache.range(first, last);
   }
 
-  /** The sequence of the newest Ready now known durable, or undefined when the report names none that waits. */
+  /**
+   * Marks all batches up to the one that ends at (`lastIndex`, `lastTerm`) as durable. Returns the sequence
+   * number of that batch's `Ready`, or undefined if no such batch is in progress.
+   */
   saved(lastIndex: Index, lastTerm: Term): number | undefined {
     const position = this.inProgress.findIndex(
       (batch) => batch.last === lastIndex && batch.lastTerm === lastTerm,
@@ -200,7 +227,7 @@ export class RaftLog {
     if (position < 0) return undefined;
     const { sequence } = this.inProgress[position]!;
     this.inProgress.splice(0, position + 1);
-    // What a later batch replaces, or what was truncated since, is not durable in its present form.
+    // Entries that have since been truncated, or that a later batch overwrites, do not count as durable.
     let durableIndex = Math.min(lastIndex, this.inProgressIndex);
     for (const batch of this.inProgress) durableIndex = Math.min(durableIndex, batch.first - 1);
     if (durableIndex > this.savedIndex) this.savedIndex = durableIndex;
@@ -216,7 +243,10 @@ export class RaftLog {
     return Math.min(this.commitIndex, this.savedIndex) > this.deliveredIndex;
   }
 
-  /** Entries that are committed and durable here, each answered once. */
+  /**
+   * Returns the next entries that are both committed and durable on this member. Each entry is returned only
+   * once.
+   */
   takeCommitted(): Entry[] {
     const to = Math.min(this.commitIndex, this.savedIndex);
     if (to <= this.deliveredIndex) return [];
@@ -225,24 +255,27 @@ export class RaftLog {
     return entries;
   }
 
-  /** Entries that were cut off since the last call: they were never committed. */
+  /** Returns the entries truncated since the last call. They were never committed. */
   takeTruncated(): readonly Entry[] {
     const { truncated } = this;
     if (truncated.length > 0) this.truncated = [];
     return truncated;
   }
 
-  /** Uncommitted entries from `from` on; always in memory. */
+  /** Returns the uncommitted entries starting at `from`. They are always in memory. */
   uncommitted(from = this.commitIndex + 1): readonly Entry[] {
     return from > this.lastIndex ? [] : this.cache.range(from, this.lastIndex);
   }
 
-  /** An entry not yet applied, or recent. */
+  /** Returns the entry at `index` if it is cached. Unapplied entries always are. */
   entry(index: Index): Entry | undefined {
     return this.cache.get(index);
   }
 
-  /** From memory only: `from` >= memoryFirst. */
+  /**
+   * Returns cached entries starting at `from`, up to about `bytesMax`. `from` must be at least
+   * `firstCachedIndex`.
+   */
   batch(from: Index, bytesMax: number): Entry[] {
     return this.cache.batch(from, bytesMax);
   }
@@ -260,7 +293,10 @@ export class RaftLog {
     if (this.cache.length === 0) this.cache.reset(this.lastIndex + 1);
   }
 
-  /** The state is now a snapshot's: a suffix that continues it is kept, any other goes. */
+  /**
+   * Restarts the log at an installed snapshot. If the log contains the snapshot's last entry, the entries
+   * after it are kept. Otherwise the entire log is discarded.
+   */
   restore(metadata: SnapshotMetadata): void {
     const { index, term } = metadata;
     invariant(
@@ -292,7 +328,7 @@ export class RaftLog {
     this.terms.dropThrough(index, this.lastIndex);
     while (this.cache.length > 0 && this.cache.first <= index) this.cache.dropFirst();
     if (this.cache.length === 0) this.cache.reset(this.lastIndex + 1);
-    // The mark covers everything up to it, so batches that end there or before have nothing left to report.
+    // The snapshot covers every entry up to `index`, so none of those entries needs to be saved anymore.
     this.inProgressIndex = Math.max(this.inProgressIndex, index);
     this.unappliedBytes = 0;
     for (let at = index + 1; at <= this.commitIndex; at++)

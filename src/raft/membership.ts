@@ -1,14 +1,21 @@
 /**
- * Configurations and the ways to change one: a simple change of at most one voter, entering a joint configuration, leaving it; and,
- * where an operator has given a lost majority up, one voter alone. Pure: a configuration and an entry give the next configuration, alike on every replica.
+ * Raft membership changes (etcd's `confchange`): validates, applies and encodes configuration changes. A
+ * change is one of the following: a simple change of at most one voter, entering a joint configuration,
+ * leaving it (joint consensus, Raft paper, section 6), or forcing a single voter for unsafe recovery. The
+ * functions are pure, so every replica derives the same configuration from the same entry.
  *
- * A configuration takes effect when its entry is applied, never when it is appended. Only one change may be unapplied at
- * a time, so what was valid when it was proposed is valid when it is applied. That applying is late is safe because a log
- * that holds a change proves the one before committed, and nobody campaigns with a committed change unapplied: so any two
- * members that can win elections at the same time use the same configuration or neighbouring ones, whose quorums meet.
+ * As in etcd, a configuration takes effect when its entry is applied, not when it is appended. Only one
+ * change may be unapplied at a time, so a change that was valid when proposed is still valid when applied.
+ * Taking effect this late is safe for two reasons: a log that contains a change proves that the previous
+ * change is committed, and no member campaigns while a committed change is unapplied. Any two members that
+ * can win an election at the same time therefore use the same or consecutive configurations, whose quorums
+ * overlap.
  *
- * Invariants: member lists are sorted and free of repeats; a learner is no voter, in either half; `votersOutgoing` is
- * non-empty in a joint configuration only; learnersNext is a part of votersOutgoing.
+ * Invariants:
+ * - Member lists are sorted and contain no duplicates.
+ * - A learner is neither an incoming nor an outgoing voter.
+ * - `votersOutgoing` is non-empty only in a joint configuration.
+ * - `learnersNext` is a subset of `votersOutgoing`.
  */
 import { invariant } from '../util/assert.js';
 import { ByteReader, ByteWriter, FormatError } from '../util/bytes.js';
@@ -20,7 +27,7 @@ export interface MembershipOperation {
   readonly id: MemberId;
 }
 
-/** What a configuration entry carries. */
+/** The payload of a configuration entry. */
 export type MembershipChange =
   | { readonly kind: 'simple'; readonly operations: readonly MembershipOperation[] }
   | {
@@ -29,7 +36,7 @@ export type MembershipChange =
       readonly autoLeave: boolean;
     }
   | { readonly kind: 'leaveJoint' }
-  /** An operator has given up all other members (Raft.goOnAlone). Fits any configuration. */
+  /** Unsafe recovery (`Raft.forceSingleVoter`): `id` becomes the only member. Valid in any configuration. */
   | { readonly kind: 'alone'; readonly id: MemberId };
 
 export type MembershipResult =
@@ -52,18 +59,18 @@ export function isJoint(configuration: Configuration): boolean {
   return configuration.votersOutgoing.length > 0;
 }
 
-/** Whether the member's vote counts, in either half. */
+/** Returns true if the member is an incoming or outgoing voter. */
 export function isVoter(configuration: Configuration, id: MemberId): boolean {
   return configuration.voters.includes(id) || configuration.votersOutgoing.includes(id);
 }
 
-/** All members that a leader replicates to, sorted. */
+/** Returns all members to which a leader replicates, sorted by ID. */
 export function membersOf(configuration: Configuration): MemberId[] {
   const { voters, votersOutgoing, learners } = configuration;
   return sorted(new Set([...voters, ...votersOutgoing, ...learners]));
 }
 
-/** All whose votes count, in either half, sorted. */
+/** Returns all incoming and outgoing voters, sorted by ID. */
 export function votersOf(configuration: Configuration): MemberId[] {
   return sorted(new Set([...configuration.voters, ...configuration.votersOutgoing]));
 }
@@ -84,7 +91,10 @@ export function applyMembershipChange(
   }
 }
 
-/** Translates a requested change into the step that does it; refuses what could not be applied. An empty one leaves a joint configuration. */
+/**
+ * Translates a requested change into the payload of a configuration entry, and rejects a change that could
+ * not be applied. An empty request leaves a joint configuration.
+ */
 export function planMembershipChange(
   configuration: Configuration,
   change: ConfigurationChange,
@@ -97,7 +107,10 @@ export function planMembershipChange(
   return result.kind === 'refused' ? result : { kind: 'planned', step };
 }
 
-/** The configuration after a configuration entry's data, at the one place in the log where it stands. */
+/**
+ * Returns the configuration that results from applying a configuration entry. `configuration` must be the one
+ * in effect just before that entry.
+ */
 export function applyConfigurationEntry(configuration: Configuration, data: Uint8Array): Configuration {
   const result = applyMembershipChange(configuration, decodeMembershipChange(data));
   invariant(result.kind === 'changed', 'configuration entry cannot be applied to the current configuration', {
@@ -181,7 +194,7 @@ function sorted(ids: Iterable<MemberId>): MemberId[] {
   return [...ids].sort((a, b) => a - b);
 }
 
-/** A configuration being changed; `votersOutgoing` stays as it is. */
+/** A mutable copy of a configuration to which operations are applied. `votersOutgoing` is never modified. */
 class ConfigurationBuilder {
   readonly voters: Set<MemberId>;
   private readonly learners: Set<MemberId>;
@@ -215,7 +228,10 @@ class ConfigurationBuilder {
     };
   }
 
-  /** Adds a learner. A member that still votes in the outgoing half becomes one only when that half is left. */
+  /**
+   * Adds a learner. A member that is still an outgoing voter becomes a learner only when the group leaves the
+   * joint configuration.
+   */
   private addLearner(id: MemberId): void {
     if (this.votersOutgoing.includes(id)) this.learnersNext.add(id);
     else this.learners.add(id);

@@ -1,42 +1,51 @@
 /**
- * Messages between members of a group, and log entries. Closed unions by `kind`; plain data.
+ * The basic Raft data types (compare etcd's `raftpb`): messages between the members of a group, log entries,
+ * hard state and configurations. All of them are plain data, and the unions are discriminated by `kind`.
  *
- * A MemberId names one incarnation of one replica and is never reused: `incarnation * 2^32 + nodeId`. The core
- * treats it as an opaque number; only the node layer takes the node out of it.
+ * A `MemberId` identifies one incarnation of one replica and is never reused. It equals `incarnation * 2^32 +
+ * nodeId`. The Raft core treats it as an opaque number; only the node layer extracts the node ID.
  */
 export type MemberId = number;
 export type Term = number;
-/** 1-based; 0 is "before the first entry". */
+/** A log index. The first entry has index 1, and 0 is the position before it. */
 export type Index = number;
 
+/** Placeholder for "no member", for example when there is no leader or no vote (etcd's `None`). */
 export const NO_MEMBER: MemberId = 0;
 
 export interface Entry {
   readonly index: Index;
   readonly term: Term;
-  /** `empty`: a leader's no-op. `configuration`: see membership.ts. `command`: opaque to Raft. */
+  /**
+   * `empty` is a new leader's no-op, `configuration` is a membership change (`raft/membership.ts`), and
+   * `command` is opaque to Raft.
+   */
   readonly kind: 'empty' | 'command' | 'configuration';
   readonly data: Buffer;
 }
 
-/** State that must be durable, as one record, before any message that depends on it is sent. */
+/**
+ * Raft's persistent state. It must be written atomically, and must be durable before any message that depends
+ * on it is sent.
+ */
 export interface HardState {
   readonly term: Term;
   readonly votedFor: MemberId;
-  /** A hint: may lag behind, never ahead of what is known committed. */
+  /** A hint for the commit index. It may lag behind the real commit index, but is never ahead of it. */
   readonly commit: Index;
 }
 
-/** The members of the group. `votersOutgoing` is non-empty in a joint configuration only. */
+/** The members of a group. `votersOutgoing` is non-empty only in a joint configuration. */
 export interface Configuration {
   readonly voters: readonly MemberId[];
   readonly votersOutgoing: readonly MemberId[];
   readonly learners: readonly MemberId[];
-  /** Outgoing voters that become learners when the joint configuration is left. */
+  /** Outgoing voters that become learners when the group leaves the joint configuration. */
   readonly learnersNext: readonly MemberId[];
   readonly autoLeave: boolean;
 }
 
+/** The log position that a snapshot covers, and the configuration at that position. */
 export interface SnapshotMetadata {
   readonly index: Index;
   readonly term: Term;
@@ -46,7 +55,10 @@ export interface SnapshotMetadata {
 interface Envelope {
   readonly from: MemberId;
   readonly to: MemberId;
-  /** 0 only in `propose`-like local messages, of which this union has none. */
+  /**
+   * The sender's term. Pre-votes and granted pre-vote replies carry the term of the proposed election
+   * instead.
+   */
   readonly term: Term;
 }
 
@@ -68,36 +80,50 @@ export type Message = Envelope &
       }
     | {
         readonly kind: 'appendReply';
-        /** Accepted: the last index verified by that message. Rejected: the `previousIndex` it refused. */
+        /**
+         * If accepted, the last index that the append showed to match. If rejected, the `previousIndex` of
+         * the rejected append.
+         */
         readonly index: Index;
         readonly rejected: boolean;
-        /** On rejection, where to try next: the last index that may match, and its term (etcd raft's back-off). */
+        /**
+         * On rejection, the last index that may still match, and its term. The leader probes there next
+         * (etcd's `RejectHint`).
+         */
         readonly hintIndex: Index;
         readonly hintTerm: Term;
       }
     | {
         readonly kind: 'heartbeat';
-        /** Clipped to what the follower has verified. */
+        /** The leader's commit index, capped at the last index that the follower has acknowledged. */
         readonly commit: Index;
-        /** The newest read round that this heartbeat confirms; 0: none. */
+        /**
+         * The latest ReadIndex round, which a reply to this heartbeat confirms, or 0 if there has been none.
+         */
         readonly readRound: number;
-        /** The leader's monotonic clock at sending; echoed. Counts the lease. */
+        /**
+         * The send time on the leader's monotonic clock. The follower echoes it, and the leader measures its
+         * lease from it.
+         */
         readonly sentAtMs: number;
-        /** The last heartbeat for a while: nothing is going on, and the follower should sleep until another message comes. */
+        /** If true, the group is idle, and the follower should quiesce until it receives another message. */
         readonly quiesce: boolean;
       }
     | {
         readonly kind: 'heartbeatReply';
         readonly readRound: number;
         readonly sentAtMs: number;
-        /** The follower sleeps now. */
+        /** True if the follower has quiesced. */
         readonly quiesced: boolean;
       }
-    /** Sent by a follower that was woken by another which misses the leader: the leader should send a heartbeat. */
+    /**
+     * Asks the leader to wake up and send a heartbeat. A quiesced follower sends it after a pre-vote from a
+     * member that has lost contact with the leader.
+     */
     | { readonly kind: 'wake' }
     | { readonly kind: 'snapshot'; readonly metadata: SnapshotMetadata }
     | { readonly kind: 'timeoutNow' }
-    /** A follower asks the leader for a read index; `context` is unique per attempt. */
+    /** A follower's request for a read index. `context` is unique to each request. */
     | { readonly kind: 'readIndex'; readonly context: number }
     | {
         readonly kind: 'readIndexReply';

@@ -1,7 +1,9 @@
 /**
- * Collects what the next Ready will contain.
+ * The Raft core's output buffer: accumulates the messages, read results and I/O requests for the next
+ * `Ready`.
  *
- * Left out: hard state, entries and committed entries; ready() takes those from the state and the log.
+ * The hard state, new entries and committed entries are not buffered here. `Raft.ready` takes them directly
+ * from the shared state and the log.
  */
 import type { Index, MemberId, Message } from './message.js';
 import type { EntryLoad, ReadState } from './ready.js';
@@ -12,7 +14,7 @@ export class Outbox {
   reads: ReadState[] = [];
   loads: EntryLoad[] = [];
   snapshotsNeeded: MemberId[] = [];
-  /** See Ready. */
+  /** See `Ready.lostAckedIndex` and `Ready.conflictIndex`. */
   lostAckedIndex: Index = 0;
   conflictIndex: Index = 0;
 
@@ -28,7 +30,7 @@ export class Outbox {
     );
   }
 
-  /** Takes everything out. */
+  /** Returns the buffered output and empties the buffer. */
   take(): Pick<
     Outbox,
     | 'messages'

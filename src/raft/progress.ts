@@ -1,12 +1,17 @@
 /**
- * What a leader knows of one follower's log, and how fast it may send.
+ * Progress tracking and flow control for one follower, as seen by the leader (etcd's `tracker.Progress`).
+ * `raft/replication.ts` uses it to decide what to send.
  *
- *   probe      the follower's log is not known to match: one append at a time, until one is accepted
- *   replicate  it matches: appends are sent ahead, up to a window of bytes
- *   snapshot   it needs what the log no longer holds; nothing is sent until the snapshot's fate is known
+ * A follower is in one of three states:
+ * - `probe`: the follower's log is not known to match. The leader sends one append at a time until one is
+ *   accepted.
+ * - `replicate`: the logs match. Appends are pipelined, limited by a window of in-flight bytes.
+ * - `snapshot`: the follower needs entries that have been compacted. No appends are sent until the outcome of
+ *   the snapshot is known.
  *
- * Invariants: 0 <= match < next; in replicate state every entry of [match + 1, next - 1] is in flight.
- * Left out: what to send; replication.ts does that.
+ * Invariants:
+ * - `0 <= match < next`.
+ * - In the `replicate` state, every entry in `[match + 1, next - 1]` is in flight.
  */
 import { invariant } from '../util/assert.js';
 import { AckLatency } from './ack-latency.js';
@@ -16,42 +21,68 @@ const NEVER = Number.NEGATIVE_INFINITY;
 
 export type ProgressState = 'probe' | 'replicate' | 'snapshot';
 
-/** What a leader knows of one other member, for operators and for the planning of members. */
+/**
+ * A read-only summary of one follower's progress, used for status reports and for planning membership
+ * changes.
+ */
 export interface PeerProgress {
   readonly id: MemberId;
   readonly state: ProgressState;
   readonly match: Index;
-  /** Sending time of the newest heartbeat that it answered, on the leader's clock; -Infinity: none yet. */
+  /**
+   * Send time, on the leader's clock, of the latest heartbeat that the follower acknowledged, or -Infinity if
+   * there is none.
+   */
   readonly ackedSentAtMs: number;
 }
 
 export class Progress {
   state: ProgressState = 'probe';
+  /** The highest index up to which the follower's log is known to match the leader's and to be durable. */
   match: Index = 0;
+  /** Index of the next entry to send. */
   next: Index;
-  /** A probe is on its way, or a load failed: wait for the follower's next sign of life. */
+  /**
+   * If true, no appends are sent until the follower next replies. Set while a probe is in flight and after
+   * entries failed to load from disk.
+   */
   paused = false;
-  /** The follower lives and lacks entries: ask, with an empty append, whether what was sent ever arrived. */
+  /**
+   * Set when the follower is alive but has not acknowledged all entries sent to it. The leader then sends an
+   * empty append to find out whether they arrived.
+   */
   needsProbe = false;
-  /** First entry of the load under way; 0: none. */
+  /** First index of the entries being loaded from disk for this follower, or 0 if no load is in progress. */
   loadingFrom: Index = 0;
-  /** The largest commit index that the follower was sent, by a heartbeat or with entries that it covers. */
+  /**
+   * The highest commit index sent to the follower, in a heartbeat or in an append that reaches that index.
+   */
   commitSent: Index = 0;
-  /** Sending time of the newest heartbeat that came back. */
+  /** Send time of the latest heartbeat that the follower acknowledged. */
   ackedSentAtMs = NEVER;
+  /** The highest ReadIndex round that the follower has confirmed. */
   ackedRound = 0;
-  /** The largest commit index in a heartbeat that the follower has answered. */
+  /** The highest commit index in any heartbeat that the follower acknowledged. */
   knownCommit: Index = 0;
   private heartbeatAtMs = NEVER;
   private heartbeatCommit: Index = 0;
-  /** The follower's node seems to be gone; the group may sleep without it. */
+  /** True if the follower's node appears to be down. The group may then quiesce without this follower. */
   down = false;
   readonly ackLatency = new AckLatency();
-  /** Sending time of the newest heartbeat that put it to sleep; -Infinity: it is awake, as far as is known. */
+  /**
+   * Send time of the latest heartbeat that quiesced the follower, or -Infinity if the follower is not known
+   * to be quiesced.
+   */
   private quiescedAtMs = NEVER;
-  /** When the wait for answers began. It counts as contact for check-quorum, never for a lease. */
+  /**
+   * The time at which the leader started waiting for replies. It counts as contact for CheckQuorum, but never
+   * for the lease.
+   */
   private waitingSinceMs: number;
-  /** Appends on their way, oldest first: the last entry of each, and its bytes. Numbers, for objects would grow old here. */
+  /**
+   * The last index and the size of each in-flight append, oldest first (etcd's `Inflights`). These are
+   * parallel arrays of numbers because objects would live long enough to be promoted to the old generation.
+   */
   private inflightIndexes: Index[] = [];
   private inflightSizes: number[] = [];
   private inflightStart = 0;
@@ -70,17 +101,20 @@ export class Progress {
     return Math.max(this.waitingSinceMs, this.ackedSentAtMs);
   }
 
-  /** Whether it has everything up to `lastIndex`, and knows that to be committed. */
+  /** Returns true if the follower has all entries up to `lastIndex` and knows that they are committed. */
   isIdleAt(lastIndex: Index): boolean {
     return this.state === 'replicate' && this.match === lastIndex && this.knownCommit === lastIndex;
   }
 
-  /** Whether a heartbeat sent at `sinceMs` or later put it to sleep. */
+  /** Returns true if the follower quiesced in response to a heartbeat sent at or after `sinceMs`. */
   isQuiescedSince(sinceMs: number): boolean {
     return this.quiescedAtMs >= sinceMs;
   }
 
-  /** Restarts the wait for answers after a sleep, in which it was asked nothing. */
+  /**
+   * Restarts the CheckQuorum wait when the group wakes up. The follower received no heartbeats while the
+   * group was quiesced, so its silence means nothing.
+   */
   restartReplyTimer(nowMs: number): void {
     this.waitingSinceMs = nowMs;
     this.quiescedAtMs = NEVER;
@@ -90,12 +124,15 @@ export class Progress {
     return this.inflightBytes >= bytesMax;
   }
 
-  /** Whether it has answered the newest heartbeat. */
+  /** True if the follower has acknowledged the latest heartbeat. */
   get hasAckedLastHeartbeat(): boolean {
     return this.ackedSentAtMs > NEVER && this.ackedSentAtMs >= this.heartbeatAtMs;
   }
 
-  /** Answers are matched by send time, so of several heartbeats in one millisecond only the first is remembered. */
+  /**
+   * Records a sent heartbeat. Replies are matched by send time, so only the first of several heartbeats in
+   * the same millisecond is remembered.
+   */
   onHeartbeatSent(nowMs: number, commit: Index): void {
     this.commitSent = Math.max(this.commitSent, commit);
     if (nowMs === this.heartbeatAtMs) return;
@@ -109,7 +146,7 @@ export class Progress {
     if (sentAtMs === this.heartbeatAtMs) this.knownCommit = Math.max(this.knownCommit, this.heartbeatCommit);
   }
 
-  /** Entries up to `lastIndex` went out. */
+  /** Records that an append with entries up to `lastIndex` was sent. */
   sentEntries(lastIndex: Index, bytes: number): void {
     if (this.state === 'probe') {
       this.paused = true;
@@ -121,7 +158,7 @@ export class Progress {
     this.inflightBytes += bytes;
   }
 
-  /** The follower's log matches up to `index`. True when that was not known. */
+  /** Records that the follower's log matches up to `index`. Returns true if `match` advanced. */
   maybeUpdate(index: Index): boolean {
     if (this.state === 'replicate') this.freeInflightsUpTo(index);
     if (this.state !== 'snapshot') this.paused = false;
@@ -132,8 +169,9 @@ export class Progress {
   }
 
   /**
-   * The follower refused an append that followed `rejectedIndex`; its log may match up to `hint`. False for a stale reply: one
-   * about entries that are known to match by now, or about a probe that is not the last one.
+   * Handles the rejection of an append whose previous index was `rejectedIndex`. The follower's log may match
+   * up to `hint`. Returns false if the rejection is stale, because it concerns either entries that are now
+   * known to match or a probe other than the latest.
    */
   maybeDecrementTo(rejectedIndex: Index, hint: Index): boolean {
     if (this.state === 'snapshot' || rejectedIndex <= this.match) return false;

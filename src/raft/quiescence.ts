@@ -1,10 +1,20 @@
 /**
- * When a leader's group goes to sleep. When it has been idle for long enough, the leader's heartbeats ask the followers to sleep. When every
- * follower that can be reached has answered that it sleeps, no more heartbeats are sent: no timer runs on either side.
+ * Quiescence: the leader's side of the protocol that lets an idle Raft group quiesce, that is, stop its
+ * timers and heartbeats (as in CockroachDB; TiKV calls it hibernation). This keeps the cost of thousands of
+ * idle groups low.
  *
- * Invariants: a group that is used wakes at once and stays awake for `quiesceAfterMs`; when a sleep, or the way to it, is called off, a
- * heartbeat follows that doesn't ask for sleep, so a follower that fell asleep too early is woken; a quorum sleeps, or no member does.
- * Left out: waking (raft.ts), and what a follower must have done first (follower.ts).
+ * Once the group has been idle for `quiesceAfterMs`, the leader's heartbeats ask the followers to quiesce.
+ * When every reachable follower has confirmed, the leader stops sending heartbeats, and no timer runs on any
+ * member.
+ *
+ * Invariants:
+ * - Any activity wakes the group immediately and keeps it awake for `quiesceAfterMs`.
+ * - When the group wakes up or abandons an attempt to quiesce, the leader sends a regular heartbeat, which
+ *   wakes any follower that has already quiesced.
+ * - The leader quiesces only together with a quorum.
+ *
+ * See `raft/raft.ts` for how members wake up, and `raft/follower.ts` for the conditions under which a
+ * follower quiesces.
  */
 import { isJoint } from './membership.js';
 import type { Message } from './message.js';
@@ -16,7 +26,10 @@ const NEVER = Number.POSITIVE_INFINITY;
 
 export class Quiescence {
   quiesced = false;
-  /** Since when all heartbeats have asked for sleep. */
+  /**
+   * The time since which every heartbeat has asked the followers to quiesce, or `NEVER` if heartbeats do not
+   * ask for that.
+   */
   private quiesceRequestedAtMs = NEVER;
   private lastActivityMs: number;
 
@@ -27,12 +40,15 @@ export class Quiescence {
     this.lastActivityMs = state.nowMs;
   }
 
-  /** Whether heartbeats ask the followers to sleep. */
+  /** True if heartbeats currently ask the followers to quiesce. */
   get isQuiesceRequested(): boolean {
     return this.quiesceRequestedAtMs !== NEVER;
   }
 
-  /** True when a sleep, or the way to it, was called off: then a heartbeat must follow. */
+  /**
+   * Records that the group is in use. Returns true if the group was quiesced or about to quiesce, in which
+   * case the caller must send a heartbeat.
+   */
   recordActivity(): boolean {
     const { nowMs } = this.state;
     this.lastActivityMs = nowMs;
@@ -43,7 +59,9 @@ export class Quiescence {
     return true;
   }
 
-  /** Called before each heartbeat that the timer asks for. */
+  /**
+   * Decides whether the next heartbeat asks the followers to quiesce. Called before each scheduled heartbeat.
+   */
   beforeHeartbeat(busy: boolean): void {
     const { nowMs, settings } = this.state;
     if (!this.isIdle(busy) || nowMs - this.lastActivityMs < settings.quiesceAfterMs)
@@ -62,7 +80,7 @@ export class Quiescence {
     this.quiesced = quorumValue(configuration, (id) => (isQuiesced(id) ? 1 : 0)) === 1;
   }
 
-  /** Whether there is nothing to do, and nothing that a follower still lacks. */
+  /** Returns true if the leader has no pending work and every reachable follower is fully caught up. */
   private isIdle(busy: boolean): boolean {
     const { configuration, isVoter, log } = this.state;
     if (busy || !isVoter || isJoint(configuration)) return false;
@@ -73,7 +91,10 @@ export class Quiescence {
   }
 }
 
-/** Whether the message is about sleep. Only such messages wake no member. */
+/**
+ * Returns true for a heartbeat that requests quiescence and for a reply that confirms it. All other messages
+ * wake the member that receives them.
+ */
 export function isQuiesceMessage(message: Message): boolean {
   if (message.kind === 'heartbeat') return message.quiesce;
   return message.kind === 'heartbeatReply' && message.quiesced;

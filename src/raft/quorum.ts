@@ -1,8 +1,10 @@
 /**
- * What a majority, or in a joint configuration both majorities, agree on. The same counting serves commit indexes,
- * read rounds, and the moments that leases and check-quorum stand on.
+ * Quorum arithmetic (etcd's `quorum` package): computes what a majority agrees on, or what both majorities
+ * agree on in a joint configuration. The same computation serves commit indexes, ReadIndex rounds, and the
+ * timestamps behind leases and CheckQuorum.
  *
- * An empty half agrees with everything; this is what makes a plain configuration a joint one with an empty half.
+ * An empty set of voters agrees with everything. A simple configuration can therefore be treated as a joint
+ * configuration without outgoing voters.
  */
 import type { Configuration, MemberId } from './message.js';
 
@@ -10,7 +12,10 @@ export type VoteResult = 'won' | 'lost' | 'pending';
 
 type Voters = Pick<Configuration, 'voters' | 'votersOutgoing'>;
 
-/** The largest value that a majority has reached; Infinity for no voters. Sorted afresh each time: values move. */
+/**
+ * Returns the largest value that a majority of the voters has reached, or Infinity if there are no voters.
+ * The values change between calls, so they are sorted every time.
+ */
 export function majorityValue(voters: readonly MemberId[], valueFor: (id: MemberId) => number): number {
   if (voters.length === 0) return Number.POSITIVE_INFINITY;
   if (voters.length === 1) return valueFor(voters[0]!);
@@ -20,7 +25,10 @@ export function majorityValue(voters: readonly MemberId[], valueFor: (id: Member
   return values[voters.length - (Math.floor(voters.length / 2) + 1)]!;
 }
 
-/** The middle of three numbers, without an array: it is needed for every acknowledgement of every group. */
+/**
+ * Returns the median of three numbers without allocating an array. This runs for every acknowledgment in
+ * every group.
+ */
 function medianOfThree(a: number, b: number, c: number): number {
   return Math.max(Math.min(a, b), Math.min(Math.max(a, b), c));
 }

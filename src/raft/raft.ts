@@ -1,12 +1,17 @@
 /**
- * The frame of the protocol: the rule of terms, the changes of role, and what each Ready contains. The roles do the rest.
+ * The Raft consensus core for one member of one group (compare etcd's `raft` and `RawNode`). This file
+ * compares message terms, switches between roles and builds each `Ready`. The roles themselves are in
+ * `raft/follower.ts`, `raft/candidate.ts` and `raft/leader.ts`.
  *
- * The core does no I/O: time, dice and disk come in through its methods, and what should happen goes out in Readys.
- * It never waits and never throws, except for a broken invariant.
+ * The core does no I/O. Its caller, the driver, supplies the time, the random source and the results of disk
+ * operations, and carries out the work that each `Ready` describes. The driver also transfers snapshot data.
+ * The core never blocks, and throws only if an invariant is violated. `raft/ready.ts` documents the
+ * interface.
  *
- * Invariants: the term never falls; a role is left before the next is entered, and leaves no read unanswered; one leader a
- * term. Save, then say: see hard-state-tracker.ts.
- * Left out: the moving of snapshots' bytes.
+ * Invariants:
+ * - The term never decreases, and each term has at most one leader.
+ * - A role is exited before the next one is entered, and rejects all of its pending reads when it exits.
+ * - State is persisted before any message that depends on it is sent; see `hard-state-tracker.ts`.
  */
 import { invariant } from '../util/assert.js';
 import { Candidate } from './candidate.js';
@@ -74,7 +79,7 @@ export class Raft implements RaftCore {
     };
   }
 
-  /** The role in `status`, without the rest of it. */
+  /** The current role. Same as `status.role`, but without building the entire status. */
   get kind(): RaftStatus['role'] {
     return this.role.kind;
   }
@@ -91,7 +96,7 @@ export class Raft implements RaftCore {
     return this.state.log.commitIndex;
   }
 
-  /** The other members' progress; empty unless this member leads. */
+  /** The progress of the other members. Empty unless this member is the leader. */
   get peers(): readonly PeerProgress[] {
     if (this.role.kind !== 'leader') return [];
     return this.role.replication.progressSummaries(membersOf(this.state.configuration));
@@ -106,7 +111,10 @@ export class Raft implements RaftCore {
     this.applyTransition(this.role.tick());
   }
 
-  /** The rule of terms, before any role sees the message. */
+  /**
+   * Processes a message from another member. Compares its term with the current term before passing it to the
+   * current role.
+   */
   step(message: Message, nowMs: number): void {
     const { state } = this;
     state.advanceClock(nowMs);
@@ -138,7 +146,10 @@ export class Raft implements RaftCore {
     return this.role.kind === 'leader' && this.role.transferTo(to);
   }
 
-  /** Campaigns. Under a promise it waits for the promise's end, and not for the election timer's. */
+  /**
+   * Starts a pre-vote. If a lease promise forbids that, the campaign starts when the promise expires instead
+   * of when the election timer fires.
+   */
   campaign(nowMs: number): void {
     const { state } = this;
     state.advanceClock(nowMs);
@@ -150,12 +161,18 @@ export class Raft implements RaftCore {
     this.applyTransition({ kind: 'campaign', stage: 'preVote', transfer: false });
   }
 
-  /** True while this member's vote is restricted (vote-guard.ts). */
+  /**
+   * True while this member's vote is restricted because its disk may have been rolled back
+   * (`raft/vote-guard.ts`).
+   */
   get isVoteGuarded(): boolean {
     return this.state.voteGuard !== undefined;
   }
 
-  /** Called when the disk may have been rolled back. A leader, or a follower that sleeps, has nothing to catch up with. */
+  /**
+   * Restricts this member's vote because its disk may have been rolled back. Has no effect on a leader or a
+   * quiesced follower, since both are known to be caught up.
+   */
   guardVote(): void {
     if (this.role.kind !== 'leader' && !this.role.quiesced)
       this.state.voteGuard ??= new VoteGuard(this.state.id);
@@ -207,7 +224,7 @@ export class Raft implements RaftCore {
     if (this.role.kind === 'leader') this.role.onSaved();
   }
 
-  /** Entries up to `index` are applied; configurations take effect here. */
+  /** Reports that the entries up to `index` have been applied. Configuration changes take effect here. */
   applied(index: Index): void {
     const { state } = this;
     const { pendingConfigurations } = state.log;
@@ -241,7 +258,10 @@ export class Raft implements RaftCore {
     this.role.wake();
   }
 
-  /** Until `untilMs` a missing heartbeat proves nothing: this process stood still, or a member has announced that it will. */
+  /**
+   * Ignores missing heartbeats until `untilMs`, because this process was stalled or another member has
+   * announced a stall.
+   */
   extendGracePeriod(untilMs: number, nowMs: number): void {
     this.state.advanceClock(nowMs);
     this.state.extendGracePeriod(untilMs, this.role.kind === 'follower');
@@ -256,7 +276,7 @@ export class Raft implements RaftCore {
     if (this.role.kind === 'leader') this.role.replication.flushAppends();
   }
 
-  /** Sends the commit index to the followers now, instead of with the next entries or heartbeat. */
+  /** Sends the commit index to the followers now, instead of with the next append or heartbeat. */
   announceCommit(): void {
     if (this.role.kind === 'leader') this.role.replication.notifyCommitNow();
   }
@@ -266,7 +286,8 @@ export class Raft implements RaftCore {
     state.advanceClock(nowMs);
     if (this.role.kind !== 'follower' || state.leader !== leader) return;
     this.role.wake();
-    // A follower may get only every second heartbeat. If this one missed the last, the others got it, and their promises end later.
+    // A follower may receive only every second heartbeat. If this follower missed the latest one, the other
+    // followers received it, and their lease promises expire later.
     const { heartbeatMs, leaseMs } = state.settings;
     const missedHeartbeat = nowMs - (state.leasePromise.untilMs - leaseMs) > heartbeatMs;
     const promiseExpiryMs = state.leasePromise.untilMs + (missedHeartbeat ? heartbeatMs : 0);
@@ -280,7 +301,8 @@ export class Raft implements RaftCore {
 
   restored(metadata: SnapshotMetadata): void {
     const { state } = this;
-    // The mark's term is later than any that this member has seen: the group was made by a split.
+    // The snapshot can have a higher term than any that this member has seen if the group was created by a
+    // split.
     if (metadata.term > state.term) this.becomeFollower(metadata.term, NO_MEMBER);
     state.restore(metadata);
     if (this.role.kind === 'follower') this.role.restored(metadata.index);
@@ -304,7 +326,10 @@ export class Raft implements RaftCore {
     return state.settings.reads === 'lease' && role.kind === 'leader' && role.hasValidLease(nowMs);
   }
 
-  /** Answers a request for a vote. A promise to the leader comes before everything, the term included: else one member could depose it again and again. */
+  /**
+   * Handles a vote or pre-vote request. The lease promise is checked first, even before the term. Otherwise a
+   * single disruptive member could depose the leader repeatedly (Raft thesis, section 4.2.3).
+   */
   private stepVoteRequest(message: VoteRequest): void {
     const { state } = this;
     state.voteGuard?.record(message.from, message);
@@ -325,8 +350,9 @@ export class Raft implements RaftCore {
   }
 
   /**
-   * Answers a candidate while this member sleeps. True when nothing else is to be done. A sleeping member takes its leader for alive, or its node
-   * would have woken it. So it asks the leader for a heartbeat, and the candidate may ask once more.
+   * Wakes this quiesced member for a vote request, and returns true if the request needs no further handling.
+   * A quiesced member assumes that its leader is alive, because its node would otherwise have woken it. It
+   * therefore rejects the first pre-vote and asks the leader for a heartbeat. The candidate can retry.
    */
   private handleVoteWhileQuiesced(message: VoteRequest): boolean {
     const { state } = this;
@@ -338,8 +364,10 @@ export class Raft implements RaftCore {
   }
 
   /**
-   * True when this member was removed and a remaining member with an older log asks for its vote. The others may have no leader because they
-   * lack the very entries that removed this member, and can't get its vote. So it asks for theirs, to lead until they have the entries.
+   * Returns true if this member was removed from the group and a remaining voter with an older log requests
+   * its vote. The remaining voters may be unable to elect a leader, because they lack the entries that
+   * removed this member and cannot win its vote. This member then campaigns, and leads until they have those
+   * entries.
    */
   private shouldCampaignAfterRemoval({ from, lastIndex, lastTerm }: VoteRequest): boolean {
     const { state } = this;
@@ -391,7 +419,10 @@ export class Raft implements RaftCore {
     }
   }
 
-  /** Becomes a follower. A higher term alone doesn't restart the election timer: only a leader's message does, or a vote given. */
+  /**
+   * Becomes a follower. A higher term alone does not restart a follower's election timer; only a message from
+   * a leader or a granted vote does.
+   */
   private becomeFollower(term: Term, leader: MemberId): void {
     const { state } = this;
     this.role.leave();

@@ -1,17 +1,23 @@
 /**
- * Reads by index. The leader answers a read with its commit index once a quorum, asked after the read arrived, confirmed
- * that it still leads; one round of heartbeats confirms all reads that came before it. A follower asks the leader.
+ * ReadIndex (Raft thesis, section 6.4): linearizable reads that do not go through the log.
  *
- * Invariants: round numbers only grow within a leader's term and are never reused; a read joins a round only before its
- * heartbeats are sent; nothing is answered before an entry of the leader's own term is committed; a read ends exactly
- * once, as ready or refused. A follower's question has a number that no earlier life of this member can have used.
+ * The leader releases a read at its commit index once a quorum has confirmed its leadership, by replying to
+ * heartbeats that were sent after the read arrived. One round of heartbeats confirms all reads that arrived
+ * before it. A follower requests a read index from the leader.
+ *
+ * Invariants:
+ * - Round numbers only increase within a leader's term, and are never reused.
+ * - A read joins a round only before the heartbeats of that round are sent.
+ * - No read is released until the leader has committed an entry of its own term.
+ * - Each read completes exactly once, as either ready or rejected.
+ * - A follower's request IDs differ from those that it used before a restart.
  */
 import { type Index, type MemberId, type Message, NO_MEMBER } from './message.js';
 import type { RaftState } from './state.js';
 
 interface LeaderRead {
   readonly context: number;
-  /** The member that asked: this leader itself, or a follower. */
+  /** The member that requested the read: the leader itself or a follower. */
   readonly from: MemberId;
 }
 
@@ -21,14 +27,14 @@ interface Round {
   readonly reads: readonly LeaderRead[];
 }
 
-/** The leader's reads. */
+/** The leader's pending reads, grouped into heartbeat rounds. */
 export class ReadRounds {
   private readonly state: RaftState;
-  /** Reads that have arrived and are in no round yet. */
+  /** Reads that have not been assigned to a round yet. */
   private queued: LeaderRead[] = [];
-  /** Rounds that were sent and are not confirmed yet, oldest first. */
+  /** Rounds that have been sent but not yet confirmed, oldest first. */
   private rounds: Round[] = [];
-  /** Number of the newest round of heartbeats that was sent for reads. */
+  /** The number of the latest round. */
   latestRound = 0;
 
   constructor(state: RaftState) {
@@ -43,7 +49,7 @@ export class ReadRounds {
     return this.queued.length > 0;
   }
 
-  /** Whether a round is under way. */
+  /** True if a round is waiting for confirmation. */
   get hasPendingRound(): boolean {
     return this.rounds.length > 0;
   }
@@ -52,19 +58,25 @@ export class ReadRounds {
     return this.queued.length > 0 || this.rounds.length > 0;
   }
 
-  /** A round may begin as soon as none is under way: the reads that arrive meanwhile make up the next. */
+  /**
+   * True if reads are queued and no round is pending. Reads that arrive during a round are batched into the
+   * next one.
+   */
   get canStartRound(): boolean {
     return this.queued.length > 0 && this.rounds.length === 0;
   }
 
-  /** The heartbeats that carry this round's number must be sent after this. */
+  /**
+   * Starts a round with the queued reads. The caller must then send heartbeats that carry the new round
+   * number.
+   */
   startRound(): void {
     this.latestRound++;
     this.rounds.push({ number: this.latestRound, index: this.state.log.commitIndex, reads: this.queued });
     this.queued = [];
   }
 
-  /** A quorum answered heartbeats that were sent in round `number` or later. */
+  /** Releases the reads of all rounds up to and including `round`, which a quorum has confirmed. */
   confirm(round: number): void {
     while (this.rounds.length > 0 && this.rounds[0]!.number <= round) {
       const { index, reads } = this.rounds.shift()!;
@@ -72,15 +84,19 @@ export class ReadRounds {
     }
   }
 
-  /** Answers reads at once. Only for a group of one, where no other member can lead. */
+  /**
+   * Releases the queued reads immediately. This is safe only in a single-voter group, where no other member
+   * can be the leader.
+   */
   releaseQueued(): void {
     for (const read of this.queued) this.release(read, this.state.log.commitIndex, false);
     this.queued = [];
   }
 
   /**
-   * Answers reads by the lease, which holds now. Only for this node's own driver, which checks the lease again after the read has run: before an
-   * answer reaches a follower, the process may be stopped for as long as it takes to elect another leader.
+   * Releases the queued local reads on the strength of the lease, which must be valid now. The local driver
+   * checks the lease again after it has executed a read. Followers' reads stay queued, because this process
+   * could be paused long enough for another leader to be elected before a reply reaches the follower.
    */
   releaseByLease(): void {
     const { queued } = this;
@@ -114,7 +130,10 @@ interface ReadIndexRequest {
   readonly contexts: readonly number[];
 }
 
-/** A follower's reads, asked of its leader; those that arrive together travel as one question. */
+/**
+ * A follower's pending reads, which wait for a read index from the leader. Reads that arrive together share
+ * one request.
+ */
 export class ForwardedReads {
   private readonly state: RaftState;
   private queued: number[] = [];
@@ -123,7 +142,8 @@ export class ForwardedReads {
 
   constructor(state: RaftState) {
     this.state = state;
-    // 52 bits with random upper ones: a late answer to an earlier start of this member, or of an earlier term, fits no question here.
+    // Request IDs have 52 bits, of which the upper 32 are random. A delayed reply to a request from before a
+    // restart, or from an earlier term, therefore matches no current request.
     this.nextRequestId = state.random.u32() * 1048576 + 1;
   }
 
@@ -159,7 +179,10 @@ export class ForwardedReads {
     return Number.POSITIVE_INFINITY;
   }
 
-  /** Refuses reads without an answer for an election time-out. Nothing is asked twice; the caller may begin anew. */
+  /**
+   * Rejects the reads whose request has had no reply for an election timeout. Requests are never resent; the
+   * caller may retry the read.
+   */
   tick(): void {
     for (const [requestId, { sentAtMs, contexts }] of this.requests) {
       if (sentAtMs + this.state.settings.electionTimeoutMs > this.state.nowMs) return;

@@ -1,16 +1,18 @@
 /**
- * The core's whole surface: what goes in (`RaftCore`), what comes out (`Ready`), and the one safe order.
+ * The `Ready` interface between the Raft core and its driver, modeled on etcd-io/raft. The driver is the code
+ * that does the I/O for the core. It supplies inputs through `RaftCore`, and receives the resulting work as a
+ * `Ready`.
  *
- * The driver's loop, for each group:
- *   1. feed inputs: tick, step, propose, readIndex, ...
- *   2. `ready()`; if there is one:
- *      a. send `messages` now (a leader's appends travel while its own disk works);
- *      b. hand `hardState` and `entries` to the binlog, in the order of the Readys, as one record batch;
- *      c. answer `reads`, start `loads`, queue `committed` for apply;
- *   3. when the binlog says that batch is durable: `saved(...)` with the Ready's last entry (or none), and only then send
- *      `messagesAfterSave` (votes, append replies: everything that the disk must not deny after a crash).
- *   4. when entries are applied: `applied(index)`.
- * Several Readys may be between 2 and 3 at once; the binlog keeps their order.
+ * For each group, the driver must follow this order:
+ * - Step 1: supply inputs (`tick`, `step`, `propose`, `readIndex` and so on).
+ * - Step 2: call `ready()`. If it returns a `Ready`, first send `messages`, so that a leader replicates in
+ *   parallel with its own disk write. Then append `hardState` and `entries` to the binlog as one batch, in
+ *   `Ready` order. Then serve `reads`, start `loads`, and queue `committed` for applying.
+ * - Step 3: when that batch is durable, call `saved` with the last entry of the `Ready`, if it has one. Only
+ *   then send `messagesAfterSave`, which are the votes and append replies that must still hold after a crash.
+ * - Step 4: when entries have been applied, call `applied`.
+ *
+ * Several `Ready`s may be between steps 2 and 3 at once. The binlog preserves their order.
  */
 import type { Random } from '../runtime/random.js';
 import type {
@@ -25,106 +27,166 @@ import type {
 } from './message.js';
 
 export interface RaftSettings {
-  /** A follower that gets no message from a leader for this long, times a random factor in [1, 2), campaigns. */
+  /**
+   * A follower campaigns if it receives no message from a leader for this long, multiplied by a random factor
+   * in [1, 2).
+   */
   readonly electionTimeoutMs: number;
   readonly heartbeatMs: number;
-  /** A voter that answers a heartbeat promises to vote for no other member for this long; a restarted voter abstains as long. */
+  /**
+   * Duration of the leader lease. A voter that replies to a heartbeat promises not to vote for another member
+   * for this long. A restarted voter abstains for the same time.
+   */
   readonly leaseMs: number;
-  /** The lease is shorter by this, as clocks may run at different speeds. */
+  /** The leader shortens its lease by this margin to allow for clock drift. */
   readonly leaseMarginMs: number;
-  /** Entries of one append message, at least one entry whatever its size. */
+  /** Maximum size of the entries in one append message. A single larger entry is still sent. */
   readonly appendBytesMax: number;
-  /** Entries sent to one follower and not yet acknowledged. */
+  /** Maximum size of the entries sent to one follower and not yet acknowledged. */
   readonly inflightBytesMax: number;
-  /** A larger proposal is refused before it is appended. */
+  /** Maximum size of a proposal. A larger one is rejected without being appended. */
   readonly proposalBytesMax: number;
-  /** Proposals appended by this leader and not yet committed; an empty log tail always admits one. */
+  /**
+   * Maximum total size of the leader's uncommitted proposals. One proposal is always accepted when nothing is
+   * uncommitted.
+   */
   readonly uncommittedBytesMax: number;
-  /** Memory for saved and applied entries that followers may still need; older ones are loaded from the binlog. Read anew each time. */
+  /**
+   * Size of the entry cache, which holds saved and applied entries that followers may still need. Older
+   * entries are loaded from the binlog. The value is read on every use, so it may change at run time.
+   */
   readonly memoryBytesMax: number;
-  /** `index`: every read confirms a quorum. `lease`: the leader answers alone while its lease holds. */
+  /**
+   * How reads are made linearizable. With `index`, every read is confirmed by a quorum (ReadIndex). With
+   * `lease`, the leader serves reads locally while its lease is valid.
+   */
   readonly reads: 'index' | 'lease';
   /**
-   * A follower gets the commit index with the next entries, or this long after the commit, on a grid that all groups share; 0: at once. Its
-   * own clients' reads don't wait for that: a request for a read index is answered at once.
+   * Maximum delay before followers are sent a new commit index, unless an append carries it earlier. The
+   * timer is aligned across all groups of a node. 0 sends it immediately. Follower reads are not delayed,
+   * because a ReadIndex request triggers the notification at once.
    */
   readonly commitNoticeMs: number;
-  /** Entries go to followers that keep up this often, on a grid that all groups share; 0: at once. For groups whose clients don't wait. */
+  /**
+   * Interval at which entries are sent to caught-up followers, aligned across all groups of a node. 0 sends
+   * them immediately. Intended for groups whose clients do not wait for replication.
+   */
   readonly sendEveryMs: number;
-  /** How long entries may be held back from followers that a majority does not need (deferred-followers.ts); 0: not at all. */
+  /**
+   * Maximum time for which appends to followers outside the quorum may be deferred
+   * (`raft/deferred-followers.ts`). 0 disables deferral.
+   */
   readonly spareSendMs: number;
-  /** Breaks ties between followers that answer equally fast: the lowest counts. It must be the same node for all groups that a node leads. */
+  /**
+   * Breaks ties between followers with equal latency: the lowest rank is preferred. The ranking must prefer
+   * the same node in all groups that a node leads.
+   */
   readonly followerRank: (id: MemberId) => number;
-  /** A group without requests for this long goes to sleep (docs/raft.md, "Sleep"); Infinity: never. */
+  /** A group quiesces after this long without requests (see docs/raft.md). Infinity disables quiescence. */
   readonly quiesceAfterMs: number;
 }
 
-/** The log as recovery found it. */
+/** The state of the log after recovery from disk. */
 export interface RecoveredLog {
-  /** The entry before the first one kept: (0, 0) for a whole log. */
+  /**
+   * Index and term of the entry just before the first retained entry, or (0, 0) if nothing has been
+   * compacted.
+   */
   readonly compactedIndex: Index;
   readonly compactedTerm: Term;
-  /** The term of every kept entry as runs: from this index on, until the next run. Ordered. */
+  /**
+   * The terms of all retained entries, run-length encoded in index order. Each run extends from `from` to the
+   * start of the next run.
+   */
   readonly terms: readonly { readonly from: Index; readonly term: Term }[];
   readonly lastIndex: Index;
-  /** The tail held in memory: contiguous, up to lastIndex, and holding at least all after appliedIndex. */
+  /**
+   * The initial contents of the entry cache. The entries are contiguous, end at `lastIndex`, and include at
+   * least all entries after the applied index.
+   */
   readonly entries: readonly Entry[];
 }
 
 export interface RaftOptions {
   readonly id: MemberId;
-  /** As of `appliedIndex`. */
+  /** The configuration as of `appliedIndex`. */
   readonly configuration: Configuration;
   readonly hardState: HardState;
   readonly log: RecoveredLog;
   readonly appliedIndex: Index;
-  /** True when this process found the replica on disk: it abstains from votes for leaseMs. */
+  /** True if the replica was recovered from disk. It then abstains from voting for `leaseMs`. */
   readonly restarted: boolean;
-  /** True for the first member to campaign in a new group that has no leader yet: it needn't wait for a time-out. */
+  /**
+   * True for the member that should campaign first in a new group without a leader. It does not wait for a
+   * full election timeout.
+   */
   readonly first?: boolean;
   readonly nowMs: number;
   readonly random: Random;
   readonly settings: RaftSettings;
 }
 
+/** A batch of work for the driver: state to persist, messages to send and entries to apply. */
 export interface Ready {
-  /** Changed term, vote or commit; to be made durable with `entries`. */
+  /**
+   * The new hard state, if the term, vote or commit index has changed. It must be persisted together with
+   * `entries`.
+   */
   readonly hardState: HardState | undefined;
-  /** True when messagesAfterSave or entries depend on it; a mere new commit may be written without a sync of its own. */
+  /**
+   * True if the batch must be synced, because it has entries or `messagesAfterSave` depend on it. A change of
+   * only the commit index may be written without its own sync.
+   */
   readonly mustSync: boolean;
-  /** To append. The first one's index may be at or below the binlog's last: then it replaces that suffix. */
+  /**
+   * Entries to append to the binlog. If the first index is at or below the binlog's last index, they replace
+   * that suffix.
+   */
   readonly entries: readonly Entry[];
-  /** Messages that depend only on what is durable already. */
+  /** Messages that may be sent immediately, because they depend only on state that is already durable. */
   readonly messages: readonly Message[];
+  /** Messages that may be sent only after this batch is durable. */
   readonly messagesAfterSave: readonly Message[];
-  /** Entries to apply, in order, each exactly once in an incarnation; all of them durable here. */
+  /**
+   * Committed entries to apply, in order. Each is delivered exactly once per incarnation, and is already
+   * durable on this member.
+   */
   readonly committed: readonly Entry[];
-  /** Uncommitted entries that left the log since the last Ready: another leader's log has others in their place. */
+  /**
+   * Uncommitted entries that were truncated since the last `Ready`, because they conflicted with a newer
+   * leader's log.
+   */
   readonly truncated: readonly Entry[];
-  /** Reads whose index is known: serve when applied >= index. */
+  /**
+   * Completed ReadIndex requests. A ready read may be served once the applied index has reached its `index`.
+   */
   readonly reads: readonly ReadState[];
-  /** Entries that a follower needs and memory no longer holds. */
+  /** Requests to load entries from disk, for followers that need entries that are no longer cached. */
   readonly loads: readonly EntryLoad[];
-  /** Followers that need what the log no longer holds at all: a snapshot. */
+  /** Followers that need a snapshot, because the log no longer contains the entries that they lack. */
   readonly snapshotsNeeded: readonly MemberId[];
   /**
-   * The leader has seen this member acknowledge entries up to this one, and the log ends before it: its disk has lost acknowledged entries. The
-   * member must stop, and do nothing else that this Ready holds. 0: this has not happened.
+   * Nonzero if this member's disk has lost acknowledged entries: the leader has seen it acknowledge this
+   * index, but its log ends earlier. The member must stop without processing the rest of this `Ready`.
    */
   readonly lostAckedIndex: Index;
   /**
-   * The leader's entry at this index contradicts what this member knows to be committed, so committed entries were lost in an election. The member
-   * must stop and keep its log, and do nothing else that this Ready holds. 0: this has not happened.
+   * Nonzero if committed entries were lost in an election: the leader's entry at this index conflicts with
+   * what this member knows to be committed. The member must stop and preserve its log, without processing the
+   * rest of this `Ready`.
    */
   readonly conflictIndex: Index;
-  /** Present when the leader, the term or the own role changed. */
+  /** Present if the leader, the term or this member's role has changed. */
   readonly status: RaftStatus | undefined;
 }
 
 export type ReadState =
-  /** `leased`: no quorum was asked. The driver asks `hasValidLease` once more after the read has run, before it answers. */
+  /**
+   * `leased` is true if the read relies on the lease instead of a quorum. The driver must then check
+   * `hasValidLease` again after executing the read and before replying.
+   */
   | { readonly kind: 'ready'; readonly context: number; readonly index: Index; readonly leased: boolean }
-  /** This member doesn't lead, or no longer: certainly nothing was read. */
+  /** The read was not executed, because this member is not, or is no longer, the leader. */
   | { readonly kind: 'refused'; readonly context: number };
 
 export interface EntryLoad {
@@ -142,18 +204,24 @@ export interface RaftStatus {
   readonly commitIndex: Index;
   readonly appliedIndex: Index;
   readonly transferringTo: MemberId;
-  /** The leader took over from a lost one: it is not the group's first, and was not asked to take over. */
+  /**
+   * True if this leader was elected to replace a failed leader, as opposed to being the group's first leader
+   * or the target of a transfer.
+   */
   readonly isFailover: boolean;
   readonly configuration: Configuration;
-  /** No timer runs: the group is idle. See docs/raft.md, "Sleep". */
+  /** True if the group is quiesced: it is idle and runs no timers. See docs/raft.md. */
   readonly quiesced: boolean;
-  /** Index of the entry with this configuration, if it was applied since the start; else 0. */
+  /**
+   * Index of the entry that established `configuration`, or 0 if that entry was not applied since this member
+   * started.
+   */
   readonly configurationIndex: Index;
 }
 
 export type ProposeResult =
   | { readonly kind: 'accepted'; readonly index: Index; readonly term: Term }
-  /** Nothing was appended: safe to tell the client "not done". */
+  /** Nothing was appended, so it is safe to report a definite failure to the client. */
   | {
       readonly kind: 'refused';
       readonly reason: 'notLeader' | 'transferring' | 'tooLarge' | 'uncommittedFull';
@@ -164,8 +232,10 @@ export type ConfigurationChange = {
   readonly addLearners: readonly MemberId[];
   readonly remove: readonly MemberId[];
   /**
-   * Simple changes (one voter) need no joint phase; `joint` forces one. `confirm`, without operations, changes nothing: a member that has
-   * its entry knows that the plain configuration before it was committed.
+   * How the change is carried out. With `auto`, a change of at most one voter skips the joint configuration.
+   * `joint` always uses one, and `jointExplicit` also stays in it until an empty change is proposed.
+   * `confirm` has no operations and changes nothing; its entry proves to any member that has it that the
+   * preceding non-joint configuration is committed.
    */
   readonly transition: 'auto' | 'joint' | 'jointExplicit' | 'confirm';
 };
@@ -173,9 +243,12 @@ export type ConfigurationChange = {
 export interface RaftCore {
   readonly status: RaftStatus;
 
-  /** `nowMs` is the monotonic clock in all of these. A late tick is normal: elapsed time is measured, not counted. */
+  /**
+   * Fires the timers that are due. In all methods, `nowMs` is the monotonic clock. Late ticks are harmless,
+   * because timeouts are measured in elapsed time rather than in ticks.
+   */
   tick(nowMs: number): void;
-  /** When the next tick can matter; Infinity while asleep. */
+  /** The earliest time at which `tick` has work to do, or Infinity while the group is quiesced. */
   readonly nextTickMs: number;
   step(message: Message, nowMs: number): void;
   propose(data: Buffer, nowMs: number): ProposeResult;
@@ -183,51 +256,78 @@ export interface RaftCore {
     change: ConfigurationChange,
     nowMs: number,
   ): ProposeResult | { kind: 'refused'; reason: string };
-  /** Answers through Ready.reads. On a follower it asks the leader. */
+  /**
+   * Requests a read index, which is returned through `Ready.reads`. A follower forwards the request to the
+   * leader.
+   */
   readIndex(context: number, nowMs: number): void;
-  /** False when refused: not leader, not a voter, already under way. Ends by success or after one election time-out. */
+  /**
+   * Starts a leadership transfer, which either succeeds or is aborted after one election timeout. Returns
+   * false if this member is not the leader, the target is not a voter, or a transfer is already in progress.
+   */
   transferLeadership(to: MemberId, nowMs: number): boolean;
-  /** Campaigns now, without waiting for the timer (tests, and the closed stream of a dead leader). */
+  /**
+   * Campaigns without waiting for the election timer. Used by tests, and when the stream to a dead leader has
+   * closed.
+   */
   campaign(nowMs: number): void;
 
   /**
-   * An operator has given up all other members. To be called again until this member leads, by its own vote. Never called automatically: a
-   * majority that is alive after all would lead the same group.
+   * Unsafe recovery: makes this member the only voter, after an operator has declared all other members lost.
+   * Call it repeatedly until this member is the leader. It must never be called automatically, because a
+   * majority that is still alive would continue to run the same group.
    */
   forceSingleVoter(nowMs: number): void;
 
-  /** Sends now what is held back for followers (`sendEveryMs`), because a client waits for them to have it. */
+  /** Sends the appends delayed by `sendEveryMs` now, because a client is waiting for replication. */
   flushAppends(): void;
   ready(): Ready | undefined;
-  /** Everything handed out up to this entry is durable; ignored if the log has another term there by now. */
+  /**
+   * Reports that everything handed out for saving, up to this entry, is durable. Ignored if the entry has
+   * since been replaced by one of another term.
+   */
   saved(lastIndex: Index, lastTerm: Term): void;
   applied(index: Index): void;
-  /** Answers an EntryLoad; ignored when no longer wanted. An empty array: could not be read, ask again later. */
+  /**
+   * Delivers the result of an `EntryLoad`, which is ignored if it is no longer needed. An empty array means
+   * that the entries could not be read, and the load is retried later.
+   */
   loaded(to: MemberId, entries: readonly Entry[], nowMs: number): void;
   /**
-   * The peer's stream broke, or its node is silent: what was in flight may be lost, so probe. Until `reachable`
-   * it is taken for down: a group may fall asleep without it. A leader that sleeps and is left without a quorum wakes, to step down.
+   * Reports that the stream to the peer broke or that its node is silent. In-flight messages may be lost, so
+   * the leader returns to probing. The peer is considered down until `reachable` is called, and the group may
+   * quiesce without it. A quiesced leader that is left without a quorum wakes up in order to step down.
    */
   unreachable(peer: MemberId, nowMs: number): void;
-  /** The peer can be reached again: a sleeping leader wakes, so that the peer catches up. */
+  /** Reports that the peer is reachable again. A quiesced leader wakes up so that the peer can catch up. */
   reachable(peer: MemberId, nowMs: number): void;
-  /** A leader stays awake for `quiesceAfterMs` from now. */
+  /** Wakes a leader and keeps it from quiescing for the next `quiesceAfterMs`. */
   wakeGroup(nowMs: number): void;
   /**
-   * The leader's node seems to be gone, which doesn't prove its death. This member campaigns when its own promise to the leader has run out and
-   * `delayMs` have passed. Wakes a sleeping member. Ignored if another member leads.
+   * Reports that the leader's node appears to be down, which is only a suspicion. This member wakes up if it
+   * is quiesced, and campaigns `delayMs` after its lease promise expires. Ignored if `leader` is not the
+   * current leader.
    */
   suspectLeader(leader: MemberId, delayMs: number, nowMs: number): void;
-  /** The log before and including `index` may go; index <= applied. */
+  /** Discards the log up to and including `index`, which must not exceed the applied index. */
   compact(index: Index): void;
-  /** A snapshot was put in place at `mark` (its synced binlog mark written): log and configuration start there. */
+  /**
+   * Reports that a snapshot has been installed and that its binlog record is synced. The log and the
+   * configuration restart from `metadata`.
+   */
   restored(metadata: SnapshotMetadata): void;
-  /** How a snapshot sent to `peer` ended. */
+  /** Reports whether sending a snapshot to `peer` succeeded. */
   snapshotReported(peer: MemberId, ok: boolean): void;
-  /** Whether this very entry is in the log. False also where it is compacted. */
+  /**
+   * Returns true if the log contains the entry with this index and term. Returns false if the entry has been
+   * compacted.
+   */
   containsEntry(index: Index, term: Term): boolean;
-  /** The tail of the log that may still be cut. */
+  /** Returns the uncommitted suffix of the log, which may still be truncated. */
   uncommitted(): readonly Entry[];
-  /** Whether the leader may answer a read alone at this moment. Checked again after the read was computed. */
+  /**
+   * Returns true if this member is the leader and its lease allows it to serve a read locally. The driver
+   * must check again after executing the read.
+   */
   hasValidLease(nowMs: number): boolean;
 }

@@ -1,13 +1,17 @@
 /**
- * Feeding the followers: appends, ahead of their acknowledgements and within a window; loads of what memory no longer
- * holds; the request for a snapshot of what the log no longer holds.
+ * Log replication on the leader (Raft paper, section 5.3). Sends pipelined appends to each follower within a
+ * flow-control window, requests disk loads for entries that are no longer cached, and requests a snapshot for
+ * a follower that needs compacted entries. `raft/leader.ts` decides when entries are committed, and the
+ * driver transfers the snapshot data.
  *
- * Nothing is sent at once: flush() runs when a Ready is made and batches all that gathered since the last one.
+ * Proposals are not sent one by one. `flush` runs when a `Ready` is built, and batches everything that has
+ * accumulated since the previous one.
  *
- * Invariants: an append carries the term of the entry before its first; a follower gets a commit with the next append, at the
- * latest by one of its own after `commitNoticeMs`, or by the next heartbeat if that is lost; one load a follower is under way at
- * a time.
- * Left out: counting the acknowledgements (leader.ts), moving the snapshot's bytes (the driver).
+ * Invariants:
+ * - An append carries the term of the entry that precedes its first entry.
+ * - A follower learns of a commit from the next append, or from an empty append after at most
+ *   `commitNoticeMs`. If that message is lost, the next heartbeat carries the commit index.
+ * - At most one load is in progress per follower.
  */
 import { invariant } from '../util/assert.js';
 import { DeferredFollowers } from './deferred-followers.js';
@@ -18,16 +22,23 @@ import type { MessageBody, RaftState } from './state.js';
 
 export class Replication {
   readonly peers = new Map<MemberId, Progress>();
-  /** The same as an array, for loops at every turn: a map makes two objects for each entry. */
+  /**
+   * The values of `peers` as an array, for hot loops. Iterating over a map allocates two objects per entry.
+   */
   all: readonly Progress[] = [];
   private readonly state: RaftState;
   private readonly send: (to: MemberId, body: MessageBody) => void;
-  /** From this time on, followers that got no entry with the new commit get an append for it. */
+  /**
+   * The time from which an empty append is sent to followers that have not received the new commit index yet.
+   */
   private commitNoticeDueMs = 0;
   private isCommitNoticeScheduled = false;
-  /** When entries that are held back must be sent; Infinity: there are none. */
+  /** The time at which delayed entries must be sent, or Infinity if there are none. */
   private delayedDueMs = Number.POSITIVE_INFINITY;
-  /** They are sent with the next flush. Set by the clock, for all groups of a node at once, or when a client waits for followers to have them. */
+  /**
+   * If true, the next flush sends the delayed entries. Set when their timer fires, which happens for all
+   * groups of a node together, or when a client is waiting for replication.
+   */
   private releaseDelayed = false;
   private readonly deferredFollowers: DeferredFollowers;
 
@@ -37,7 +48,10 @@ export class Replication {
     this.deferredFollowers = new DeferredFollowers(state, this.peers);
   }
 
-  /** Follows the configuration: new members are probed from the end of the log, removed ones are forgotten. */
+  /**
+   * Updates the tracked followers to match the configuration. New members are probed from the end of the log,
+   * and removed members are dropped.
+   */
   setMembers(members: readonly MemberId[]): void {
     for (const id of this.peers.keys()) if (!members.includes(id)) this.peers.delete(id);
     for (const id of members) {
@@ -47,7 +61,11 @@ export class Replication {
     this.all = [...this.peers.values()];
   }
 
-  /** What each member has reached, for counting a majority. Made once, as every read, acknowledgement and heartbeat needs it. The leader's own value is always the present one. */
+  /**
+   * This and the next three functions return a per-member value for quorum computations. They are closures
+   * that are created once, because every read, acknowledgment and heartbeat uses them. The leader's own value
+   * is always current.
+   */
   readonly ackedAtMs = (id: MemberId): number =>
     id === this.state.id
       ? Number.POSITIVE_INFINITY
@@ -62,7 +80,7 @@ export class Replication {
   readonly ackedRound = (id: MemberId): number =>
     id === this.state.id ? Number.POSITIVE_INFINITY : (this.peers.get(id)?.ackedRound ?? 0);
 
-  /** Progress of these members, the leader itself left out. */
+  /** Returns the progress of the given members, excluding the leader itself. */
   progressSummaries(members: readonly MemberId[]): readonly PeerProgress[] {
     return members.flatMap((id) => {
       const progress = this.peers.get(id);
@@ -80,7 +98,9 @@ export class Replication {
     if (this.commitNoticeDueMs <= this.state.nowMs) this.isCommitNoticeScheduled = false;
   }
 
-  /** When followers must get the newest commit; Infinity: they have it. */
+  /**
+   * The time at which a commit notification or delayed entries are due, or Infinity if nothing is scheduled.
+   */
   get nextTickMs(): number {
     return this.isCommitNoticeScheduled
       ? Math.min(this.commitNoticeDueMs, this.delayedDueMs)
@@ -91,13 +111,16 @@ export class Replication {
     if (this.delayedDueMs <= this.state.nowMs) this.releaseDelayed = true;
   }
 
-  /** Sends what is held back with the next messages: a client waits for followers to have it. */
+  /** Sends the delayed entries with the next flush, because a client is waiting for replication. */
   flushAppends(): void {
     this.delayedDueMs = Math.min(this.delayedDueMs, this.state.nowMs);
     this.releaseDelayed = true;
   }
 
-  /** There is a new commit. Under load the next entries carry it, which saves a message and its answer. */
+  /**
+   * Schedules a notification of the new commit index. Under load the next append carries it first, which
+   * saves a message and its reply.
+   */
   onCommit(immediately: boolean): void {
     const { commitNoticeMs } = this.state.settings;
     if (immediately) this.notifyCommitNow();
@@ -106,13 +129,18 @@ export class Replication {
     this.isCommitNoticeScheduled = true;
   }
 
-  /** Sends the commit now: a follower's read waits for it, or a configuration that all must have. */
+  /**
+   * Sends the commit index with the next flush, because a follower read is waiting for it or because all
+   * members must learn of a configuration change.
+   */
   notifyCommitNow(): void {
     this.commitNoticeDueMs = this.state.nowMs;
     this.flushAppends();
   }
 
-  /** True when the follower turned out to hold more than was known. */
+  /**
+   * Updates the follower's progress from its reply to an append. Returns true if its match index advanced.
+   */
   handleAppendReply(message: Extract<Message, { kind: 'appendReply' }>): boolean {
     const progress = this.peers.get(message.from);
     if (progress === undefined) return false;
@@ -142,7 +170,10 @@ export class Replication {
     return advanced;
   }
 
-  /** The follower has answered: sending may go on, and what was sent without an answer is checked. */
+  /**
+   * Resumes sending to a follower that replied to a heartbeat, and schedules a probe if earlier appends are
+   * still unacknowledged.
+   */
   onPeerAlive(progress: Progress): void {
     progress.paused = false;
     if (progress.match < Math.min(this.state.log.lastIndex, progress.next - 1)) progress.needsProbe = true;
@@ -174,8 +205,9 @@ export class Replication {
   snapshotReported(peer: MemberId, ok: boolean): void {
     const progress = this.peers.get(peer);
     if (progress?.state !== 'snapshot') return;
-    // After success the follower's own reply says how far it is. Should that be lost, the first kept entry is the place
-    // to ask; after failure, the old one, which leads to another snapshot. Either way not before a sign of life.
+    // After a successful snapshot, the follower's own acknowledgment reports its position. In case that reply
+    // is lost, probe at the first retained entry. After a failure, probe at the old position, which triggers
+    // another snapshot. In both cases, stay paused until the follower next replies.
     progress.becomeProbe(
       ok ? Math.max(progress.match, this.state.log.compactedIndex) + 1 : progress.match + 1,
     );
@@ -194,7 +226,10 @@ export class Replication {
     if (!sent && this.needsEmptyAppend(progress)) this.sendAppend(id, progress, []);
   }
 
-  /** Whether entries for a follower that keeps up may wait: they go along with those that come until the next point of a grid that all groups share. */
+  /**
+   * Returns true if entries for this caught-up follower may be delayed, and schedules their send. Delayed
+   * entries are batched until the next timer that all groups of the node share.
+   */
   private maybeDelay(id: MemberId, progress: Progress): boolean {
     const { log, settings } = this.state;
     const isCaughtUp =
@@ -218,7 +253,10 @@ export class Replication {
     return progress.state === 'probe' || !progress.isWindowFull(this.state.settings.inflightBytesMax);
   }
 
-  /** False when the next entries are not at hand. */
+  /**
+   * Sends the next batch of entries. Returns false if they are not cached, after requesting a load or a
+   * snapshot instead.
+   */
   private sendNext(id: MemberId, progress: Progress): boolean {
     const { log, outbox, settings } = this.state;
     const from = progress.next;
@@ -235,7 +273,10 @@ export class Replication {
     return true;
   }
 
-  /** Whether to send an append without entries: to ask whether the logs match, or for a commit that no entry could carry. */
+  /**
+   * Returns true if the follower needs an empty append, either to probe whether the logs match or to deliver
+   * a commit index that no entries are available to carry.
+   */
   private needsEmptyAppend(progress: Progress): boolean {
     const { log, nowMs } = this.state;
     if (progress.state === 'probe') return progress.next > log.lastIndex && !progress.paused;
@@ -263,7 +304,10 @@ export class Replication {
     if (entries.length > 0) progress.ackLatency.onSent(last, this.state.nowMs);
   }
 
-  /** Whether the loaded entries are still in the log: it may have been compacted, or changed under another leadership. */
+  /**
+   * Returns true if the loaded entries are still in the log. The log may have been compacted, or overwritten
+   * under another leader, while they were loading.
+   */
   private areStillInLog(entries: readonly Entry[]): boolean {
     const { log } = this.state;
     const last = entries.at(-1)!;

@@ -1,8 +1,10 @@
 /**
- * Answers messages of a term that is over.
+ * Handling of Raft messages from an older term. The reply carries the current term, so that a deposed leader
+ * learns of the new term and steps down.
  *
- * So a leader whose term is over learns it, whatever it lacks the right to ask. It may lead again, in this very term, before
- * this reaches it: the hint's term tells it from the request of one who holds nothing (follower.ts, askForSnapshot).
+ * The sender may have become the leader of the current term by the time the rejection arrives. The nonzero
+ * `hintTerm` keeps it from mistaking the rejection for an empty member's snapshot request (see
+ * `requestSnapshot` in `raft/follower.ts`).
  */
 import type { Message } from './message.js';
 import type { RaftState } from './state.js';

@@ -1,8 +1,11 @@
 /**
- * What every role shares: identity, term, vote, log, configuration, clock reading, election timer, and the outbox.
+ * The state that all Raft roles share: the member's ID, term, vote, log and configuration, the current time,
+ * the election timer, and the outbox. Transitions between roles are in `raft/raft.ts`.
  *
- * Invariants: the term never falls; within a term the vote, once given, never changes; nowMs never goes back.
- * Left out: how one role follows another; raft.ts decides that.
+ * Invariants:
+ * - The term never decreases.
+ * - Once cast, the vote does not change within a term.
+ * - `nowMs` never decreases.
  */
 
 import type { Random } from '../runtime/random.js';
@@ -24,22 +27,28 @@ import type { RaftOptions, RaftSettings } from './ready.js';
 import type { VoteGuard } from './vote-guard.js';
 
 type WithoutEnvelope<M> = M extends Message ? Omit<M, 'from' | 'to' | 'term'> : never;
-/** A message before it has an envelope. */
+/** A message without its envelope (`from`, `to` and `term`). */
 export type MessageBody = WithoutEnvelope<Message>;
 
-/** The role that follows when one ends. */
+/** A role's request to switch to another role. */
 export type RoleTransition =
   | { readonly kind: 'follow'; readonly leader: MemberId }
   | { readonly kind: 'campaign'; readonly stage: 'preVote' | 'vote'; readonly transfer: boolean }
   | { readonly kind: 'lead'; readonly transfer: boolean };
 
-/** How long followers and candidates wait, as a share of the election time-out, and up to twice as long. */
+/**
+ * Followers and candidates wait for the election timeout multiplied by one of these factors, randomized up to
+ * twice that. This is the normal factor.
+ */
 const NORMAL_TIMEOUT_FACTOR = 1;
-/** Share of the election time-out for a member that has heard of no leader since it started: all may have started together. */
+/**
+ * The factor for a member that has just started and knows no leader. All members may have started together,
+ * so there may be no leader to wait for.
+ */
 const EAGER_TIMEOUT_FACTOR = 0.25;
-/** The first member of a group that is being created. */
+/** The factor for the designated first member of a new group. */
 const FIRST_MEMBER_TIMEOUT_FACTOR = 0.05;
-/** After this many election time-outs since its start a member waits as long as others. */
+/** A member uses the shorter timeouts only for this many election timeouts after it starts. */
 const EAGER_PERIOD_TIMEOUTS = 2;
 
 export class RaftState {
@@ -53,17 +62,26 @@ export class RaftState {
   votedFor: MemberId;
   leader: MemberId = NO_MEMBER;
   configuration: Configuration;
-  /** Index of the entry that brought the configuration; 0: none was applied since the start. */
+  /**
+   * Index of the entry that established `configuration`, or 0 if no configuration entry has been applied
+   * since this member started.
+   */
   configurationIndex: Index = 0;
   nowMs: number;
-  /** When the follower or candidate gives up waiting. */
+  /** The time at which the election timer of a follower or candidate fires. */
   electionDueMs = 0;
-  /** Until this time a missing heartbeat proves nothing: some member is known to stand still. */
+  /**
+   * End of the election grace period. Missing heartbeats are ignored until then, because a member is known to
+   * be stalled.
+   */
   graceUntilMs = 0;
   /** Set while the log may lack entries that this member has acknowledged. */
   voteGuard: VoteGuard | undefined;
   private readonly isFirstMember: boolean;
-  /** Until this time the member asks for pre-votes more often. Where there is a leader, that costs only the messages. */
+  /**
+   * Until this time the member uses a shorter election timeout. If the group already has a leader, the extra
+   * pre-votes cost only their messages.
+   */
   private readonly eagerUntilMs: number;
 
   constructor(options: RaftOptions) {
@@ -81,7 +99,8 @@ export class RaftState {
     this.configuration = options.configuration;
     this.nowMs = options.nowMs;
     this.log = new RaftLog(options.log, options.appliedIndex, hardState.commit, settings);
-    // A torn last batch may have kept entries of a term and lost the hard state beside them. No vote was given in that term.
+    // A torn final batch may have persisted entries of a new term but lost the accompanying hard state. This
+    // member cannot have sent a vote in that term.
     const isTermBehindLog = hardState.term < this.log.lastTerm;
     this.term = isTermBehindLog ? this.log.lastTerm : hardState.term;
     this.votedFor = isTermBehindLog ? NO_MEMBER : hardState.votedFor;
@@ -97,24 +116,36 @@ export class RaftState {
     if (nowMs > this.nowMs) this.nowMs = nowMs;
   }
 
-  /** The next point of a grid of times that all groups of a node share: so what they send leaves together and wakes no process twice. */
+  /**
+   * Returns the next multiple of `intervalMs`. Aligning timers this way lets all groups of a node send
+   * together, so that the receiving process wakes up only once.
+   */
   nextAlignedMs(intervalMs: number): number {
     return (Math.floor(this.nowMs / intervalMs) + 1) * intervalMs;
   }
 
-  /** Waits longer for the leader. If it dies meanwhile, that is noticed later, unless its connection breaks (Raft.suspectLeader). */
+  /**
+   * Postpones election timeouts until `untilMs`. If the leader fails in the meantime, the failure is detected
+   * later, unless its connection breaks (`Raft.suspectLeader`).
+   */
   extendGracePeriod(untilMs: number, isFollower: boolean): void {
     this.graceUntilMs = Math.max(this.graceUntilMs, untilMs);
     if (isFollower) this.electionDueMs = Math.max(this.electionDueMs, untilMs);
   }
 
-  /** A new random span each time, so that candidates that collided once part the next time. */
+  /**
+   * Restarts the election timer with a new random timeout, so that candidates that split a vote are unlikely
+   * to collide again.
+   */
   restartElectionTimer(): void {
     this.electionDueMs =
       this.nowMs + this.settings.electionTimeoutMs * this.timeoutFactor * (1 + this.random.float());
   }
 
-  /** Waits for another candidate that can win: of members that started together the next one waits for that. */
+  /**
+   * Restarts a shortened election timer after granting a pre-vote. This keeps members that started together
+   * from competing with a candidate that can win.
+   */
   yieldToCandidate(): void {
     if (this.isEager) this.restartElectionTimer();
   }
@@ -132,30 +163,33 @@ export class RaftState {
     return isVoter(this.configuration, this.id);
   }
 
-  /** Called when a snapshot has replaced the log. */
+  /** Resets the log and the configuration to those of an installed snapshot. */
   restore(metadata: SnapshotMetadata): void {
     this.log.restore(metadata);
     this.configuration = metadata.configuration;
     this.configurationIndex = 0;
   }
 
-  /** Whether a committed configuration is still to be applied: until then this member doesn't know which votes count. */
+  /**
+   * True if a configuration change is committed but not yet applied. Until it is applied, this member does
+   * not know which votes count.
+   */
   get configurationPending(): boolean {
     const isFirstMember = this.log.pendingConfigurations[0];
     return isFirstMember !== undefined && isFirstMember <= this.log.commitIndex;
   }
 
-  /** Sends a message that depends only on what is durable already. */
+  /** Queues a message for immediate sending. It must depend only on state that is already durable. */
   send(to: MemberId, body: MessageBody, term = this.term): void {
     this.outbox.messages.push(this.addEnvelope(to, term, body));
   }
 
-  /** Sends a message once everything that was handed out to be saved so far, and this Ready's part of it, is durable. */
+  /** Queues a message to be sent once the next `Ready` and all earlier ones are durable. */
   sendAfterSave(to: MemberId, body: MessageBody, term = this.term): void {
     this.outbox.messagesAfterSave.push(this.addEnvelope(to, term, body));
   }
 
-  /** Makes the body a message in place: copying it cost more than all else on the hot path. */
+  /** Adds the envelope fields to `body` in place. Copying the body was the largest cost on the hot path. */
   private addEnvelope(to: MemberId, term: Term, body: MessageBody): Message {
     const message = body as { -readonly [K in keyof Message]: Message[K] };
     message.from = this.id;

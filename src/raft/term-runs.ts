@@ -1,10 +1,11 @@
 /**
- * The term of every kept entry, as runs: terms only grow along a log, so a handful of runs describes millions of
- * entries. It keeps term(index) answerable for entries that memory no longer holds, and lets conflict back-off jump
- * over a whole term at once.
+ * A run-length encoding of the terms in a Raft log. Terms never decrease along a log, so a few runs describe
+ * millions of entries. `RaftLog` uses the runs to look up the terms of entries that are no longer cached, and
+ * to skip an entire term at once when it resolves a conflict with another member's log.
  *
- * Invariants: `from` strictly grows; `term` strictly grows.
- * Left out: where the log begins and ends; the log itself knows that and asks only inside.
+ * This class does not know where the log begins and ends. Callers must pass only indexes of retained entries.
+ *
+ * Invariant: both `from` and `term` strictly increase from one run to the next.
  */
 import { invariant } from '../util/assert.js';
 import type { Index, Term } from './message.js';
@@ -21,7 +22,7 @@ export class TermRuns {
     for (const run of runs) this.append(run.from, run.term);
   }
 
-  /** `index` is the entry right after the last one known. */
+  /** Records the term of a new entry. `index` must directly follow the last recorded entry. */
   append(index: Index, term: Term): void {
     const last = this.runs.at(-1);
     if (last !== undefined && last.term === term) return;
@@ -37,14 +38,17 @@ export class TermRuns {
     this.runs.push({ from: index, term });
   }
 
-  /** The term at a kept index. */
+  /** Returns the term of the retained entry at `index`. */
   at(index: Index): Term {
     const run = this.runs[this.findRun(index)];
     invariant(run !== undefined, 'term requested for an index before the start of the log', { index });
     return run.term;
   }
 
-  /** The largest kept index at or below `index` whose term is at most `term`; 0 when there is none. */
+  /**
+   * Returns the largest retained index at or below `index` whose term is at most `term`, or 0 if there is
+   * none.
+   */
   findConflictByTerm(index: Index, term: Term): Index {
     let position = this.findRun(index);
     let candidate = index;
@@ -61,7 +65,7 @@ export class TermRuns {
     while (this.runs.length > 0 && this.runs.at(-1)!.from >= index) this.runs.pop();
   }
 
-  /** Forgets what lies at or below `index`; something may be left above it. */
+  /** Discards the terms up to and including `index`. `lastIndex` is the end of the log. */
   dropThrough(index: Index, lastIndex: Index): void {
     if (index >= lastIndex) {
       this.runs = [];
@@ -73,7 +77,10 @@ export class TermRuns {
     this.runs = retained;
   }
 
-  /** Position of the run that holds `index`; -1 before the first. Searches from the newest, where most requests fall. */
+  /**
+   * Returns the position of the run that contains `index`, or -1 if `index` precedes the first run. Checks
+   * the last run first, because most lookups hit it.
+   */
   private findRun(index: Index): number {
     let low = -1;
     let high = this.runs.length - 1;

@@ -1,16 +1,24 @@
 /**
- * How a member goes on alone when an operator has given up its group's lost majority. All that its log holds counts as committed, since the
- * lost members may have known it to be. Once that is applied, only its own vote counts. The first entries of its new term say so in the log
- * (Raft.goOnAlone), and nothing is committed before them.
+ * Unsafe recovery from loss of quorum: forces one surviving member to become the only voter of its Raft group
+ * (compare etcd's `--force-new-cluster`). `Raft.forceSingleVoter` uses these functions after an operator has
+ * declared the other members permanently lost.
  *
- * The log may say already that this has happened: then another leader may decide about what follows in it. So what is known to be
- * committed is applied first, and the caller checks again whether the member still depends on the lost ones.
+ * The survivor treats its entire log as committed, because the lost members may have committed any entry in
+ * it. Once the log is applied, only the survivor's own vote counts. The first entries of its new term record
+ * the new configuration, and nothing else is committed before them.
+ *
+ * The log may already contain an earlier unsafe recovery, in which case another leader may own the entries
+ * that follow it. A configuration change that is known to be committed is therefore applied first, and the
+ * caller then checks again whether the member still depends on the lost members.
  */
 import { encodeMembershipChange, singleVoterConfiguration } from './membership.js';
 import type { MemberId } from './message.js';
 import type { RaftState } from './state.js';
 
-/** False when entries have to be applied first. */
+/**
+ * Commits the entire log and makes this member the only voter of the in-memory configuration. Returns false
+ * if entries must be applied first; the caller then retries.
+ */
 export function tryBecomeSoleVoter(state: RaftState): boolean {
   const { log } = state;
   if (state.configurationPending) return false;
@@ -20,7 +28,7 @@ export function tryBecomeSoleVoter(state: RaftState): boolean {
   return true;
 }
 
-/** The configuration entry that makes this member the only one. */
+/** Encodes the configuration entry that makes `id` the only member of the group. */
 export function encodeSingleVoterChange(id: MemberId): Buffer {
   return encodeMembershipChange({ kind: 'alone', id });
 }

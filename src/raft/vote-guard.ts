@@ -1,11 +1,13 @@
 /**
- * Restricts the vote of a member whose disk may have been rolled back.
+ * The vote guard: restricts the vote of a Raft member whose disk may have been rolled back.
  *
- * Raft's election rule assumes that a voter still has every entry that it acknowledged. A rolled-back voter does not, so it could help to elect a
- * candidate that lacks committed entries. Such a member therefore votes, also for itself, only after every other voter has shown where its log ends,
- * and only for a candidate that is as up to date as all of them. No extra message is needed: without a leader, every voter requests pre-votes.
+ * Raft's election restriction assumes that a voter still has every entry that it acknowledged. A rolled-back
+ * voter may not, so it could help elect a candidate that lacks committed entries. Such a member therefore
+ * votes, even for itself, only after it has learned where the log of every other voter ends, and only for a
+ * candidate that is at least as up to date as all of them. This needs no extra messages, because every voter
+ * requests pre-votes when there is no leader.
  *
- * The guard is dropped when the member has caught up with a leader, or has become the leader.
+ * The guard is removed when the member has caught up with a leader or has become the leader.
  */
 import { votersOf } from './membership.js';
 import type { Configuration, Index, MemberId, Term } from './message.js';
@@ -20,12 +22,15 @@ export class VoteGuard {
 
   constructor(private readonly self: MemberId) {}
 
-  /** Records the end of another member's log, from its request for a vote or a pre-vote. */
+  /** Records where another member's log ends, as stated in its vote or pre-vote request. */
   record(member: MemberId, { lastIndex, lastTerm }: LogEnd): void {
     this.logEnds.set(member, { lastIndex, lastTerm });
   }
 
-  /** Whether a candidate with this log is known to have every committed entry that another voter has. */
+  /**
+   * Returns true if a candidate with this log is known to have every committed entry that any other voter
+   * has.
+   */
   allows(candidate: LogEnd, configuration: Configuration): boolean {
     return votersOf(configuration).every((voter) => {
       if (voter === this.self) return true;

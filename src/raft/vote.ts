@@ -1,15 +1,19 @@
 /**
- * Answers requests for votes and pre-votes: alike in every role, learners included, since a candidate may know a
- * newer configuration in which the one it asks is a voter.
+ * The voter's side of a Raft election: grants or rejects vote and pre-vote requests. The rules are the same
+ * in every role. Learners vote too, because the candidate may know a newer configuration in which the learner
+ * is a voter.
  *
- * A vote is recorded and made durable, with its term, before the answer leaves. A pre-vote changes nothing here.
+ * A vote and its term are made durable before the reply is sent. A pre-vote changes no persistent state.
  */
 import { type Message, NO_MEMBER } from './message.js';
 import type { RaftState } from './state.js';
 
 export type VoteRequest = Extract<Message, { kind: 'vote' | 'preVote' }>;
 
-/** `message.term` is not below the own term; for a vote they are equal. True when a vote, not a pre-vote, was granted. */
+/**
+ * Replies to a vote or pre-vote request, and returns true only if a real vote was granted. `message.term`
+ * must equal the current term for a vote, and must not be below it for a pre-vote.
+ */
 export function handleVoteRequest(state: RaftState, message: VoteRequest): boolean {
   const { from, kind } = message;
   const canVote =
@@ -18,7 +22,8 @@ export function handleVoteRequest(state: RaftState, message: VoteRequest): boole
     (kind === 'preVote' && message.term > state.term);
   const granted = canVote && state.log.isUpToDate(message.lastIndex, message.lastTerm);
   if (kind === 'preVote') {
-    // A granted pre-vote names the term to come, a refusal the present one. It binds this member to nothing: no need to save.
+    // A granted pre-vote carries the proposed term, and a rejection carries the current term. Neither binds
+    // this member, so nothing needs to be persisted.
     state.send(from, { kind: 'preVoteReply', granted }, granted ? message.term : state.term);
     if (granted) state.yieldToCandidate();
     return false;
@@ -28,7 +33,10 @@ export function handleVoteRequest(state: RaftState, message: VoteRequest): boole
   return granted;
 }
 
-/** Refuses without looking at the logs: the sender's term is over, or a promise stands. The answer has the present term. */
+/**
+ * Rejects a request without comparing logs, for example because its term is stale or a lease promise forbids
+ * the vote. The reply carries the current term.
+ */
 export function rejectVote(state: RaftState, message: VoteRequest): void {
   const kind = message.kind === 'vote' ? 'voteReply' : 'preVoteReply';
   state.send(message.from, { kind, granted: false });

@@ -1,12 +1,14 @@
 /**
- * The layouts in which Redis keeps small collections, and writes them as one string each: listpack, ziplist, intset, zipmap.
+ * Decoders for the compact encodings that Redis uses for small collections: listpack, ziplist, intset and
+ * zipmap. In an RDB file, each is stored as a single string.
  *
- * They are read to their elements, numbers as the text that stands for them. What only serves to walk backwards is skipped.
+ * The decoders return the elements as strings, with integers in decimal. Fields that only serve backward
+ * traversal are skipped.
  */
 import { type Input, MalformedValue, toDecimalBytes } from './input.js';
 
 const END = 0xff;
-/** Stands for an unknown count of elements, and for one that is as large or larger. */
+/** The count stored when the number of elements is unknown or does not fit. */
 const UNKNOWN_COUNT = 0xffff;
 
 type ReadElement = (first: number, input: Input) => Buffer;
@@ -38,7 +40,10 @@ function inlineInteger(input: Input, value: number): Buffer {
   return toDecimalBytes(value);
 }
 
-/** u32le bytes | u16le count | elements: each its encoding, its bytes, and the length of both | ff */
+/**
+ * Reads a listpack: u32le total size, u16le count, the elements, and 0xff. Each element consists of its
+ * encoding, its data, and the length of both (the back length).
+ */
 export function readListpack(input: Input): Buffer[] {
   checkSize(input, input.remaining);
   return readElements(input, input.u16(), (first, from) => {
@@ -65,7 +70,10 @@ function readListpackElement(first: number, input: Input): Buffer {
   return takeInteger(input, bytes);
 }
 
-/** Lengths whose bits are all ones have one byte more than they need: a zero, which comes first. Redis 8.8.0 to 8.10.3 leave it out. */
+/**
+ * Back lengths whose bits are all ones are padded with a leading zero byte. Redis 8.8.0 to 8.10.3 omit that
+ * byte.
+ */
 const PADDED_LENGTHS: ReadonlySet<number> = new Set([2 ** 14 - 1, 2 ** 21 - 1, 2 ** 28 - 1]);
 
 function skipBackLength(input: Input, length: number): void {
@@ -74,7 +82,10 @@ function skipBackLength(input: Input, length: number): void {
   else input.take(input.u8() === 0 ? bytes - 1 : bytes - 2);
 }
 
-/** How many bytes a length takes, with seven bits in each. Above the first bound Redis takes one byte more already when all bits are ones. */
+/**
+ * Returns the size of a back length, which stores seven bits per byte. Except at the first boundary, Redis
+ * already uses an extra byte when all bits are ones.
+ */
 export function backLengthBytes(length: number): number {
   if (length < 2 ** 7) return 1;
   if (length < 2 ** 14 - 1) return 2;
@@ -82,7 +93,10 @@ export function backLengthBytes(length: number): number {
   return length < 2 ** 28 - 1 ? 4 : 5;
 }
 
-/** u32le bytes | u32le where the last element begins | u16le count | elements: each the length of the one before, encoding, bytes | ff */
+/**
+ * Reads a ziplist: u32le total size, u32le offset of the last element, u16le count, the elements, and 0xff.
+ * Each element consists of the previous element's length, its encoding and its data.
+ */
 export function readZiplist(input: Input): Buffer[] {
   checkSize(input, input.remaining);
   input.u32();
@@ -104,7 +118,7 @@ function readZiplistElement(first: number, input: Input): Buffer {
   return takeInteger(input, bytes);
 }
 
-/** u32le bytes of a number | u32le count | numbers, ascending */
+/** Reads an intset: u32le size of each integer, u32le count, and the integers in ascending order. */
 export function readIntset(input: Input): Buffer[] {
   const bytes = input.u32();
   const count = input.u32();
@@ -113,7 +127,10 @@ export function readIntset(input: Input): Buffer[] {
   return Array.from({ length: count }, () => takeInteger(input, bytes));
 }
 
-/** u8 count | fields and values by turns, each its length and its bytes; after a value's length the count of unused bytes behind it | ff */
+/**
+ * Reads a zipmap: u8 count, alternating fields and values, and 0xff. Each consists of its length and its
+ * data. A value's length is followed by the number of unused bytes after its data.
+ */
 export function readZipmap(input: Input): Buffer[] {
   const count = input.u8();
   let isValue = true;

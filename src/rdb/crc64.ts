@@ -1,15 +1,19 @@
 /**
- * CRC-64 as Redis computes it (Jones' polynomial, reflected, from 0 on, nothing added at the end).
+ * The CRC-64 variant that Redis uses for RDB files and DUMP payloads: Jones polynomial, reflected, initial
+ * value 0, no final XOR.
  *
- * A number of 64 bits is kept as two halves: big integers would make a new object for every byte. Eight bytes are taken at a time, each through a
- * table for its place.
+ * The 64-bit state is kept as two 32-bit halves, because BigInt would allocate for every byte. Input is
+ * processed eight bytes at a time, with one lookup table per byte position (slicing-by-8).
  */
 const POLYNOMIAL = 0x95ac9329ac4bc9b5n;
 const SLICE_BYTES = 8;
 
 const { high: HIGH, low: LOW } = buildTables();
 
-/** Table n begins at n * 256: it has the effect of a byte that n others follow. */
+/**
+ * Builds the lookup tables. Table n starts at index n * 256 and gives the contribution of a byte that is
+ * followed by n more bytes.
+ */
 function buildTables(): { readonly high: Int32Array; readonly low: Int32Array } {
   const high = new Int32Array(SLICE_BYTES * 256);
   const low = new Int32Array(SLICE_BYTES * 256);
@@ -43,7 +47,7 @@ export class Crc64 {
     return this;
   }
 
-  /** Eight bytes, the lowest first, as Redis writes it. */
+  /** Returns the checksum as eight little-endian bytes, as Redis stores it. */
   finish(): Buffer {
     const out = Buffer.allocUnsafe(8);
     out.writeInt32LE(this.low, 0);

@@ -1,24 +1,26 @@
 /**
- * What DUMP answers and RESTORE takes: a value | u16le version of the serialization | u64le CRC-64 of all before it.
+ * The payload format of DUMP and RESTORE: an RDB-encoded value, a u16le RDB version, and the u64le CRC-64 of
+ * both.
  */
 import { isModuleKind } from '../util/module-kinds.js';
 import { Crc64 } from './crc64.js';
 import { Input } from './input.js';
 import { MODULE_TYPE, readModuleId } from './module-value.js';
 
-/** The version of Redis 5. Most values have been written in the same way for longer, but no older server is in use. */
+/** The RDB version of Redis 5. Most encodings are older, but no older servers are in use. */
 const WRITTEN_VERSION = 9;
-/** Versions for values that only newer servers can read, by the value's first byte. */
+/** The RDB versions for value types that only newer servers can read, by type byte. */
 const NEWER_VERSIONS: Readonly<Record<number, number>> = { 19: 10, 21: 11, 24: 12 };
 /**
- * The version of Valkey 9; those of Redis are below. No server looks at the version when it reads a value, so a type keeps its meaning for ever,
- * and what a newer server adds has a type of its own, which is refused as such.
+ * The highest accepted version, which is that of Valkey 9. Redis's versions are lower. Accepting them all is
+ * safe because type bytes never change their meaning: a new encoding gets a new type, which is rejected as
+ * unknown.
  */
 const READ_VERSION_MAX = 80;
-/** Versions from this one on are Valkey's. */
+/** RDB versions from this number on belong to Valkey. */
 const VALKEY_VERSION_MIN = 80;
 
-/** Length of a module value's type and id. */
+/** The size of a module value's type byte and module ID. */
 const MODULE_HEADER_BYTES = 10;
 const VERSION_BYTES = 2;
 const FOOTER_BYTES = VERSION_BYTES + 8;
@@ -32,7 +34,7 @@ export function encodeDumpPayload(value: Iterable<Buffer>, version?: number): Bu
   return Buffer.concat([...chunks, crc.finish()]);
 }
 
-/** First bytes of values that Talus doesn't have: of early modules, and arrays of Redis 8.8. */
+/** Value types that Talus does not support: the early module format, and Redis 8.8 arrays. */
 const UNSUPPORTED_TYPES: ReadonlySet<number> = new Set([6, 28]);
 
 export function isUnsupportedPayload(payload: Buffer): boolean {
@@ -48,7 +50,10 @@ export interface DumpPayload {
   readonly isValkey: boolean;
 }
 
-/** Undefined when the version is too new, or the checksum is wrong. */
+/**
+ * Verifies and removes the footer. Returns undefined if the version is too new or the checksum does not
+ * match.
+ */
 export function decodeDumpPayload(payload: Buffer): DumpPayload | undefined {
   const end = payload.length - FOOTER_BYTES;
   const version = end < 0 ? Number.POSITIVE_INFINITY : payload.readUInt16LE(end);

@@ -1,11 +1,14 @@
 /**
- * Reads an RDB file, or what a master sends its replicas, from any split of its bytes: pure, bytes in and items out.
+ * Incremental parser for RDB files, Redis's snapshot format, which a master also sends in a full sync. It
+ * performs no I/O, and the input may be split at any byte.
  *
- *   REDIS or VALKEY, digits of the version | items | ff | u64le CRC-64 of all before it, 0 for none (from version 5 on)
- *   item   opcode and what belongs to it, or a key: [its expiry, how it was used] type | name | value
+ * - A file consists of `REDIS` or `VALKEY` and the version digits, the items, 0xff, and a checksum. The
+ *   checksum is the u64le CRC-64 of all preceding bytes, or 0 if disabled, and exists since version 5.
+ * - An item is either an opcode with its operands, or a key: optional expiry and LRU/LFU data, then the type,
+ *   name and value.
  *
- * A value comes in parts, so that no collection has to be in memory whole. Memory holds the bytes that were fed and not read yet, and the one
- * string that is still arriving.
+ * Values are returned in parts, so a collection never has to fit in memory. The parser only buffers the input
+ * that it has not read yet, including one incomplete string.
  */
 
 import { isModuleKind } from '../util/module-kinds.js';
@@ -19,35 +22,38 @@ import { readLength, readString } from './strings.js';
 import { KEY_EXPIRY_MS_MAX, type ValuePart } from './value.js';
 
 export type RdbItem =
-  /** Information on the program that wrote the file. */
+  /** An auxiliary field (AUX) with information about the server that wrote the file. */
   | { readonly kind: 'about'; readonly name: Buffer; readonly value: Buffer }
-  /** The database of the following keys. */
+  /** Selects the database for the keys that follow. */
   | { readonly kind: 'database'; readonly number: number }
-  /** The code of a library of functions. */
+  /** The source code of a function library. */
   | { readonly kind: 'library'; readonly code: Buffer }
-  /** A module's data, which was passed over. `key` is set where it was that key's value. */
+  /** Module data that was skipped. `key` is set if the data was the value of a key. */
   | { readonly kind: 'module'; readonly module: string; readonly key: Buffer | undefined }
-  /** An array, which was passed over. */
+  /** An array value (Redis 8.8) that was skipped. */
   | { readonly kind: 'array'; readonly key: Buffer }
-  /** A collection without elements, as errors of old versions left them behind. Redis passes over it, too. */
+  /** An empty collection, which bugs in old Redis versions could leave behind. Redis also skips these. */
   | { readonly kind: 'empty'; readonly key: Buffer }
-  /** Its parts follow, then `valueEnd`. */
+  /** The start of a key. It is followed by `part` items and then by `valueEnd`. */
   | { readonly kind: 'key'; readonly key: Buffer; readonly expireAtMs: number | undefined }
   | { readonly kind: 'part'; readonly part: ValuePart }
   | { readonly kind: 'valueEnd' }
   | { readonly kind: 'end' };
 
-/** What the file has before a key. */
+/** The attributes that precede a key in the file. */
 interface KeyAttributes {
   expireAtMs: number | undefined;
 }
 
 const EARLY_MODULE_TYPE = 6;
 const ARRAY_TYPE = 28;
-/** Larger codes are no types of values. */
+/** Codes above this are opcodes, not value types. */
 const TYPE_MAX = 200;
 const TEMPLATE = 242;
-/** Data that modules keep for a key. In a file of Valkey: hash slots that were just being moved to that server. */
+/**
+ * Metadata that modules attach to a key. In Valkey files, the same opcode describes an ongoing import of hash
+ * slots.
+ */
 const KEY_METADATA = 243;
 const KEY_METADATA_NAME_BYTES = 4;
 const LIBRARY = 245;
@@ -58,7 +64,10 @@ const EXPIRY_MS = 252;
 const EXPIRY_SECONDS = 253;
 const DATABASE = 254;
 const END = 255;
-/** Reads what follows opcodes of no use here: hash slots with their sizes, how lately and how often a key was used, sizes of tables. */
+/**
+ * Functions that skip the operands of opcodes that Talus ignores: hash slot sizes (244), LRU idle time (248),
+ * LFU frequency (249) and hash table sizes (251).
+ */
 const SKIPPED_OPCODES = new Map<number, (input: Input) => unknown>([
   [244, (input) => [readLength(input), readLength(input), readLength(input)]],
   [248, readLength],
@@ -85,27 +94,33 @@ export class RdbReader {
   private version = 0;
   private attributes: KeyAttributes = { expireAtMs: undefined };
   private nextPart: NextPart | undefined;
-  /** The key whose value is being read, until its first part is there. */
+  /**
+   * The `key` item of the current value. It is held back until the first part shows that the value is not
+   * empty.
+   */
   private pendingKey: (RdbItem & { kind: 'key' }) | undefined;
   private firstPart: ValuePart | undefined;
-  /** The item to answer once its data is passed over. */
+  /** The item to return once the current value has been skipped. */
   private skippedItem: RdbItem | undefined;
   private skipElement: () => boolean = () => false;
   private readonly templates: Templates = new Map();
-  /** Name of the key whose value is being read. */
+  /** The key whose value is being read, for error messages. */
   private key: Buffer | undefined;
-  /** Chunks that were fed. They are not looked at before as many bytes are there as are known to be missing. */
+  /** Input that has not been parsed yet. Parsing resumes only after at least `missingBytes` have arrived. */
   private chunks: Buffer[] = [];
   private chunkBytes = 0;
   private missingBytes = 1;
 
-  /** The chunk must not be written to afterwards. */
+  /** Adds input. The caller must not modify the chunk afterwards. */
   feed(chunk: Buffer): void {
     this.chunks.push(chunk);
     this.chunkBytes += chunk.length;
   }
 
-  /** The next item; undefined when more bytes are needed, or all has been read. Throws MalformedValue for what no server writes. */
+  /**
+   * Returns the next item, or undefined if more input is needed or the file has ended. Throws
+   * `MalformedValue` on invalid input.
+   */
   next(): RdbItem | undefined {
     while (this.stage !== 'end') {
       if (this.missingBytes > 0 && !this.consumeChunks()) return undefined;
@@ -120,7 +135,7 @@ export class RdbReader {
     return undefined;
   }
 
-  /** The fed bytes behind the end, once `end` was answered. */
+  /** Returns the input that follows the end of the file. Call it only after the `end` item. */
   unreadBytes(): Buffer {
     return Buffer.concat([this.input.take(this.input.remaining), ...this.chunks]);
   }
@@ -249,7 +264,10 @@ export class RdbReader {
     this.attributes = { expireAtMs: undefined };
   }
 
-  /** The layout: number of modules | for each: its short name, elements as in its values. */
+  /**
+   * Skips key metadata: the number of modules, then for each a short name and elements in the format of a
+   * module value.
+   */
   private skipKeyMetadata(): undefined {
     const { input } = this;
     if (this.isValkey)

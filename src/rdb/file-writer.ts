@@ -1,12 +1,13 @@
 /**
- * Writes what file-reader.ts reads, for Redis 7.0 and later: each item as it comes, and the checksum over all of it.
+ * Streaming writer for RDB files that Redis 7.0 and later can load. It is the counterpart of
+ * `rdb/file-reader.ts`.
  */
 import { ByteWriter } from '../util/bytes.js';
 import { Crc64 } from './crc64.js';
 import { writeLength, writeString } from './strings.js';
 import { encodeTimestamp } from './write-stream.js';
 
-/** Readers know newer kinds of values by their types, whatever version stands here. */
+/** Readers recognize newer value encodings by their type byte, regardless of this version number. */
 const MAGIC = Buffer.from('REDIS0010');
 const LIBRARY = 245;
 const AUX = 250;
@@ -36,7 +37,10 @@ export function encodeLibrary(code: Buffer): Buffer {
   return out.finish();
 }
 
-/** `value` is as in DUMP's payload: its type, between which and the rest the key goes, and the value. */
+/**
+ * Encodes a key and its value. `value` is in the format of a DUMP payload: a type byte, then the data. In a
+ * file, the key goes between the two.
+ */
 export function encodeKey(key: Buffer, expireAtMs: number | undefined, value: Buffer): readonly Buffer[] {
   const out = new ByteWriter();
   if (expireAtMs !== undefined) out.u8(EXPIRY_MS).raw(encodeTimestamp(expireAtMs));
@@ -45,7 +49,9 @@ export function encodeKey(key: Buffer, expireAtMs: number | undefined, value: Bu
   return [out.finish(), value.subarray(1)];
 }
 
-/** A whole file: the items, the end, and the checksum. Small items are put into one chunk. */
+/**
+ * Yields the items, followed by the EOF opcode and the checksum. Small items are combined into larger chunks.
+ */
 export async function* withRdbTrailer(items: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void> {
   const crc = new Crc64();
   let out = new ByteWriter(CHUNK_BYTES);

@@ -1,10 +1,13 @@
 /**
- * Large filters as the commands that load them in parts: BF.LOADCHUNK and CF.LOADCHUNK take first what stands here as the head, then any pieces
- * of the bits, each with the place behind it. One word with all of it may be more than a server takes.
+ * Converts a large Bloom or cuckoo filter into the arguments of BF.LOADCHUNK or CF.LOADCHUNK, because the
+ * whole filter may exceed the server's limit for one argument. These commands take a header first, then
+ * chunks of the filter's data, each with the offset of its end.
  *
- *   Bloom head   u64 elements | u32 filters | u32 options | u32 growth | for each filter: u64 bytes | u64 bits | u64 elements | f64 error |
- *                f64 bits an element | u32 hashes | u64 capacity | u8 log2 of the bits
- *   cuckoo head  u64 elements | u64 buckets | u64 deleted | u64 filters | u16 places in a bucket | u16 moves | u16 growth
+ * - Bloom header: u64 elements, u32 sub-filters, u32 options, u32 expansion. Then for each sub-filter: u64
+ *   bytes, u64 bits, u64 elements, f64 error rate, f64 bits per element, u32 hashes, u64 capacity, u8 log2 of
+ *   the bits.
+ * - Cuckoo header: u64 elements, u64 buckets, u64 deleted, u64 sub-filters, u16 bucket size, u16 maximum
+ *   iterations, u16 expansion.
  */
 import type { ModuleKind } from '../util/module-kinds.js';
 import { ElementReader } from './module-element-reader.js';
@@ -14,7 +17,7 @@ const LOAD_COMMANDS: Readonly<Partial<Record<ModuleKind, string>>> = {
   'MBbloom--': 'BF.LOADCHUNK',
   MBbloomCF: 'CF.LOADCHUNK',
 };
-/** The one that both kinds have now; filters of older ones are small. */
+/** The current encoding version of both filter types. Filters in older encodings are small. */
 const ENCODING_VERSION = 4;
 const CHUNK_BYTES = 4 * 1024 * 1024;
 
@@ -23,7 +26,7 @@ type ModulePart = Extract<ValuePart, { kind: 'module' }>;
 export interface FilterChunks {
   readonly command: string;
   readonly header: Buffer;
-  /** One filter after the other. */
+  /** The data of each sub-filter, in order. */
   readonly contents: readonly Buffer[];
 }
 
@@ -40,7 +43,7 @@ export function toFilterChunks({ module, elements }: ModulePart): FilterChunks {
   return { command: LOAD_COMMANDS[module]!, header, contents };
 }
 
-/** Each with the place behind it, as LOADCHUNK counts: from 1 on. */
+/** Yields each chunk with its LOADCHUNK iterator, which is the 1-based offset just past the chunk. */
 export function* splitIntoChunks(
   contents: readonly Buffer[],
 ): Generator<readonly [iterator: number, chunk: Buffer]> {

@@ -1,12 +1,13 @@
 /**
- * Bytes of Redis' serialization, read from front to back.
+ * A cursor over RDB-encoded bytes, shared by the RDB file reader and RESTORE.
  *
- * They may still be arriving. A read beyond the last byte throws ShortInput, and `whole` then goes back to where it began, so that the caller can
- * feed more and try again. Lengths in the bytes are checked against bounds: a few bytes may claim, or unpack to, gigabytes.
+ * The input may be incomplete. Reading past its end throws `ShortInput`, and `atomically` then rewinds the
+ * cursor so that the caller can add more input and retry. Allocations are charged against a memory budget,
+ * because a few bytes of input can claim, or decompress to, gigabytes.
  */
 import { plural } from '../util/plural.js';
 
-/** The bytes are not what any Redis writes, or of a kind that isn't known here. */
+/** The input is not valid RDB data, or uses an encoding that Talus does not support. */
 export class MalformedValue extends Error {
   override readonly name: string = 'MalformedValue';
 }
@@ -15,6 +16,7 @@ export class ValueTooLarge extends MalformedValue {
   override readonly name = 'ValueTooLarge';
 }
 
+/** Thrown when more input is needed to continue parsing. */
 export class ShortInput extends Error {
   override readonly name = 'ShortInput';
 
@@ -23,7 +25,7 @@ export class ShortInput extends Error {
   }
 }
 
-/** Memory that an element takes beside its bytes, about. */
+/** The approximate memory overhead of an element, in addition to its data. */
 const ELEMENT_OVERHEAD_BYTES = 64;
 
 const EMPTY = Buffer.alloc(0);
@@ -32,8 +34,9 @@ export class Input {
   private at = 0;
 
   /**
-   * `room` bounds the memory for all that is read. `isLegacy` refuses what nodes below VALUES_LEVEL refuse (cluster/features.ts), because an entry
-   * of their log must do the same for ever.
+   * `budget` limits the total memory for everything that is read. `isLegacy` rejects the input that nodes
+   * below `NEW_DUMP_FORMATS_LEVEL` reject (cluster/features.ts), because replaying a log entry from that
+   * level must always give the same result.
    */
   constructor(
     private bytes: Buffer = EMPTY,
@@ -49,7 +52,7 @@ export class Input {
     return this.bytes.length - this.at;
   }
 
-  /** Adds bytes. Answers those that were there and have been read, and drops them. */
+  /** Appends input. Discards the bytes that have already been read, and returns them. */
   feed(chunk: Buffer): Buffer {
     const consumed = this.bytes.subarray(0, this.at);
     this.bytes = this.remaining === 0 ? chunk : Buffer.concat([this.bytes.subarray(this.at), chunk]);
@@ -57,7 +60,7 @@ export class Input {
     return consumed;
   }
 
-  /** Runs `read`. Where the input ends too early, nothing counts as read. */
+  /** Runs `read`. If it runs out of input, restores the position and the budget before rethrowing. */
   atomically<Result>(read: () => Result): Result {
     const { at } = this;
     const { bytes } = this.budget;
@@ -72,7 +75,10 @@ export class Input {
     }
   }
 
-  /** Reads the inside of a string that has arrived whole: an end too early is an error there. */
+  /**
+   * Parses a structure that is nested in a complete string. Running out of input is an error here, and so are
+   * leftover bytes.
+   */
   readNested<Result>(bytes: Buffer, read: (input: Input) => Result): Result {
     const input = new Input(bytes, this.budget, this.isLegacy);
     try {
@@ -84,7 +90,10 @@ export class Input {
     }
   }
 
-  /** Must be called before memory is taken for this many bytes, as the number may be a false claim of the input. */
+  /**
+   * Charges an allocation to the memory budget. Call it before allocating, because the size comes from
+   * untrusted input.
+   */
   charge(bytes: number): void {
     this.budget.bytes -= bytes + ELEMENT_OVERHEAD_BYTES;
     if (this.budget.bytes < 0) throw new ValueTooLarge('the value exceeds the memory limit');
@@ -109,7 +118,7 @@ export class Input {
     return this.take(4).readUInt32LE();
   }
 
-  /** A signed number of 1, 2, 3, 4 or 8 bytes, lowest first, as text. */
+  /** Reads a little-endian signed integer of 1, 2, 3, 4 or 8 bytes, and returns it as decimal text. */
   integer(bytes: number): Buffer {
     const encoded = this.take(bytes);
     return toDecimalBytes(bytes === 8 ? encoded.readBigInt64LE() : encoded.readIntLE(0, bytes));

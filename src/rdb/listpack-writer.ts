@@ -1,4 +1,7 @@
-/** Writes a listpack, the layout that compact-encodings.ts reads. Numbers take one, five or nine bytes: Redis knows more sizes, and reads all. */
+/**
+ * Encoder for listpacks, the counterpart of the decoder in `compact-encodings.ts`. Integers are written in
+ * one, five or nine bytes. Redis has more sizes, but accepts any of them.
+ */
 import { ByteWriter } from '../util/bytes.js';
 import { backLengthBytes } from './compact-encodings.js';
 
@@ -8,7 +11,7 @@ const END = 0xff;
 
 export class ListpackWriter {
   private readonly elements = new ByteWriter();
-  /** Elements so far. */
+  /** The number of elements added so far. */
   count = 0;
 
   addString(bytes: Buffer): void {
@@ -39,7 +42,10 @@ export class ListpackWriter {
     this.count++;
   }
 
-  /** Writes an element's length behind it, for readers that come from the end: seven bits in each byte, all but the first marked. */
+  /**
+   * Writes an element's length after the element, for backward traversal. Each byte holds seven bits, and all
+   * bytes but the first have the high bit set.
+   */
   private writeBackLength(length: number): void {
     if (length < 0x80) {
       this.elements.u8(length);

@@ -1,13 +1,14 @@
 /**
- * LZF, with which Redis packs strings: runs of bytes as they are, and references to bytes that came before.
+ * Decompressor for LZF, which Redis uses to compress strings in RDB data. The input is a sequence of literal
+ * runs and back references:
  *
- *   000nnnnn                      n + 1 bytes follow
- *   nnnddddd dddddddd             n + 2 bytes again from d + 1 before, 0 < n < 7
- *   111ddddd nnnnnnnn dddddddd    n + 9 bytes again
+ * - `000nnnnn`: a literal run of n + 1 bytes follows.
+ * - `nnnddddd dddddddd`, with 0 < n < 7: copy n + 2 bytes from d + 1 bytes back.
+ * - `111ddddd nnnnnnnn dddddddd`: copy n + 9 bytes from d + 1 bytes back.
  */
 import { MalformedValue } from './input.js';
 
-/** Three packed bytes stand for at most 264. */
+/** The maximum compression ratio: three compressed bytes expand to at most 264. */
 const EXPANSION_MAX = 88;
 
 export function decompressLzf(compressed: Buffer, length: number): Buffer {
@@ -28,7 +29,7 @@ export function decompressLzf(compressed: Buffer, length: number): Buffer {
     if (from >= compressed.length) throw corruptData();
     let reference = to - ((control & 31) << 8) - compressed[from++]! - 1;
     if (reference < 0 || to + count > length) throw corruptData();
-    // Byte by byte: the reference may reach into what it is just writing.
+    // Copy one byte at a time, because the source may overlap the bytes being written.
     for (const end = to + count; to < end; ) out[to++] = out[reference++]!;
   }
   if (to !== length) throw corruptData();

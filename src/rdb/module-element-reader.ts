@@ -1,4 +1,7 @@
-/** Reads a module's elements one after the other, and checks the kind of each. */
+/**
+ * Reads the elements of a Redis module's serialized value in order, and checks that each has the expected
+ * type.
+ */
 import { MalformedValue } from './input.js';
 import type { ModuleElement } from './value.js';
 
@@ -7,14 +10,14 @@ export class ElementReader {
 
   constructor(private readonly elements: readonly ModuleElement[]) {}
 
-  /** An integer of 64 bits. Redis writes a signed one as if it were unsigned. */
+  /** Reads a 64-bit integer. Redis writes signed integers as if they were unsigned. */
   integer(): bigint {
     const element = this.next();
     if (element.kind !== 'unsigned' && element.kind !== 'signed') throw unexpectedElement(element);
     return BigInt.asUintN(64, element.value);
   }
 
-  /** An integer up to `most`. */
+  /** Reads a non-negative integer that must not exceed `max`. */
   count(max = Number.MAX_SAFE_INTEGER): number {
     const value = this.integer();
     if (value > BigInt(max)) throw new MalformedValue(`integer ${value} is out of range`);

@@ -1,11 +1,12 @@
 /**
- * Values of modules: each element says of which kind it is, so that a reader finds the end without knowing the module.
+ * Reads and writes the RDB encoding of Redis module values. Every element is tagged with its type, so a
+ * reader can find the end of a value without knowing the module.
  *
- *   id | elements | 0
- *   id        u64: nine characters of six bits for the module, the first one highest, then ten bits for the version of its own encoding
- *   element   1 n | 2 n    a number, with a sign or without
- *             3 f32 | 4 f64
- *             5 string
+ * - A value consists of the module ID, the elements, and a terminating 0.
+ * - The module ID is a u64: the module's name as nine 6-bit characters, most significant first, then a 10-bit
+ *   encoding version.
+ * - An element is a tag followed by its data: 1 for a signed integer, 2 for an unsigned integer, 3 for an
+ *   f32, 4 for an f64, or 5 for a string.
  */
 import type { ByteWriter } from '../util/bytes.js';
 import { isModuleKind, type ModuleKind } from '../util/module-kinds.js';
@@ -18,11 +19,11 @@ export const MODULE_TYPE = 7;
 const CODES = { signed: 1, unsigned: 2, float: 3, double: 4, string: 5 } as const;
 const END = 0;
 const NUMBER_BYTES = 8;
-/** Most elements of a part. A large string is a part of its own. */
+/** Limits on the size of one part. A large string ends the part that contains it. */
 const PART_ELEMENTS_MAX = 1024;
 const PART_BYTES_MAX = 65_536;
 
-/** The next element; undefined at the end. */
+/** Reads the next element. Returns undefined at the end of the value. */
 function readElement(input: Input): ModuleElement | undefined {
   const code = readLength(input);
   switch (code) {
@@ -48,7 +49,7 @@ function readNumberCharged<Result>(input: Input, read: (input: Input) => Result)
   return read(input);
 }
 
-/** Passes over one element; false: it was the end. */
+/** Skips one element. Returns false at the end of the value. */
 export function skipElement(input: Input): boolean {
   return input.atomically(() => readElement(input)) !== undefined;
 }
@@ -78,7 +79,10 @@ export function writeModuleId(out: ByteWriter, { module, version }: ModuleId): v
   writeLong(out, (id << VERSION_BITS) | BigInt(version));
 }
 
-/** The parts of a value whose id has been read; there is one at least. */
+/**
+ * Returns a function that reads the value's next part. The module ID must already have been read. Every value
+ * has at least one part.
+ */
 export function modulePartReader(
   input: Input,
   module: ModuleKind,
@@ -93,7 +97,10 @@ export function modulePartReader(
   };
 }
 
-/** Reads the elements that have arrived, at least one. Answers whether the end has come. */
+/**
+ * Reads the elements that are available, or throws `ShortInput` if there are none. Returns true if it reached
+ * the end of the value.
+ */
 function readAvailableElements(input: Input, into: ModuleElement[]): boolean {
   const from = input.position;
   try {

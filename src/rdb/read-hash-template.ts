@@ -1,18 +1,20 @@
 /**
- * Hashes as Redis 8.10 writes them when many have the same fields: the names stand apart from the values.
+ * Decodes the template-encoded hashes of Redis 8.10. When many hashes have the same fields, Redis stores the
+ * field names separately from the values.
  *
- *   template in a file   number | n | n names
- *   names in a value     0, a listpack of them, or 1 | n | n names
- *
- *   29   names | listpack: a number without meaning here, values          30   listpack: template, values
- *   31   names | values                                                   32   template | values
+ * - A template in a file: its number, a count, and that many names.
+ * - Inline names in a value: 0 and a listpack of names, or 1, a count and that many names.
+ * - Type 29: inline names, then a listpack with a number that is ignored here and the values.
+ * - Type 30: a listpack with the template number and the values.
+ * - Type 31: inline names, then the values.
+ * - Type 32: the template number, then the values.
  */
 import { readListpack } from './compact-encodings.js';
 import { type Input, MalformedValue } from './input.js';
 import { readLength, readString } from './strings.js';
 import type { Field } from './value.js';
 
-/** Names of fields by the template's number. */
+/** Field names by template number. */
 export type Templates = Map<number, readonly Buffer[]>;
 
 export function readTemplate(input: Input, templates: Templates): void {

@@ -1,16 +1,20 @@
 /**
- * Reads streams as Redis wrote them from version 5 on.
+ * Decodes Redis streams from RDB data, in all encodings since Redis 5. Fields in brackets were added in later
+ * versions.
  *
- *   nodes       length | each: string, the first id of it | string, a listpack
- *   listpack    entries | deleted entries | n | n names of fields | 0 | entries
- *   entry       flags | ms and sequence beyond the node's | values, or n, fields and values by turns | count of its elements
- *   rest        entries | last id | [first id | highest deleted id | entries ever added] | groups | [producers]
- *   group       name | last id | [entries read] | pending: id, time, deliveries | consumers: name, seen, [active], ids | [given back: ids]
- *   producers   seconds, entries | each: name, what it sent: name, id | entries added, and sent twice
+ * - Nodes: a count, then for each node its first ID as a string and a listpack.
+ * - Listpack: entry count, deleted count, number of fields, field names, 0, entries.
+ * - Entry: flags, the ID as a delta from the node's ID, then either only the values or a count and
+ *   field-value pairs, then its number of listpack elements.
+ * - Metadata: length, last ID, [first ID, highest deleted ID, total entries added], consumer groups,
+ *   [producers].
+ * - Consumer group: name, last ID, [entries read], pending entries (ID, delivery time, delivery count),
+ *   consumers (name, seen time, [active time], IDs), [released IDs].
+ * - Producers: duration in seconds, maximum size, each producer's name and messages (name, ID), then the
+ *   counts of added and duplicate entries.
  *
- * What stands in brackets came with later versions. An id is two numbers; of pending entries 16 bytes.
- *
- * Entries that consumers released with XNACK are assigned to a placeholder consumer (`isReleasePlaceholder`).
+ * An ID is encoded as two integers, except in pending lists, where it is 16 raw bytes. Entries that consumers
+ * released with XNACK are assigned to a placeholder consumer (`isReleasePlaceholder`).
  */
 
 import { plural } from '../util/plural.js';
@@ -27,12 +31,12 @@ import type {
   ValuePart,
 } from './value.js';
 
-/** Flags of an entry. */
+/** Entry flags. */
 const DELETED = 1;
 const SAME_FIELDS = 2;
 const ID_BYTES = 16;
 
-/** Which of the bracketed parts the layout has. */
+/** The optional fields that an encoding includes. */
 export interface StreamLayout {
   readonly hasCounters: boolean;
   readonly hasActive: boolean;
@@ -48,7 +52,8 @@ export function readStream(input: Input, layout: StreamLayout): () => ValuePart 
     if (remaining === 0) {
       const metadata = input.atomically(() => readMetadata(input, layout));
       remaining = undefined;
-      // Some versions counted wrongly, and Redis itself loads that.
+      // Use the actual number of entries. Some Redis versions wrote an incorrect count, and Redis itself
+      // loads such streams.
       return { kind: 'stream', entries: [], metadata: input.isLegacy ? metadata : { ...metadata, count } };
     }
     const entries = input.atomically(() => readNode(input));
@@ -116,7 +121,7 @@ class ListpackCursor {
 
 const SEQUENCE_BITS = 64n;
 
-/** Milliseconds and sequence wrap separately, each at 64 bits. */
+/** Adds a delta to a stream ID. The milliseconds and the sequence number each wrap around at 64 bits. */
 function addIdDelta(id: bigint, ms: bigint, sequence: bigint): bigint {
   return composeId(BigInt.asUintN(64, (id >> SEQUENCE_BITS) + ms), BigInt.asUintN(64, id + sequence));
 }
@@ -204,7 +209,7 @@ function readConsumer(input: Input, { hasActive }: StreamLayout): StreamConsumer
   return { name, seenMs, activeMs, ids: readList(input, readRawId) };
 }
 
-/** A time; undefined for -1, which stands for never. */
+/** Reads a timestamp. Returns undefined for -1, which means never. */
 function readTime(input: Input): number | undefined {
   const timeMs = Number(input.take(8).readBigInt64LE());
   if (!Number.isSafeInteger(timeMs) || timeMs < -1) throw new MalformedValue(`invalid timestamp ${timeMs}`);

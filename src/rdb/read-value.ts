@@ -1,8 +1,9 @@
 /**
- * Reads a value in any of the encodings that Redis wrote up to 8.10, and Valkey up to 9.1, part by part.
+ * Decodes RDB values in any encoding written by Redis up to 8.10 or Valkey up to 9.1.
  *
- * A part is at most what one of Redis' compact layouts holds, or so many elements. So no collection has to be in memory whole, nor must all its
- * bytes have arrived: where they end too early the reader throws ShortInput, and goes on from there when it is called again.
+ * A value is read in parts. Each part is either one compact structure, such as a listpack, or a limited
+ * number of elements. A collection therefore never has to fit in memory, and its bytes may arrive
+ * incrementally: when the input runs out, the reader throws `ShortInput` and resumes on the next call.
  */
 
 import { parseDouble } from '../resp/number.js';
@@ -16,10 +17,10 @@ import { readStream } from './read-stream.js';
 import { readLength, readString } from './strings.js';
 import { type Field, KEY_EXPIRY_MS_MAX, type ScoredMember, type ValuePart } from './value.js';
 
-/** Most elements of a part, where they are read one by one. */
+/** Maximum number of elements in a part, for encodings that store elements individually. */
 const PART_ELEMENTS_MAX = 1024;
 
-/** The next part; undefined after the last one. */
+/** Returns the next part of a value, or undefined after the last part. */
 export type NextPart = () => ValuePart | undefined;
 type Decoder = (input: Input) => NextPart;
 type Read<Result> = (input: Input) => Result;
@@ -31,7 +32,7 @@ const asSet: ToPart<Buffer> = (elements) => ({ kind: 'set', elements });
 const asHash: ToPart<Field> = (fields) => ({ kind: 'hash', fields });
 const asSortedSet: ToPart<ScoredMember> = (members) => ({ kind: 'zset', members });
 
-/** Layouts by a value's first byte. */
+/** Decoders by RDB type byte. */
 const DECODERS: ReadonlyMap<number, Decoder> = new Map([
   [0, singlePart((input) => [readString(input)], asString)],
   [1, countPrefixed(readString, asList)],
@@ -59,16 +60,16 @@ const DECODERS: ReadonlyMap<number, Decoder> = new Map([
     (input) =>
       readStream(input, { hasCounters: true, hasActive: true, hasProducers: true, hasReleased: true }),
   ],
-  // Written by release candidates of Redis 7.4, without the time of the first field.
+  // Types 22 and 23 were written by release candidates of Redis 7.4 and lack the minimum expiry time.
   [22, (input) => readHashWithExpiries(input, (time) => time)],
   [23, readListpackWithExpiries],
   [24, readExpiringHash],
   [25, readExpiringListpack],
 ]);
-/** Valkey uses 22 for another layout than Redis. */
+/** Valkey uses type 22 for a different encoding than Redis does. */
 const VALKEY_DECODERS: ReadonlyMap<number, Decoder> = new Map([[22, countPrefixed(readValkeyField, asHash)]]);
 
-/** Largest type that nodes below VALUES_LEVEL know (cluster/features.ts). */
+/** The highest type that nodes below `NEW_DUMP_FORMATS_LEVEL` support (cluster/features.ts). */
 const LEGACY_TYPE_MAX = 25;
 const NO_TEMPLATES: Templates = new Map();
 
@@ -76,12 +77,18 @@ function isUnknownToLegacy(type: number): boolean {
   return type > LEGACY_TYPE_MAX || type === MODULE_TYPE;
 }
 
-/** Throws ShortInput, with nothing read, when not even the beginning has arrived. `isValkey` follows from the serialization's version. */
+/**
+ * Starts reading a value at its type byte. Throws `ShortInput` without consuming anything if the value's
+ * header is incomplete. The caller derives `isValkey` from the RDB version.
+ */
 export function readValue(input: Input, isValkey = false): NextPart {
   return input.atomically(() => readValueOfType(input.u8(), input, isValkey));
 }
 
-/** Like `readValue`, for callers that have read the type: in a file the key stands behind it. A value without any part is an empty collection. */
+/**
+ * Like `readValue`, for callers that have already read the type byte, which in a file is followed by the key.
+ * A value with no parts is an empty collection.
+ */
 export function readValueOfType(
   type: number,
   input: Input,
@@ -95,13 +102,13 @@ export function readValueOfType(
   return decoder?.(input) ?? singlePart((from) => readHash!(from, templates), asHash)(input);
 }
 
-/** Types of collections that begin with their count. */
+/** Collection types whose encoding starts with the element count. */
 const COUNT_PREFIXED_TYPES: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 24]);
 const ELEMENT_BYTES_MIN = 2;
-/** Typical bytes of an element in packed nodes. */
+/** The typical size of an element in a compact encoding. */
 const ELEMENT_BYTES = 16;
 
-/** Estimates how many elements a value has, without reading them. */
+/** Estimates the number of elements in an encoded value without decoding them. */
 export function estimateElementCount(value: Buffer): number {
   const type = value[0] ?? 0;
   if (type === 0) return 1;
@@ -116,10 +123,13 @@ export function estimateElementCount(value: Buffer): number {
   }
 }
 
-/** Types of hashes whose fields may expire. */
+/** Hash types whose fields can have expiries. */
 const EXPIRING_HASH_TYPES: ReadonlySet<number> = new Set([22, 23, 24, 25]);
 
-/** The fields of such a hash; undefined for any other value, and for one that can't be read. */
+/**
+ * Returns the fields of a hash that uses an encoding with field expiries. Returns undefined for any other
+ * value, or if the payload is invalid.
+ */
 export function readExpiringHashFields({ value, isValkey }: DumpPayload): readonly Field[] | undefined {
   if (!EXPIRING_HASH_TYPES.has(value[0]!)) return undefined;
   const fields: Field[] = [];
@@ -134,7 +144,7 @@ export function readExpiringHashFields({ value, isValkey }: DumpPayload): readon
   }
 }
 
-/** A layout that is read as one part. */
+/** Returns a decoder that reads the entire value as one part. */
 function singlePart<Element>(read: Read<readonly Element[]>, part: ToPart<Element>): Decoder {
   return (input) => {
     let isRead = false;
@@ -147,7 +157,7 @@ function singlePart<Element>(read: Read<readonly Element[]>, part: ToPart<Elemen
   };
 }
 
-/** A layout of a count and as many elements. */
+/** Returns a decoder for a count followed by that many elements. */
 function countPrefixed<Element>(read: Read<Element>, part: ToPart<Element>): Decoder {
   return (input) => {
     let remaining = readLength(input);
@@ -160,7 +170,7 @@ function countPrefixed<Element>(read: Read<Element>, part: ToPart<Element>): Dec
   };
 }
 
-/** Reads the elements that have arrived, at least one. */
+/** Reads up to `max` of the elements that are available, or throws `ShortInput` if there are none. */
 function readAvailable<Element>(input: Input, max: number, read: Read<Element>): Element[] {
   const elements: Element[] = [];
   try {
@@ -171,7 +181,10 @@ function readAvailable<Element>(input: Input, max: number, read: Read<Element>):
   return elements;
 }
 
-/** A layout of a list's nodes, each read as a part. Old versions left empty nodes behind. */
+/**
+ * Returns a decoder for a quicklist that reads each node as one part. Skips empty nodes, which old Redis
+ * versions could write.
+ */
 function quicklist(read: Read<readonly Buffer[]>): Decoder {
   return (input) => {
     let remaining = readLength(input);
@@ -202,7 +215,10 @@ function readQuicklistNode(input: Input): readonly Buffer[] {
   throw new MalformedValue(`unknown list node container ${container}`);
 }
 
-/** The time at which the first field expires; then each field with its own time, counted from 1 ms before the first, or 0 for never. */
+/**
+ * Reads a hash that starts with its minimum expiry time. Each field's expiry is relative to 1 ms before that
+ * time, and 0 means no expiry.
+ */
 function readExpiringHash(input: Input): NextPart {
   const firstMs = readTime(input);
   return readHashWithExpiries(input, (offset) => firstMs + offset - 1);
@@ -217,7 +233,9 @@ function readHashWithExpiries(input: Input, toExpiryMs: (stored: number) => numb
   return countPrefixed(readField, asHash)(input);
 }
 
-/** Times stand as text behind each field and its value, 0 for never. */
+/**
+ * Reads a listpack in which each field and value is followed by its expiry time as text. 0 means no expiry.
+ */
 function readExpiringListpack(input: Input): NextPart {
   readTime(input);
   return readListpackWithExpiries(input);
@@ -275,7 +293,7 @@ function mapPairs<Result>(
   );
 }
 
-/** Lengths that stand for scores without digits. */
+/** Length bytes that encode special scores and are not followed by digits. */
 const SPECIAL_SCORES: Readonly<Record<number, number>> = { 253: Number.NaN, 254: Infinity, 255: -Infinity };
 
 function readTextScore(input: Input): number {

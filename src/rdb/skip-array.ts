@@ -1,15 +1,18 @@
 /**
- * Passes over arrays of Redis 8.8, which Talus doesn't have.
+ * Skips over the array values of Redis 8.8, which Talus does not support.
  *
- *   n | 0, or 1 and the place of the next insertion | n times: place | kind | value
- *   kind   0 and 3 string, 1 i64le, 2 f64le
+ * Layout: the element count; then 0, or 1 and the next insertion index; then the index, kind and value of
+ * each element. Kinds 0 and 3 are strings, 1 is an i64le, and 2 is an f64le.
  */
 import { type Input, MalformedValue } from './input.js';
 import { readLength, readLong, readString } from './strings.js';
 
 const NUMBER_BYTES = 8;
 
-/** Returns a function that passes over one element; it answers false at the end. */
+/**
+ * Reads the array's header and returns a function that skips one element per call. The function returns false
+ * when no elements remain.
+ */
 export function beginSkippingArray(input: Input): () => boolean {
   let remaining = readLength(input);
   if (readLength(input) === 1) readLong(input);

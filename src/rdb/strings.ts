@@ -1,11 +1,12 @@
 /**
- * Lengths and strings, of which every value is made.
+ * Reads and writes the two primitives of the RDB format: lengths and strings. The first byte selects the
+ * encoding:
  *
- *   00nnnnnn                        length
- *   01nnnnnn nnnnnnnn               length, the highest bits first
- *   80 u32be | 81 u64be             length
- *   c0 i8 | c1 i16le | c2 i32le     instead of a length: a string that is a number
- *   c3 length length bytes          instead of a length: packed bytes, and how many they were (lzf.ts)
+ * - `00nnnnnn`: a 6-bit length.
+ * - `01nnnnnn nnnnnnnn`: a 14-bit length, big-endian.
+ * - 0x80 or 0x81: a length as u32be or u64be.
+ * - 0xc0, 0xc1 or 0xc2: a string stored as an integer (i8, i16le or i32le).
+ * - 0xc3: an LZF-compressed string, as compressed length, original length and data (`rdb/lzf.ts`).
  */
 import type { ByteWriter } from '../util/bytes.js';
 import { type Input, MalformedValue } from './input.js';
@@ -14,11 +15,11 @@ import { decompressLzf } from './lzf.js';
 const LENGTH_64 = 0x81;
 const INTEGER_BYTES = [1, 2, 4];
 const LZF_ENCODING = 3;
-/** Redis' own limit. */
+/** The same limit as in Redis. */
 const STRING_BYTES_MAX = 512 * 1024 * 1024;
 
 interface Prefix {
-  /** True when `value` is the number of an encoding and no length. */
+  /** True if `value` identifies a special string encoding instead of a length. */
   readonly isEncoded: boolean;
   readonly value: number;
 }
@@ -40,7 +41,7 @@ export function readLength(input: Input): number {
   return value;
 }
 
-/** A number of up to 64 bits that stands where a length might. */
+/** Reads an integer of up to 64 bits that is stored in the length encoding. */
 export function readLong(input: Input): bigint {
   const first = input.u8();
   if (first === LENGTH_64) return input.take(8).readBigUInt64BE();

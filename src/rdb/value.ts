@@ -1,19 +1,26 @@
 /**
- * Values as the readers and writers of Redis' serialization exchange them: a string, or the elements of a collection, some at a time.
+ * The in-memory types that the RDB readers and writers use for Redis values. Writers take a complete `Value`,
+ * and readers return a value as a sequence of parts.
  */
 
 import type { ModuleKind } from '../util/module-kinds.js';
 
-/** Year 144,683. Talus keeps later times inexactly, and a live import adds to them (import-export/target/deferred-expiries.ts), so later ones become this one. */
+/**
+ * The latest key expiry, in the year 144,683. Later times are clamped to it, because Talus cannot store them
+ * exactly and a live import adds an offset (import-export/target/deferred-expiries.ts).
+ */
 export const KEY_EXPIRY_MS_MAX = 2 ** 52;
 
-/** Year 4199: the latest expiry that Redis accepts for a hash field. Valkey, and earlier versions of Talus, store later ones. */
+/**
+ * The latest expiry that Redis accepts for a hash field, in the year 4199. Valkey and older versions of Talus
+ * can store later ones.
+ */
 export const FIELD_EXPIRY_MS_MAX = 2 ** 46 - 1;
 
 export type Value =
   | { readonly kind: 'string'; readonly bytes: Buffer }
   | { readonly kind: 'list' | 'set'; readonly elements: Iterable<Buffer>; readonly count: number }
-  /** `firstExpiryMs` is set when fields expire: the time of the first. */
+  /** If any field has an expiry, `firstExpiryMs` is the earliest one. */
   | {
       readonly kind: 'hash';
       readonly fields: Iterable<Field>;
@@ -22,7 +29,7 @@ export type Value =
     }
   | { readonly kind: 'zset'; readonly members: Iterable<ScoredMember>; readonly count: number }
   | { readonly kind: 'stream'; readonly entries: Iterable<StreamEntry>; readonly metadata: StreamMetadata }
-  /** `version` is that of the module's own encoding. */
+  /** `version` is the module's own encoding version. */
   | {
       readonly kind: 'module';
       readonly module: ModuleKind;
@@ -30,13 +37,16 @@ export type Value =
       readonly elements: Iterable<ModuleElement>;
     };
 
-/** A string, or some elements of a collection. Names may occur in it twice: nothing has checked that. */
+/**
+ * A string, or a subset of a collection's elements. Parts have not been checked for duplicate fields or
+ * members.
+ */
 export type ValuePart =
   | { readonly kind: 'string'; readonly bytes: Buffer }
   | { readonly kind: 'list' | 'set'; readonly elements: readonly Buffer[] }
   | { readonly kind: 'hash'; readonly fields: readonly Field[] }
   | { readonly kind: 'zset'; readonly members: readonly ScoredMember[] }
-  /** `rest` comes with the last part. */
+  /** `metadata` is only set in the last part. */
   | { readonly kind: 'stream'; readonly entries: readonly StreamEntry[]; readonly metadata?: StreamMetadata }
   | {
       readonly kind: 'module';
@@ -53,7 +63,7 @@ export type ModuleElement =
 export interface Field {
   readonly key: Buffer;
   readonly value: Buffer;
-  /** undefined: never. */
+  /** Undefined if the field does not expire. */
   readonly expireAtMs?: number;
 }
 
@@ -62,25 +72,31 @@ export interface ScoredMember {
   readonly score: number;
 }
 
-/** Ids are numbers of 128 bits: milliseconds, then a sequence. */
+/**
+ * A stream entry. Its ID is a 128-bit integer: milliseconds in the high half and the sequence number in the
+ * low half.
+ */
 export interface StreamEntry {
   readonly id: bigint;
-  /** Fields and values by turns. */
+  /** Alternating fields and values. */
   readonly fieldsAndValues: readonly Buffer[];
 }
 
-/** Everything of a stream except its entries. */
+/** All state of a stream other than its entries. */
 export interface StreamMetadata {
   readonly count: number;
   readonly lastId: bigint;
-  /** Undefined when the writer's version didn't know them. */
+  /** Undefined if the stream was written in an encoding that predates these counters. */
   readonly counters: StreamCounters | undefined;
   readonly groups: readonly StreamGroup[];
-  /** Redis 8.6 and later write them. Talus reads them and does not write them. */
+  /** Written by Redis 8.6 and later. Talus reads this but does not write it. */
   readonly producers?: StreamProducers;
 }
 
-/** The idempotent messages that a stream remembers, and its limits for them. */
+/**
+ * A stream's state for idempotent producers: the messages that it remembers, and the limits on their age and
+ * number.
+ */
 export interface StreamProducers {
   readonly seconds: number;
   readonly messagesMax: number;
@@ -96,7 +112,7 @@ export interface StreamCounters {
 export interface StreamGroup {
   readonly name: Buffer;
   readonly lastId: bigint;
-  /** -1: unknown; undefined as above. */
+  /** -1 if unknown. Undefined if the encoding predates this field. */
   readonly entriesRead: bigint | undefined;
   readonly pending: readonly StreamPending[];
   readonly consumers: readonly StreamConsumer[];
@@ -109,8 +125,9 @@ export interface StreamPending {
 }
 
 /**
- * Entries that XNACK has released have no consumer, which Redis 7 cannot load. They are represented as the entries of a consumer without a name
- * that was never seen, with a delivery time of 0.
+ * Returns true for the placeholder consumer that owns the entries released by XNACK. Such entries have no
+ * consumer, which Redis 7 cannot load. They are therefore assigned to a consumer with an empty name that was
+ * never seen, with a delivery time of 0.
  */
 export function isReleasePlaceholder({ name, seenMs }: StreamConsumer): boolean {
   return name.length === 0 && seenMs === 0;
@@ -119,8 +136,8 @@ export function isReleasePlaceholder({ name, seenMs }: StreamConsumer): boolean 
 export interface StreamConsumer {
   readonly name: Buffer;
   readonly seenMs: number;
-  /** undefined: never. */
+  /** Undefined if the consumer has never been active. */
   readonly activeMs: number | undefined;
-  /** Ids of the group's pending entries that this consumer has. */
+  /** The IDs of the group's pending entries that this consumer owns. */
   readonly ids: readonly bigint[];
 }

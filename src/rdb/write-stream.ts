@@ -1,5 +1,6 @@
 /**
- * Writes streams in the layouts of read-stream.ts: in the oldest that holds all that is known of the stream, up to the one that is asked for.
+ * Encodes Redis streams as RDB data, in the format described in `rdb/read-stream.ts`. The caller chooses
+ * which optional fields to include.
  */
 import type { ByteWriter } from '../util/bytes.js';
 import { ListpackWriter } from './listpack-writer.js';
@@ -7,7 +8,7 @@ import type { StreamLayout } from './read-stream.js';
 import { writeLength, writeLong, writeString } from './strings.js';
 import type { StreamEntry, StreamGroup, StreamMetadata } from './value.js';
 
-/** Redis' default number of entries in a node. */
+/** The default number of entries per node in Redis (`stream-node-max-entries`). */
 const NODE_ENTRIES = 100;
 const SAME_FIELDS = 2n;
 const SEQUENCE_BITS = 64n;

@@ -1,6 +1,6 @@
 /**
- * Writes values for any Redis since 4.0: collections as a list of their elements, which every version reads. Only streams, and hashes whose fields
- * expire, have layouts that older versions don't know (dump-payload.ts).
+ * Encodes values as RDB data that any Redis since 4.0 can read. Collections are written as plain lists of
+ * elements. Only streams and hashes with field expiries need newer encodings (`dump-payload.ts`).
  */
 import { ByteWriter } from '../util/bytes.js';
 import { MODULE_TYPE, moduleElementWriters, writeModuleId } from './module-value.js';
@@ -8,17 +8,20 @@ import { writeLength, writeString } from './strings.js';
 import type { Field, Value } from './value.js';
 import { encodeTimestamp, streamWriters } from './write-stream.js';
 
-/** A chunk is finished as soon as it is this long. The last element may make it longer. */
+/** A chunk is emitted once it reaches this size. Its last element may make it larger. */
 const CHUNK_BYTES = 65_536;
 
 const TYPES = { string: 0, list: 1, set: 2, hash: 4, zset: 5 } as const;
 const EXPIRING_HASH = 24;
 const OLDEST_STREAM = 15;
 const STREAM = 19;
-/** Also has the time at which consumers last got something. Only Redis 7.2 and later read it. */
+/** This encoding adds each consumer's active time, and requires Redis 7.2 or later. */
 const NEWEST_STREAM = 21;
 
-/** Writes the value in chunks, and reads its elements only as chunks are taken. `useNewestEncoding`: the reader knows all layouts of this version. */
+/**
+ * Encodes the value as a sequence of chunks. Elements are read lazily, as the chunks are consumed. Set
+ * `useNewestEncoding` if the reader supports all encodings of this version.
+ */
 export function writeValue(value: Value, useNewestEncoding = false): Generator<Buffer, void> {
   const out = new ByteWriter();
   const streamType = chooseStreamType(value, useNewestEncoding);
@@ -29,7 +32,7 @@ export function writeValue(value: Value, useNewestEncoding = false): Generator<B
   return writeElements(value, out, streamType);
 }
 
-/** Writes what stands before a collection's elements. */
+/** Writes the type and element count that precede a collection's elements. */
 export function writeCollectionHeader(
   out: ByteWriter,
   value: Pick<Exclude<Value, { kind: 'module' | 'string' | 'stream' }>, 'count' | 'kind'> & {
@@ -41,7 +44,7 @@ export function writeCollectionHeader(
   writeLength(out, value.count);
 }
 
-/** Writes the elements alone, behind what `out` has already. */
+/** Encodes only the elements, appending them to the existing contents of `out`. */
 export function* writeElements(
   value: Value,
   out = new ByteWriter(),
@@ -90,7 +93,10 @@ function* elementWriters(value: Value, streamType: number): Generator<(out: Byte
   }
 }
 
-/** Times count from 1 ms before the first, because 0 stands for never. */
+/**
+ * Writes a hash field. Its expiry is stored relative to 1 ms before the earliest expiry, because 0 means no
+ * expiry.
+ */
 function writeField(out: ByteWriter, { key, value, expireAtMs }: Field, firstExpiryMs?: number): void {
   if (firstExpiryMs !== undefined) {
     writeLength(out, expireAtMs === undefined ? 0 : 1 + expireAtMs - firstExpiryMs);

@@ -1,4 +1,4 @@
-/** How many bytes a reply takes on its way to the client, without writing it. */
+/** Computes the encoded size of a reply without allocating its bytes. */
 import { encodeReply, type Protocol } from './encoder.js';
 import type { Reply } from './reply.js';
 import type { ReplySink } from './writer.js';

@@ -1,19 +1,30 @@
 /**
- * Carries a connection's bytes; `SocketStream` (server.ts) implements it. All calls return at once and never call back into the connection before
- * returning.
+ * The transport under a client `Connection`, implemented by `SocketStream` in resp/server.ts. All methods
+ * return immediately, and never call back into the connection synchronously.
  */
 export interface ByteStream {
-  /** The bytes belong to the stream from now on. */
+  /** Writes bytes, and takes ownership of the buffer. */
   write(bytes: Buffer): void;
-  /** Bytes that were written and not yet given to the network. Each time that a write has brought it back to zero, `drained` is called, later. */
+  /**
+   * Bytes that were written but not yet passed to the network. Whenever a completed write brings this back to
+   * zero, the connection's `drained` is called asynchronously.
+   */
   readonly unsentBytes: number;
-  /** Calls `stuck` once if the client takes none of the unsent bytes for this long. Replaces an earlier watch. */
+  /**
+   * Calls the connection's `onStallTimeout` once if the client reads none of the unsent bytes for this long.
+   * Replaces any earlier timeout.
+   */
   watch(timeoutMs: number): void;
-  /** Stops calls of `received` until `resume`, except for bytes that were on their way. */
+  /**
+   * Stops calling the connection's `received` until `resume`, except for bytes that are already in transit.
+   */
   pause(): void;
   resume(): void;
-  /** Closes when what was written is sent; until then what still comes is thrown away. Then calls `closed`. */
+  /**
+   * Closes the stream once all written bytes are sent, discarding any input in the meantime. Then calls the
+   * connection's `closed`.
+   */
   end(): void;
-  /** Closes at once, then calls `closed`. */
+  /** Closes the stream immediately, and then calls the connection's `closed`. */
   destroy(): void;
 }

@@ -1,20 +1,26 @@
 /**
- * One client's byte stream: requests out of it, replies into it, in order and within bounds.
+ * One client connection. It parses requests from a byte stream, passes them to a handler, and writes the
+ * replies in order while enforcing flow control.
  *
- * Knows no socket: it is driven through `received`, `drained`, `ended` and `closed`, and drives a ByteStream, so
- * that a simulated world can stand where the network stands.
+ * The connection does not depend on sockets. It is driven through `received`, `drained`, `ended` and
+ * `closed`, and writes to a `ByteStream`, so the simulator can replace the network.
  *
  * Invariants:
- * - Replies leave in the order of the requests, whatever the order of the answers. Each request is answered once.
- * - A request whose predecessor is on hold has not been parsed yet.
- * - Requests in flight <= `requestsInFlightMax`, and beyond one no more than have `argumentsInFlightMax` arguments, or are expected to
- *   bring `replyBytesExpectedMax`: replies come from other nodes, over streams that all clients share. While the client reads, no
- *   request is taken up with more than `replyBytesSoft` unread; one that writes all before it reads is allowed more (unread-allowance.ts). A
- *   connection on which more than `replyBytesMax` waits is cut, as Redis' client-output-buffer-limit does.
- * - What is pushed has a bound of its own, `pushBytesMax`.
- * - In one turn at most `requestsPerIterationMax` requests are taken up, so that a long pipeline starves no other client, and with those of the
- *   other connections no more than the turn allows (fair-scheduler.ts); what they answered leaves in as few writes as `replyBatchBytes` allows.
- * - After `closed` or a kill nothing is written, and answers still to come are dropped.
+ * - Replies are sent in request order, regardless of the order in which the requests complete. Each request
+ *   completes exactly once.
+ * - While a request is on hold, the next request is not parsed.
+ * - At most `requestsInFlightMax` requests are in flight. Beyond the first request, their arguments are
+ *   limited by `argumentsInFlightMax` and their expected reply size by `replyBytesExpectedMax`, because
+ *   replies from other nodes arrive over streams that all clients share.
+ * - While a client is reading, no request is dispatched if more than `replyBytesSoft` bytes are unread. A
+ *   client that writes its entire pipeline before reading is allowed more (resp/unread-allowance.ts). A
+ *   connection with more than `replyBytesMax` unread bytes is closed, as with Redis'
+ *   `client-output-buffer-limit`.
+ * - Push messages have a separate limit, `pushBytesMax`.
+ * - At most `requestsPerIterationMax` requests are dispatched per event loop iteration, so that a long
+ *   pipeline cannot starve other clients. All connections also share a budget per iteration
+ *   (resp/fair-scheduler.ts). The resulting replies are sent in as few writes as `replyBatchBytes` allows.
+ * - After `closed` or `kill`, nothing is written and late replies are dropped.
  */
 import type { ByteStream } from './byte-stream.js';
 import type { Protocol } from './encoder.js';
@@ -32,10 +38,16 @@ import { ReplyWriter } from './writer.js';
 export type { ConnectionOptions, RequestHandler } from './handler.js';
 export { type ConnectionLimits, DEFAULT_CONNECTION_LIMITS } from './limits.js';
 
-/** `open`: reads and answers. `closing`: reads no more, answers what it took up. `closed`: neither. */
+/**
+ * An `open` connection reads requests and sends replies. A `closing` connection only sends the replies to
+ * requests already dispatched. A `closed` connection does neither.
+ */
 type State = 'open' | 'closing' | 'closed';
 
-/** With more bytes than this in the parser while a turn is due, reading pauses until that turn. */
+/**
+ * If the parser has buffered more than this while processing is scheduled, reading pauses until that
+ * processing runs.
+ */
 const READ_AHEAD_BYTES = 131_072;
 
 export class Connection {
@@ -56,18 +68,21 @@ export class Connection {
   private state: State = 'open';
   private currentProtocol: Protocol = 2;
   private readonly outgoing: OutputQueue;
-  /** The request that is being handed to the handler, and the one that holds up the parsing. */
+  /**
+   * `dispatching` belongs to the request that is being passed to the handler, and `blockingReply` to the
+   * request that has put parsing on hold.
+   */
   private dispatching: PendingReply | undefined;
   private blockingReply: PendingReply | undefined;
   private isProcessScheduled = false;
   private isSendScheduled = false;
   private isProcessing = false;
-  /** True when the last turn stopped before it had taken all of the input. */
+  /** True if the last round of processing stopped before it had consumed all input. */
   private stalled = false;
   private paused = false;
   private inputEnded = false;
 
-  /** `open` makes the handler; it may keep the connection, but must not close it yet. */
+  /** `open` creates the handler. It may keep a reference to the connection, but must not close it yet. */
   constructor(
     private readonly stream: ByteStream,
     private readonly options: ConnectionOptions,
@@ -87,19 +102,22 @@ export class Connection {
     this.handler = open(this);
   }
 
-  // --- for the handler -------------------------------------------------------------------------------------
+  // --- Called by the handler -------------------------------------------------------------------------------
   get protocol(): Protocol {
     return this.currentProtocol;
   }
 
-  /** Holds for the reply to the request that sets it (HELLO) and for all later ones, never for an earlier one. */
+  /**
+   * Applies to the reply of the request that sets it (HELLO) and to all later replies, but never to an
+   * earlier one.
+   */
   set protocol(protocol: Protocol) {
     this.currentProtocol = protocol;
     const pending = this.dispatching ?? this.blockingReply;
     if (pending !== undefined) pending.protocol = protocol;
   }
 
-  /** Whether the client has logged in: before that the parser's limits are lower. */
+  /** Whether the client has authenticated. Until then, the parser enforces lower limits. */
   get authenticated(): boolean {
     return this.parser.authenticated;
   }
@@ -108,7 +126,10 @@ export class Connection {
     this.parser.authenticated = authenticated;
   }
 
-  /** Sends a message that answers no request: behind the replies that are there, never inside one. `afterPending`: also behind those to come. */
+  /**
+   * Sends a push message after the replies that are ready, and never in the middle of one. If `afterPending`
+   * is set, it also waits for the replies of all requests in flight.
+   */
   push(message: Reply, afterPending = false): void {
     if (this.state !== 'open') return;
     if (!this.outgoing.push(message, this.currentProtocol, afterPending))
@@ -116,14 +137,17 @@ export class Connection {
     else if (this.outgoing.ready) this.onReplyReady();
   }
 
-  /** Takes up no further request, answers those taken up, then closes (QUIT, shutdown). */
+  /**
+   * Stops dispatching requests, sends the outstanding replies, and then closes the connection (QUIT,
+   * shutdown).
+   */
   closeAfterReplies(): void {
     if (this.state !== 'open') return;
     this.state = 'closing';
     this.schedule();
   }
 
-  /** Closes now; what was not sent is lost (CLIENT KILL, broken bounds). */
+  /** Closes the connection immediately and discards unsent replies (CLIENT KILL, exceeded limits). */
   kill(): void {
     this.stream.destroy();
     if (this.state !== 'closed') this.markClosed();
@@ -133,7 +157,10 @@ export class Connection {
     return this.outgoing.bytesSent;
   }
 
-  /** Large replies that all clients together have not read yet. Checked before another one is made. */
+  /**
+   * The server-wide throttle on unread replies. It is consulted before running a request whose reply may be
+   * large.
+   */
   get replyThrottle(): ReplyThrottle {
     return this.scheduler.replyThrottle;
   }
@@ -142,59 +169,62 @@ export class Connection {
     return this.scheduler.replySharing;
   }
 
-  /** Requests that were taken up and whose replies have not been given to the stream. */
+  /** Number of dispatched requests whose replies have not been written to the stream. */
   get requestsInFlight(): number {
     return this.outgoing.length;
   }
 
-  /** Received and not yet parsed. */
+  /** Bytes received but not yet parsed. */
   get bufferedBytes(): number {
     return this.parser.bufferedBytes;
   }
 
-  /** Reply bytes that the client has not taken. */
+  /** Reply bytes that the client has not read yet. */
   get unsentBytes(): number {
     return this.outgoing.unreadBytes;
   }
 
-  // --- for the stream --------------------------------------------------------------------------------------
+  // --- Called by the stream --------------------------------------------------------------------------------
   received(chunk: Buffer): void {
     this.bytesReceived += chunk.length;
     if (this.state !== 'open') return;
     this.parser.feed(chunk);
     if (!this.isProcessScheduled && this.mayDispatch()) return this.processRequests();
-    // Reading goes on while a client waits for an answer: else its disconnection would not be noticed.
+    // Keep reading while the client waits for a reply, or a disconnect would go unnoticed.
     const keepsReading = this.isProcessScheduled || this.blockingReply !== undefined;
     if (!keepsReading || this.parser.bufferedBytes > READ_AHEAD_BYTES) this.pauseReading();
     if (!this.isProcessScheduled) this.stall();
   }
 
-  /** The stream has sent all that was written. */
+  /** Called when the stream has sent everything that was written. */
   drained(): void {
     this.outgoing.drained();
     if (this.stalled || this.outgoing.ready) this.schedule();
   }
 
-  /** The client has taken nothing for as long as the stream was set to watch. */
+  /** Called when the client has read nothing for the duration of the stall timeout. */
   onStallTimeout(): void {
     if (this.state !== 'open' || !this.stalled) return;
     if (this.mayDispatch() || this.outgoing.growAllowance()) this.schedule();
     else this.disconnect('client is not reading its replies');
   }
 
-  /** The client will send no more, but may still read: it gets its answers. */
+  /**
+   * Called when the client has closed its sending side. It may still read, so it gets its outstanding
+   * replies.
+   */
   ended(): void {
     this.inputEnded = true;
     this.handler.inputEnded?.();
     this.schedule();
   }
 
-  /** The stream is gone. */
+  /** Called when the stream has closed. */
   closed(): void {
     if (this.state !== 'closed') this.markClosed();
   }
 
-  // --- inside ----------------------------------------------------------------------------------------------
+  // --- Internals -------------------------------------------------------------------------------------------
   private schedule(hasPriority = false): void {
     if (this.isProcessScheduled || this.isProcessing || this.state === 'closed') return;
     this.isProcessScheduled = true;
@@ -202,7 +232,10 @@ export class Connection {
     else this.scheduler.defer(this.processCallback);
   }
 
-  /** Sends what is ready, takes up what may be taken up, sends what that made ready. */
+  /**
+   * Sends the replies that are ready, dispatches as many requests as allowed, and then sends the replies that
+   * these produced.
+   */
   private processRequests(): void {
     this.isProcessScheduled = false;
     this.isProcessing = true;
@@ -211,21 +244,28 @@ export class Connection {
     this.stalled = !this.dispatchRequests();
     this.flushBatched();
     this.isProcessing = false;
-    // Answers that are about to be sent with those of others need no turn.
+    // Replies that are about to be sent in a batch with those of other clients need no further processing.
     const hasMoreWork =
       (!this.isSendScheduled && this.outgoing.mayWrite) || (this.stalled && this.mayDispatch());
-    // Nothing was done, because other clients had used up the turn.
+    // If no progress was made, other clients used up this iteration's budget, so this connection gets
+    // priority in the next one.
     if (hasMoreWork) this.schedule(this.requests + this.bytesSent === before);
     else if (this.stalled) this.stall();
   }
 
-  /** Stops until an answer arrives or the client reads; both start the next turn. A client that only writes is cut off after a while. */
+  /**
+   * Suspends processing until a request completes or the client reads. A client that only writes is
+   * eventually disconnected.
+   */
   private stall(): void {
     this.stalled = true;
     if (this.state === 'open' && this.parser.bufferedBytes > 0) this.outgoing.startStallTimer();
   }
 
-  /** False when it stopped for another reason than that the input has no complete request left. */
+  /**
+   * Dispatches buffered requests. Returns true if no complete request is left in the input, and false if it
+   * stopped for another reason.
+   */
   private dispatchRequests(): boolean {
     for (let count = 0; this.parser.bufferedBytes > 0; count++) {
       const isBudgetSpent =
@@ -254,7 +294,7 @@ export class Connection {
     }
   }
 
-  /** Puts the error behind the replies to earlier requests. */
+  /** Queues an error after the replies to earlier requests, and then closes the connection. */
   private rejectAndClose(message: string): void {
     const pending = this.outgoing.reserve(this.currentProtocol, 0);
     this.completeRequest(pending, error(`ERR ${message}`));
@@ -295,7 +335,10 @@ export class Connection {
     else if (this.outgoing.isFront(pending)) this.onReplyReady();
   }
 
-  /** After an answer: takes up requests that may have waited for it. If none can have, only the answer is sent. */
+  /**
+   * Schedules the requests that may have been waiting for this reply. If there can be none, only the reply is
+   * sent.
+   */
   private onReplyReady(): void {
     const mayDispatchMore = this.stalled || this.paused || this.inputEnded || this.state !== 'open';
     if (mayDispatchMore) return this.schedule();
@@ -304,7 +347,7 @@ export class Connection {
     this.scheduler.flush(this.sendCallback);
   }
 
-  /** Sends what was answered at once together with other clients' answers, unless it is much. */
+  /** Sends synchronous replies in a batch with those of other clients, unless they are large. */
   private flushBatched(): void {
     if (!this.outgoing.isSmall || this.state !== 'open') return this.flush();
     if (this.isSendScheduled) return;

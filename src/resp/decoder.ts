@@ -1,11 +1,15 @@
 /**
- * Decodes replies: those that nodes send each other, and those that a client gets from a server.
+ * A streaming decoder for RESP replies. It is used both for replies between nodes and for replies that Talus
+ * receives as a client of another server.
  *
- * Reads RESP2, RESP3 and the `peer` dialect of the encoder. Blob errors become errors; attributes are read and
- * dropped, but for those with which a peer marks a map as pairs or as keyed. Big numbers and streamed aggregates, which Redis does not send unasked, are refused.
+ * It reads RESP2, RESP3 and the encoder's `peer` dialect. Blob errors are decoded as ordinary errors.
+ * Attributes are discarded, except those with which a peer marks a map as `pairs`, `keyed` or `either`. Big
+ * numbers and streamed aggregates are rejected; Redis does not send them unless asked to.
  *
- * Invariants: the result does not depend on how the bytes were cut; everything announced is checked against a
- * limit, and memory grows only with what has come; only FormatError is thrown, once, and then the decoder is dead.
+ * Invariants:
+ * - The result does not depend on how the input is split into chunks.
+ * - Every declared length is checked against a limit, and memory grows only with the bytes actually received.
+ * - Only `FormatError` is thrown, and only once. After that, the decoder ignores all input.
  */
 import { FormatError } from '../util/bytes.js';
 import { InputBuffer } from './input-buffer.js';
@@ -15,10 +19,13 @@ import type { Reply } from './reply.js';
 export interface DecoderLimits {
   readonly lineBytesMax: number;
   readonly bulkBytesMax: number;
-  /** Elements of one aggregate (a map's entry counts as two). */
+  /** Maximum number of elements in one aggregate. A map entry counts as two. */
   readonly itemsMax: number;
   readonly nestingMax: number;
-  /** One top-level reply, each element charged `ELEMENT_OVERHEAD_BYTES` besides its payload. */
+  /**
+   * Maximum size of one top-level reply. Each element is charged `ELEMENT_OVERHEAD_BYTES` in addition to its
+   * payload.
+   */
   readonly replyBytesMax: number;
 }
 
@@ -39,11 +46,11 @@ const DOUBLE = 44;
 const VERBATIM_PREFIX_BYTES = 4;
 
 type Aggregate = 'array' | 'map' | 'pairs' | 'keyed' | 'either' | 'set' | 'push' | 'attribute';
-/** Aggregates whose count is one of entries, each of two elements. */
+/** Aggregates whose header counts entries, each of which consists of two elements. */
 const PAIRED_AGGREGATES: ReadonlySet<Aggregate> = new Set(['map', 'pairs', 'keyed', 'either', 'attribute']);
 type BlobKind = 'bulk' | 'verbatim' | 'error';
 
-/** An aggregate that still lacks `left` elements. */
+/** An aggregate that still needs `remaining` elements. */
 interface Frame {
   readonly kind: Aggregate;
   readonly items: Reply[];
@@ -76,10 +83,10 @@ export class ReplyDecoder {
   private readonly limits: DecoderLimits;
   private readonly inputBuffer = new InputBuffer();
   private readonly frames: Frame[] = [];
-  /** A run whose bytes have not all come. */
+  /** A length-prefixed string that has not been fully received yet. */
   private blob: { readonly kind: BlobKind; readonly parseLength: number } | undefined;
   private replyBytes = 0;
-  /** The kind of the next map, as the attribute before it says. */
+  /** The kind of the next map, as declared by the preceding attribute. */
   private nextMapVariant: MapVariant | undefined;
   private hasFailed = false;
 
@@ -87,17 +94,17 @@ export class ReplyDecoder {
     this.limits = limits;
   }
 
-  /** The chunk must not be written to afterwards: replies are views of it. */
+  /** Adds input. The caller must not modify the chunk afterwards, because replies reference its memory. */
   feed(chunk: Buffer): void {
     if (!this.hasFailed) this.inputBuffer.feed(chunk);
   }
 
-  /** True when a reply has begun and isn't complete. */
+  /** True if a reply has been partially received. */
   get partial(): boolean {
     return this.frames.length > 0 || this.blob !== undefined || this.inputBuffer.bufferedBytes > 0;
   }
 
-  /** The next complete reply; undefined when more bytes are needed. */
+  /** Returns the next complete reply, or undefined if more bytes are needed. */
   next(): Reply | undefined {
     while (!this.hasFailed) {
       const element = this.blob === undefined ? this.readHeader() : this.readBlob(this.blob);
@@ -114,7 +121,10 @@ export class ReplyDecoder {
     return this.readCommonHeader() ?? this.readAnyHeader();
   }
 
-  /** Fast path for strings and whole scores, of which large replies consist. Undefined when it is something else, or has not arrived whole. */
+  /**
+   * Fast path for bulk strings and integral scores, which make up most large replies. Returns undefined for
+   * any other type, or if the header is incomplete.
+   */
   private readCommonHeader(): Reply | 'begun' | undefined {
     const parseLength = this.inputBuffer.takeSmallLength(BULK);
     const value = parseLength === -1 ? this.inputBuffer.takeSmallLength(DOUBLE) : -1;
@@ -141,7 +151,7 @@ export class ReplyDecoder {
     return this.scalar(marker, line, end);
   }
 
-  /** The text is kept when its digits differ from those that the encoder would write. */
+  /** Parses a double. The original text is kept if it differs from what the encoder would write. */
   private double(text: string): Reply {
     const value = parseDouble(text) ?? this.fail('invalid double');
     if (text === formatDouble(value)) return { kind: 'double', value };
@@ -176,7 +186,7 @@ export class ReplyDecoder {
     return text === 't';
   }
 
-  /** A length. -1 is RESP2's null, allowed only for `*` and `$`. */
+  /** Parses a length. The value -1 is RESP2's null, and is allowed only for `*` and `$`. */
   private parseLength(line: Buffer, end: number): number {
     const parseLength = parseInteger(line, 1, end);
     if (typeof parseLength !== 'number' || parseLength < -1) this.fail('invalid length');
@@ -226,7 +236,10 @@ export class ReplyDecoder {
     };
   }
 
-  /** Puts a finished element where it belongs; the whole reply when that was the last one missing. */
+  /**
+   * Adds a finished element to its enclosing aggregate. Returns the top-level reply if this element completed
+   * it.
+   */
   private attachElement(element: Reply): Reply | undefined {
     let finished = element;
     for (;;) {

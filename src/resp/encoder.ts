@@ -1,13 +1,14 @@
 /**
- * Encodes replies in the dialect of the connection, as Redis 7.2 writes them.
+ * Encodes replies as RESP2 or RESP3, byte for byte as Redis 7.2 does.
  *
- * RESP2 has fewer words: maps and pairs become flat arrays, sets and pushes become arrays, doubles and verbatim strings
- * become bulks, booleans become integers, null becomes `$-1` or `*-1`. A line cannot hold a line end, so one in a
- * simple or error text becomes a blank.
+ * RESP2 has fewer types, so maps and pairs become flat arrays, sets and pushes become arrays, doubles and
+ * verbatim strings become bulk strings, booleans become integers, and null becomes `$-1` or `*-1`. A simple
+ * string or error cannot contain line breaks, so these are replaced with spaces.
  *
- * `peer` is RESP3 for talk between nodes: it also tells the two nulls apart, because the node that a reply is
- * carried to may have to write it in RESP2. Pairs and what is keyed are maps behind an attribute that says so; a node of a version that
- * doesn't know it passes over attributes, and writes a map. Decoding gives back exactly what was encoded.
+ * The `peer` dialect is RESP3 extended for replies between nodes, such that decoding returns exactly what was
+ * encoded. It distinguishes the two kinds of null, because the receiving node may have to re-encode the reply
+ * as RESP2. `pairs` and `keyed` replies are sent as maps preceded by an attribute that names their kind.
+ * Older versions ignore the attribute and treat them as maps.
  */
 
 import { unreachable } from '../util/assert.js';
@@ -35,13 +36,13 @@ const LINE_END = /[\r\n]/;
 const OUTER_LINE_ENDS = /^[\r\n]+|[\r\n]+$/g;
 const EACH_LINE_END = /[\r\n]/g;
 
-/** Replies that hold others. */
+/** A reply that contains other replies. */
 export type Aggregate = Extract<Reply, { items: unknown } | { entries: unknown }>;
 
-/** The attribute before a map that is to be read as another kind: see decoder.ts. */
+/** Returns the attribute that marks the following map as another kind of reply (see resp/decoder.ts). */
 const variantAttribute = (kind: 'pairs' | 'keyed' | 'either'): string => `|1\r\n+${kind}\r\n#t\r\n`;
 
-/** Bytes that marker, length and line ends may take besides the payload. */
+/** Allowance for the type byte, length and line endings around a payload. */
 const FRAME_BYTES = 24;
 
 export function encodeReply(reply: Reply, dialect: Dialect, out: ReplySink): void {
@@ -102,7 +103,7 @@ export function encodeReply(reply: Reply, dialect: Dialect, out: ReplySink): voi
   }
 }
 
-/** Estimates the encoded size of a reply; never too low for a large one. Cheap. */
+/** Cheaply estimates the encoded size of a reply. The estimate is never too low for a large reply. */
 export function estimateReplyBytes(reply: Reply): number {
   switch (reply.kind) {
     case 'simple':
@@ -145,7 +146,7 @@ function writeLine(marker: number, text: string, out: ReplySink): void {
   out.crlf();
 }
 
-/** Makes the text one line, as Redis does: line ends around it are removed, those inside become blanks. */
+/** Removes leading and trailing line breaks and replaces the others with spaces, as Redis does. */
 function toSingleLine(text: string): string {
   return text.replace(OUTER_LINE_ENDS, '').replace(EACH_LINE_END, ' ');
 }
@@ -171,12 +172,12 @@ function writeNull(isArray: boolean, dialect: Dialect, out: ReplySink): void {
   else out.text(isArray ? '*-1\r\n' : '$-1\r\n');
 }
 
-/** Writes what stands before a string's bytes. */
+/** Writes the header that precedes the bytes of a bulk string. */
 export function writeBulkHeader(bytes: Buffer, out: ReplySink): void {
   out.header(BULK, bytes.length);
 }
 
-/** Writes what stands before the elements. */
+/** Writes the header that precedes the elements of an aggregate. */
 function writeAggregateHeader(reply: Aggregate, dialect: Dialect, out: ReplySink): void {
   const count = elementCount(reply);
   switch (reply.kind) {
@@ -197,18 +198,18 @@ function writeAggregateHeader(reply: Aggregate, dialect: Dialect, out: ReplySink
   else out.header(MAP, count);
 }
 
-/** Number of an aggregate's items or entries. */
+/** Returns the number of items or entries in an aggregate. */
 function elementCount(reply: Aggregate): number {
   if (isPacked(reply)) return 'items' in reply ? reply.packed.count : reply.packed.count / 2;
   return 'items' in reply ? reply.items.length : reply.entries.length;
 }
 
-/** Writes what stands before the two elements of an entry. */
+/** Writes the header, if any, that precedes the two elements of an entry. */
 function writeEntryHeader(kind: 'map' | 'pairs' | 'keyed', dialect: Dialect, out: ReplySink): void {
   if (dialect === nestingProtocol(kind)) out.header(ARRAY, 2);
 }
 
-/** The protocol that writes each entry as an array of its own. */
+/** Returns the protocol in which each entry is written as a nested array. */
 export function nestingProtocol(kind: 'map' | 'pairs' | 'keyed'): Protocol | undefined {
   if (kind === 'map') return undefined;
   return kind === 'pairs' ? 3 : 2;
@@ -226,7 +227,10 @@ function writeBoolean(value: boolean, dialect: Dialect, out: ReplySink): void {
   else out.text(value ? '#t\r\n' : '#f\r\n');
 }
 
-/** Between nodes both, as the one entry of a map. */
+/**
+ * Writes the variant for the given protocol. The `peer` dialect carries both variants, as the only entry of a
+ * map.
+ */
 function writeEither({ resp2, resp3 }: Reply & { kind: 'either' }, dialect: Dialect, out: ReplySink): void {
   if (dialect === 2) return encodeReply(resp2, dialect, out);
   if (dialect === 'peer') {
@@ -237,7 +241,7 @@ function writeEither({ resp2, resp3 }: Reply & { kind: 'either' }, dialect: Dial
   encodeReply(resp3, dialect, out);
 }
 
-/** The format is three characters on the wire: cut, or filled with blanks. */
+/** Writes a verbatim string. The format is truncated or padded with spaces to three characters. */
 function writeVerbatim(format: string, bytes: Buffer, dialect: Dialect, out: ReplySink): void {
   if (dialect === 2) {
     writeBulk(BULK, bytes, out);
@@ -250,17 +254,23 @@ function writeVerbatim(format: string, bytes: Buffer, dialect: Dialect, out: Rep
   }
 }
 
-// Encodes a large reply step by step: other clients have their turn in between, and what is not yet encoded stays the data that the state
-// has as well. The bytes are those that `encodeReply` writes at once.
+// Incremental encoding of large replies. Other clients can run between increments, and the part that is not
+// yet encoded still shares its memory with the slot's state. The output is identical to that of
+// `encodeReply`.
 
-/** Smaller replies are encoded at once. */
+/** Size of one increment. Smaller replies are encoded all at once. */
 export const INCREMENT_BYTES = 32_768;
-/** A large string is not copied into the writer, but handed on in pieces that a slow client can take one by one. */
+/**
+ * A large string is not copied into the writer. It is passed on in chunks of this size, which a slow client
+ * can read one at a time.
+ */
 const BULK_CHUNK_BYTES = 262_144;
 
 /**
- * Stops after each step, and yields either bytes that have to follow what was written (they belong to the state, and must not be changed) or
- * nothing. The reply never ends at a stop, so a caller that sends it in parts can recognize the last one.
+ * Encodes a reply, yielding after each increment. It yields either undefined or bytes that must be sent after
+ * the writer's contents. Those bytes belong to the slot's state and must not be modified.
+ *
+ * The reply never ends at a yield, so a caller that sends it in parts can recognize the last part.
  */
 export function* encodeIncrementally(
   reply: Reply,

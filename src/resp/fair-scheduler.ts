@@ -1,9 +1,12 @@
 /**
- * Shares the turns of the event loop among the clients of a server: what all of them together have taken up in one turn is bounded, in
- * requests and in time, so that a thousand long pipelines or large replies don't keep timers, peers and the disk waiting.
+ * Fair scheduling of client work on the event loop. All clients of a server share a budget of requests and
+ * time in each loop iteration, so that many long pipelines or large replies cannot delay timers, peers and
+ * disk I/O.
  *
- * Invariants: a client that got nothing comes before all others in the next turn, in the order of asking; from one turn of this queue to the
- * next no more than `requestsMax` are taken up, by those in it and by what arrives until then.
+ * Invariants:
+ * - Clients that made no progress run first in the next iteration, in the order in which they asked.
+ * - At most `requestsMax` requests are dispatched between two runs of the scheduler. This includes both
+ *   queued clients and requests that arrive in the meantime.
  */
 import { type Env, LOOP_BUDGET_MS } from '../runtime/env.js';
 import { ReplyBatcher } from './reply-batcher.js';
@@ -11,24 +14,24 @@ import { ReplySharing } from './reply-sharing.js';
 import { ReplyThrottle } from './reply-throttle.js';
 import { UnreadBudget } from './unread-allowance.js';
 
-/** Most requests of one turn: some milliseconds of work. */
+/** Maximum number of requests per iteration, which amounts to a few milliseconds of work. */
 const REQUESTS_MAX = 256;
-/** Clients get this much time of each turn, however much other work takes. */
+/** Clients get at least this much time in each iteration, no matter how long other work takes. */
 const MIN_CLIENT_TIME_MS = 2;
-/** The clock is read after this many callbacks. */
+/** The clock is read once per this many callbacks. */
 const CLOCK_CHECK_INTERVAL = 16;
 
 export class FairScheduler {
-  /** Sends answers that were ready at once. */
+  /** Batches the replies that were ready synchronously. */
   readonly batcher: ReplyBatcher;
-  /** Bounds what clients leave unread that write much before they read. */
+  /** Limits the total unread replies of clients that write long pipelines before reading. */
   readonly unreadBudget = new UnreadBudget();
-  /** Holds back requests whose replies may be large. */
+  /** Delays requests whose replies may be large. */
   readonly replyThrottle: ReplyThrottle;
   /** Lets identical reads share a large reply. */
   readonly replySharing: ReplySharing | undefined;
   private requestsLeft: number;
-  /** How long the turn had lasted when clients' share of it began. */
+  /** Time into the current iteration at which the clients' time slice started. */
   private sliceStartMs = 0;
   private starved: (() => void)[] = [];
   private waiting: (() => void)[] = [];
@@ -38,14 +41,14 @@ export class FairScheduler {
   private isScheduled = false;
 
   constructor(
-    /** Env.defer: runs after what is already queued in this turn of the event loop. */
+    /** `Env.defer`, which runs a callback after those already queued in this event loop iteration. */
     private readonly deferOnce: (run: () => void) => void,
     private readonly requestsMax = REQUESTS_MAX,
-    /** Runs when the present callback has returned. */
+    /** Runs a callback once the current callback has returned. */
     private readonly afterCallback: (run: () => void) => void = deferOnce,
-    /** Env.turnMs. */
+    /** Returns the time elapsed in the current event loop iteration. */
     private readonly iterationMs: () => number = () => 0,
-    /** Without timers, no request is held back in order to share a reply. */
+    /** If no timers are provided, reply sharing is disabled. */
     after?: Env['after'],
   ) {
     this.replyThrottle = new ReplyThrottle(after ?? (() => ({ cancel: () => {} })));
@@ -54,7 +57,7 @@ export class FairScheduler {
     this.batcher = new ReplyBatcher(deferOnce);
   }
 
-  /** True when no more requests may be taken up in this turn. */
+  /** True if no more requests may be dispatched in this iteration. */
   get isBudgetSpent(): boolean {
     return this.requestsLeft <= 0 || this.isTimeUp();
   }
@@ -69,25 +72,34 @@ export class FairScheduler {
     this.requestsLeft--;
   }
 
-  /** Runs `run` in the next turn. All connections together take one place in the event loop's queue. */
+  /** Runs `run` in the next iteration. All connections share a single entry in the event loop's queue. */
   defer(run: () => void): void {
     this.waiting.push(run);
     this.schedule();
   }
 
-  /** The same for a connection that found the turn used up and has taken up nothing in it: it comes first. */
+  /**
+   * Like `defer`, but with priority. Used by a connection that could not dispatch anything because the budget
+   * was spent.
+   */
   deferFirst(run: () => void): void {
     this.starved.push(run);
     this.schedule();
   }
 
-  /** For connections that only have answers to send: what was answered in one callback is sent at its end. */
+  /**
+   * Runs `run` after the current callback, so that all replies produced by that callback are sent together.
+   * Used by connections that only have replies to send.
+   */
   flush(run: () => void): void {
     this.pendingFlushes.push(run);
     if (this.pendingFlushes.length === 1) this.afterCallback(() => this.runFlushes());
   }
 
-  /** Runs `run` now, or in a later turn if this one has no time left. The order is kept. */
+  /**
+   * Runs `run` now, or in a later iteration if this one has no time left. Callbacks run in the order in which
+   * they were submitted.
+   */
   runInOrder(run: () => void): void {
     const checksClock = ++this.orderedRunCount % CLOCK_CHECK_INTERVAL === 0;
     if (this.orderedQueue.length === 0 && !(checksClock && this.isTimeUp())) return run();
@@ -123,8 +135,8 @@ export class FairScheduler {
   }
 
   /**
-   * Runs callbacks until the turn is used up, and returns the rest for the next one: ten thousand clients that leave at once have little to do each,
-   * and together more than a turn.
+   * Runs callbacks until the iteration's time is up, and returns the remaining ones. This matters even for
+   * cheap callbacks, for example when ten thousand clients disconnect at once.
    */
   private runUntilTimeUp(callbacks: readonly (() => void)[]): readonly (() => void)[] {
     for (let at = 0; at < callbacks.length; at++) {
@@ -135,7 +147,7 @@ export class FairScheduler {
     return [];
   }
 
-  /** The rest comes first in the next turn. */
+  /** Runs callbacks until the time is up, and gives the remaining ones priority in the next iteration. */
   private runOrDefer(callbacks: readonly (() => void)[]): void {
     const remaining = this.runUntilTimeUp(callbacks);
     if (remaining.length === 0) return;

@@ -1,17 +1,20 @@
 /**
- * A double's decimal digits as in Redis 7.2: by Grisu2 (Florian Loitsch, "Printing Floating-Point Numbers Quickly and
- * Accurately with Integers"), in 64 bits.
+ * The Grisu2 algorithm, with 64-bit arithmetic, for converting a double to decimal digits exactly as Redis
+ * 7.2 does (Florian Loitsch, "Printing Floating-Point Numbers Quickly and Accurately with Integers").
  *
- * The digits always give the same double back. In one of a thousand cases they are not the fewest that do, or not the nearest of
- * those: where JavaScript's own digits differ from them, and a score would differ from Redis' in the last place.
+ * The digits always parse back to the same double, but in about one case in a thousand they are not the
+ * shortest or the closest such digits. JavaScript's own conversion differs in those cases, so a score would
+ * differ from Redis' in the last digit.
  *
- * Numbers are `fraction * 2^exponent`, the fraction of 64 bits. The value and both ends of the interval that reads back as it are
- * multiplied by a power of ten that brings the exponent into reach; then digits are cut off the upper end until what is left lies
- * within the interval. The powers are every eighth, each rounded to 64 bits, as the reference has them: others would round differently.
+ * Numbers are represented as `fraction * 2^exponent` with a 64-bit fraction. The value and both ends of its
+ * rounding interval are multiplied by a power of ten that brings the exponent into a fixed range. Digits are
+ * then generated from the upper end until the result is within the interval. As in the reference
+ * implementation, only every eighth power of ten is used, rounded to 64 bits; other powers would round
+ * differently.
  */
 
 export interface Digits {
-  /** Without leading zeros. */
+  /** The decimal digits, without leading zeros. */
   readonly digits: string;
   /** value = digits * 10^power */
   readonly power: number;
@@ -28,14 +31,17 @@ const FIRST_POWER = -348;
 const POWER_STEP = 8;
 const POWERS = 87;
 const LOG10_OF_2 = 0.30102999566398114;
-/** Where a product's exponent must lie, so that its whole part has 32 bits and its rest leaves room for a digit. */
+/**
+ * The required range of a product's exponent, so that its integer part fits in 32 bits and its fractional
+ * part has space for another digit.
+ */
 const EXPONENT_MIN = -60;
 const EXPONENT_MAX = -32;
 
 const bits = new DataView(new ArrayBuffer(8));
 const powers: (Scaled | undefined)[] = new Array(POWERS);
 
-/** `value` is finite and above 0. */
+/** Returns the decimal digits of `value`, which must be finite and positive. */
 export function grisuDigits(value: number): Digits {
   bits.setFloat64(0, value);
   const raw = bits.getBigUint64(0);
@@ -44,7 +50,7 @@ export function grisuDigits(value: number): Digits {
   const fraction = biased === 0 ? low : low | HIDDEN_BIT;
   const exponent = (biased === 0 ? 1 : biased) - EXPONENT_BIAS;
   const upper = normalize((fraction << 1n) + 1n, exponent - 1);
-  // Below a power of two doubles lie twice as dense.
+  // Just below a power of two, doubles are spaced twice as densely.
   const shift = fraction === HIDDEN_BIT ? 2 : 1;
   const lowerFraction = (fraction << BigInt(shift)) - 1n;
   const lower = lowerFraction << BigInt(exponent - shift - upper.exponent);
@@ -61,13 +67,16 @@ function normalize(fraction: bigint, exponent: number): Scaled {
   return { fraction: fraction << BigInt(shift), exponent: exponent - shift };
 }
 
-/** Number of bits. Nearly all doubles have all their 53 bits, and the end of their interval one more. */
+/**
+ * Returns the number of significant bits. Nearly all doubles have 53, and the ends of their intervals have
+ * 54.
+ */
 function bitLength(fraction: bigint): number {
   if (fraction >= HIDDEN_BIT << 1n) return 54;
   return fraction >= HIDDEN_BIT ? 53 : fraction.toString(2).length;
 }
 
-/** The upper 64 bits of the product, rounded. */
+/** Returns the upper 64 bits of the product, rounded. */
 function multiply(a: bigint, b: bigint): bigint {
   return (a * b + (1n << 63n)) >> 64n;
 }
@@ -84,14 +93,14 @@ function powerFor(exponent: number): { readonly index: number; readonly power: S
   }
 }
 
-/** Ten to the power of `FIRST_POWER + index * POWER_STEP`, rounded to 64 bits. */
+/** Returns ten to the power of `FIRST_POWER + index * POWER_STEP`, rounded to 64 bits. */
 function powerAt(index: number): Scaled {
   const cached = powers[index];
   if (cached !== undefined) return cached;
   const power = FIRST_POWER + index * POWER_STEP;
   const ten = 10n ** BigInt(Math.abs(power));
   const length = ten.toString(2).length;
-  // One bit more than wanted, to round by.
+  // Compute one extra bit for rounding.
   const exponent = power >= 0 ? length - 65 : -length - 64;
   const shifted =
     power >= 0
@@ -111,10 +120,12 @@ function scaledTo64(fraction: bigint, exponent: number): Scaled {
 }
 
 /**
- * Cuts digits off the upper end `high` until what is left is `within` the interval. `toValue` is how far below `high` the value lies.
+ * Generates digits of the upper end `high` until the remainder is at most `delta`, the width of the interval.
+ * `toValue` is the distance from `high` down to the value.
  *
- * The whole part is the first digits, or more than enough of them where the number is that of few bits. What comes after the
- * point is kept in halves of 32 bits, which plain numbers hold: a bigint for each step would cost ten times as much.
+ * The integer part provides the first digits, or more than enough digits if the number has few significant
+ * bits. The fractional part is kept as two 32-bit halves in plain numbers, because using a bigint in each
+ * step would be ten times slower.
  */
 function generateDigits(
   high: bigint,
@@ -127,7 +138,7 @@ function generateDigits(
   const scaledOne = 1n << point;
   const remainder = high & (scaledOne - 1n);
   const integerPart = String(high >> point);
-  // Otherwise no shorter part of the whole part fits either.
+  // If the remainder exceeds `delta`, no prefix of the integer part is within the interval either.
   for (let zeros = integerPart.length - 1; remainder <= delta; zeros--) {
     const unit = (10n ** BigInt(zeros)) << point;
     const left = high % unit;
@@ -161,7 +172,7 @@ function generateDigits(
 const HALF = 2 ** 32;
 const LOW_HALF = BigInt(HALF - 1);
 
-/** The last digit goes down as long as that leads nearer to the value and stays within the interval. */
+/** Decrements the last digit as long as the result gets closer to the value and stays within the interval. */
 function roundLastDigit(digits: string, delta: bigint, left: bigint, unit: bigint, toValue: bigint): string {
   let last = Number(digits.at(-1));
   let remainder = left;

@@ -1,33 +1,48 @@
-/** What a connection is made with, and the interface to what answers its requests. */
+/**
+ * The interface between a client `Connection` and the handler that executes its requests, and the options for
+ * creating a connection.
+ */
 
 import type { FairScheduler } from './fair-scheduler.js';
 import type { ConnectionLimits } from './limits.js';
 import type { Reply } from './reply.js';
 import type { ReplyWriter } from './writer.js';
 
-/** No reply, as the client has asked for none (CLIENT REPLY OFF and SKIP). */
+/**
+ * Completes a request without a reply, because the client has turned replies off (CLIENT REPLY OFF and SKIP).
+ */
 export const NO_REPLY = { kind: 'silence' } as const;
-/** Stands for a reply that can't be given: the replies before it are sent, then the connection closes. */
+/**
+ * Completes a request for which no reply can be given. The earlier replies are sent, and then the connection
+ * is closed.
+ */
 export const CLOSE = { kind: 'close' } as const;
 
 /**
- * How a request ends. Every request needs an ending: a client takes the next reply for that of its oldest request, so a missing one would give it the
- * reply to another.
+ * How a request completes. Every request must complete, because clients match replies to requests by order,
+ * so a missing reply would shift all later ones.
  */
 export type Completion = Reply | typeof NO_REPLY | typeof CLOSE;
-/** Ends a request. It leads to `Connection.answer` (connection.ts), which keeps the replies in order. */
+/** Completes a request. The connection (resp/connection.ts) takes care of sending the replies in order. */
 export type ReplyCallback = (completion: Completion) => void;
 
-/** In a node this is `ClientSession` (node/clients/session.ts); `open` in node/process.ts makes one for each connection. */
+/**
+ * Executes the requests of one connection. In a node this is `ClientSession` (node/clients/session.ts), which
+ * node/process.ts creates for each connection.
+ */
 export interface RequestHandler {
   /**
-   * `answer` is called exactly once, now or later. `hold`: no further request of this connection is parsed before this answer (AUTH,
-   * HELLO: they change how the next one is read).
+   * Executes a request, and calls `respond` exactly once, either synchronously or later.
+   *
+   * Returns `resume` if the next request may be dispatched. Returns `hold` if the next request must not be
+   * parsed until this one completes, as for AUTH and HELLO, which change how later requests are read.
    */
   execute(argv: Buffer[], respond: ReplyCallback): 'go' | 'hold';
-  /** The client will send no more; it may still read, or be about to go. */
+  /**
+   * Called when the client closes its sending side. It may still be reading, or may be about to disconnect.
+   */
   inputEnded?(): void;
-  /** The client is gone, or its connection is being cut. Called once. */
+  /** Called once, when the client has disconnected or the server is closing the connection. */
   closed(): void;
 }
 
@@ -41,13 +56,13 @@ export interface ConnectionOptions {
   readonly scheduler: FairScheduler;
   /** May be shared by all connections of a process. */
   readonly writer?: ReplyWriter;
-  /** Called before a client that leaves too much unread is cut off. */
+  /** Called before a client is disconnected for leaving too much output unread. */
   readonly onOutputLimit?: (connection: ClientStats, reason: string) => void;
 }
 
 export interface ClientStats {
   readonly id: number;
   readonly remoteAddress: string;
-  /** Reply bytes that the client has not taken. */
+  /** Reply bytes that the client has not read yet. */
   readonly unsentBytes: number;
 }

@@ -1,9 +1,11 @@
 /**
- * Inline requests: a line typed by a person, cut into arguments exactly as Redis' sdssplitargs cuts it.
+ * Splits an inline request (a command typed as one line) into arguments, exactly as Redis' `sdssplitargs`
+ * does.
  *
- * Double quotes know \n \r \t \b \a \xHH and take any other escaped byte as it is; single quotes know \' only; a
- * closing quote must be followed by a blank or the end. A NUL ends the line, since Redis' strings are C's here.
- * The arguments own their memory: the line may be reused.
+ * Double quotes support the escapes \n, \r, \t, \b, \a and \xHH, and take any other escaped byte literally.
+ * Single quotes support only \'. A closing quote must be followed by whitespace or the end of the line. A NUL
+ * byte ends the line, because Redis treats it as a C string. The arguments are copies, so the line's buffer
+ * may be reused.
  */
 const SPACE = 32;
 const QUOTE = 34;
@@ -19,7 +21,7 @@ const ESCAPES: ReadonlyMap<number, number> = new Map([
   [97, 7],
 ]);
 
-/** A cursor over the line; `written` is what the current token has so far in `token`. */
+/** A cursor over the line. `token` holds the first `written` bytes of the current token. */
 interface Cursor {
   readonly line: Buffer;
   readonly end: number;
@@ -28,7 +30,7 @@ interface Cursor {
   at: number;
 }
 
-/** Undefined when the quotes are not balanced. */
+/** Returns the arguments, or undefined if the quotes are unbalanced. */
 export function splitInline(line: Buffer): Buffer[] | undefined {
   const nul = line.indexOf(0);
   const end = nul === -1 ? line.length : nul;
@@ -43,7 +45,7 @@ export function splitInline(line: Buffer): Buffer[] | undefined {
   }
 }
 
-/** One token, which may change into and out of quotes once: a closing quote ends it. */
+/** Reads one token. It may contain at most one quoted part, because a closing quote ends the token. */
 function readToken(cursor: Cursor): boolean {
   while (cursor.at < cursor.end) {
     const byte = cursor.line[cursor.at++]!;
@@ -96,12 +98,12 @@ function isValidAfterQuote(cursor: Cursor): boolean {
   return cursor.at >= cursor.end || isSpace(cursor.line[cursor.at]!);
 }
 
-/** C's isspace: between tokens a vertical tab or a form feed is a blank as well. */
+/** Equivalent to C's `isspace`. Between tokens, vertical tabs and form feeds also count as whitespace. */
 function isSpace(byte: number): boolean {
   return byte === SPACE || (byte >= 9 && byte <= 13);
 }
 
-/** Whether the byte ends a token. Vertical tabs and form feeds don't. */
+/** Returns whether the byte ends a token. Vertical tabs and form feeds do not. */
 function endsToken(byte: number): boolean {
   return byte === SPACE || byte === 9 || byte === 10 || byte === 13;
 }

@@ -1,26 +1,30 @@
 /**
- * Bytes that arrive in pieces of any size, taken out as lines and as runs of a known length. The
- * request parser and the reply decoder read from it.
+ * An input buffer that accepts chunks of any size and returns lines and blobs (byte strings of a known
+ * length). The request parser and the reply decoder both read from it.
  *
  * Invariants:
- * - What comes out does not depend on how the input was cut.
- * - No byte is scanned twice and each is copied at most about twice, also when they come one by one.
- * - Memory grows with the bytes received (to four times as much), never with a length that was only announced.
- * - A run that was handed out is never written to again. A line is valid until the next call only.
- * - Chunks fed are kept by reference: the caller must not write to them again.
+ * - The output does not depend on how the input is split into chunks.
+ * - No byte is scanned twice, and each byte is copied at most about twice, even if the bytes arrive one at a
+ *   time.
+ * - Memory grows with the bytes received (up to four times their size), never with a length that was only
+ *   declared.
+ * - A returned blob is never modified. A returned line is valid only until the next call.
+ * - Chunks are kept by reference, so the caller must not modify them.
  */
 const CR = 13;
 const LF = 10;
 const ZERO = 48;
 const EMPTY = Buffer.alloc(0);
 const LINE_INITIAL_BYTES = 64;
-/** A run up to this size is allocated at once; a larger one grows with what has really come. */
+/** A blob up to this size is allocated at once. A larger one grows as its bytes arrive. */
 const BLOB_INITIAL_BYTES = 65_536;
-/** A run grows by this factor: of a run of 64 MB a third is copied once more, and no copy takes long. */
+/**
+ * Growth factor for blobs. For a 64 MB blob, a third is copied a second time, and no single copy takes long.
+ */
 const BLOB_GROWTH_FACTOR = 4;
 /** Longer numbers are left to `takeLine`. */
 const SMALL_LENGTH_DIGITS_MAX = 9;
-/** CR and LF behind every run. */
+/** Length of the CRLF after every blob. */
 const TRAILER_BYTES = 2;
 
 export class InputBuffer {
@@ -28,16 +32,19 @@ export class InputBuffer {
   private position = 0;
   private readonly queuedChunks: Buffer[] = [];
   private queuedBytes = 0;
-  /** Bytes to drop before the next one is looked at. */
+  /** Number of bytes to skip before reading the next one. */
   private skip = 0;
-  /** The beginning of a line whose end has not come; reused from line to line. */
+  /** The start of an incomplete line. The buffer is reused between lines. */
   private line: Buffer = EMPTY;
   private lineUsed = 0;
-  /** A run that is being filled: `0 <= runFilled <= run.length <= its announced length`. */
+  /** The blob that is being filled. Invariant: `0 <= blobFilled <= blob.length <= declared length`. */
   private blob: Buffer | undefined;
   private blobFilled = 0;
   private trailerBytesRead = 0;
-  /** Whether the last run was followed by CR LF. Redis doesn't check; a decoder does. */
+  /**
+   * Whether the last blob was followed by CRLF. The reply decoder checks this; the request parser, like
+   * Redis, does not.
+   */
   blobEndedWithCrlf = true;
 
   feed(chunk: Buffer): void {
@@ -51,19 +58,20 @@ export class InputBuffer {
     }
   }
 
-  /** Received and not yet taken, unfinished lines and runs included. */
+  /** Bytes received but not yet consumed, including incomplete lines and blobs. */
   get bufferedBytes(): number {
     return this.chunk.length - this.position + this.queuedBytes + this.lineUsed + this.blobFilled;
   }
 
-  /** The next byte, or -1 when there is none. */
+  /** Returns the next byte without consuming it, or -1 if there is none. */
   peek(): number {
     return this.seekNextByte() ? this.chunk[this.position]! : -1;
   }
 
   /**
-   * Fast path for `<marker><digits>\r\n` that lies whole in the chunk. Takes it and returns the number, or
-   * takes nothing and returns -1: the caller then uses `takeLine`, which gives the same answer slowly.
+   * Fast path for a `<marker><digits>\r\n` that is entirely within the current chunk. Consumes it and returns
+   * the number. Otherwise consumes nothing and returns -1, and the caller falls back to the slower
+   * `takeLine`.
    */
   takeSmallLength(marker: number): number {
     if (this.skip !== 0) this.seekNextByte();
@@ -90,8 +98,9 @@ export class InputBuffer {
   }
 
   /**
-   * The bytes before `terminator`, which is taken too. A line that ends in CR takes the byte behind it unseen,
-   * as Redis does. `long` as soon as more than `bytesMax` came without the terminator.
+   * Consumes a line and its terminator, and returns the line. If the terminator is CR, the following byte is
+   * skipped without being checked, as in Redis. Returns `more` if the line is incomplete, and `long` as soon
+   * as it exceeds `bytesMax`.
    */
   takeLine(terminator: typeof CR | typeof LF, bytesMax: number): Buffer | 'more' | 'long' {
     while (this.seekNextByte()) {
@@ -105,7 +114,10 @@ export class InputBuffer {
     return 'more';
   }
 
-  /** `length` bytes and the two behind them; undefined until all have come. */
+  /**
+   * Consumes `length` bytes and the two that follow, and returns the former. Returns undefined until all of
+   * them have arrived.
+   */
   takeBlob(length: number): Buffer | undefined {
     if (this.skip !== 0) this.seekNextByte();
     const start = this.position;
@@ -118,7 +130,7 @@ export class InputBuffer {
     return this.gatherBlob(length);
   }
 
-  /** Drops everything: nothing more will be taken. */
+  /** Discards all buffered input. Nothing may be read afterwards. */
   clear(): void {
     this.chunk = EMPTY;
     this.position = 0;
@@ -130,7 +142,7 @@ export class InputBuffer {
     this.blobFilled = 0;
   }
 
-  /** Puts the position on a byte; false when all are taken. */
+  /** Advances to the next unread byte. Returns false if there is none. */
   private seekNextByte(): boolean {
     for (;;) {
       const remaining = this.chunk.length - this.position;
@@ -194,7 +206,7 @@ export class InputBuffer {
     this.position += count;
   }
 
-  /** True when the trailer is complete. */
+  /** Consumes one byte of the trailer. Returns true once the trailer is complete. */
   private takeTrailerByte(): boolean {
     const expected = this.trailerBytesRead === 0 ? CR : LF;
     const isExpected = this.chunk[this.position++] === expected;

@@ -1,16 +1,22 @@
 /**
- * What one client may use: every bound of the parser and of the connection, with its name and its usual value.
- * Clients may rely only on the error texts that Redis has for a bound (parser.ts); the node's
- * configuration may set each of them.
+ * The per-client limits of the request parser and the connection, with their defaults. The node's
+ * configuration may override each of them. Clients may rely only on the error messages that Redis also has
+ * for a limit (resp/parser.ts).
  */
 export interface ParserLimits {
-  /** An inline request, and any line that carries a length. */
+  /** Maximum size of an inline request, and of any line that contains a length. */
   readonly inlineBytesMax: number;
-  /** Arguments of one request. Redis allows 2^31 - 1; here one request may not cost gigabytes of bookkeeping. */
+  /**
+   * Maximum number of arguments in a request. Redis allows 2^31 - 1, but in Talus that would cost gigabytes
+   * of bookkeeping.
+   */
   readonly multibulkMax: number;
-  /** `proto-max-bulk-len`: one argument. */
+  /** Maximum size of one argument (`proto-max-bulk-len`). */
   readonly bulkBytesMax: number;
-  /** One request as a whole, each argument charged `ARGUMENT_OVERHEAD_BYTES` besides its own bytes. */
+  /**
+   * Maximum size of an entire request. Each argument is charged `ARGUMENT_OVERHEAD_BYTES` in addition to its
+   * own bytes.
+   */
   readonly queryBufferBytesMax: number;
   readonly unauthenticatedMultibulkMax: number;
   readonly unauthenticatedBulkBytesMax: number;
@@ -25,29 +31,45 @@ export const DEFAULT_PARSER_LIMITS: ParserLimits = {
   unauthenticatedBulkBytesMax: 16_384,
 };
 
-/** About what a Buffer object costs, so that a million empty arguments are not free. */
+/**
+ * The approximate cost of a Buffer object. Charging it ensures that a million empty arguments count toward
+ * the limit.
+ */
 export const ARGUMENT_OVERHEAD_BYTES = 64;
 
 export interface ConnectionLimits {
-  /** Requests that were taken up and whose replies were not given to the stream yet. */
+  /** Maximum number of dispatched requests whose replies have not been written to the stream. */
   readonly requestsInFlightMax: number;
   /**
-   * Arguments of the requests in flight: with more, no other request is taken up beside them. What is taken up comes before other clients' next
-   * requests in its slots, and takes as long as it has arguments.
+   * No further request is dispatched while the requests in flight have more arguments than this. Dispatched
+   * requests run ahead of other clients' later requests in their slots, and take time in proportion to their
+   * arguments.
    */
   readonly argumentsInFlightMax: number;
   readonly requestsPerIterationMax: number;
-  /** With more unread bytes no request is taken up until the client has read. */
+  /** If more reply bytes than this are unread, no request is dispatched until the client reads. */
   readonly replyBytesSoft: number;
-  /** Reply bytes that the requests in flight may bring, by the sizes of earlier replies: with more, no other request is taken up beside them. */
+  /**
+   * No further request is dispatched while the expected size of the outstanding replies exceeds this. The
+   * estimate is based on earlier replies.
+   */
   readonly replyBytesExpectedMax: number;
-  /** Expected size of a reply while nothing is known: it bounds what a client may ask for at first, before it has read anything. */
+  /**
+   * Expected size of a reply before any has been seen. It limits how many requests a new client can have in
+   * flight.
+   */
   readonly replyBytesInitialEstimate: number;
-  /** A client with more unread bytes is cut off. One reply larger than this can't be sent. */
+  /**
+   * A client with more unread bytes than this is disconnected. A single reply larger than this cannot be
+   * sent.
+   */
   readonly replyBytesMax: number;
-  /** Unread messages of channels and invalidations that a client may have; above it a slow subscriber is disconnected. */
+  /**
+   * Maximum unread bytes of Pub/Sub messages and invalidations. A slow subscriber that exceeds it is
+   * disconnected.
+   */
   readonly pushBytesMax: number;
-  /** Replies are gathered up to this size before they are written. */
+  /** Replies are batched up to this size before they are written. */
   readonly replyBatchBytes: number;
   readonly parser: ParserLimits;
 }

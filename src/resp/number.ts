@@ -1,26 +1,29 @@
 /**
- * Numbers as the protocol spells them.
+ * Parses and formats the numbers of the RESP protocol.
  *
- * Integers are read as strictly as Redis' string2ll reads them: no sign but `-`, no leading zero, no `-0`,
- * 64 bits. Doubles are written as Redis 7.2 writes them (its d2string): whole numbers in full as long as they
- * are below 2^62, else the digits that Grisu2 finds (grisu.ts), an exponent only where it is shorter.
- * Arithmetic on either is not the business of this file.
+ * Integers are parsed as strictly as by Redis' `string2ll`: they must fit in 64 bits, and may have no `+`
+ * sign, no leading zeros and no `-0`. Doubles are formatted as by `d2string` in Redis 7.2. Integral values up
+ * to 2^62 are written in full. Other values use the digits from Grisu2 (resp/grisu.ts), with an exponent only
+ * where that is shorter.
  */
 import { grisuDigits } from './grisu.js';
 
 const ZERO = 48;
 const MINUS = 45;
-/** Fewer digits than this are always a safe integer, so they need no bigint. */
+/** Numbers with at most this many digits are always safe integers, and need no bigint. */
 const SAFE_DIGITS_MAX = 15;
 const INT64_DIGITS_MAX = 19;
 const INT64_MAX = 9223372036854775807n;
 const INT64_MIN = -9223372036854775808n;
-/** Redis prints a whole double as an integer when it lies in +-LLONG_MAX / 2. */
+/** Redis prints an integral double as an integer if it is within +-LLONG_MAX / 2. */
 const INTEGRAL_DOUBLE_MAX = 2 ** 62;
 
 const DOUBLE_SYNTAX = /^[+-]?(\d+(\.\d*)?|\.\d+)([eE][+-]?\d+)?$/;
 
-/** The 64-bit signed integer that `bytes[start, end)` spells, a bigint only outside the safe integers. */
+/**
+ * Parses `bytes[start, end)` as a signed 64-bit integer. Returns a bigint only outside the safe integer
+ * range, and undefined if the text is invalid.
+ */
 export function parseInteger(bytes: Buffer, start: number, end: number): number | bigint | undefined {
   const negative = bytes[start] === MINUS && start < end;
   const first = negative ? start + 1 : start;
@@ -44,7 +47,10 @@ function parseLongInteger(text: string): number | bigint | undefined {
   return Number.isSafeInteger(approximate) ? approximate : exact;
 }
 
-/** Reads what `formatDouble` writes, and any other decimal or exponent form; undefined for anything else. */
+/**
+ * Parses the output of `formatDouble` and any other decimal or exponent form. Returns undefined for anything
+ * else.
+ */
 export function parseDouble(text: string): number | undefined {
   switch (text) {
     case 'inf':
@@ -69,7 +75,7 @@ export function formatDouble(value: number): string {
   return formatShortest(value);
 }
 
-/** Written by the rules of the fpconv_dtoa that Redis contains. */
+/** Formats a double by the rules of `fpconv_dtoa`, which Redis uses. */
 function formatShortest(value: number): string {
   const sign = value < 0 ? '-' : '';
   const { digits, power } = grisuDigits(Math.abs(value));

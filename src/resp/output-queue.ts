@@ -1,12 +1,14 @@
 /**
- * The replies that one client still has to get: in the order of its requests, encoded and written as it reads. Large ones are sent in steps, as long
- * as the turn of the event loop allows; small ones never wait for another client's large one.
+ * The output queue of one client connection. It keeps replies in request order, and encodes and writes them
+ * as the client reads. Large replies are sent incrementally within the time budget of each event loop
+ * iteration, so small replies never wait for another client's large one.
  *
- * For a client that reads, the stream has little more than `replyBytesSoft`. The rest waits as data, which is shared with the state. A
- * client that writes its whole pipeline first may leave more unread the longer it takes nothing (unread-allowance.ts), and all of that is encoded:
- * many small replies are smaller so.
+ * For a client that is reading, the stream buffers little more than `replyBytesSoft`. The remaining replies
+ * wait unencoded, sharing their memory with the slot's state. A client that writes its entire pipeline first
+ * is allowed more unread bytes the longer it does not read (resp/unread-allowance.ts). All of those are
+ * encoded, because many small replies take less memory that way.
  *
- * This file only reports that a bound is passed. `Connection` cuts the client off, in `answer`, `push` and `stuck`.
+ * This file only reports when a limit is exceeded. `Connection` then disconnects the client.
  */
 import { invariant } from '../util/assert.js';
 import type { ByteStream } from './byte-stream.js';
@@ -27,9 +29,9 @@ import type { ReplyWriter } from './writer.js';
 export class OutputQueue {
   bytesSent = 0;
   private readonly replies: ReplyQueue;
-  /** undefined while the client reads: it may then leave `replyBytesSoft` unread. */
+  /** Undefined while the client is reading, in which case it may leave `replyBytesSoft` bytes unread. */
   private unreadAllowance: UnreadAllowance | undefined;
-  /** Bytes waiting here that are already counted in the server's total. */
+  /** The queued bytes that have already been reported to the server's `ReplyThrottle`. */
   private reportedBytes = 0;
 
   constructor(
@@ -41,7 +43,7 @@ export class OutputQueue {
     this.replies = new ReplyQueue(limits.replyBytesInitialEstimate);
   }
 
-  /** Requests whose replies have not been handed to the stream. */
+  /** Number of requests whose replies have not been written to the stream. */
   get length(): number {
     return this.replies.length;
   }
@@ -56,17 +58,17 @@ export class OutputQueue {
     return this.replies.ready;
   }
 
-  /** Reply bytes that the client has not taken. */
+  /** Reply bytes that the client has not read yet. */
   get unreadBytes(): number {
     return this.replies.queuedBytes + this.stream.unsentBytes;
   }
 
-  /** True when it is so little that it can be sent together with other clients' answers. */
+  /** True if the pending output is small enough to be batched with the replies of other clients. */
   get isSmall(): boolean {
     return this.replies.ready && this.replies.queuedBytes < this.limits.replyBatchBytes;
   }
 
-  /** Whether another request may be taken up. */
+  /** Whether another request may be dispatched. */
   get hasCapacity(): boolean {
     const { length, argumentsInFlight, expectedBytes, nextBytes } = this.replies;
     const { unreadBytes } = this;
@@ -83,18 +85,19 @@ export class OutputQueue {
     return this.replies.reserve(protocol, argumentCount);
   }
 
-  /** False when more is waiting for the client than is kept for any. */
+  /** Stores the result of a request. Returns false if the client's unread replies now exceed the limit. */
   complete(pending: PendingReply, completion: Completion): boolean {
     this.replies.complete(pending, completion);
     this.reportToThrottle();
     return this.unreadBytes <= this.limits.replyBytesMax;
   }
 
-  /** False when the client leaves more pushed messages unread than are kept for any. */
+  /** Queues a push message. Returns false if the client's unread push messages now exceed the limit. */
   push(message: Reply, protocol: Protocol, afterPending: boolean): boolean {
     const { replies, limits } = this;
     replies.push(message, protocol, afterPending);
-    // Many messages may come in one callback: then none of them could be sent before.
+    // Many messages may arrive within one callback, with no chance to send them. Try to send them before
+    // checking the limit.
     if (replies.pushedBytes > limits.pushBytesMax) this.flush();
     return replies.pushedBytes <= limits.pushBytesMax;
   }
@@ -103,7 +106,7 @@ export class OutputQueue {
     return this.replies.isFront(pending);
   }
 
-  /** Writes the replies that are ready, as long as the client reads or may leave more unread. */
+  /** Writes the replies that are ready, for as long as the client's allowance of unread bytes permits. */
   flush(): void {
     if (!this.mayWrite) return;
     do {
@@ -116,7 +119,10 @@ export class OutputQueue {
     this.reportToThrottle();
   }
 
-  /** After a flush: true when the turn ended before everything was written that the client would take. */
+  /**
+   * Whether a reply is ready and the stream can accept it. After a flush, this means that the iteration ran
+   * out of time.
+   */
   get mayWrite(): boolean {
     return (
       this.replies.ready &&
@@ -131,12 +137,14 @@ export class OutputQueue {
     this.write(chunk);
   }
 
-  /** Called when a request waits for room: `stuck` follows if the client doesn't make any by reading. */
+  /** Starts the stall timeout. Called when a request has to wait for the client to read. */
   startStallTimer(): void {
     if (this.stream.unsentBytes > 0) this.stream.watch(this.allowance().stallTimeoutMs);
   }
 
-  /** The client has taken nothing for a while. False when it can't be allowed more. */
+  /**
+   * Raises the allowance of a client that has read nothing for a while. Returns false if it cannot be raised.
+   */
   growAllowance(): boolean {
     return this.allowance().grow();
   }
@@ -157,7 +165,10 @@ export class OutputQueue {
     this.drained();
   }
 
-  /** Reports the waiting bytes to the server's total. Pushed messages are left out: clients share them, and they have a bound of their own. */
+  /**
+   * Reports the queued bytes to the server's `ReplyThrottle`. Push messages are excluded, because clients
+   * share them and they have their own limit.
+   */
   private reportToThrottle(): void {
     const queuedBytes = this.replies.queuedBytes - this.replies.pushedBytes;
     if (queuedBytes === this.reportedBytes) return;
@@ -176,56 +187,63 @@ export class OutputQueue {
   }
 }
 
-// The order of replies: a place for each request, filled whenever its answer comes, emptied from the front.
+// Reply ordering. Each request reserves an entry in the queue, which is completed whenever its reply arrives.
+// Entries are sent from the front.
 //
-// A message that answers no request (a push) has a place as well. It stands behind every reply that is there, so that it is never seen
-// before one that came earlier, and before the replies to come, so that it waits for none of them.
+// A push message also gets an entry. It is inserted after every completed reply, so that it never overtakes
+// an earlier reply, and before the incomplete replies that follow, so that it does not wait for them.
 //
-// Invariants: replies leave in the order in which their places were taken, pushes in the order of pushing; each place is filled once;
-// `queuedBytes` is the sum of the estimated sizes of what is filled in and has not left, `pushedBytes` the part of it that was pushed;
-// `argumentsInFlight` are those of the requests whose places are not filled in.
+// Invariants:
+// - Replies are sent in the order in which their entries were reserved, and push messages in the order in
+//   which they were pushed.
+// - Each entry is completed exactly once.
+// - `queuedBytes` is the estimated size of all completed entries that have not been sent, and `pushedBytes`
+//   is the share of push messages in it.
+// - `argumentsInFlight` counts the arguments of the requests whose entries are incomplete.
 
 export interface PendingReply {
-  /** The protocol of the connection when the request came. */
+  /** The connection's protocol when the request arrived. */
   protocol: Protocol;
   isComplete: boolean;
-  /** Arguments of the request that this reply answers. */
+  /** Number of arguments of the request. */
   readonly argumentCount: number;
-  /** Undefined when there is none yet, or the client wants no replies. */
+  /** Undefined if the request is incomplete, or if the client has turned replies off. */
   reply: Reply | undefined;
-  /** The connection ends here: neither this place nor any behind it is sent. */
+  /** If set, the connection closes here, and neither this entry nor any later one is sent. */
   closesConnection: boolean;
-  /** Estimate of the bytes that are still to be written. */
+  /** Estimated number of bytes that remain to be written. */
   bytes: number;
-  /** The steps that are left of a large reply that has begun to be sent. */
+  /** The remaining increments of a large reply that has been partially sent. */
   increments: Iterator<Buffer | undefined> | undefined;
   readonly isPush: boolean;
 }
 
-/** When a reply is smaller than expected, this share of the difference is still expected of the next one. */
+/**
+ * When a reply is smaller than expected, this fraction of the difference carries over into the next estimate.
+ */
 const ESTIMATE_DECAY = 7 / 8;
-/** Places that have left are cut off when there are this many. */
+/** Sent entries are removed from the array once there are this many. */
 const TRIM_LENGTH = 512;
 
 class ReplyQueue {
   private entries: PendingReply[] = [];
-  /** Index of the first place that has not been sent. */
+  /** Index of the first entry that has not been sent. */
   private front = 0;
   private queuedByteCount = 0;
   private pushedByteCount = 0;
-  /** Pushed messages among the places that have not left. */
+  /** Number of push messages among the unsent entries. */
   private pushCount = 0;
-  /** Answered requests among the places that have not been sent. */
+  /** Number of completed requests among the unsent entries. */
   private completedCount = 0;
   argumentsInFlight = 0;
 
   /**
-   * `expectedReplyBytes` is the expected size of a reply. It follows the largest recent one, and sinks by an eighth of the difference with each
-   * smaller one.
+   * `expectedReplyBytes` estimates the size of a reply. It rises to the largest recent reply at once, and
+   * falls by an eighth of the difference with each smaller reply.
    */
   constructor(private expectedReplyBytes: number) {}
 
-  /** Requests whose replies have not been sent. */
+  /** Number of requests whose replies have not been sent. */
   get length(): number {
     return this.entries.length - this.front - this.pushCount;
   }
@@ -243,7 +261,7 @@ class ReplyQueue {
     return this.pushedByteCount;
   }
 
-  /** Bytes expected of all replies that are not there yet. */
+  /** Expected total size of the replies of all incomplete requests. */
   get expectedBytes(): number {
     return (this.length - this.completedCount) * this.expectedReplyBytes;
   }
@@ -253,13 +271,13 @@ class ReplyQueue {
     return this.expectedReplyBytes;
   }
 
-  /** Whether the first place can be sent. */
+  /** Whether the first entry can be sent. */
   get ready(): boolean {
     const pending = this.entries[this.front];
     return pending?.isComplete === true && !pending.closesConnection;
   }
 
-  /** Whether the first place is sent in steps. */
+  /** Whether the first entry is sent incrementally. */
   get isFrontLarge(): boolean {
     return (
       this.entries[this.front]!.bytes > INCREMENT_BYTES || this.entries[this.front]!.increments !== undefined
@@ -286,7 +304,7 @@ class ReplyQueue {
     return pending;
   }
 
-  /** `afterPending`: also behind the replies to come. */
+  /** Queues a push message. If `afterPending` is set, it goes after the incomplete replies as well. */
   push(message: Reply, protocol: Protocol, afterPending: boolean): void {
     const bytes = estimateReplyBytes(message);
     const pending: PendingReply = {
@@ -323,7 +341,10 @@ class ReplyQueue {
     this.expectedReplyBytes = pending.bytes + (overestimate > 0 ? overestimate * ESTIMATE_DECAY : 0);
   }
 
-  /** Encodes the next step of the first place, which is ready and large. Answers bytes that follow what is in the writer, if there are any. */
+  /**
+   * Encodes the next increment of the first entry, which must be ready and large. Returns any bytes that must
+   * be sent after the writer's contents.
+   */
   encodeIncrement(out: ReplyWriter): Buffer | undefined {
     const pending = this.entries[this.front]!;
     pending.increments ??= encodeIncrementally(pending.reply!, pending.protocol, out);
@@ -335,7 +356,7 @@ class ReplyQueue {
     return value ?? undefined;
   }
 
-  /** Encodes the first place, which is ready. */
+  /** Encodes the first entry, which must be ready. */
   encodeFront(out: ReplyWriter): void {
     const pending = this.entries[this.front]!;
     if (pending.reply !== undefined) encodeReply(pending.reply, pending.protocol, out);
@@ -347,7 +368,7 @@ class ReplyQueue {
     if (pending.isPush) this.pushCount -= 1;
     else this.completedCount -= 1;
     this.markWritten(pending, pending.bytes);
-    // The array keeps the place for a while; it must not keep the payload.
+    // The entry stays in the array for a while, so release its payload.
     pending.reply = undefined;
     pending.increments = undefined;
     this.trim();

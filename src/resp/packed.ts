@@ -1,24 +1,26 @@
 /**
- * An aggregate of very many elements, kept as the bytes in which nodes send it to each other: an object for each of a million elements
- * costs the garbage collector seconds, in which the node answers no client.
+ * Packed replies: aggregates with very many elements, stored in the encoding that nodes use between each
+ * other instead of as objects. One object for each of a million elements would cost seconds of garbage
+ * collection, during which the node serves no clients.
  *
- * It is a reply like any other of its kind: `items` or `entries` decodes all of them at once.
+ * A packed reply can be used like any other reply of its kind. Accessing `items` or `entries` decodes all
+ * elements at once.
  */
 import { ReplyDecoder } from './decoder.js';
 import type { Reply } from './reply.js';
 
 /** Aggregates with fewer elements are kept as objects. */
 export const PACKED_MIN = 4096;
-/** Bytes that another dialect may need for an element besides those that are here. */
+/** Extra bytes that an element may need when it is re-encoded in another dialect. */
 const DIALECT_OVERHEAD_BYTES = 8;
 
-/** The elements, without the head that says how many they are. */
+/** The encoded elements, without the aggregate's header. */
 export interface PackedElements {
-  /** A map's entry counts as two. */
+  /** Number of elements. A map entry counts as two. */
   readonly count: number;
   /** An element may begin in one chunk and end in another. */
   readonly chunks: readonly Buffer[];
-  /** True when each element is a string or an integer, which every dialect writes the same way. */
+  /** True if every element is a string or an integer, which all dialects encode identically. */
   readonly isDialectIndependent: boolean;
 }
 
@@ -28,13 +30,13 @@ export type MapKind = 'map' | 'pairs' | 'keyed';
 abstract class Packed {
   constructor(readonly packed: PackedElements) {}
 
-  /** About the bytes that they take once encoded. */
+  /** Approximate encoded size of the elements. */
   get bytes(): number {
     const { chunks, count } = this.packed;
     return chunks.reduce((sum, { length }) => sum + length, count * DIALECT_OVERHEAD_BYTES);
   }
 
-  /** Decodes the elements one by one, so that a caller can let go of each. */
+  /** Decodes the elements one at a time, so that the caller does not have to keep all of them in memory. */
   *elements(): Generator<Reply, void> {
     const decoder = new ReplyDecoder();
     for (const chunk of this.packed.chunks) {
@@ -86,6 +88,6 @@ export class PackedEntries extends Packed {
 
 export const isPacked = (reply: Reply): reply is PackedList | PackedEntries => reply instanceof Packed;
 
-/** Whether every dialect writes it the same way. */
+/** Returns whether all dialects encode this reply identically. */
 export const encodesIdentically = ({ kind }: Reply): boolean =>
   kind === 'bulk' || kind === 'latin1' || kind === 'integer';

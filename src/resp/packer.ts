@@ -1,6 +1,7 @@
 /**
- * Builds replies that may have very many elements: those of a collection as they are read, and those that come from another node in
- * parts. From `PACKED_MIN` elements on they are packed (packed.ts), and nothing here keeps an object for each.
+ * Builds replies that may have very many elements, either while reading a collection or from the parts that
+ * another node sends. Replies with at least `PACKED_MIN` elements are packed (resp/packed.ts), so that no
+ * object is kept per element.
  */
 import { FormatError } from '../util/bytes.js';
 import { DEFAULT_DECODER_LIMITS, ReplyDecoder } from './decoder.js';
@@ -20,19 +21,22 @@ import { ReplyWriter } from './writer.js';
 
 const CHUNK_BYTES = 65_536;
 const SLAB_BYTES = 4 * CHUNK_BYTES;
-/** A longer string isn't copied: the chunk is the data that the state has as well. */
+/**
+ * A longer string is not copied. It becomes a chunk of its own, which shares its memory with the slot's
+ * state.
+ */
 const COPIED_BYTES_MAX = 4096;
 
 type Entry = readonly [Reply, Reply];
 
-/** A list of all these elements, in their order. */
+/** Builds a list reply from the elements, in order. */
 export function buildList(kind: ListKind, elements: Iterable<Reply>): Reply {
   const list = new ListBuilder(kind);
   for (const element of elements) list.add(element);
   return list.finish();
 }
 
-/** A list whose elements are added one by one. */
+/** Builds a list reply one element at a time. */
 export class ListBuilder {
   private items: Reply[] = [];
   private packer: Packer | undefined;
@@ -52,7 +56,7 @@ export class ListBuilder {
   }
 }
 
-/** The elements of all these lists, one list behind the other. What is packed stays so. */
+/** Concatenates list replies. Packed lists are not unpacked. */
 export function concatLists(kind: ListKind, lists: readonly Reply[]): Reply {
   const parts = lists.filter((list) => 'items' in list);
   if (!parts.some(isPacked)) return { kind, items: parts.flatMap(({ items }) => items) };
@@ -64,7 +68,7 @@ export function concatLists(kind: ListKind, lists: readonly Reply[]): Reply {
   });
 }
 
-/** An aggregate of all these entries, in their order. */
+/** Builds a map-like reply from the entries, in order. */
 export function buildEntries(kind: MapKind, elements: Iterable<Entry>): Reply {
   const entries: Entry[] = [];
   let packer: Packer | undefined;
@@ -109,15 +113,21 @@ class Packer {
 }
 
 const HEADER_BYTES_MAX = 64;
-/** The head of an aggregate: the kind that a map stands for, its type, and its number of elements. */
+/**
+ * Matches the header of an aggregate: an optional attribute with the map variant, the type byte, and the
+ * element count.
+ */
 const HEADER = /^(?:\|1\r\n\+(pairs|keyed)\r\n#t\r\n)?([*~%])(\d{1,9})\r\n/;
 
-/** Reads a reply in the `peer` dialect that comes in parts, each decoded as it arrives. */
+/** Reads a reply in the `peer` dialect that arrives in parts, decoding each part as it arrives. */
 export class ChunkedReplyReader {
   private reader: ElementsReader | ReplyDecoder | undefined;
   private reply: Reply | undefined;
 
-  /** The whole reply, once all of it has come. An empty part may follow: nodes of the first version send one. */
+  /**
+   * Adds a part, and returns the reply once it is complete. An empty part may follow the end, because nodes
+   * of the first version send one.
+   */
   next(part: Buffer): Reply | undefined {
     if (part.length === 0) return this.reply;
     if (this.reply !== undefined) throw new FormatError('invalid reply: unexpected data after the end');
@@ -142,7 +152,7 @@ export class ChunkedReplyReader {
   }
 }
 
-/** Decodes every element once, so that only valid replies are passed on, and keeps only the bytes. */
+/** Validates each element by decoding it once, but keeps only the encoded bytes. */
 class ElementsReader {
   private readonly decoder = new ReplyDecoder();
   private readonly chunks: Buffer[] = [];

@@ -1,38 +1,43 @@
 /**
- * Reads requests: RESP multibulk and inline, as Redis 7.2 reads them, with its error messages.
+ * The RESP request parser. It parses multibulk and inline requests as Redis 7.2 does, with the same error
+ * messages.
  *
- * Pull-based: `feed` bytes, then call `next` until it has no more. Nothing is parsed ahead of `next`, so a caller that
- * stops calling it (because a password is being checked, or too much is in flight) stops the parsing too, and a
- * change of `authenticated` or `limits` governs the very next request.
+ * The parser is pull-based: call `feed` with bytes, and then call `next` until it returns undefined. Nothing
+ * is parsed ahead. A caller that stops calling `next` (for example, while a password is being checked)
+ * therefore also stops the parsing, and a change to `authenticated` or `limits` applies to the very next
+ * request.
  *
  * Invariants:
- * - The requests and the error do not depend on how the bytes were cut into chunks.
- * - Arguments are views of the chunks or memory of their own, and stay valid whatever is fed later. A small
- *   argument may keep its whole chunk in memory: copy one that is kept for long.
- * - `next` throws nothing but ProtocolError, once; after it the parser is dead and drops what it is fed.
- * - One request holds at most `queryBufferBytesMax`.
+ * - The requests and errors do not depend on how the input is split into chunks.
+ * - Arguments either reference the chunks or have their own memory, and stay valid regardless of later input.
+ *   A small argument may keep its entire chunk in memory, so copy it before retaining it.
+ * - `next` throws only `ProtocolError`, and only once. After that, the parser discards all input.
+ * - A request holds at most `queryBufferBytesMax` bytes.
  *
- * As in Redis, the byte after a CR in a length line and the two bytes after a bulk are not looked at.
+ * As in Redis, the byte after the CR of a length line and the two bytes after a bulk string are not checked.
  */
 import { splitInline } from './inline.js';
 import { InputBuffer } from './input-buffer.js';
 import { ARGUMENT_OVERHEAD_BYTES, DEFAULT_PARSER_LIMITS, type ParserLimits } from './limits.js';
 import { parseInteger } from './number.js';
 
-/** The client's bytes follow no protocol. `message` is what follows `-ERR `. */
+/** Thrown if the client violates the protocol. `message` is the text after `-ERR `. */
 export class ProtocolError extends Error {
   override readonly name = 'ProtocolError';
 
   constructor(
     message: string,
-    /** Close without an answer: it is a browser that was tricked into sending here. */
+    /**
+     * If set, the connection is closed without a reply, because the client is a browser that was tricked into
+     * connecting.
+     */
     readonly quiet = false,
   ) {
     super(message);
   }
 }
 
-/** What is expected next. */
+/** The part of a request that the parser expects next. */
 type Stage = 'request' | 'inline' | 'count' | 'length' | 'bulk' | 'dead';
 
 const CR = 13;
@@ -43,7 +48,7 @@ const DOLLAR = 36;
 export class RequestParser {
   /** May be changed between requests. */
   limits: ParserLimits;
-  /** An unauthenticated client gets few and small arguments. */
+  /** Unauthenticated clients are limited to a few small arguments. */
   authenticated = true;
 
   private readonly inputBuffer = new InputBuffer();
@@ -57,7 +62,7 @@ export class RequestParser {
     this.limits = limits;
   }
 
-  /** The chunk must not be written to afterwards. */
+  /** Adds input. The caller must not modify the chunk afterwards. */
   feed(chunk: Buffer): void {
     if (this.stage !== 'dead') this.inputBuffer.feed(chunk);
   }
@@ -67,7 +72,10 @@ export class RequestParser {
     return this.inputBuffer.bufferedBytes;
   }
 
-  /** The next complete request, its name first and never empty; undefined when more bytes are needed. */
+  /**
+   * Returns the next complete request, which is never empty and starts with the command name, or undefined if
+   * more bytes are needed.
+   */
   next(): Buffer[] | undefined {
     for (;;) {
       switch (this.stage) {
@@ -96,7 +104,7 @@ export class RequestParser {
     }
   }
 
-  /** Frees all memory; the parser is dead. */
+  /** Frees all memory. The parser discards any further input. */
   clear(): void {
     this.stage = 'dead';
     this.argv = [];
@@ -169,7 +177,8 @@ export class RequestParser {
       this.fail('Protocol error: unauthenticated bulk length');
     }
     this.requestBytes += length + ARGUMENT_OVERHEAD_BYTES;
-    // Redis closes such a client without an answer. An error costs nothing, and saves the user an hour.
+    // Redis closes such a connection without a reply. An error message costs nothing and makes the problem
+    // much easier to diagnose.
     if (this.requestBytes > limits.queryBufferBytesMax) this.fail('Protocol error: too big request');
   }
 
@@ -196,15 +205,18 @@ export class RequestParser {
   }
 }
 
-/** An empty line has CR itself for its first character, which Redis' error line shows as a blank. */
+/**
+ * Returns the first character of a line for an error message. For an empty line that is the CR, which Redis
+ * shows as a space.
+ */
 function firstCharacter(line: Buffer): string {
   return line.length === 0 ? ' ' : line.toString('latin1', 0, 1).replace(/[\r\n]/, ' ');
 }
 
 /**
- * A page in a browser can make it POST to any port, and a body of inline commands would be obeyed (cross-protocol
- * scripting). `POST` and `Host:` come before the body, so the connection dies before it. The method GET is left
- * alone: it is a Redis command.
+ * Detects cross-protocol scripting, in which a web page makes a browser POST a body of inline commands to
+ * this port. `POST` and `Host:` precede the body, so the connection is closed before any of those commands
+ * run. `GET` is not treated as HTTP, because it is a Redis command.
  */
 function looksLikeHttp(argv: readonly Buffer[]): boolean {
   const name = argv[0];

@@ -1,31 +1,35 @@
 /**
- * Decides when answers that were ready at once are sent: together, when many clients are active.
+ * Batches the writes of synchronous replies across connections when many clients are active.
  *
- * A write to a client that sleeps wakes it, which costs the writer more than the write itself. If the answers of many connections are sent behind the
- * last request of a turn of the event loop, as in Redis, a process that waits for several of them wakes once. The answers of a few clients are sent
- * one by one, so that these work while the node does.
+ * Writing to an idle client wakes its process, which costs more than the write itself. If the replies of many
+ * connections are sent after the last request of an event loop iteration, as in Redis, a process that waits
+ * on several of them wakes only once. With few clients, each reply is sent immediately, so that the clients
+ * can work in parallel with the node.
  */
 
-/** The number of active clients is counted anew after this many answers. */
+/** Active clients are recounted after this many replies. */
 const REPLIES_PER_ROUND = 64;
-/** With fewer clients answers are sent one by one. */
+/** With fewer active clients than this, replies are sent immediately. */
 const BATCHING_CLIENTS_MIN = 8;
 
 export interface BatchedClient {
-  /** The last round in which the client was answered; 0: none. */
+  /** The last round in which the client got a reply, or 0 if it never did. */
   round: number;
   send(): void;
 }
 
 export class ReplyBatcher {
   private waiting: BatchedClient[] = [];
-  /** Answers of this round, the clients that they went to, and those of the round before. */
+  /**
+   * The number of replies in this round, of distinct clients that got them, and of distinct clients in the
+   * previous round.
+   */
   private replies = 0;
   private clients = 0;
   private previousRoundClients = 0;
   private round = 1;
 
-  /** `defer` runs a callback after the requests that have arrived. */
+  /** `defer` runs a callback after the requests that have already arrived. */
   constructor(private readonly defer: (run: () => void) => void) {}
 
   send(client: BatchedClient): void {

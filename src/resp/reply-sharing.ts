@@ -1,26 +1,32 @@
 /**
- * Lets clients that send the same read at the same time share one execution, if its reply is large (request coalescing).
+ * Request coalescing: clients that send the same read at the same time share one execution if its reply is
+ * large.
  *
- * The size of a reply is not known until it is built, and a client that has closed its socket looks like one that has only stopped sending until
- * something is written to it. Without sharing, 300 clients that ask for a hash of 5 MB cost 1.5 GB of work, even if all of them have left.
+ * The size of a reply is unknown until it is built, and a client that has closed its socket is
+ * indistinguishable from one that has only stopped sending until something is written to it. Without sharing,
+ * 300 clients that read a 5 MB hash cause 1.5 GB of work, even if all of them have disconnected.
  *
- * A few identical reads run side by side. Further ones wait for the first reply: if it is small they all run, and if it is large they share the
- * next execution. That execution starts after all of them have arrived, so each of them sees every write that was acknowledged before it.
+ * A few identical reads run concurrently, and further ones wait for the first reply. If that reply is small,
+ * they all run. If it is large, they share the next execution. That execution starts after all of them have
+ * arrived, so each one sees every write that was acknowledged before it was sent.
  */
 import type { Env, Timer } from '../runtime/env.js';
 import { estimateReplyBytes } from './encoder.js';
 import type { Reply } from './reply.js';
 
-/** As in handler.ts, which depends on this file. */
+/** Duplicates the types in resp/handler.ts, which depends on this file. */
 type Completion = Reply | { readonly kind: 'silence' } | { readonly kind: 'close' };
 type ReplyCallback = (completion: Completion) => void;
 
 const LARGE_BYTES = 262_144;
-/** Identical reads that may be under way while the size of their reply is not known. */
+/** Maximum number of identical reads in flight while the size of their reply is unknown. */
 const UNKNOWN_RUNS_MAX = 4;
 /** How long the size of a reply is remembered, if it was large or a read has waited for it. */
 const REMEMBER_MS = 1000;
-/** After a large reply, the next execution waits about as long as it takes to build one, so that more clients can join it and others get their turn. */
+/**
+ * After a large reply, the next execution is delayed by about the time that it takes to build one. This lets
+ * more clients join it, and lets other requests run.
+ */
 const DELAY_BYTES_PER_MS = 100_000;
 const DELAY_MS_MAX = 100;
 
@@ -30,7 +36,7 @@ export interface SharedRead {
   readonly respond: ReplyCallback;
 }
 
-/** The reads with one id that are under way. */
+/** The state of the identical reads that are running or waiting. */
 interface Flight {
   size: 'unknown' | 'small' | 'large';
   running: number;
@@ -46,14 +52,17 @@ export class ReplySharing {
 
   constructor(private readonly after: Env['after']) {}
 
-  /** Whether a read with this id should be passed to `wait`. Otherwise it runs now, with the answer that `track` returns. */
+  /**
+   * Returns whether a read with this id should be passed to `wait`. Otherwise it runs now, with the callback
+   * that `track` returns.
+   */
   mustWait(id: string): boolean {
     const flight = this.flights.get(id);
     if (flight === undefined || flight.size === 'small') return false;
     return flight.size === 'large' || flight.running >= UNKNOWN_RUNS_MAX;
   }
 
-  /** Counts a read as under way until the returned function is called. */
+  /** Counts a read as in flight until the returned function is called. */
   track(id: string, respond: ReplyCallback): ReplyCallback {
     const flight = this.getFlight(id);
     flight.running++;
@@ -64,7 +73,10 @@ export class ReplySharing {
     };
   }
 
-  /** Queues a read whose client has no earlier request under way. Reads with the same id must be interchangeable. */
+  /**
+   * Queues a read whose client has no earlier request in flight. Reads with the same id must be
+   * interchangeable.
+   */
   wait(id: string, read: SharedRead): void {
     const flight = this.getFlight(id);
     flight.waiting.push(read);
@@ -83,7 +95,7 @@ export class ReplySharing {
   private onReadCompleted(id: string, flight: Flight, completion: Completion): void {
     const bytes =
       completion.kind === 'close' || completion.kind === 'silence' ? 0 : estimateReplyBytes(completion);
-    // An error, such as a timeout, says nothing about the size.
+    // An error, such as a timeout, reveals nothing about the size.
     if (completion.kind !== 'error') flight.size = bytes >= LARGE_BYTES ? 'large' : 'small';
     if (flight.size === 'large' || flight.waiting.length > 0) this.rememberSize(id, flight);
     if (flight.size === 'large')

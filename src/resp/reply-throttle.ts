@@ -1,22 +1,24 @@
 /**
- * Counts what a server still has to write to all of its clients, and holds back requests that may add much to it.
+ * Admission control for requests with large replies. It tracks the reply bytes that a server has yet to write
+ * to all of its clients, and delays requests that may add much more.
  *
- * Ten clients that ask for a collection of a million elements at once would take ten times its size in memory. So while much is held,
- * further requests of that kind wait, but not for long: a client that doesn't read must not hold up the others. Requests that have
- * waited too long enter one in each turn of the event loop, because hundreds of them may have arrived together.
+ * Without it, ten clients that read a collection of a million elements at once would use ten times its size
+ * in memory. The delay is limited, so that a client that does not read cannot block the others. Requests that
+ * reach the time limit are admitted one per event loop iteration, because hundreds of them may have arrived
+ * together.
  */
 
 import type { Env } from '../runtime/env.js';
 import { invariant } from '../util/assert.js';
 
-/** Encoded bytes. As objects small elements take ten times as much. */
+/** The limit, in encoded bytes. Small elements take ten times as much memory as objects. */
 const UNSENT_BYTES_MAX = 33_554_432;
 const WAIT_MS_MAX = 1000;
 
 export class ReplyThrottle {
   private bytes = 0;
   private readonly waiting = new Set<() => void>();
-  /** The waiting requests whose time is up, oldest first. */
+  /** The waiting requests that have reached the time limit, oldest first. */
   private readonly overdue = new Set<() => void>();
   private isCoolingDown = false;
 
@@ -34,7 +36,7 @@ export class ReplyThrottle {
     if (deltaBytes < 0 && this.waiting.size > 0 && this.bytes < this.bytesMax) this.admitNext();
   }
 
-  /** True when the request may run now. False: `run` is called when it may. */
+  /** Returns true if the request may run now. Otherwise returns false, and calls `run` once it may. */
   admit(run: () => void): boolean {
     if (this.waiting.size === 0 && this.bytes < this.bytesMax) return true;
     const enter = (): void => {
@@ -56,7 +58,7 @@ export class ReplyThrottle {
     if (this.isCoolingDown || enter === undefined) return;
     this.isCoolingDown = true;
     enter();
-    // A timer without a delay could still run in this turn.
+    // A timer with no delay could still fire in this iteration.
     this.after(1, () => {
       this.isCoolingDown = false;
       this.admitOverdue();

@@ -1,39 +1,45 @@
 /**
- * Replies as plain data, in RESP3's shape. Handlers return them; the encoder turns them into the protocol that
- * the connection speaks (RESP2 has no map, set, double, boolean or null of its own: the encoder knows how
- * Redis flattens them).
+ * The data model for replies, based on the RESP3 types. Command handlers return these values, and
+ * resp/encoder.ts serializes them in the connection's protocol. RESP2 has no map, set, double, boolean or
+ * null type, so the encoder converts these as Redis does.
  */
 export type Reply =
   | { readonly kind: 'simple'; readonly text: string }
-  /** `text` is the whole line after `-`, e.g. `ERR syntax error`; `why`: of those that this program itself tells apart. */
+  /**
+   * `text` is the entire line after `-`, such as `ERR syntax error`. `reason` is set for errors that Talus
+   * itself needs to recognize.
+   */
   | { readonly kind: 'error'; readonly text: string; readonly why?: ErrorKind }
-  /** A bigint only outside the safe integers; 64-bit signed. */
+  /** A signed 64-bit integer. It is a bigint only outside the safe integer range. */
   | { readonly kind: 'integer'; readonly value: number | bigint }
   | { readonly kind: 'bulk'; readonly bytes: Buffer }
   /** A bulk string, with one character for each byte. */
   | { readonly kind: 'latin1'; readonly text: string }
-  /** `array`: RESP2 says `*-1` instead of `$-1`. */
+  /** If `array` is set, RESP2 encodes the null as `*-1` instead of `$-1`. */
   | { readonly kind: 'null'; readonly array?: true }
-  /** Bytes that are sent as they are, where they are no RESP. */
+  /** Bytes that are not RESP, and are sent unchanged. */
   | { readonly kind: 'raw'; readonly bytes: Buffer }
   | { readonly kind: 'array'; readonly items: readonly Reply[] }
   | { readonly kind: 'map'; readonly entries: readonly (readonly [Reply, Reply])[] }
-  /** Pairs in an order that counts (ZRANGE WITHSCORES): RESP3 nests the pairs, RESP2 writes them flat. */
+  /** Ordered pairs, as in ZRANGE WITHSCORES. RESP3 nests each pair in an array, and RESP2 flattens them. */
   | { readonly kind: 'pairs'; readonly entries: readonly (readonly [Reply, Reply])[] }
-  /** A map whose entries are arrays of their own in RESP2 (XREAD): the reverse of `pairs`. */
+  /** A map whose entries are nested arrays in RESP2, as in XREAD. This is the reverse of `pairs`. */
   | { readonly kind: 'keyed'; readonly entries: readonly (readonly [Reply, Reply])[] }
   | { readonly kind: 'set'; readonly items: readonly Reply[] }
-  /** A message that answers no request; also what SUBSCRIBE and the like answer. */
+  /** An out-of-band message. Also the reply type of SUBSCRIBE and related commands. */
   | { readonly kind: 'push'; readonly items: readonly Reply[] }
-  /** `text` is set when other digits are shown than the fewest that give the number. */
+  /** `text` is set if the number must be shown with digits other than its shortest representation. */
   | { readonly kind: 'double'; readonly value: number; readonly text?: string }
   | { readonly kind: 'boolean'; readonly value: boolean }
   | { readonly kind: 'verbatim'; readonly format: string; readonly bytes: Buffer }
-  /** Where Redis' modules answer something else in RESP2 than in RESP3, and not the same in other words. */
+  /** For Redis module commands whose RESP2 and RESP3 replies differ in content, not just in encoding. */
   | { readonly kind: 'either'; readonly resp2: Reply; readonly resp3: Reply };
 
 export type ErrorKind =
-  /** A script has named keys of other slots: it needs a unit over several. */
+  /**
+   * `foreignKeys` means that a script accessed keys of other slots, and has to run as a cross-slot
+   * transaction.
+   */
   'foreignKeys' | 'noScript' | 'noFunction' | 'uncertain' | 'wrongPassword';
 
 export const OK: Reply = { kind: 'simple', text: 'OK' };

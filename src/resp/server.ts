@@ -1,10 +1,11 @@
 /**
- * The listening end: sockets, plain or TLS, each with its Connection. With shared-reads.ts the only file here that knows the network.
+ * The RESP server. It accepts TCP or TLS connections and creates a `Connection` for each. This file and
+ * resp/shared-reads.ts are the only ones in resp/ that use the network.
  *
- * A client that shuts its sending side still gets its answers. A client beyond the limit gets an error and is disconnected. When
- * we close, what the client still sends is read and thrown away for a moment, because closing a socket with
- * unread bytes resets it, and a reset may overtake the last reply. Authentication, protected mode and what the
- * requests mean are left to the handler.
+ * A client that closes its sending side still gets its replies. A client beyond the connection limit gets an
+ * error and is disconnected. When the server closes a connection, it keeps reading and discarding input for a
+ * moment, because closing a socket with unread bytes sends a TCP reset, which may overtake the last reply.
+ * Authentication, protected mode and command execution are left to the handler.
  */
 import net from 'node:net';
 import tls from 'node:tls';
@@ -18,22 +19,25 @@ import { ReplyWriter } from './writer.js';
 
 export interface RespServerOptions {
   readonly host: string;
-  /** 0: any free one, see `port`. */
+  /** 0 selects any free port, which `RespServer.port` then returns. */
   readonly port: number;
   readonly maxClients: number;
   readonly limits: ConnectionLimits;
-  /** Lowers the limit on the replies that all clients together leave unread. */
+  /** Lowers the limit on the total size of the unread replies of all clients. */
   readonly unreadBytesMax?: number;
-  /** If set, only TLS is accepted. A function is called for each connection, and returns a new object once the certificate has changed. */
+  /**
+   * If set, only TLS is accepted. A function is called for each connection, and returns a new object once the
+   * certificate has changed.
+   */
   readonly tls?: tls.TlsOptions | (() => tls.TlsOptions);
   readonly env: Pick<Env, 'after' | 'defer' | 'log' | 'loopIterationMs'>;
-  /** Connection ids, unique over the listeners of a process. */
+  /** Returns a connection id that is unique across all listeners of the process. */
   readonly nextConnectionId: () => number;
   readonly writer?: ReplyWriter;
   readonly open: (connection: Connection) => RequestHandler;
 }
 
-/** Since the start; for INFO and metrics. */
+/** Totals since startup, for INFO and metrics. */
 export interface RespCounters {
   readonly connectionsAccepted: number;
   readonly connectionsRejected: number;
@@ -43,10 +47,10 @@ export interface RespCounters {
 }
 
 const BACKLOG_CONNECTIONS = 511;
-/** Redis' tcp-keepalive. */
+/** The default of Redis' `tcp-keepalive`. */
 const KEEP_ALIVE_MS = 300_000;
 const TLS_HANDSHAKE_MS = 10_000;
-/** How long a socket that this server closes is still read, so that its last reply arrives. */
+/** How long the server keeps reading from a socket that it has closed, so that the last reply arrives. */
 const LINGER_MS = 1_000;
 const MAX_CLIENTS_ERROR = '-ERR max number of clients reached\r\n';
 
@@ -62,7 +66,9 @@ export class RespServer {
   private readonly listener: net.Server;
   private readonly writer: ReplyWriter;
   private readonly scheduler: FairScheduler;
-  /** Every accepted socket, also those in a TLS handshake: they count against `maxClients`. */
+  /**
+   * All accepted sockets, including those still in a TLS handshake. All of them count toward `maxClients`.
+   */
   private readonly sockets = new Set<net.Socket>();
   private readonly openConnections = new Set<Connection>();
   private accepted = 0;
@@ -85,7 +91,7 @@ export class RespServer {
     this.listener = this.createListener();
   }
 
-  /** Rejects with one line that names the address and the reason. */
+  /** Starts listening. On failure, rejects with a one-line message that names the address and the reason. */
   listen(): Promise<void> {
     const { host, port } = this.options;
     return new Promise((resolve, reject) => {
@@ -93,7 +99,8 @@ export class RespServer {
       this.listener.once('error', failed);
       this.listener.listen({ host, port, backlog: BACKLOG_CONNECTIONS }, () => {
         this.listener.off('error', failed);
-        // Later errors are failures to accept, for want of file descriptors. Present clients are served on.
+        // Later errors are accept failures caused by a lack of file descriptors. Existing clients are still
+        // served.
         this.listener.on('error', (failure) =>
           this.options.env.log.warn('accept failed', { reason: failure.message }),
         );
@@ -102,7 +109,7 @@ export class RespServer {
     });
   }
 
-  /** The port listened on, or 0. */
+  /** The port that the server listens on, or 0 if it is not listening. */
   get port(): number {
     const address = this.listener.address();
     return address !== null && typeof address === 'object' ? address.port : 0;
@@ -122,12 +129,15 @@ export class RespServer {
     return { connectionsAccepted: this.accepted, connectionsRejected: this.rejected, ...total };
   }
 
-  /** Closes the listener; open connections stay. */
+  /** Closes the listener, but leaves existing connections open. */
   stopAccepting(): void {
     if (this.listener.listening) this.listener.close();
   }
 
-  /** Stops accepting, lets every connection answer what it took up, and cuts what is left after `drainMs`. */
+  /**
+   * Stops accepting connections and lets each one finish its requests in flight. Connections that are still
+   * open after `drainMs` are killed.
+   */
   async stop(drainMs: number): Promise<void> {
     this.stopAccepting();
     for (const connection of this.openConnections) connection.closeAfterReplies();
@@ -167,14 +177,14 @@ export class RespServer {
       certificate = current();
       listener.setSecureContext(certificate);
     });
-    // The raw socket, before any handshake.
+    // This event delivers the raw socket, before the TLS handshake.
     listener.on('connection', (socket: net.Socket) => this.admit(socket));
     listener.on('secureConnection', (socket: tls.TLSSocket) => this.serve(readAsStream(socket)));
     listener.on('tlsClientError', (_failure, socket: tls.TLSSocket) => socket.destroy());
     return listener;
   }
 
-  /** False when the socket is turned away. */
+  /** Returns false if the socket is rejected because of the connection limit. */
   private admit(socket: net.Socket): boolean {
     socket.on('error', ignore);
     if (this.sockets.size >= this.options.maxClients) {
@@ -240,8 +250,8 @@ export class RespServer {
 }
 
 /**
- * A socket as the connection sees it. It does not wait for the socket's `drain`, which comes only after more than
- * the high-water mark was unsent, while the connection's own mark may be lower.
+ * Adapts a socket to `ByteStream`. It does not use the socket's `drain` event, which fires only after the
+ * high-water mark has been exceeded, because the connection's own limit may be lower.
  */
 class SocketStream implements ByteStream {
   /** Set before the first write. */
@@ -267,7 +277,7 @@ class SocketStream implements ByteStream {
     this.socket.write(bytes, this.written);
   }
 
-  /** Uses the socket's own timer, because only that sees how far a large write has got. */
+  /** Uses the socket's own timer, because only that timer sees the progress of a large write. */
   watch(timeoutMs: number): void {
     this.socket.setTimeout(timeoutMs);
   }
@@ -289,7 +299,10 @@ class SocketStream implements ByteStream {
   }
 }
 
-/** Sends what was written and the end of the stream, and reads on until the client ends its side (then Node closes the socket). */
+/**
+ * Sends the buffered output and a FIN, and keeps reading until the client closes its side. Node.js then
+ * closes the socket.
+ */
 function closeGracefully(socket: net.Socket, env: Pick<Env, 'after'>): void {
   if (areBothSidesDone(socket)) return void socket.destroy();
   socket.end(() => {
@@ -299,7 +312,10 @@ function closeGracefully(socket: net.Socket, env: Pick<Env, 'after'>): void {
   socket.resume();
 }
 
-/** Whether both sides have ended. The kernel still delivers what it has been given. TLS has an end of its own. */
+/**
+ * Returns whether the client has closed its side and all output has been passed to the kernel, which will
+ * still deliver it. Always false for TLS, which has its own shutdown.
+ */
 function areBothSidesDone(socket: net.Socket): boolean {
   return socket.readableEnded && socket.writableLength === 0 && !(socket instanceof tls.TLSSocket);
 }
@@ -326,5 +342,5 @@ function listenError(host: string, port: number, failure: NodeJS.ErrnoException)
   );
 }
 
-/** `close` follows every socket error, and is enough. */
+/** Ignores a socket error. A `close` event follows every error, and handling that is sufficient. */
 function ignore(): void {}

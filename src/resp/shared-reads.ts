@@ -1,20 +1,22 @@
 /**
- * Reads of all plain client sockets go through one buffer.
+ * Reads all non-TLS client sockets through one shared buffer.
  *
- * For each read of an ordinary socket Node allocates 64 KiB, shrinks them into an ArrayBuffer of their own, and passes that through a stream: a
- * tenth of what a GET costs. The option `onread` avoids all of it, but `net.Server` doesn't offer it. So the accepted socket's handle moves to a
- * socket that has the option, as Node's own cluster module moves handles. `_handle` is not documented: without it the socket is read as a stream.
+ * For each read of an ordinary socket, Node.js allocates 64 KiB, shrinks it into a separate ArrayBuffer, and
+ * passes that through a stream. This accounts for a tenth of the cost of a GET. The `onread` option avoids
+ * all of it, but `net.Server` does not offer that option. The accepted socket's handle is therefore moved to
+ * a new socket that has it, in the same way that the Node.js cluster module moves handles. `_handle` is
+ * undocumented, so if it is missing, the socket is read as a stream.
  */
 import net from 'node:net';
 
 const READ_BYTES = 65_536;
-/** Its bytes are copied out before the next read of any socket. */
+/** The shared buffer. Its contents are copied out before the next read of any socket. */
 const buffer = Buffer.allocUnsafeSlow(READ_BYTES);
 
-/** A socket, and the way to its bytes. */
+/** A socket, with a function that starts reading from it. */
 export interface ReadSocket {
   readonly socket: net.Socket;
-  /** Starts reading. `received` may keep each chunk; server.ts passes it on to `Connection.received`. */
+  /** Starts reading. `received` may keep each chunk; resp/server.ts passes it on to `Connection.received`. */
   read(received: (chunk: Buffer) => void): void;
 }
 
@@ -22,7 +24,10 @@ export function readAsStream(socket: net.Socket): ReadSocket {
   return { socket, read: (received) => socket.on('data', received).resume() };
 }
 
-/** `accepted` must not have begun to read (`pauseOnConnect`), and is not used afterwards. */
+/**
+ * Moves a socket to the shared buffer. `accepted` must not have started reading (`pauseOnConnect`), and must
+ * not be used afterwards.
+ */
 export function readShared(accepted: net.Socket & { _handle?: unknown }): ReadSocket {
   const handle = accepted._handle;
   if (!handle) return readAsStream(accepted);

@@ -1,23 +1,28 @@
 /**
- * How much a client may leave unread before no more of its requests are taken up.
+ * Decides how many reply bytes a client may leave unread before the server stops dispatching its requests.
  *
- * A client that reads may leave little: the back-pressure costs it nothing. But most libraries write a whole pipeline before they read the
- * first reply. Such a client takes nothing, however long the server waits. So each time that it has taken nothing for a moment it is
- * allowed more, up to the bound at which Redis, too, would cut it off, and as long as all such clients together don't have too much. A client that
- * can't get more and still takes nothing is cut off.
+ * A client that reads continuously gets a small allowance, because throttling does not slow it down. However,
+ * most client libraries write an entire pipeline before they read the first reply, and such a client reads
+ * nothing no matter how long the server waits. Its allowance is therefore raised each time that it has read
+ * nothing for a moment. The allowance can grow up to the limit at which Redis would also disconnect the
+ * client, subject to a budget that all clients share. A client whose allowance cannot grow and that still
+ * reads nothing is disconnected.
  */
 import { invariant } from '../util/assert.js';
 import type { ConnectionLimits } from './limits.js';
 
-/** Longer than a busy reader pauses. A client that writes first waits this long a few times. */
+/**
+ * Longer than the pauses of a busy reader. A client that writes its pipeline first waits this long a few
+ * times.
+ */
 const STALL_TIMEOUT_MS = 50;
 const GROWTH_FACTOR = 4;
-/** How long a client that can't get more may take nothing. */
+/** How long a client may read nothing once its allowance cannot grow. */
 const FINAL_STALL_TIMEOUT_MS = 5_000;
-/** Two clients at their usual bound. */
+/** Enough for two clients at the default limit. */
 const GRANTED_BYTES_MAX = 536_870_912;
 
-/** What all clients of a server together are allowed beyond the little that each of them has. */
+/** The server-wide budget for unread bytes beyond each client's base allowance. */
 export class UnreadBudget {
   private granted = 0;
 
@@ -59,18 +64,23 @@ export class UnreadAllowance {
     return this.allowed;
   }
 
-  /** Whether another request may be taken up beside what is unread. `expectedBytes`: what it and those in flight may bring. */
+  /**
+   * Returns whether another request may be dispatched. `expectedBytes` is the expected reply size of that
+   * request and of those in flight.
+   */
   admits(unreadBytes: number, expectedBytes: number): boolean {
     if (unreadBytes <= this.limits.replyBytesSoft) return true;
     return unreadBytes + expectedBytes <= this.allowed;
   }
 
-  /** How long the client may take nothing before `grow` is called. */
+  /** How long the client may read nothing before `grow` is called. */
   get stallTimeoutMs(): number {
     return this.isFinalWait ? FINAL_STALL_TIMEOUT_MS : STALL_TIMEOUT_MS;
   }
 
-  /** Allows the client more. False when it has waited in vain. */
+  /**
+   * Tries to raise the allowance. Returns false if it cannot grow and the final timeout has already expired.
+   */
   grow(): boolean {
     const next = Math.max(this.allowed, Math.min(this.allowed * GROWTH_FACTOR, this.limits.replyBytesMax));
     const more = next - this.allowed;
@@ -84,7 +94,7 @@ export class UnreadAllowance {
     return mayWait;
   }
 
-  /** Called when the client has read everything, or is gone. */
+  /** Called when the client has read everything or has disconnected. */
   reset(): void {
     this.budget.release(this.allowed - this.limits.replyBytesSoft);
     this.allowed = this.limits.replyBytesSoft;

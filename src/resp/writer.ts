@@ -1,21 +1,22 @@
 /**
- * Collects encoded replies in one growing slab, from which each finished batch is cut off.
+ * The output buffer for encoded replies. It appends to a growing slab, and returns each finished batch as a
+ * slice of that slab.
  *
- * A batch belongs to the caller that took it (a socket may still be sending it), so the slab's used part is never
- * written again; what is left of the slab serves the next batches. One writer may serve every connection of a
- * process, as long as each takes its batch before another begins one.
+ * A batch belongs to the caller that took it, and a socket may still be sending it, so the used part of a
+ * slab is never overwritten. The rest of the slab serves later batches. One writer may be shared by all
+ * connections of a process, provided that each takes its batch before another starts writing.
  */
 const SLAB_BYTES = 65_536;
-/** Shorter copies are faster in a loop than by a call into the runtime. */
+/** Up to this size, copying in a loop is faster than calling into the runtime. */
 const SHORT_COPY_BYTES = 16;
 const SHORT_TEXT_LENGTH = 64;
 const CR = 13;
 const LF = 10;
 const ZERO = 48;
-/** Numbers below this are written digit by digit, without a string. */
+/** Numbers up to this value are written digit by digit, without creating a string. */
 const SMALL_NUMBER_MAX = 999_999_999;
 
-/** What the encoder writes to. */
+/** The output interface of the encoder. */
 export type ReplySink = Pick<ReplyWriter, 'byte' | 'crlf' | 'header' | 'latin1' | 'raw' | 'text'>;
 
 export class ReplyWriter {
@@ -34,7 +35,7 @@ export class ReplyWriter {
     return this.end - this.start;
   }
 
-  /** Cuts off and returns the batch. */
+  /** Returns the current batch and starts a new one. */
   take(): Buffer {
     const batch = this.slab.subarray(this.start, this.end);
     this.start = this.end;
@@ -52,7 +53,7 @@ export class ReplyWriter {
     this.slab[this.end++] = LF;
   }
 
-  /** `<marker><count>\r\n`; `count` is a safe integer. */
+  /** Writes `<marker><count>\r\n`. `count` must be a safe integer. */
   header(marker: number, count: number): void {
     this.reserve(32);
     this.slab[this.end++] = marker;
@@ -62,7 +63,7 @@ export class ReplyWriter {
     this.slab[this.end++] = LF;
   }
 
-  /** UTF-8. */
+  /** Writes text as UTF-8. */
   text(text: string): void {
     const { length } = text;
     this.reserve(length * 3 + 2);
@@ -70,7 +71,7 @@ export class ReplyWriter {
     this.end += this.slab.write(text, this.end);
   }
 
-  /** One byte for each character. */
+  /** Writes text with one byte per character. */
   latin1(text: string): void {
     const { length } = text;
     this.reserve(length + 2);
@@ -92,7 +93,7 @@ export class ReplyWriter {
     this.end += length;
   }
 
-  /** False, with nothing written, when a character is not ASCII. */
+  /** Writes ASCII text. Returns false, without advancing, if a character is not ASCII. */
   private asciiText(text: string): boolean {
     const { slab, end } = this;
     for (let at = 0; at < text.length; at++) {
@@ -120,7 +121,7 @@ export class ReplyWriter {
     if (this.end + count > this.slab.length) this.grow(count);
   }
 
-  /** Moves the unfinished batch to a fresh slab: the old one may still be being sent. */
+  /** Moves the unfinished batch to a new slab, because the old slab may still be in use by a socket. */
   private grow(count: number): void {
     const pending = this.end - this.start;
     const needed = pending + count;

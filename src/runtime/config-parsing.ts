@@ -1,17 +1,21 @@
 /**
- * Text files, paths, sizes and addresses as people write them: read as meant where that is certain, refused by name where it is not.
+ * Lenient parsing of hand-written configuration: text files, paths, sizes and addresses. Input is accepted if
+ * its meaning is unambiguous, and is otherwise rejected with a specific error.
  *
- * Editors and shells on Windows put a byte-order mark before a text, or save it as UTF-16; a shell fills in `~` and `$HOME`, and nobody
- * does so in a file or in `--key=~/folder`.
+ * Editors and shells on Windows add a byte order mark, or save text as UTF-16. A shell expands `~` and
+ * `$HOME`, but nothing expands them in a file or in `--key=~/directory`.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 
-/** What a decoder puts where bytes are no text. */
+/** The character that a decoder substitutes for invalid bytes. */
 const REPLACEMENT_CHARACTER = '\uFFFD';
 
-/** Bytes that are no text are told by `isValidText` where they matter: a comment may hold any. */
+/**
+ * Decodes UTF-8 or UTF-16 text. Invalid bytes are tolerated because they may be in a comment. Use
+ * `isValidText` to check the values that matter.
+ */
 export function decodeText(bytes: Buffer): string {
   return new TextDecoder(detectEncoding(bytes)).decode(bytes);
 }
@@ -19,28 +23,35 @@ export function decodeText(bytes: Buffer): string {
 function detectEncoding(bytes: Buffer): string {
   if (bytes[0] === 0xff && bytes[1] === 0xfe) return 'utf-16le';
   if (bytes[0] === 0xfe && bytes[1] === 0xff) return 'utf-16be';
-  // Without a mark only UTF-16 has zeros in a text: in the higher byte of each letter.
+  // Without a byte order mark, only UTF-16 text contains zero bytes, as the high byte of each ASCII
+  // character.
   const zero = bytes.indexOf(0);
   if (zero < 0 || bytes.length % 2 !== 0) return 'utf-8';
   return zero % 2 === 1 ? 'utf-16le' : 'utf-16be';
 }
 
-/** As OpenSSL wants a certificate or a key. */
+/** Reads a PEM certificate or key, and converts it to the UTF-8 that OpenSSL expects. */
 export function readPemFile(path: string): Buffer {
   return Buffer.from(decodeText(readFileSync(path)));
 }
 
-/** False: it was saved in another encoding than UTF-8, and some of it is lost. */
+/**
+ * Returns false if the value contains characters that could not be decoded, which means that the file was
+ * saved in an unsupported encoding.
+ */
 export function isValidText(value: unknown): boolean {
   return !JSON.stringify(value).includes(REPLACEMENT_CHARACTER);
 }
 
-/** A secret that has a file to itself: all of it up to the end of its line. Blanks may belong to it. */
+/**
+ * Reads a secret from a file, without the trailing line break. Other whitespace may be part of the secret,
+ * and is preserved.
+ */
 export function readSecretFile(path: string): string {
   return decodeSecret(readFileSync(path), path);
 }
 
-/** `from` is for the message. */
+/** Decodes a secret. `from` names its source in the error message. */
 export function decodeSecret(bytes: Buffer, from: string): string {
   const text = decodeText(bytes);
   if (!isValidText(text) || text.includes('\0'))
@@ -56,21 +67,31 @@ const SIZE_UNITS: Readonly<Record<string, number>> = {
   ...{ kib: 2 ** 10, mib: 2 ** 20, gib: 2 ** 30, tib: 2 ** 40 },
 };
 
-/** In bytes: `64mb` as in redis.conf, `64Mi` as in Kubernetes, `64 MiB`. undefined: it is no size. */
+/**
+ * Parses a size such as `64mb` (as in redis.conf), `64Mi` (as in Kubernetes) or `64 MiB` into bytes. Returns
+ * undefined if the text is not a size.
+ */
 export function parseSize(text: string): number | undefined {
   const [, digits, unit = ''] = /^(\d{1,15}(?:\.\d{1,6})?)\s*([a-z]*)$/i.exec(text.trim()) ?? [];
   const factor = SIZE_UNITS[unit.toLowerCase()];
   return digits === undefined || factor === undefined ? undefined : Number(digits) * factor;
 }
 
-/** As YAML wants it: lines that end as on old Macs are one long line to it, and blanks copied from a web page are no blanks. */
+/**
+ * Normalizes whitespace for the YAML parser, which recognizes neither classic Mac line endings nor the
+ * non-breaking spaces that are copied from web pages.
+ */
 export function normalizeWhitespace(text: string): string {
   return text.replace(/\r(?!\n)/g, '\n').replaceAll('\u00a0', ' ');
 }
 
-/** With the home folder filled in. Throws when another variable, or somebody else's home folder, is left to be. */
+/**
+ * Expands a leading `~` or `$HOME`. Throws if the path contains any other variable or refers to another
+ * user's home directory.
+ */
 export function expandPath(path: string): string {
-  // It may be a name, and one that an earlier version took for that has data in it.
+  // Use the path literally if it exists. An older version that did not expand paths may have stored data
+  // there.
   if (!/^~|\$[\w({]/.test(path) || existsSync(path)) return path;
   const homePrefix = /^(?:~|\$HOME|\$\{HOME\})(?=\/|$)/.exec(path);
   const expanded = homePrefix === null ? path : join(homedir(), path.slice(homePrefix[0].length));
@@ -79,8 +100,11 @@ export function expandPath(path: string): string {
   return expanded;
 }
 
-/** `host:port`, IPv6 in brackets: no scheme, no path, and no port that is left to be guessed. */
+/**
+ * Matches `host:port`, with IPv6 addresses in brackets. The port is required, and a scheme or path is not
+ * allowed.
+ */
 export const ADDRESS_PATTERN = /^([^\s:/@[\]]+|\[[\da-fA-F:.]+(%\w+)?\]):\d{1,5}$/;
 
-/** A name or an address, without a port. */
+/** Matches a host name or IP address without a port. */
 export const HOST_PATTERN = /^([^\s:/@[\]]+|\[?[\da-fA-F]*:[\da-fA-F:.]*:[\da-fA-F:.]*(%\w+)?\]?)$/;

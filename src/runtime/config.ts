@@ -1,17 +1,19 @@
 /**
- * Settings of a process: one YAML file, and for every key of it a flag and an environment variable.
+ * Configuration loading for all Talus processes. Every setting can come from a YAML file, a command-line flag
+ * or an environment variable. For example, the schema key `bootstrapNodes` is `bootstrap-nodes` in YAML,
+ * `--bootstrap-nodes` as a flag, and `TALUS_BOOTSTRAP_NODES` in the environment.
  *
- *   schema key `bootstrapNodes`  =  YAML `bootstrap-nodes`  =  `--bootstrap-nodes`  =  `TALUS_BOOTSTRAP_NODES`
+ * The order of precedence is flag, environment, file, default. Every error names the key, the source of the
+ * value, the value, and what was expected. An unknown key is rejected, with a suggestion of the closest known
+ * key.
  *
- * A flag beats the environment, that beats the file, that beats the default. Every complaint names the key, where the value
- * came from, the value, and what was expected; a key that is not known is refused with the nearest one that is.
+ * A key marked with `.meta({ secret: true })` cannot be set by a flag or in the YAML file, where other users
+ * might read it. It comes from its environment variable, or from a separate file that the ordinary setting
+ * `<key>-file` points to. If the schema also has a `<key>File` key, that key receives the path of the file.
  *
- * A key with `.meta({ secret: true })` is never a flag and never in the YAML file, where others may read it: it comes from
- * its environment variable, or from a file of its own that `<key>-file` names (a key, flag and variable like any other). A schema
- * that has `<key>File`, too, is told there which file it was.
- *
- * Keys that end in `dir` or `file` are paths. Kubernetes sets `TALUS_PORT=tcp://10.0.0.7:9221` in every pod beside a Service that is
- * called talus: such a value is nobody's setting, and is passed over with a note.
+ * Keys that end in `dir` or `file` are paths. If Kubernetes has a Service named `talus`, it sets variables
+ * such as `TALUS_PORT=tcp://10.0.0.7:9221` in every pod. Such values are not meant as settings, and are
+ * ignored with a warning.
  */
 import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
@@ -26,24 +28,24 @@ import {
   readSecretFile,
 } from './config-parsing.js';
 
-/** An error of one line for the person who wrote the setting. */
+/** A configuration error, with a one-line message for the operator. */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError';
 }
 
 export interface ConfigSources {
-  /** Path of the YAML file. */
+  /** The path of the YAML file. */
   readonly file?: string | undefined;
-  /** What the file will hold that isn't written yet. */
+  /** The contents to use instead of reading the file, for a file that has not been written yet. */
   readonly text?: string;
-  /** Flags by schema key, as commander gives them; undefined means not given. */
+  /** The flags by schema key, as parsed by commander. Undefined means that the flag was not given. */
   readonly flags?: Readonly<Record<string, unknown>>;
   readonly env?: Readonly<Record<string, string | undefined>>;
-  /** Told what was passed over: one line for the log. */
+  /** Called with a one-line warning for the log, for example when a value is ignored. */
   readonly note?: (line: string) => void;
 }
 
-/** What JSON Schema says of a key: enough to read text, to complain and to describe. */
+/** The JSON Schema of a key, which is used to parse values and to generate error messages and help text. */
 interface KeyInfo {
   readonly type?: string;
   readonly enum?: readonly string[];
@@ -55,18 +57,21 @@ interface KeyInfo {
   readonly unit?: 'bytes';
 }
 
-/** The text of each value, by the file's own name of its key, and where it stands. */
+/** The values in the YAML file with their locations, keyed by the name used in the file. */
 type FileValues = ReadonlyMap<string, RawValue>;
 
 interface RawValue {
   readonly value: unknown;
-  /** Where it came from, for messages. */
+  /** The source of the value, for error messages. */
   readonly from: string;
-  /** The file that a secret was read from. */
+  /** The file from which a secret was read. */
   readonly secretFile?: string;
 }
 
-/** Schemas whose numeric defaults may be too large for this machine. `upperBounds` gets the values that were given, and returns bounds by key. */
+/**
+ * A registry of schemas whose numeric defaults may be too large for this machine. `upperBounds` receives the
+ * explicitly set values, and returns an upper limit for each affected default.
+ */
 export const boundedDefaults = z.registry<{
   upperBounds(given: Readonly<Record<string, unknown>>): Readonly<Record<string, number>>;
 }>();
@@ -97,13 +102,14 @@ export function loadConfig<Schema extends z.ZodObject>(
   );
 }
 
-/** Adds `--config` and one option for each key of the schema. */
+/** Adds `--config` and one option for each key of the schema to the command. */
 export function addConfigOptions(command: Command, schema: z.ZodObject): Command {
   command.option('--config <file>', 'YAML file with the settings below');
   for (const key of settableKeys(schema)) {
     const info = keyInfo(schema, key);
     const name = info.secret ? `${toKebabCase(key)}-file` : toKebabCase(key);
-    // A boolean may stand alone; text is checked by loadConfig, with the other sources.
+    // A boolean flag may omit its value. `loadConfig` validates the text later, together with the other
+    // sources.
     const placeholder = info.type === 'boolean' ? '[true|false]' : `<${helpPlaceholder(key, info)}>`;
     const flag = `--${name} ${placeholder}`;
     if (info.type === 'array') command.option(flag, describe(info), collectListOption);
@@ -112,17 +118,22 @@ export function addConfigOptions(command: Command, schema: z.ZodObject): Command
   return command;
 }
 
-/** Reads an option that is a list. Its items may also be given one at a time: `--pm a:9300 --pm b:9300`. */
+/**
+ * Parses a list option. The items may also be given by repeating the flag, as in `--pm a:9300 --pm b:9300`.
+ */
 export function collectListOption(text: string, before: readonly string[] = []): readonly string[] {
   return [...before, ...splitList(text)];
 }
 
-/** Neither addresses nor names hold blanks. */
+/** Splits a list on commas and whitespace. Addresses and names never contain whitespace. */
 function splitList(text: string): readonly string[] {
   return text.split(/[\s,]+/).filter((item) => item !== '');
 }
 
-/** What can be set. A secret's file is the secret's own way to be set, also where the schema wants to know which file it was. */
+/**
+ * Returns the keys that can be set directly. A `<key>File` key is excluded, because it is set as part of its
+ * secret.
+ */
 function settableKeys(schema: z.ZodObject): readonly string[] {
   const keys = Object.keys(schema.shape);
   return keys.filter((key) => !(key.endsWith('File') && keys.includes(key.slice(0, -'File'.length))));
@@ -145,7 +156,10 @@ function readConfigFile(schema: z.ZodObject, sources: ConfigSources): FileValues
   return fileValues;
 }
 
-/** All values are texts, as those of flags: YAML would make 1.1 of a zone that is called 1.10. */
+/**
+ * Parses the YAML file. All scalars are read as strings, like flag values, because YAML would otherwise turn
+ * a zone named 1.10 into the number 1.1.
+ */
 function parseYaml(path: string, text: string): FileValues {
   const lineCounter = new LineCounter();
   const document = parseDocument(text, { schema: 'failsafe', customTags: ['null'], lineCounter });
@@ -189,7 +203,7 @@ function findPlainValue(
   info: KeyInfo = {},
 ): RawValue | undefined {
   const flag = sources.flags?.[key];
-  // A list goes on as it was typed, which is how messages show it.
+  // Pass a list on as comma-separated text, which is how error messages display it.
   if (flag !== undefined)
     return { value: Array.isArray(flag) ? flag.join(',') : flag, from: `--${toKebabCase(key)}` };
   const name = environmentName(key);
@@ -207,13 +221,13 @@ function findSecretValue(key: string, sources: ConfigSources, file: FileValues):
   const path = findPlainValue(`${key}File`, sources, file);
   const inEnvironment = sources.env?.[variable];
   const flagWins = path?.from.startsWith('--') ?? false;
-  // A file of variables may have come from Windows.
+  // An environment file may have Windows line endings.
   if (inEnvironment !== undefined && !flagWins)
     return { value: inEnvironment.replace(/\r$/, ''), from: variable };
   if (path === undefined) return undefined;
   const secretFile = parsePath(`${key}File`, path);
   const secret = withReadError(secretFile, () => readSecretFile(secretFile));
-  // No token holds blanks, and a password may.
+  // Tokens never contain whitespace, but passwords may.
   if (key.endsWith('Token')) return { value: secret.trim(), from: secretFile, secretFile };
   if (secret !== secret.trim())
     sources.note?.(
@@ -222,7 +236,7 @@ function findSecretValue(key: string, sources: ConfigSources, file: FileValues):
   return { value: secret, from: secretFile, secretFile };
 }
 
-/** With what a shell would have filled in; refused like any wrong value when there is more. */
+/** Expands `~` and `$HOME` in a path. Throws a `ConfigError` if the path contains any other variable. */
 function parsePath(key: string, { value, from }: RawValue): string {
   try {
     return expandPath(String(value));
@@ -239,7 +253,7 @@ function parseAndValidate(schema: z.ZodObject, key: string, info: KeyInfo, given
   const parsed = field.safeParse(value);
   if (parsed.success && isValidText(given.value)) return value;
   const displayValue = info.secret ? 'the value' : JSON.stringify(given.value);
-  // In a list a single item is wrong, and only its own rule can say why.
+  // In a list, the problem is with a single item, and only the schema's own message can explain it.
   const rule = Array.isArray(value) ? undefined : describeExpected(info);
   const isMissing = given.value === null || given.value === '';
   const violated = parsed.success ? 'valid UTF-8 text' : (rule ?? parsed.error.issues[0]!.message);
@@ -249,7 +263,10 @@ function parseAndValidate(schema: z.ZodObject, key: string, info: KeyInfo, given
   );
 }
 
-/** Read as the schema's type when it looks like it, and left to be refused when not. */
+/**
+ * Converts text to the schema's type if possible. Otherwise returns the text unchanged, so that validation
+ * rejects it.
+ */
 function coerceText(key: string, given: RawValue, info: KeyInfo): unknown {
   if (info.secret) return given.value;
   const text = String(given.value).trim();
@@ -270,7 +287,10 @@ function keyInfo(schema: z.ZodObject, key: string): KeyInfo {
   return z.toJSONSchema(schema.shape[key] as z.ZodType, { io: 'input', unrepresentable: 'any' }) as KeyInfo;
 }
 
-/** Undefined when only the schema's own message can tell. */
+/**
+ * Describes the values that a key accepts. Returns undefined if only the schema's own error message can
+ * describe them.
+ */
 function describeExpected(info: KeyInfo): string | undefined {
   if (info.enum) return `one of ${info.enum.join(', ')}`;
   if (info.type === 'boolean') return 'true or false';
@@ -320,7 +340,10 @@ function firstLine(error: unknown): string {
   return (error instanceof Error ? error.message : String(error)).split('\n')[0]!;
 }
 
-/** Levenshtein's: insertions, deletions and replacements that turn one into the other. */
+/**
+ * Returns the Levenshtein distance: the number of insertions, deletions and substitutions that turn one
+ * string into the other.
+ */
 function editDistance(from: string, to: string): number {
   let row = Array.from({ length: to.length + 1 }, (_, index) => index);
   for (let i = 1; i <= from.length; i++) {

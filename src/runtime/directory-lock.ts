@@ -1,18 +1,24 @@
 /**
- * One process a data folder: who works in it listens on a socket that is named after the folder, by its device and inode.
+ * An exclusive lock on a data directory, so that only one process uses it at a time. The holder listens on a
+ * socket whose name is derived from the directory's device and inode numbers.
  *
- * The kernel lets one process have such a name, and takes it back however that process ends. A pid in a file can't tell as much: numbers are
- * used again, in containers the same few at every start, and a thread has one, too.
+ * The kernel allows only one process to bind that name, and releases it however the process exits. A pid file
+ * cannot provide this guarantee: pids are reused, a container gets the same few pids at every start, and
+ * threads use ids from the same range.
  *
- * The names are Linux' (abstract sockets: no file that would be left behind), and one for each network namespace. Elsewhere, and between
- * containers that share a volume, it is LevelDB's own lock (storage/engine/level-lock.ts) that keeps the second one out.
+ * The socket is a Linux abstract socket, which leaves no file behind and is scoped to one network namespace.
+ * On other platforms, and between containers that share a volume, LevelDB's own lock
+ * (`storage/engine/level-lock.ts`) keeps out a second process.
  */
 import { readFileSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 
-/** Answers how to give it back. Rejects with one line when a live process has it. */
+/**
+ * Locks the directory, and returns a function that releases the lock. Rejects with a one-line error if a
+ * running process holds the lock.
+ */
 export async function lockDirectory(directory: string): Promise<() => Promise<void>> {
   if (process.platform !== 'linux') return async () => {};
   const { dev, ino } = await stat(directory, { bigint: true });
@@ -22,13 +28,16 @@ export async function lockDirectory(directory: string): Promise<() => Promise<vo
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'EADDRINUSE')
       throw new Error(`data-dir ${directory} is in use by ${describeHolder(directory)}`);
-    // A sandbox without such sockets has LevelDB's lock.
+    // In a sandbox without abstract sockets, rely on LevelDB's lock.
     return async () => {};
   }
   return () => new Promise((resolve) => server.close(() => resolve()));
 }
 
-/** For those who want to write nothing before they know. A folder that isn't there is nobody's. */
+/**
+ * Rejects if a running process holds the lock, without writing anything. A directory that does not exist is
+ * not locked.
+ */
 export async function rejectIfDirectoryLocked(directory: string): Promise<void> {
   const exists = await stat(directory).then(
     (stats) => stats.isDirectory(),

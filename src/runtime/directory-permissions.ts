@@ -1,8 +1,9 @@
 /**
- * A data folder holds what users store, and the hashes of their passwords: only its owner may read it.
+ * Restricts a data directory to its owner, because it contains user data and password hashes.
  *
- * Earlier versions left folders open to everybody. They are closed at the next start: the files that Talus made, and the folder itself where
- * nothing else is in it. A folder that is shared with others, such as `/srv`, stays as it is.
+ * Older versions left these directories world-readable. At startup, Talus restricts the files that it
+ * created, and also the directory itself if it contains nothing else. A directory that is shared with other
+ * programs, such as `/srv`, keeps its permissions.
  */
 import { chmod, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -12,9 +13,9 @@ const GROUP_AND_OTHER_BITS = 0o077;
 const TALUS_FILE_NAMES =
   /^(pid|log|metadata|binlog|engine[-.\w]*|(identity|boot|topology|registration|damage|binlog-bounds)\.json|(node|pm)\.yaml)$/;
 
-/** What this process creates from now on is its user's alone. */
+/** Sets the umask so that only the owner can access files that this process creates from now on. */
 export function setPrivateUmask(): void {
-  // A thread may not choose that for the process.
+  // A worker thread is not allowed to change the process's umask.
   if (isMainThread) process.umask(GROUP_AND_OTHER_BITS);
 }
 
@@ -27,6 +28,6 @@ export async function restrictToOwner(directory: string): Promise<void> {
 
 async function removeGroupAndOtherAccess(path: string): Promise<void> {
   const { mode } = await stat(path);
-  // Another user's, such as a volume's root: its rights are not ours to change.
+  // Ignore failures, because the path may belong to another user, like the root of a volume.
   if ((mode & GROUP_AND_OTHER_BITS) !== 0) await chmod(path, mode & 0o7700).catch(() => {});
 }

@@ -1,37 +1,52 @@
 /**
- * The clock, the dice and the timers: the first of the five seams.
+ * `Env`, the injected interface to clocks, timers, randomness and logging. It makes deterministic simulation
+ * possible.
  *
- * Nothing below `src/` outside `system-env.ts` may ask the world for the time, for randomness or for a
- * wake-up; it asks the Env it was handed. The simulator hands in virtual time and seeded dice.
+ * Apart from `runtime/system-env.ts`, code in `src/` must not read the system clock, draw random numbers or
+ * set timers directly. It uses the `Env` that it was given, so that the simulator can substitute virtual time
+ * and a seeded random generator.
  */
 import type { Random } from './random.js';
 
 export interface Timer {
-  /** Idempotent. After it, the callback never runs. */
+  /** Cancels the timer, after which the callback never runs. This is idempotent. */
   cancel(): void;
 }
 
 export interface Env {
-  /** Milliseconds, fractional, never backwards, origin arbitrary; counts the machine's sleep. Leases and time-outs use this only. */
+  /**
+   * Returns monotonic time in fractional milliseconds from an arbitrary origin, including time during which
+   * the machine was suspended. Leases and timeouts must use only this clock.
+   */
   monotonicMs(): number;
   /**
-   * `monotonicMs` as it was last read in this turn of the event loop, or as it is now: a clock may cost as much as a small read does else.
-   * For when something began; never for what must still hold, like a lease.
+   * Returns the last value of `monotonicMs` that was read in this event loop iteration, or else the current
+   * value. Reading the clock can cost as much as the rest of a small read request. Use this to record when
+   * something started, never to check that something such as a lease is still valid.
    */
   cachedMonotonicMs(): number;
-  /** Milliseconds since the epoch, fractional; may jump. For dates: stamps, expiries of keys and certificates, deadlines of gRPC calls. */
+  /**
+   * Returns Unix time in fractional milliseconds, which may jump. Use it for absolute times: log entry
+   * timestamps, key and certificate expiry, and gRPC deadlines.
+   */
   wallMs(): number;
-  /** Runs once, not before `delayMs` from now. */
+  /** Runs the callback once, no earlier than `delayMs` from now. */
   after(delayMs: number, run: () => void): Timer;
-  /** Runs after what is already queued in this turn of the event loop: the place to batch what came together. */
+  /**
+   * Runs the callback after the work that is already queued in this event loop iteration. Use it to batch
+   * requests that arrived together.
+   */
   defer(run: () => void): void;
-  /** How long the event loop has been in its present turn, from when this was first asked in it. */
+  /**
+   * Returns the time spent in the current event loop iteration, measured from the first call of this method
+   * in the iteration.
+   */
   loopIterationMs(): number;
   readonly random: Random;
   readonly log: Log;
 }
 
-/** Structured log. `fields` are plain data; never secrets or values of keys. */
+/** A structured logger. `fields` must be plain data, and must never contain secrets or stored values. */
 export interface Log {
   debug(message: string, fields?: object): void;
   info(message: string, fields?: object): void;
@@ -47,8 +62,9 @@ export const silentLog: Log = {
 };
 
 /**
- * What one turn of the event loop may take, all its users together. Who finds it used up goes on in the next turn, so that
- * heartbeats, votes and other clients' requests have theirs in between.
+ * The time budget of one event loop iteration, shared by all components. A component that finds the budget
+ * spent continues in the next iteration, so that heartbeats, votes and other clients' requests can run in
+ * between.
  */
 export const LOOP_BUDGET_MS = 5;
 
@@ -56,19 +72,21 @@ export function isLoopBudgetSpent(env: Pick<Env, 'loopIterationMs'>): boolean {
   return env.loopIterationMs() >= LOOP_BUDGET_MS;
 }
 
-/** Resolves when the event loop has had its turn. */
+/** Yields to the event loop, and resolves after the work that is already queued has run. */
 export function yieldToEventLoop(env: Pick<Env, 'defer'>): Promise<void> {
   return new Promise((resolve) => env.defer(resolve));
 }
 
-/** Resolves after so long. */
+/** Resolves after `delayMs`. */
 export function pause(env: Pick<Env, 'after'>, delayMs: number): Promise<void> {
   return new Promise((resolve) => {
     env.after(delayMs, resolve);
   });
 }
 
-/** Runs `run` every so often until it is cancelled, the first time after one interval. */
+/**
+ * Calls `run` at the given interval until the timer is canceled. The first call happens after one interval.
+ */
 export function every(env: Pick<Env, 'after'>, intervalMs: number, run: () => void): Timer {
   const tick = (): void => {
     timer = env.after(intervalMs, tick);

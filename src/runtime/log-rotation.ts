@@ -1,20 +1,29 @@
-/** Limits the size of a process's log: a full file is renamed to `<name>.1`, replacing the previous one. */
+/**
+ * Size-based rotation of a process's log file. A full file is renamed to `<name>.1`, replacing the previous
+ * one.
+ */
 import { renameSync, statSync } from 'node:fs';
 import type { destination } from 'pino';
 
 const LOG_BYTES_MAX = 64 * 1024 * 1024;
-/** Lines that cannot be written, for example on a full disk, are kept in memory up to this size. Further lines are dropped. */
+/**
+ * Lines that cannot be written, for example on a full disk, are kept in memory up to this size. Further lines
+ * are dropped.
+ */
 export const LOG_BUFFER_BYTES_MAX = 4 * 1024 * 1024;
-/** The file's size is checked this many times while it fills. It is not counted, because another program may rotate the file too. */
+/**
+ * The file's size is checked this many times while it fills. Counting the written bytes is not enough,
+ * because another program may also rotate the file.
+ */
 const SIZE_CHECKS_PER_FILE = 64;
 
-/** `path` is undefined if the log does not go to a file. */
+/** Sets up rotation for a log stream. `path` is undefined if the log does not go to a file. */
 export function limitLog(
   stream: ReturnType<typeof destination>,
   path: string | undefined,
   bytesMax = LOG_BYTES_MAX,
 ): void {
-  // A full buffer is not written by the next line, which is dropped before that.
+  // Once the buffer is full, new lines are dropped without triggering a write, so flush explicitly.
   stream.on('drop', () => ignoringErrors(() => stream.flushSync()));
   if (path === undefined) return;
   const rotateIfFull = (): void => {
@@ -27,7 +36,7 @@ export function limitLog(
     uncheckedBytes += bytes;
     if (uncheckedBytes < bytesMax / SIZE_CHECKS_PER_FILE) return;
     uncheckedBytes = 0;
-    // The stream is still in the middle of its write.
+    // Defer the rotation, because the stream is still in the middle of its write.
     queueMicrotask(() => ignoringErrors(rotateIfFull));
   });
 }

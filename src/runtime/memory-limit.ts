@@ -1,11 +1,11 @@
-/** How much memory this process may use. */
+/** The limits on the memory that this process may use. */
 import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 
 export interface MemoryLimits {
   /** The limit of the container or service (its cgroup), or the machine's memory if that is smaller. */
   readonly totalBytes: number;
-  /** V8 ends the process when its heap reaches this size. */
+  /** V8 terminates the process when its heap reaches this size. */
   readonly heapBytes: number;
 }
 

@@ -1,8 +1,9 @@
 /**
- * What every Talus process does around its work: its folder, its pid file, its log, its way to stop. The pid file is for people and
- * scripts; who holds the folder is told by its lock (directory-lock.ts).
+ * The setup that all Talus server processes share: the data directory, the pid file, the log, and signal
+ * handling. The pid file is only for operators and scripts. Ownership of the directory is determined by its
+ * lock (`runtime/directory-lock.ts`).
  *
- * What the operator got wrong ends as an Error of one line; the command line prints it and exits with 1.
+ * Operator errors are thrown as one-line errors. The command line prints them and exits with status 1.
  */
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -16,7 +17,7 @@ import { LOG_BUFFER_BYTES_MAX, limitLog } from './log-rotation.js';
 export interface ProcessDirectory {
   readonly log: Log;
   readonly setLogLevel: (level: ProcessDirectoryOptions['logLevel']) => void;
-  /** Writes what is buffered and removes the pid file. */
+  /** Flushes the log, removes the pid file and releases the lock. */
   close(): Promise<void>;
 }
 
@@ -27,7 +28,10 @@ export interface ProcessDirectoryOptions {
   readonly logLevel: 'debug' | 'info' | 'warn' | 'error';
 }
 
-/** Makes the folder, refuses one that another live process holds, and opens the log. SIGHUP reopens the log file, for log rotation. */
+/**
+ * Creates and locks the data directory, and opens the log. Rejects if another running process holds the
+ * directory. SIGHUP reopens the log file, to support log rotation.
+ */
 export async function openProcessDirectory(options: ProcessDirectoryOptions): Promise<ProcessDirectory> {
   const { dataDir } = options;
   setPrivateUmask();
@@ -38,11 +42,11 @@ export async function openProcessDirectory(options: ProcessDirectoryOptions): Pr
   const target = options.logTo === 'file' ? join(dataDir, 'log') : 2;
   const logStream = destination({ dest: target, sync: true, append: true, maxLength: LOG_BUFFER_BYTES_MAX });
   limitLog(logStream, target === 2 ? undefined : target);
-  // A log that can't be written, for want of room most of all, must not stop what it tells of.
+  // A failure to write the log, usually because the disk is full, must not stop the process.
   logStream.on('error', () => {});
   const logger = pino({ level: options.logLevel, base: { process: options.process } }, logStream);
   const log = toLog(logger);
-  // grpc-js would write to stderr what we report ourselves.
+  // Without this, grpc-js would write errors to stderr that Talus already reports itself.
   setLogger({ error: (...words: readonly unknown[]) => log.warn('grpc', { words: words.map(String) }) });
   const reopenLog = (): void => {
     try {
@@ -71,26 +75,30 @@ export async function openProcessDirectory(options: ProcessDirectoryOptions): Pr
 const DUPLICATE_SIGNAL_MS = 300;
 
 /**
- * Resolves at the first SIGTERM, or at SIGINT unless a parent stops this process. A second signal ends the process at once. Call it once per
- * process.
+ * Resolves on the first SIGTERM, or on SIGINT unless a parent process is responsible for stopping this one. A
+ * second signal exits the process immediately. Call this once per process.
  *
- * A server survives SIGHUP, which log rotation sends. A launcher passes `stopOnHangup`, so that its cluster ends when its terminal closes.
+ * A server ignores SIGHUP here, because log rotation sends it. A launcher passes `stopOnHangup`, so that its
+ * cluster stops when its terminal closes.
  */
 export function waitForStopSignal({ stopOnHangup = false } = {}): Promise<void> {
   return new Promise((resolve) => {
     let firstSignalAtMs = 0;
     const stop = (): void => {
-      // A Ctrl-C comes from the terminal, and at the same moment from npm.
+      // One Ctrl-C arrives twice, from the terminal and from npm, so ignore a second signal that follows
+      // immediately.
       if (firstSignalAtMs !== 0 && Date.now() - firstSignalAtMs > DUPLICATE_SIGNAL_MS) process.exit(1);
       firstSignalAtMs ||= Date.now();
       resolve();
     };
     process.on('SIGTERM', stop);
-    // Ctrl-C in a terminal, or the terminal's end, reaches the children of `talus start` too: they leave it to their parent.
+    // Ctrl-C and a closing terminal also signal the children of `talus start`. They ignore these signals and
+    // let the parent stop them.
     const isChild = process.env.TALUS_STOPPED_BY_PARENT === '1';
     process.on('SIGINT', isChild ? () => {} : stop);
     process.on('SIGHUP', stopOnHangup ? stop : () => {});
-    // And end with it, however that one ended; which is no second word where it has told them before.
+    // Stop when stdin closes, which means that the parent has exited. This does not count as a second signal
+    // if the parent already sent one.
     if (process.env.TALUS_STOP_WITH_STDIN === '1')
       process.stdin.on('end', () => firstSignalAtMs !== 0 || stop()).resume();
   });

@@ -1,18 +1,22 @@
 /**
- * Dice as data: a small generator whose whole state is a seed.
+ * A small deterministic pseudorandom number generator whose output depends only on its seed.
  *
- * xoshiro128** (Blackman, Vigna 2018) seeded through splitmix32. Not for secrets.
+ * The algorithm is xoshiro128** (Blackman and Vigna, 2018), seeded with splitmix32. It is not
+ * cryptographically secure.
  */
 export interface Random {
-  /** Uniform in [0, 2^32). */
+  /** Returns a uniform integer in [0, 2^32). */
   u32(): number;
-  /** Uniform in [0, 1), 53 bits. */
+  /** Returns a uniform number in [0, 1) with 53 random bits. */
   float(): number;
-  /** Uniform integer in [0, bound); `bound` in 1..2^32. */
+  /** Returns a uniform integer in [0, bound). `bound` must be between 1 and 2^32. */
   below(bound: number): number;
 }
 
-/** A generator that depends on the given numbers only; each part is taken as 32 bits. */
+/**
+ * Returns a generator whose output depends only on the given seeds. Each seed is mixed in as two 32-bit
+ * halves.
+ */
 export function seededRandom(...seeds: readonly number[]): Random {
   let mix = 0x9e3779b9;
   const next = (): number => {

@@ -1,23 +1,34 @@
 /**
- * A monotonic clock that counts the machine's sleep.
+ * A monotonic clock that includes the time during which the machine was suspended.
  *
- * The system's own (`performance.now`) stands still while a laptop is closed. After it a leader would believe in a lease that others have long
- * forgotten, and keys would live on by as much. What shows is that the wall clock is suddenly ahead; whether the machine slept or somebody
- * set the clock, its uptime tells, which counts sleep.
+ * The system's monotonic clock (`performance.now`) stops during suspend, for example while a laptop is
+ * closed. On resume, a leader would trust a lease that expired long ago, and keys would outlive their TTL by
+ * the same amount. A suspend shows up as a sudden forward jump of the wall clock. The system uptime, which
+ * includes suspended time, then distinguishes a suspend from a clock adjustment.
  *
- * Left out: a virtual machine that is paused from outside. None of its clocks knows (slot/model/slot-clock.ts: the other members do).
+ * This does not handle a virtual machine that is paused from outside, because none of its clocks register the
+ * pause. The other members of a Raft group do notice it (`slot/model/slot-clock.ts`).
  */
 export interface MachineClocks {
-  /** Stands still in sleep. */
+  /** Returns monotonic time that stops during suspend. */
   awakeMs(): number;
   wallMs(): number;
-  /** Counts sleep; coarse, and dearer than the others. */
+  /**
+   * Returns the system uptime, which includes suspended time. It is coarser and more expensive to read than
+   * the other clocks.
+   */
   uptimeMs(): number;
-  /** Less is no sleep: clocks are adjusted, and the uptime is told in steps. What is missed is missed by leases, too. */
+  /**
+   * Smaller jumps are not treated as a suspend, because clocks get adjusted and the uptime has limited
+   * resolution. Leases do not account for such jumps either.
+   */
   readonly suspendMsMin: number;
 }
 
-/** Two clocks that were read further apart are no pair: the process may have lost its core between them, which is no sleep. */
+/**
+ * Readings of two clocks that are further apart than this are not comparable. The process may have been
+ * descheduled between them, which is not a suspend.
+ */
 const READING_GAP_MS_MAX = 1;
 const READINGS_MAX = 10;
 

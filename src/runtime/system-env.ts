@@ -1,38 +1,46 @@
 /**
- * The Env of a real process: the machine's clocks, timers and dice. With `node:net` and the disk the only place where
- * the world gets in.
+ * The production implementation of `Env`, backed by the machine's clocks, timers and random source. Apart
+ * from the network and the disk, this is the only source of nondeterminism in a Talus process.
  */
 import { randomFillSync } from 'node:crypto';
 import { uptime } from 'node:os';
-// The global one is looked up by a getter, each time.
+// `performance` is imported explicitly, because the global is resolved through a getter on every access.
 import { performance } from 'node:perf_hooks';
 import type { Env, Log } from './env.js';
 import type { Random } from './random.js';
 import { suspendAwareClock } from './suspend-aware-clock.js';
 
 let lastReadMs = 0;
-/** When the event loop's present turn was first asked for its length, by the same clock. */
+/**
+ * The time, by `awakeMs`, at which `loopIterationMs` was first called in the current event loop iteration.
+ */
 let iterationStartMs: number | undefined;
 
-/** Stands still while the machine sleeps: for figures that are taken with each request, since it costs half as much as `monotonicMs`. */
+/**
+ * Returns monotonic time that stops while the machine is suspended. Per-request statistics use it, because it
+ * costs half as much as `monotonicMs`.
+ */
 export const awakeMs = (): number => {
   lastReadMs = performance.now();
   return lastReadMs;
 };
 
-/** What `cachedMonotonicMs` is to `monotonicMs`. */
+/** The cached variant of `awakeMs`, analogous to `Env.cachedMonotonicMs`. */
 export const cachedAwakeMs = (): number => (iterationStartMs === undefined ? awakeMs() : lastReadMs);
 
-/** One for the process: all that is timed by it must agree. */
+/** There is one clock per process, so that all measurements agree with each other. */
 const suspendAwareMs = suspendAwareClock({
   awakeMs,
   wallMs: () => Date.now(),
   uptimeMs: () => uptime() * 1000,
-  // Linux tells its uptime in steps of 10 ms, others in seconds. A lease has 60 ms to spare (a fifth of it).
+  // Linux reports uptime with a resolution of 10 ms, and other systems in seconds. A lease has a safety
+  // margin of 60 ms, a fifth of its length.
   suspendMsMin: process.platform === 'linux' ? 25 : 1000,
 });
 
-/** Time that the machine has slept: the difference to `awakeMs`. */
+/**
+ * The total time that the machine was suspended, which is the difference between `monotonicMs` and `awakeMs`.
+ */
 let suspendedMs = 0;
 
 function monotonicMs(): number {
@@ -57,7 +65,10 @@ export function systemEnv(log: Log): Env {
   };
 }
 
-/** A turn ends when the event loop comes to its immediates: these run once in each round. */
+/**
+ * Returns the time spent in the current event loop iteration. An iteration ends when the loop runs its
+ * `setImmediate` callbacks.
+ */
 function loopIterationMs(): number {
   const nowMs = awakeMs();
   if (iterationStartMs === undefined) {
@@ -73,7 +84,10 @@ function endIteration(): void {
 
 const POOL_BYTES = 4096;
 
-/** The system's own randomness, fetched a page at a time: ids, seeds and election jitter ask often. */
+/**
+ * Returns a generator backed by the system's random source. Bytes are fetched a page at a time, because ids,
+ * seeds and election jitter need them frequently.
+ */
 function systemRandom(): Random {
   const pool = Buffer.allocUnsafeSlow(POOL_BYTES);
   let used = POOL_BYTES;

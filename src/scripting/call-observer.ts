@@ -1,12 +1,13 @@
 /**
- * Reports to the caller of a script which commands it runs. One command runs at a time in a process, so the caller registers right before.
- * A script's result never depends on it.
+ * A hook that lets the caller of a script observe the commands that the script executes. Only one command
+ * runs at a time in a process, so the caller sets the observer immediately before running the script. The
+ * observer never affects the script's result.
  */
 import type { Args, CommandSpec } from '../commands/core/command-spec.js';
 import type { Reply } from '../resp/reply.js';
 
 export interface ScriptCallObserver {
-  /** Called when a command begins. The function that it returns is called with the reply; undefined: none is needed. */
+  /** Called before each command. May return a callback, which then receives the command's reply. */
   onCall(spec: CommandSpec, argv: Args): ((reply: Reply) => void) | undefined;
 }
 

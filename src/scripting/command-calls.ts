@@ -1,10 +1,14 @@
 /**
- * The commands that a script calls: rows of the command table, on the transaction that the script itself runs on.
+ * Executes the commands that a Lua script calls with `redis.call` and `redis.pcall`. They run in the same
+ * storage transaction as the script.
  *
- * A command that fails has no effect; what the script did before it stays. Errors that are not the user's pass through.
+ * A command that fails has no effect, but the script's earlier writes remain. Internal errors propagate
+ * through the script.
  *
- * A page fault begins the whole script anew. Before that the script goes on, as if there were nothing under the keys of that command, to show
- * what else it needs: so a script that reads a thousand keys which are not in memory costs a few loads, and not a thousand.
+ * If a command needs data that is not in memory (a page fault), the whole script is rerun after the data has
+ * been loaded. Before that, the script continues speculatively, as if the command's keys did not exist, to
+ * discover what else it needs. A script that reads a thousand uncached keys therefore needs a few loads
+ * instead of a thousand.
  */
 
 import { SCRIPT_LEVEL_CHECK_LEVEL } from '../cluster/features.js';
@@ -35,11 +39,17 @@ const WRONG_ARITY = error('ERR Wrong number of args calling Redis command from s
 const NOT_ALLOWED = error('ERR This Redis command is not allowed from script');
 const READ_ONLY = error('ERR Write commands are not allowed from read-only scripts.');
 
-/** Most commands of one run that may run without what they need. Then that is loaded, whatever the script would do next. */
+/**
+ * Maximum number of commands per run that execute speculatively. After that, the script is interrupted and
+ * the missing data is loaded.
+ */
 const SPECULATIVE_CALLS_MAX = 1000;
 
 export class CommandCalls implements CommandExecutor {
-  /** What memory lacks for this run. If there is anything, the run's effects and its answer are dropped. */
+  /**
+   * The data that this run needed but did not find in memory. If this is not empty, the run's writes and its
+   * reply are discarded.
+   */
   private readonly missingPages: PageNeed[] = [];
   private speculativeCalls = 0;
 
@@ -53,13 +63,13 @@ export class CommandCalls implements CommandExecutor {
     return this.environment.context;
   }
 
-  /** Runs the script. Throws a page fault if memory lacked anything. */
+  /** Runs the script. Throws `PageFault` if any of its commands needed data that was not in memory. */
   runScript(script: () => Reply): Reply {
     try {
       const reply = script();
       if (this.missingPages.length === 0) return reply;
     } catch (thrown) {
-      // Any other error may follow from what was missing.
+      // After a page fault, other errors may just be a consequence of the missing data.
       if (this.missingPages.length === 0 || thrown instanceof InvariantError) throw thrown;
     }
     throw new PageFault(this.missingPages);
@@ -89,8 +99,9 @@ export class CommandCalls implements CommandExecutor {
   }
 
   /**
-   * Whether some replicas may lack a feature of this level. The script then gets the error that those replicas return. Releases up to
-   * level 6 did not check this, so their entries may use any feature of that level.
+   * Returns true if some replicas may not support a feature of this level. The script then receives the same
+   * error that those replicas return. Releases up to level 6 did not perform this check, so their log entries
+   * may use any feature of that level.
    */
   private isTooNew(level: number): boolean {
     const { environment } = this;
@@ -126,10 +137,13 @@ export class CommandCalls implements CommandExecutor {
     );
   }
 
-  /** `back` undoes what the command did before it failed. */
+  /**
+   * Runs one command and converts a `CommandError` into an error reply. `rollback` undoes the partial writes
+   * of a failed command.
+   */
   private runCommand(keys: readonly Buffer[], execute: () => Reply, rollback?: () => void): Reply {
     try {
-      // One fault for all of them, and not one each.
+      // Prefetch, so that all missing keys cause a single page fault.
       if (keys.length > 1) this.environment.view.prefetch(keys);
       return execute();
     } catch (thrown) {
@@ -155,7 +169,10 @@ export class CommandCalls implements CommandExecutor {
   }
 }
 
-/** All keys of the command, also those that it finds by itself. */
+/**
+ * Returns all keys that the command accesses, including those that are not among its key arguments, or `all`
+ * if it may access any key.
+ */
 function accessedKeys({ spec, argv, keys }: Request): readonly Buffer[] | 'all' {
   if (spec.policy?.request === 'all_shards' || spec.routing !== undefined) return 'all';
   if (spec.keyPatterns === undefined) return keys;

@@ -1,4 +1,4 @@
-/** How commands behave differently when a script calls them, as in Redis. */
+/** Special cases for commands that behave differently when they are called from a script, as in Redis. */
 import { isKeyword } from '../commands/core/arguments.js';
 import type { Args, CommandSpec } from '../commands/core/command-spec.js';
 import { usesRedis74Behavior } from '../commands/core/feature-levels.js';
@@ -8,7 +8,10 @@ import type { ReadContext, View } from '../slot/model/txn.js';
 
 const STAR = 42;
 
-/** Answers commands that concern the node, as far as all replicas give the same answer. */
+/**
+ * Returns the reply of a node-local command, such as TIME, if every replica can compute the same one.
+ * Otherwise returns undefined.
+ */
 export function deterministicReply(name: string, argv: Args, context: ReadContext): Reply | undefined {
   const { nowMs } = context;
   switch (name) {
@@ -18,7 +21,7 @@ export function deterministicReply(name: string, argv: Args, context: ReadContex
       return argv[1] === undefined ? simple('PONG') : bulk(argv[1]);
     case 'echo':
       return bulk(argv[1]!);
-    // A script's writes are not on any disk before it ends.
+    // WAIT reports no replicas, because a script's writes are not persisted before it finishes.
     case 'wait':
       return integer(0);
     case 'waitaof':
@@ -28,7 +31,10 @@ export function deterministicReply(name: string, argv: Args, context: ReadContex
   }
 }
 
-/** Rejects commands that reach beyond the script's database. A blocking command returns at once, but Redis 7.2 rejects XREAD BLOCK. */
+/**
+ * Returns an error for commands that access another database. Blocking commands are allowed and return
+ * immediately, except that Redis 7.2 rejects XREAD and XREADGROUP with BLOCK.
+ */
 export function rejectionInScript(
   { name, otherDatabase }: CommandSpec,
   argv: Args,
@@ -41,7 +47,10 @@ export function rejectionInScript(
   return error(`ERR ${name} command is not allowed with BLOCK option from scripts`);
 }
 
-/** SORT of a set without an order: scripts get the members sorted, as a set has no order of its own. */
+/**
+ * Rewrites SORT on a set to sort alphabetically if BY disables sorting. A set has no inherent order, so
+ * scripts always receive its members sorted.
+ */
 export function rewriteArgsForScript(name: string, argv: Args, view: View): Args {
   if (name !== 'sort' && name !== 'sort_ro') return argv;
   const by = argv.findIndex((arg, at) => at > 1 && isKeyword(arg, 'by'));

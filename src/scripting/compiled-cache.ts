@@ -1,7 +1,10 @@
-/** Compiled scripts by their text, as many as fit. The least recently used goes first, and is compiled again when needed. */
+/**
+ * An LRU cache of compiled scripts and function libraries, keyed by their source code. An evicted entry is
+ * recompiled when it is needed again.
+ */
 
 const CACHE_BYTES_MAX = 33_554_432;
-/** For a shorter text the name is made faster than it is looked up. */
+/** For shorter sources, computing the cache key is faster than looking it up. */
 const MEMOIZED_KEY_BYTES_MIN = 1024;
 
 interface CacheEntry {
@@ -9,10 +12,13 @@ interface CacheEntry {
 }
 
 export class CompiledCache<Value extends CacheEntry> {
-  /** Sorted by the last use, the latest last. */
+  /** The cached entries, from least to most recently used. */
   private readonly entries = new Map<string, Value>();
   private bytes = 0;
-  /** Names of long texts, for as long as the texts are in memory: a slot keeps those of its loaded scripts. */
+  /**
+   * Memoized cache keys of long sources. They last as long as the source buffer, which a slot retains for its
+   * loaded scripts.
+   */
   private readonly cacheKeys = new WeakMap<Buffer, string>();
 
   constructor(private readonly compile: (source: Buffer) => Value) {}

@@ -1,7 +1,9 @@
 /**
- * The environment of scripts, as in Redis: Lua's own libraries without access to the outside, and those that Redis adds.
+ * The global environment of Lua scripts, as in Redis: Lua's standard libraries without access to the outside
+ * world, plus the libraries that Redis adds.
  *
- * It is built once, in a new VM. Other files keep the VM's memory from then on.
+ * The environment is built once, in a new VM. After that it is restored from a memory image
+ * (`scripting/sandbox.ts`).
  */
 import { invariant } from '../util/assert.js';
 import { bitLibrary } from './libraries/bit.js';
@@ -16,12 +18,15 @@ import type { LuaHost, LuaLibrary } from './lua-host.js';
 import { Registration } from './register-function.js';
 import { GLOBALS, type HostFunction, type LuaState, type LuaVm, REGISTRY, TYPE } from './vm/lua-vm.js';
 
-/** Functions of Lua's own library that Redis removes. */
+/** Standard Lua globals that Redis removes. */
 const REMOVED_GLOBALS = ['dofile', 'loadfile', 'print', 'getfenv', 'setfenv', 'newproxy', 'debug'];
 
-/** The same name as in Redis, as scripts can see it. */
+/** Scripts can see this name, so it must be the same as in Redis. */
 export const ERROR_HANDLER = '__redis__err__handler';
-/** Turns an error into a table that names the place: the innermost function that is no C function. */
+/**
+ * The error handler for scripts. It wraps an error in a table that records its location: the innermost
+ * function that is not a C function.
+ */
 const HANDLER_CODE = `
 local place, kind, text = debug.getinfo, type, tostring
 function ${ERROR_HANDLER}(thrown)
@@ -32,19 +37,22 @@ function ${ERROR_HANDLER}(thrown)
   return thrown
 end`;
 
-/** The differences between the versions of Redis that scripts may see. */
+/** The script-visible behavior that differs between Redis versions. */
 export interface RedisProfile {
   readonly version: string;
   /** Whether `os.clock` exists. */
   readonly hasClock: boolean;
 }
 
-/** The speed of an ordinary machine. */
+/**
+ * The approximate number of steps (units of the instruction budget) that a typical machine executes per
+ * second.
+ */
 const STEPS_PER_SECOND = 400_000_000;
 
 export class LuaEnvironment {
   readonly registration: Registration;
-  /** All functions of the host that Lua may call: the VM is made with them. */
+  /** All host functions that Lua can call. The VM is created with this list. */
   readonly functions: HostFunction[] = [];
   private readonly functionIndexes = new Map<HostFunction, number>();
   private readonly libraries: Readonly<Record<string, LuaLibrary>>;
@@ -73,7 +81,7 @@ export class LuaEnvironment {
     this.registerFunctions([this.registration.register, this.onUndefinedGlobal]);
   }
 
-  /** Resets what a run has set. */
+  /** Resets the library state that the previous run may have changed. */
   reset(): void {
     this.json.reset();
     this.random.reset();
@@ -101,14 +109,14 @@ export class LuaEnvironment {
     lua.lua_pushvalue(main, GLOBALS);
     this.rejectUndefinedReads(main);
     this.freezeRecursively(main);
-    // Strings have a metatable of their own.
+    // Strings have their own metatable, which must be frozen as well.
     vm.pushText(main, '');
     lua.lua_getmetatable(main, -1);
     this.freezeRecursively(main);
     lua.lua_settop(main, 0);
   }
 
-  /** The metatable that refuses to read what isn't there, for the table on top of the stack. */
+  /** Gives the table on top of the stack a metatable that raises an error when an undefined field is read. */
   private rejectUndefinedReads(state: LuaState): void {
     const { vm } = this.host;
     vm.lua.lua_createtable(state, 0, 1);
@@ -117,7 +125,7 @@ export class LuaEnvironment {
     vm.lua.lua_setmetatable(state, -2);
   }
 
-  /** Makes the table on top of the stack read-only, and all that can be reached from it. */
+  /** Makes the table on top of the stack read-only, along with every table that is reachable from it. */
   freezeRecursively(state: LuaState): void {
     const { vm } = this.host;
     const { lua } = vm;
@@ -134,7 +142,7 @@ export class LuaEnvironment {
     lua.lua_settop(state, -2);
   }
 
-  /** Pushes the globals that a library sees while it is loaded. */
+  /** Pushes the globals that are visible while a function library is being loaded. */
   pushLoadingGlobals(state: LuaState): void {
     const { vm } = this.host;
     const { lua } = vm;
@@ -150,7 +158,7 @@ export class LuaEnvironment {
     this.rejectUndefinedReads(state);
   }
 
-  /** Pushes one of the functions. */
+  /** Pushes a registered host function onto the stack. */
   private pushHostFunction(state: LuaState, hostFunction: HostFunction, upvalues = 0): void {
     this.host.vm.pushFunction(state, this.functionIndexes.get(hostFunction)!, upvalues);
   }
@@ -167,7 +175,10 @@ export class LuaEnvironment {
     return this.host.vm.fail(state, `Script attempted to access nonexistent global variable '${name}'`);
   };
 
-  /** Keeps the original string.format: it still prints floating-point numbers. */
+  /**
+   * Saves the original `string.format` in the registry, because it is still used to format floating-point
+   * numbers.
+   */
   private saveOriginalFormat(): void {
     const { vm } = this.host;
     vm.lua.lua_getfield(vm.main, GLOBALS, vm.cString('string'));
@@ -177,7 +188,9 @@ export class LuaEnvironment {
     vm.lua.lua_settop(vm.main, 0);
   }
 
-  /** Adds the functions to the global table of that name, which may exist already. */
+  /**
+   * Adds the library's functions to the global table with the given name, creating the table if necessary.
+   */
   private installLibrary(name: string, library: LuaLibrary): void {
     const { vm } = this.host;
     const { lua, main } = vm;
@@ -209,7 +222,7 @@ export class LuaEnvironment {
     lua.lua_settop(main, 0);
   }
 
-  /** Adds constants, and the version, to the table `redis` on top of the stack. */
+  /** Adds the constants and the Redis version to the `redis` table on top of the stack. */
   private addConstants(state: LuaState, constants: Readonly<Record<string, number>>): void {
     const { vm } = this.host;
     for (const [name, value] of Object.entries(constants)) {
@@ -241,7 +254,7 @@ export class LuaEnvironment {
   }
 }
 
-/** Name of the table for functions that belong to none. */
+/** The library name for functions that are installed directly as globals. */
 const GLOBAL_LIBRARY = '';
 const MESSAGE_PACK_INFO = {
   _NAME: 'cmsgpack',
@@ -256,13 +269,19 @@ function runSetupCode(vm: LuaVm, text: string): void {
   invariant(!hasFailed, 'failed to initialize the Lua environment', { why: hasFailed && vm.text(main, -1) });
 }
 
-/** `os.clock`: the CPU time of this run in seconds. It is derived from the steps taken, so that every replica gets the same value. */
+/**
+ * Implements `os.clock`, which returns this run's CPU time in seconds. The value is derived from the step
+ * count, so that it is the same on every replica.
+ */
 function pushClock({ vm }: LuaHost, state: LuaState): number {
   vm.lua.lua_pushnumber(state, vm.stepsTaken / STEPS_PER_SECOND);
   return 1;
 }
 
-/** Redis' pcall: for a command's error, which is a table, it returns the error's line. */
+/**
+ * Implements Redis's variant of `pcall`. If the error is a command's error table, it returns the error
+ * message instead of the table.
+ */
 function protectedCall({ vm }: LuaHost, state: LuaState): number {
   const { lua } = vm;
   lua.luaL_checkany(state, 1);

@@ -1,8 +1,10 @@
 /**
- * EVAL's scripts: compiled once, then run from the memory that they were compiled into.
+ * Compiles and runs EVAL scripts. A script is compiled once, and every run starts from the memory image that
+ * was captured after compilation.
  *
- * Everything that a run depends on comes with it: the text, its arguments, the state, the time and the dice of its entry. Its budget is the
- * same on all replicas, so that all of them stop it at the same step.
+ * A run depends only on the script's source and arguments, the slot's state, and the timestamp and random
+ * seed of its log entry. The instruction budget is the same on all replicas, so they all abort a script at
+ * the same step.
  */
 import { CommandError } from '../commands/core/command-spec.js';
 import type { ScriptFlag, ScriptInput } from '../commands/scripts/script-engine.js';
@@ -19,7 +21,7 @@ import type { MemoryImage } from './vm/memory-image.js';
 
 export interface CompiledScript {
   readonly image: MemoryImage;
-  /** Undefined for a script without flags. */
+  /** Undefined if the script declares no flags. */
   readonly flags: ReadonlySet<ScriptFlag> | undefined;
 }
 
@@ -40,7 +42,7 @@ export class EvalScripts {
   ): Reply {
     return this.runner.runWithLimits((sandbox) => {
       const vm = sandbox.reset(image, STEPS_MAX, executor);
-      // A script itself can't set globals.
+      // The globals are read-only for scripts, so unlock them briefly to set KEYS and ARGV.
       vm.setReadOnly(vm.main, GLOBALS, false);
       setGlobal(vm, 'KEYS', keys);
       setGlobal(vm, 'ARGV', args);
@@ -58,7 +60,10 @@ export class EvalScripts {
   }
 }
 
-/** The error handler and the script lie on the stack. */
+/**
+ * Compiles the script and returns a memory image in which the error handler and the script's function are on
+ * the stack.
+ */
 function compileToImage(sandbox: Sandbox, code: Buffer): MemoryImage {
   const vm = sandbox.reset(undefined, STEPS_MAX, undefined);
   vm.lua.lua_getfield(vm.main, GLOBALS, vm.cString(ERROR_HANDLER));

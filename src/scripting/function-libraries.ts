@@ -1,10 +1,13 @@
 /**
- * Libraries of functions: what their code registers when it is loaded is called from the memory that it has left.
+ * Redis Functions: loads Lua libraries (FUNCTION LOAD) and calls the functions that they register (FCALL).
  *
- * So a library's own variables have at each call the values that they had when it was loaded. In Redis they live on until the next restart, on the
- * server that ran the call only; here all replicas run a call, each at its own time.
+ * Every call starts from the memory image taken right after the library was loaded, so the library's
+ * variables are reset to their initial values each time. In Redis they persist until a restart, but only on
+ * the server that ran the call. Talus cannot allow that, because every replica runs each call at a different
+ * time.
  *
- * While a library is loaded it sees only `redis`, with which it registers functions. Afterwards its globals are those of scripts.
+ * While a library is loading, its only global is `redis`, which it uses to register functions. Afterwards it
+ * sees the same globals as a script.
  */
 import { CommandError } from '../commands/core/command-spec.js';
 import type { FunctionLibrary, LibraryFunction, ScriptInput } from '../commands/scripts/script-engine.js';
@@ -22,7 +25,7 @@ import type { MemoryImage } from './vm/memory-image.js';
 
 const NAME = /^\w+$/;
 const INVALID_METADATA = 'Invalid library metadata';
-/** Globals that scripts have and functions don't. */
+/** Globals that are available to scripts but not to functions. */
 const SCRIPT_ONLY_GLOBALS = ['KEYS', 'ARGV', ERROR_HANDLER];
 const SCRIPT_ONLY_REDIS_FIELDS = ['breakpoint', 'debug', 'replicate_commands'];
 
@@ -30,7 +33,7 @@ export interface LoadedLibrary extends FunctionLibrary {
   readonly image: MemoryImage;
 }
 
-/** Memory that libraries are loaded into, and the places in it that they need. */
+/** The memory image into which libraries are loaded, and the registry references that they need. */
 interface LoadingState {
   readonly image: MemoryImage;
   readonly handlerRef: number;
@@ -93,7 +96,7 @@ export class FunctionLibraries {
   }
 }
 
-/** `#!lua name=mylib` */
+/** Parses the library's shebang line, for example `#!lua name=mylib`. */
 function parseLibraryHeader(code: Buffer): { readonly name: string; readonly codeAt: number } {
   const shebang = parseShebang(code, INVALID_METADATA);
   if (shebang === undefined) throw new CommandError('ERR Missing library metadata');
@@ -112,15 +115,17 @@ function parseLibraryHeader(code: Buffer): { readonly name: string; readonly cod
   return { name, codeAt: shebang.end };
 }
 
-/** The text of an error, or the line of a command's error. */
+/**
+ * Returns the message of the error on top of the stack, which is either a string or a command's error table.
+ */
 function errorMessage(vm: LuaVm): string {
   const text = vm.lua.lua_type(vm.main, -1) === TYPE.table ? readStringField(vm, 'err') : undefined;
   return text ?? `ERR ${fromByteString(vm.text(vm.main, -1) ?? '')}`;
 }
 
 /**
- * Gives the VM other globals: an empty table, whose metatable leads to the visible ones. Functions keep that table, and see what its metatable
- * leads to at the time of the call.
+ * Replaces the VM's globals with an empty proxy table whose metatable points to the globals for loading.
+ * Functions capture the proxy, so changing the metatable later changes the globals that they see.
  */
 function prepareLoadingState(sandbox: Sandbox): LoadingState {
   const vm = sandbox.reset(undefined, STEPS_MAX, undefined);

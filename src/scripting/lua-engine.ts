@@ -1,4 +1,7 @@
-/** Runs scripts and functions for commands. */
+/**
+ * The Lua implementation of `ScriptEngine`, which the EVAL and FCALL commands use to run scripts and
+ * functions.
+ */
 import { CommandError } from '../commands/core/command-spec.js';
 import type {
   FunctionLibrary,
@@ -50,7 +53,10 @@ export class LuaEngine implements ScriptEngine {
     return calls.runScript(() => this.libraries.call(library, libraryFunction, input, calls));
   }
 
-  /** `flags` is undefined for a script without flags, which has the rights that scripts always had. */
+  /**
+   * `flags` is undefined for a script that declares none. Such a script keeps the behavior that scripts had
+   * before flags were introduced.
+   */
   private createCommandCalls(
     environment: ScriptEnvironment,
     flags: ReadonlySet<ScriptFlag> | undefined,

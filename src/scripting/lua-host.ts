@@ -1,24 +1,35 @@
-/** What functions that Lua calls can use: the VM, and the present run. */
+/**
+ * The state shared by the host functions, which are the JavaScript functions that Lua can call: the VM and
+ * the current script run.
+ */
 import type { Reply } from '../resp/reply.js';
 import type { ReadContext } from '../slot/model/txn.js';
 import type { HostFunction, LuaVm } from './vm/lua-vm.js';
 
-/** Functions by the names that scripts use. */
+/** A Lua library: host functions by the names that scripts use. */
 export type LuaLibrary = Readonly<Record<string, HostFunction>>;
 
-/** How a script reaches the commands. */
+/** The interface through which a script executes Redis commands. */
 export interface CommandExecutor {
   readonly context: ReadContext;
-  /** Runs a command. The user's mistakes are replies; anything that it throws passes through the script. */
+  /**
+   * Runs a command. User errors are returned as error replies. An exception propagates through the script,
+   * which cannot catch it.
+   */
   call(argv: readonly Buffer[]): Reply;
-  /** Whether the caller may run the command; undefined when there is no such command. */
+  /**
+   * Returns whether the caller is permitted to run the command, or undefined if the command does not exist.
+   */
   mayCall(argv: readonly Buffer[]): boolean | undefined;
 }
 
 export interface LuaHost {
   vm: LuaVm;
-  /** The present run's access to commands; undefined while a library is loaded. */
+  /** The command executor of the current run. Undefined while a function library is being loaded. */
   surroundings: CommandExecutor | undefined;
-  /** How replies look to the script, and booleans of the script to its client. */
+  /**
+   * The RESP version set by `redis.setresp`. It determines how replies are converted for the script, and how
+   * the script's booleans are returned.
+   */
   protocol: 2 | 3;
 }

@@ -1,4 +1,4 @@
-/** redis.register_function, with which a library registers its functions while it is loaded. */
+/** Implements `redis.register_function`, which a function library calls while it is being loaded. */
 import type { LibraryFunction } from '../commands/scripts/script-engine.js';
 import { SCRIPT_FLAGS, type ScriptFlag } from '../commands/scripts/script-engine.js';
 import type { LuaHost } from './lua-host.js';
@@ -6,20 +6,20 @@ import { pushError } from './reply-conversion.js';
 import { type LuaState, REGISTRY, TYPE } from './vm/lua-vm.js';
 
 const NAME = /^\w+$/;
-/** Redis has the same text for functions. */
+/** Redis uses this same message for invalid function names. */
 export const INVALID_NAME =
   'Library names can only contain letters, numbers, or underscores(_) and must be at least one character long';
 
 interface RegistrationArgs {
   name: string | undefined;
   description: string | undefined;
-  /** The registry's index of the callback. */
+  /** The callback's reference in the Lua registry. */
   ref: number | undefined;
   flags: ReadonlySet<ScriptFlag>;
 }
 
 export class Registration {
-  /** Undefined while no library is being loaded. */
+  /** The functions registered so far. Undefined while no library is being loaded. */
   private registered: Map<string, LibraryFunction> | undefined;
 
   constructor(private readonly host: LuaHost) {}
@@ -82,7 +82,7 @@ export class Registration {
     return args;
   }
 
-  /** Pops the value on top of the stack. */
+  /** Pops the value of one named argument from the stack and stores it in `args`. */
   private parseNamedArg(state: LuaState, argument: string, args: RegistrationArgs): void {
     const { vm } = this.host;
     const { lua } = vm;

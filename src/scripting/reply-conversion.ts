@@ -1,7 +1,8 @@
 /**
- * Converts replies into Lua values, and Lua values into replies.
+ * Converts between RESP replies and Lua values.
  *
- * A script gets replies in the form of RESP2 unless it asks for RESP3 (`redis.setresp`), whatever protocol its client uses.
+ * A script receives replies in their RESP2 form unless it selects RESP3 with `redis.setresp`, regardless of
+ * its client's protocol.
  */
 import { formatDouble } from '../resp/number.js';
 import { array, error, integer, latin1, map, NULL, type Reply, simple } from '../resp/reply.js';
@@ -11,7 +12,7 @@ import { type LuaState, TYPE } from './vm/lua-vm.js';
 
 type Entries = readonly (readonly [Reply, Reply])[];
 
-/** Steps that an element costs beside the text that it holds. */
+/** The steps charged to the instruction budget for each element, in addition to the cost of its contents. */
 const ELEMENT_STEPS = 30;
 
 export function pushReply(host: LuaHost, state: LuaState, reply: Reply): void {
@@ -47,7 +48,7 @@ type Resp3Reply = Extract<
   { kind: 'set' | 'map' | 'pairs' | 'keyed' | 'double' | 'boolean' | 'verbatim' }
 >;
 
-/** Pushes a reply of a kind that RESP2 doesn't have, in RESP2's form. */
+/** Pushes a reply of a RESP3-only type in its RESP2 form. */
 function pushAsResp2(host: LuaHost, state: LuaState, reply: Resp3Reply): void {
   const { vm } = host;
   switch (reply.kind) {
@@ -127,7 +128,10 @@ function pushSingleFieldTable(host: LuaHost, state: LuaState, name: string, text
   host.vm.setField(state, -2, name);
 }
 
-/** Pushes a table with the error's line, as `redis.pcall` returns it. `isAlreadyCounted`: it was an error of a command that ran. */
+/**
+ * Pushes an error table, as `redis.pcall` returns it. `isAlreadyCounted` marks an error from a command that
+ * was executed, which Redis excludes from further error statistics.
+ */
 export function pushError(host: LuaHost, state: LuaState, text: string, isAlreadyCounted = false): void {
   pushSingleFieldTable(host, state, 'err', text.includes(' ') ? text : `ERR ${text}`);
   if (!isAlreadyCounted) return;
@@ -135,21 +139,21 @@ export function pushError(host: LuaHost, state: LuaState, text: string, isAlread
   host.vm.setField(state, -2, 'ignore_error_stats_update');
 }
 
-/** Converts a line, a JavaScript string, into the VM's form with one character for each byte. */
+/** Converts a JavaScript string to the VM's representation, which has one character per UTF-8 byte. */
 function toByteString(text: string): string {
   return Buffer.from(text).toString('latin1');
 }
 
-/** The reverse of `toByteString`. */
+/** The inverse of `toByteString`. */
 export function fromByteString(bytes: string): string {
   return Buffer.from(bytes, 'latin1').toString();
 }
 
-/** Deepest nesting of a reply: a table may contain itself. */
+/** Maximum nesting depth of a reply. A limit is required because a table can contain itself. */
 const NESTING_MAX = 128;
 const TOO_DEEP = error('ERR reached lua stack limit');
 
-/** Pops the value on top of the stack, and converts it into a reply. */
+/** Pops the value on top of the stack and converts it to a reply. */
 export function popReply(host: LuaHost, state: LuaState, depth = 0): Reply {
   const { vm } = host;
   const { lua } = vm;
@@ -188,7 +192,10 @@ function toInteger(value: number): number | bigint {
   return Number.isSafeInteger(truncated) ? truncated + 0 : toInt64(value);
 }
 
-/** The reply of a table with a field that names its kind. */
+/**
+ * Converts a table whose reply type is given by a tag field, such as `err` or `map`. Returns undefined for
+ * other tables.
+ */
 function convertTaggedTable(host: LuaHost, state: LuaState, depth: number): Reply | undefined {
   const { vm } = host;
   const { lua } = vm;
@@ -214,7 +221,10 @@ const TAG_FIELDS = [
   ['set', TYPE.table],
 ] as const;
 
-/** The field's value is on top of the stack. It is popped if it was such a field. */
+/**
+ * Converts the tag field's value, which is on top of the stack. Pops the value if it is valid, and returns
+ * undefined otherwise.
+ */
 function convertTagField(
   host: LuaHost,
   state: LuaState,
@@ -272,7 +282,7 @@ function convertVerbatim({ vm }: LuaHost, state: LuaState): Reply | undefined {
   return { kind: 'verbatim', format: format.toString('latin1'), bytes };
 }
 
-/** The table's items up to the first nil. */
+/** Converts a table to an array reply, stopping at the first nil. */
 function items(host: LuaHost, state: LuaState, depth: number): Reply {
   const { lua } = host.vm;
   const replies: Reply[] = [];

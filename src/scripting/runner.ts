@@ -1,4 +1,4 @@
-/** Runs scripts and functions within a budget, and makes their replies. */
+/** Runs scripts and functions within their resource limits, and converts their results to replies. */
 
 import { CommandError } from '../commands/core/command-spec.js';
 import { error, type Reply } from '../resp/reply.js';
@@ -12,8 +12,9 @@ import { type LuaVm, orFatal, TYPE } from './vm/lua-vm.js';
 import { Module } from './vm/web-assembly.js';
 
 /**
- * Steps of a run: iterations of Lua's loop, and other work that is charged. About a quarter of a second on an ordinary machine:
- * after longer silence other nodes would take this node for dead.
+ * The instruction budget of one run, in steps. A step is one iteration of a loop in the Lua VM, or an
+ * equivalent amount of other work. The budget amounts to about 250 ms on a typical machine. If a script
+ * blocked the event loop for longer, other nodes would consider this node dead.
  */
 export const STEPS_MAX = 100_000_000;
 const LIMIT_EXCEEDED =
@@ -22,18 +23,21 @@ const LIMIT_EXCEEDED =
 export class ScriptRunner {
   private instance: Sandbox | undefined;
 
-  /** `readLuaWasm` reads the VM's file. It is called when the first script comes. */
+  /** `readLuaWasm` reads the VM's WebAssembly file. It is called when the first script runs. */
   constructor(
     private readonly readLuaWasm: () => Uint8Array,
     readonly profile: RedisProfile,
   ) {}
 
-  /** Memory of the VM; 0 until the first script has come. */
+  /** The size of the VM's memory, or 0 if no script has run yet. */
   get memoryBytes(): number {
     return this.instance?.host.vm.memory.length ?? 0;
   }
 
-  /** Runs something within the budget. A run that exceeds it has no effect, alike on all replicas, and answers `limitMessage`. */
+  /**
+   * Calls `run` with the sandbox. If it exceeds a limit, throws a `CommandError` with `limitMessage`, so the
+   * run has no effect. This happens at the same point on all replicas.
+   */
   runWithLimits<Result>(run: (sandbox: Sandbox) => Result, limitMessage = LIMIT_EXCEEDED): Result {
     const { sandbox } = this;
     try {
@@ -44,7 +48,10 @@ export class ScriptRunner {
     }
   }
 
-  /** The VM. If it can't be made, this replica can't go on, as the others run the script. */
+  /**
+   * Returns the sandbox, creating it on first use. A failure stops the process, because the other replicas
+   * will run the script and this one would diverge.
+   */
   private get sandbox(): Sandbox {
     this.instance ??= orFatal('failed to initialize the Lua VM', () => {
       const build = this.readLuaWasm();
@@ -59,7 +66,10 @@ export class ScriptRunner {
   }
 }
 
-/** The reply for the result that `lua_pcall` has left on the stack. `name` is the name of the function in errors. */
+/**
+ * Converts the result or error that `lua_pcall` left on the stack to a reply. `name` returns the script's
+ * name for error messages.
+ */
 export function resultToReply({ host }: Sandbox, status: number, name: () => string): Reply {
   const { vm } = host;
   if (status === 0) return popReply(host, vm.main);
@@ -74,7 +84,7 @@ export function resultToReply({ host }: Sandbox, status: number, name: () => str
   return error(`${readStringField(vm, 'err') ?? 'ERR unknown error'}${location}`);
 }
 
-/** A field of the table on top of the stack, where it is a text or a number. */
+/** Returns a field of the table on top of the stack, if that field is a string or a number. */
 export function readStringField(vm: LuaVm, name: string): string | undefined {
   vm.pushText(vm.main, name);
   vm.lua.lua_rawget(vm.main, -2);
@@ -83,7 +93,7 @@ export function readStringField(vm: LuaVm, name: string): string | undefined {
   return text === undefined ? undefined : fromByteString(text);
 }
 
-/** Pushes a table of these texts. */
+/** Pushes an array of the given strings. */
 export function pushStringArray(vm: LuaVm, strings: readonly Buffer[]): void {
   vm.lua.lua_createtable(vm.main, strings.length, 0);
   strings.forEach((text, at) => {

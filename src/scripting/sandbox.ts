@@ -1,8 +1,9 @@
 /**
- * The VM with Redis' environment in it, reset before each use.
+ * The script sandbox: a Lua VM with the Redis environment, whose memory is reset before every run.
  *
- * A script finds the same on every replica, whatever ran before it: globals, addresses, the order of `pairs`, memory. So
- * nothing has to be protected from the next script, and read-only tables are there only because Redis has them.
+ * The reset makes scripts deterministic. On every replica, a script sees the same globals, addresses, `pairs`
+ * order and memory usage, regardless of what ran before it. Scripts therefore cannot affect each other, and
+ * tables are read-only only for compatibility with Redis.
  */
 import { LuaEnvironment, type RedisProfile } from './environment.js';
 import type { CommandExecutor, LuaHost } from './lua-host.js';
@@ -10,9 +11,11 @@ import { LuaVm, orFatal, ScriptLimit } from './vm/lua-vm.js';
 import { captureFullImage, captureSharedImage, type MemoryImage, restoreImage } from './vm/memory-image.js';
 import { RuntimeError, type WasmModule } from './vm/web-assembly.js';
 
-/** A script that needs more is ended. */
+/** A script that needs more memory than this is aborted. */
 const MEMORY_BYTES_MAX = 256 * 1_048_576;
-/** A VM never gives memory back. One that has grown beyond this is dropped before the next run. */
+/**
+ * WebAssembly memory never shrinks, so a VM that has grown beyond this size is replaced before the next run.
+ */
 const RETAINED_MEMORY_BYTES_MAX = 64 * 1_048_576;
 const COLLECT_GARBAGE = 2;
 
@@ -25,7 +28,7 @@ export class Sandbox {
     private readonly module: WasmModule,
     profile: RedisProfile,
   ) {
-    // The environment's functions need the VM, which is made with them.
+    // The host functions need the VM, and the VM is created from them, so `vm` is assigned afterwards.
     this.host = { surroundings: undefined, protocol: 2 } as unknown as LuaHost;
     this.environment = new LuaEnvironment(this.host, profile);
     this.host.vm = this.newVm();
@@ -34,7 +37,10 @@ export class Sandbox {
     this.baseImage = captureFullImage(this.host.vm);
   }
 
-  /** Resets the VM to the image, with this many steps to go. */
+  /**
+   * Restores the VM to `image`, or to the base image if that is undefined, and sets its instruction budget to
+   * `steps`.
+   */
   reset(image: MemoryImage | undefined, steps: number, executor: CommandExecutor | undefined): LuaVm {
     const { host } = this;
     if (host.vm.memory.length > RETAINED_MEMORY_BYTES_MAX) host.vm = this.newVm();
@@ -46,7 +52,7 @@ export class Sandbox {
     return host.vm;
   }
 
-  /** Takes an image that `begin` can go back to. */
+  /** Captures the VM's memory as an image that `reset` can restore. */
   captureImage(): MemoryImage {
     this.collectGarbage();
     return captureSharedImage(this.host.vm, this.baseImage);
@@ -67,8 +73,9 @@ export class Sandbox {
 }
 
 /**
- * Whether the script took more than it may: the VM traps without steps, or where the matcher is too deep. The real stack would hold more than
- * twice what Lua's own bounds let a script nest.
+ * Returns true if the error means that a script exceeded a limit. The VM traps when its instruction budget
+ * runs out or the pattern matcher recurses too deeply. The native stack is more than twice as deep as Lua's
+ * own nesting limits require.
  */
 export function isLimitError(thrown: unknown): boolean {
   const isStackOverflow = thrown instanceof RangeError && thrown.message.includes('call stack');

@@ -1,9 +1,12 @@
-/** SHA-1, which identifies scripts. It is written here because code that replicas run must not depend on Node's version. */
+/**
+ * SHA-1, which identifies scripts. It is implemented here because code that runs on replicas must not depend
+ * on the Node.js version.
+ */
 const INITIAL_STATE = [0x67452301, 0xefcdab89, 0x98badcfe, 0x10325476, 0xc3d2e1f0] as const;
 const BLOCK_BYTES = 64;
 const schedule = new Int32Array(80);
 
-/** Forty digits in lower case. */
+/** Returns the digest as 40 lowercase hex digits. */
 export function sha1Hex(bytes: Buffer): string {
   const state = Int32Array.from(INITIAL_STATE);
   const alignedLength = bytes.length - (bytes.length % BLOCK_BYTES);

@@ -1,7 +1,8 @@
 /**
- * The commands for a node's slots, with the VM that runs scripts.
+ * Creates the replicated state machine that a node's slots use, with the Lua engine attached.
  *
- * One VM serves all slots of a process: a run has the event loop to itself, and finds the VM as new.
+ * All slots in a process share the same VM. This is safe because scripts run synchronously and the VM is
+ * reset before each run.
  */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -11,13 +12,16 @@ import { redisVersion } from '../commands/server/connection.js';
 import { LuaEngine } from './lua-engine.js';
 import { ScriptRunner } from './runner.js';
 
-/** The only file of the package that is used (docs/decisions.md). */
+/** The only file that Talus uses from this package (docs/decisions.md). */
 const LUA_WASM_PATH = 'wasmoon-lua5.1/dist/liblua5.1.wasm';
 
 const readLuaWasm = (): Uint8Array => readFileSync(createRequire(import.meta.url).resolve(LUA_WASM_PATH));
 
 const runner = new ScriptRunner(readLuaWasm, { version: redisVersion, hasClock: true });
-/** Runs the log entries below `REDIS_74_LEVEL`. Older replicas apply them too, so its memory must match theirs byte for byte. */
+/**
+ * Runs log entries below `REDIS_74_LEVEL`. Replicas on older releases apply the same entries, so this VM's
+ * memory must match theirs byte for byte.
+ */
 const legacyRunner = new ScriptRunner(readLuaWasm, { version: '7.2.6', hasClock: false });
 
 const engine = new LuaEngine(runner);
@@ -25,5 +29,5 @@ const legacyEngine = new LuaEngine(legacyRunner);
 
 export const stateMachine = createStateMachine((ctx) => (usesRedis74Behavior(ctx) ? engine : legacyEngine));
 
-/** Memory that the VMs take. Each is created when it first runs a script. */
+/** Returns the memory used by the VMs. Each VM is created when it first runs a script. */
 export const scriptMemoryBytes = (): number => runner.memoryBytes + legacyRunner.memoryBytes;

@@ -1,15 +1,22 @@
 /**
- * The one way into a slot. Each request passes these steps, in this order, and each step may answer it or make it wait:
+ * Request admission: the single entry point for requests to a slot. Every request passes through these stages
+ * in order, and each stage may complete the request or make it wait:
  *
- *   1. `execute`: refused at once; answered by a trial; or a blocking command waits for an element (slot/blocked/blocked-clients.ts)
- *   2. `enter`: locked, while units over several slots have its keys (requests/lock-queue.ts)
- *   3. `onLocksCleared`: held, while an earlier read of its session blocks later writes (a *barrier*, slot/requests/pending-request.ts)
- *   4. `admit`: a write is checked against WATCH and queued for the next entry; a read asks for a read index (slot/requests/request-tracker.ts)
+ * 1. `execute` rejects the request, serves it on the read-only fast path, or blocks it until an element
+ *    arrives (`slot/blocked/blocked-clients.ts`).
+ * 2. `enqueue` makes it wait while cross-slot transactions hold locks on its keys
+ *    (`slot/requests/lock-queue.ts`).
+ * 3. `onLocksCleared` holds it while an earlier read of the same session acts as a *barrier* to later writes
+ *    (`slot/requests/pending-request.ts`).
+ * 4. `admit` runs the WATCH check and queues a write for the next log entry, or requests a read index for a
+ *    read (`slot/requests/request-tracker.ts`).
  *
- * A read that would wait at none of them may skip them all (`tryReadNow`).
+ * A read that would not wait at any stage may skip all of them (`tryReadNow`).
  *
- * Invariants: a leader takes everything, a follower only reads that are meant for it; a request is refused only if nothing came or will
- * come of it; a session's requests pass each step in the order in which they arrived.
+ * Invariants:
+ * - The leader accepts all requests. A follower accepts only reads that allow follower reads.
+ * - A request is rejected only if it has had no effect and never will.
+ * - The requests of one session pass each stage in arrival order.
  */
 
 import { NO_MEMBER } from '../raft/message.js';
@@ -42,11 +49,11 @@ import { areWatchedKeysUnchanged, firstWatchedExpiryMs } from './requests/watch-
 import { LoadProgress } from './state/scan/scan-index-loader.js';
 import { ReadView } from './state/view.js';
 
-/** Most keys that are tracked for client-side caches, over all slots of the node. */
+/** Maximum number of keys tracked for client-side caching, across all slots of the node. */
 const TRACKED_KEYS_MAX = 1_000_000;
 
 export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>, RequestTrackerListener<R> {
-  /** Undefined until the first blocking command comes. */
+  /** Created when the first blocking command arrives. */
   blocked: BlockedClients<R> | undefined;
   readonly lockQueue: LockQueue<R>;
   readonly requests: RequestTracker<R>;
@@ -64,7 +71,7 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     this.reads = new Reads(slot, this.requests, this.lockQueue);
   }
 
-  /** Step 1. `expectedTerm` 0 accepts any term. */
+  /** Stage 1: accepts or rejects a request. An `expectedTerm` of 0 matches any term. */
   execute(request: SlotRequest<R>, expectedTerm: number): void {
     const reason = this.rejectionReason(request, expectedTerm);
     if (reason !== undefined) return request.done({ kind: 'refused', reason });
@@ -78,7 +85,7 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     else this.enqueue(request);
   }
 
-  /** Step 2. */
+  /** Stage 2: checks the request against the locks of cross-slot transactions. */
   enqueue(request: SlotRequest<R>): void {
     this.checkLocks(request.kind === 'write' ? new PendingWrite(request) : new PendingRead(request));
   }
@@ -90,7 +97,7 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     else this.lockQueue.add(pending);
   }
 
-  /** Step 3. */
+  /** Stage 3: orders the request within its session. */
   onLocksCleared(pending: PendingRequest<R>): void {
     const { request } = pending;
     if (request.trackingNodeId !== undefined && this.returnsData(request))
@@ -106,7 +113,7 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     else this.slot.wake();
   }
 
-  /** Step 4. */
+  /** Stage 4: queues the request as a read or a write. */
   private admit(pending: PendingRequest<R>): void {
     const { requests } = this;
     const { body } = pending.request;
@@ -116,7 +123,7 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     else requests.complete(pending, { kind: 'refused', reason: 'touched' });
   }
 
-  /** Admits the requests that the lane held back, as far as no barrier is left. */
+  /** Admits the session's held requests, up to the first one that a barrier still blocks. */
   onReadCompleted(sessionOrder: SessionOrder<R>): void {
     const { held } = sessionOrder;
     const queuedBefore = this.requests.queuedCount;
@@ -129,7 +136,7 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
         this.admit(pending);
       }
     }
-    // Without a barrier left, nothing would ever admit the requests that are still held.
+    // If no barrier is left, nothing would ever admit the remaining requests.
     invariant(
       held.length === 0 || sessionOrder.barriers > 0,
       'requests are held although their session has no barrier',
@@ -140,7 +147,10 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     if (this.requests.queuedCount > queuedBefore) this.slot.wakeToPropose();
   }
 
-  /** Sends held requests to step 2 again, in order, because a unit has locked a key of the first meanwhile. */
+  /**
+   * Returns held requests to stage 2, in order, because a transaction has meanwhile locked a key of the first
+   * one.
+   */
   private requeueForLocks(held: readonly PendingRequest<R>[]): void {
     this.requests.untrack(held);
     for (const pending of held) {
@@ -154,7 +164,7 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     if (!this.slot.state.locks.isEmpty) this.lockQueue.onLogged(writes);
   }
 
-  /** Refuses all requests that are not in the log. */
+  /** Rejects all requests that are not in the log. */
   rejectUnlogged(reason: RejectionReason): void {
     if (reason === 'moved')
       for (const session of [
@@ -166,14 +176,20 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     this.requests.rejectUnlogged(reason);
   }
 
-  /** Called after a split or merge. Open requests are routed again, and so are blocked clients whose keys have left. */
+  /**
+   * Called after a split or merge. Reroutes the pending requests, and the blocked clients whose keys have
+   * moved.
+   */
   onRangeChanged(): void {
     this.rejectUnlogged('moved');
     const { range } = this.slot.state;
     this.blocked?.dropMovedClients((key) => containsKey(range, key));
   }
 
-  /** Answers a read at once. undefined if it must wait: then nothing has happened, and the caller has to `execute` it. */
+  /**
+   * Serves a read immediately if possible. Returns undefined, without side effects, if the read must wait;
+   * the caller must then pass it to `execute`.
+   */
   tryReadNow(
     session: string,
     body: RequestBody,
@@ -212,11 +228,15 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     if (slot.isClosed || !canServe || (expectedTerm !== 0 && expectedTerm !== term)) return 'notLeader';
     if (this.isStaleRoute(request)) return 'moved';
     const isFull = this.requests.outstanding + lockQueue.size >= slot.settings.outstandingRequestsMax;
-    // The step that releases a unit's locks is admitted beyond the bound: all requests that fill the slot may be waiting for those keys.
+    // A command that releases a transaction's locks may exceed the limit, because all the queued requests may
+    // be waiting for those locks.
     return isFull && !lockQueue.releasesLocks(request.body) ? 'busy' : undefined;
   }
 
-  /** Whether the request must be routed again: its keys have left, or it must stay behind a request whose keys have. */
+  /**
+   * Returns true if the request must be rerouted, either because its keys have moved or because it must not
+   * overtake a request whose keys have.
+   */
   private isStaleRoute(request: SlotRequest<R>): boolean {
     const { state, stateMachine, splitMerge } = this.slot;
     if (ownsRequest(state.ownership, stateMachine, request))
@@ -226,7 +246,10 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     return true;
   }
 
-  /** Tries a write as a read (read-only-fast-path.ts). True when it changes nothing, and has its answer. */
+  /**
+   * Tries to run a write as a read (`slot/read-only-fast-path.ts`). Returns true if the command changed
+   * nothing and has been served.
+   */
   private tryReadOnlyFastPath(request: SlotRequest<R>): boolean {
     const { session, body, expectedRange, trackingNodeId } = request;
     if (body.kind !== 'lone' || body.commands.length !== 1) return false;
@@ -238,7 +261,7 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
         : undefined;
       if (replies === undefined) return false;
       this.fastPath.recordReadOnly(name);
-      // Answered later, as all other requests are: the caller may still be sending more.
+      // Reply asynchronously, as for all other requests, because the caller may still be submitting more.
       this.slot.env.defer(() => request.done({ kind: 'done', replies }));
       return true;
     } catch (error) {
@@ -248,7 +271,10 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     }
   }
 
-  /** Whether this leader has applied everything that the session may expect to see, and the keys aren't locked. */
+  /**
+   * Returns true if this leader has applied everything that the session may expect to see, and the keys are
+   * not locked.
+   */
   private canReadNow(
     session: string,
     body: RequestBody,
@@ -274,13 +300,19 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     return slot.mayRead() && slot.applier.index >= slot.raft.commitIndex;
   }
 
-  /** False for a client's commands while no unit is at work in this slot, as is usual. */
+  /**
+   * Returns false for client commands in the common case where no cross-slot transaction is active in this
+   * slot.
+   */
   private needsLockCheck({ kind }: RequestBody): boolean {
     const { size, isClosed, pause } = this.lockQueue;
     return kind === 'step' || size > 0 || isClosed || pause !== undefined || !this.slot.state.locks.isEmpty;
   }
 
-  /** Whether the keys that the client has watched are untouched. If so, they are removed from the request: they are never logged. */
+  /**
+   * Returns true if the watched keys are unchanged. In that case it also strips them from the request,
+   * because they are never logged.
+   */
   private checkWatchedKeys(write: PendingWrite<R>): boolean {
     const { request } = write;
     const { watched = [], ...body } = request.body;
@@ -297,7 +329,10 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     return body.kind === 'lone' && body.commands.some((argv) => this.slot.stateMachine.returnsData?.(argv));
   }
 
-  /** Registers the keys of a read for client-side caching, before it runs, so that no change is missed. */
+  /**
+   * Registers the keys of a read for client-side caching. This happens before the read runs, so that no
+   * change is missed.
+   */
   private trackKeys(trackingNodeId: number, body: RequestBody): void {
     const { stateMachine, shared, state } = this.slot;
     const names = keysIncludingWatched(body, stateMachine).map(toKeyName);

@@ -1,19 +1,23 @@
 /**
- * When each voter campaigns after a leader's node has failed: the remaining voters take turns, so that they don't split the vote. Every
- * voter computes the same order on its own.
+ * Staggers Raft elections after the leader's node fails. The remaining voters campaign one after another to
+ * avoid split votes, and each voter computes the same order independently.
  *
- * The voter that follows the leader in the ring of nodes comes first: it was sent every entry at once (raft/deferred-followers.ts),
- * and would refuse its vote to others that lack the last ones. Async groups delay entries for all followers alike; there a different voter
- * comes first in each group, so that a dead node's leaderships are spread.
+ * The voter that follows the leader on the ring of node ids goes first. It received every entry without delay
+ * (`raft/deferred-followers.ts`), so it would deny its vote to voters that lack the latest entries. Async
+ * groups delay entries equally for all followers. There the first voter varies by group, which spreads the
+ * failed node's leaderships.
  */
 import { votersOf } from '../raft/membership.js';
 import type { Configuration, MemberId } from '../raft/message.js';
 import { nodeIdOf, type ReplicaDescriptor, ringDistance } from './model/replica-descriptor.js';
 
-/** The first voter waits a little, too: the other voters' promises to the old leader may end some milliseconds after its own. */
+/**
+ * Even the first voter waits briefly, because the other voters' lease promises to the old leader may expire a
+ * few milliseconds after its own.
+ */
 const BASE_DELAY_FRACTION = 0.2;
 
-/** How many turns this member waits. */
+/** Returns how long this member waits before campaigning, as a multiple of the stagger interval. */
 export function campaignRank(
   configuration: Configuration,
   { memberId, groupId, isAsync }: Pick<ReplicaDescriptor, 'memberId' | 'groupId' | 'isAsync'>,

@@ -1,14 +1,20 @@
 /**
- * Steps slot time when it is far from the clocks of a majority of the machines (slot/model/slot-clock.ts).
+ * Steps slot time when it differs too much from the wall clocks of a majority of hosts
+ * (`slot/model/slot-clock.ts`).
  *
- * A step forward only changes the running clock. A step back to before the newest stamp could revive keys: a key counts as expired from the first
- * stamp at or after its expiry, whether or not it has been removed. So the leader takes these steps:
+ * A forward step only changes the running clock. A backward step to before the newest entry timestamp could
+ * resurrect keys, because a key counts as expired from the first timestamp at or after its expiry, whether or
+ * not it has been removed. The leader therefore proceeds as follows:
  *
- * 1. It grants no new locks, and waits for the cross-slot transactions that hold some. A locked key is not removed when it expires.
- * 2. It holds back writes, and logs entries that remove every key and hash field that has expired by the newest stamp.
- * 3. It logs an entry without commands whose stamp is lower than the previous one, and lets writes continue once that entry is applied.
+ * 1. It grants no new locks and waits for the cross-slot transactions that hold locks, because a locked key
+ *    is not removed when it expires.
+ * 2. It pauses writes and logs entries that remove every key and hash field that has expired as of the newest
+ *    timestamp.
+ * 3. It logs an empty entry with a lower timestamp than the previous one, and resumes writes once that entry
+ *    is applied.
  *
- * Replicas apply that entry like any other, so they stay deterministic. Stored expiry times don't change: they are Unix times, as in Redis.
+ * Replicas apply that entry like any other, so they remain deterministic. Stored expiry times do not change:
+ * they are Unix times, as in Redis.
  */
 import { CLUSTER_CLOCK_LEVEL } from '../cluster/features.js';
 import type { Timer } from '../runtime/env.js';
@@ -16,9 +22,15 @@ import type { CommandEntry } from './model/log-entry.js';
 import type { Proposals } from './requests/proposals.js';
 import type { ServedSlot } from './requests/served-slot.js';
 
-/** The step back waits this long, so that the other nodes notice the change too, and start no cross-slot transactions at the old time. */
+/**
+ * Delay before a backward step, so that the other nodes also notice the change and start no cross-slot
+ * transactions at the old time.
+ */
 const STEP_BACK_DELAY_MS = 1000;
-/** If many keys have expired, writes continue after this long, and the keys are removed at the usual pace. */
+/**
+ * Maximum time for which writes are paused. If expired keys remain after that, writes resume and the keys are
+ * removed at the normal rate.
+ */
 const HOLD_MS_MAX = 2000;
 const POLL_INTERVAL_MS = 20;
 
@@ -26,16 +38,16 @@ export interface ClockCorrectionSlot<R> extends ServedSlot<R> {
   readonly splitMerge: ServedSlot<R>['splitMerge'] & { readonly isBusy: boolean };
 }
 
-/** The requests that a correction affects. */
+/** The waiting requests that a clock correction affects. */
 export interface WaitingRequests {
   readonly reads: { onClockStepBack(): void };
   readonly lockQueue: { checkAll(): void };
 }
 
 export class ClockCorrection<R> {
-  /** When this leader began the correction that is under way, on the monotonic clock. */
+  /** Monotonic time at which this leader started the current correction. */
   private startedAtMs: number | undefined;
-  /** The index of the newest entry with which this leader stepped back. */
+  /** Index of the latest backward-step entry that this leader proposed. */
   private stepIndex = 0;
   private timer: Timer | undefined;
 
@@ -45,11 +57,15 @@ export class ClockCorrection<R> {
     private readonly waiting: WaitingRequests,
   ) {}
 
-  /** Compares slot time with the cluster's time, and takes the next step of a correction. Returns true while writes must wait. */
+  /**
+   * Compares slot time with cluster time and advances any correction in progress. Returns true while writes
+   * must wait.
+   */
   check(): boolean {
     const { clock, state, applier, isLeaderUpToDate, isClosed } = this.slot;
     if (isClosed) return false;
-    // A merge raises the target's time to the source's, so the target must not go back while it expects one.
+    // A merge raises the target's time to the source's, so the target must not step back while it expects a
+    // merge.
     const alignment = clock.align(state.ownership.expectedSource === undefined);
     if (alignment === 'wentBack') this.releaseReads();
     const isStepping = this.stepIndex > applier.index;
@@ -65,14 +81,14 @@ export class ClockCorrection<R> {
     return isStepping || alignment === 'pending' || this.prepareStep(this.startedAtMs);
   }
 
-  /** Called when an entry is applied. */
+  /** Updates the clock from an applied entry. */
   onEntryApplied({ featureLevel, timeMs }: CommandEntry): void {
     const { clock } = this.slot;
     if (timeMs < clock.lastStampMs && featureLevel >= CLUSTER_CLOCK_LEVEL) this.stepBack(timeMs);
     else clock.observe(timeMs);
   }
 
-  /** Called when this replica stops leading or is closed. */
+  /** Cancels any correction. Called when this replica loses leadership or is closed. */
   stop(): void {
     this.timer?.cancel();
     this.timer = undefined;
@@ -80,7 +96,7 @@ export class ClockCorrection<R> {
     this.stepIndex = 0;
   }
 
-  /** Returns true if writes must wait. */
+  /** Removes expired keys and then proposes the backward step. Returns true if writes must wait. */
   private prepareStep(startedAtMs: number): boolean {
     const { clock, state, applier, raft, splitMerge, env } = this.slot;
     if (splitMerge.isBusy || !state.locks.hasNoLockHolders) return false;
@@ -98,7 +114,8 @@ export class ClockCorrection<R> {
   private proposeStep(): void {
     const { clock, env, descriptor } = this.slot;
     const timeMs = clock.correctedMs();
-    // Every logged stamp is early enough: the later one that called for this step belonged to a rejected proposal.
+    // No logged timestamp is too late. The timestamp that triggered this step belonged to a rejected
+    // proposal.
     if (timeMs >= clock.lastStampMs) return this.stepBack(clock.lastStampMs);
     const index = this.proposals.proposeClockEntry(timeMs);
     if (index === undefined) return;
@@ -111,7 +128,8 @@ export class ClockCorrection<R> {
 
   private stepBack(stampMs: number): void {
     this.slot.clock.stepBack(stampMs);
-    // A WATCH notices an expiry by comparing times, which fails across the step. So every watched key counts as changed.
+    // WATCH detects expiry by comparing times, which does not work across a step. Treat every watched key as
+    // changed.
     this.slot.state.watches.clear();
     this.releaseReads();
   }

@@ -1,5 +1,7 @@
 /**
- * Decides how much of a slot's applied log is kept for followers that lag.
+ * Raft log compaction policy: decides how much of a slot's applied log is retained for lagging followers.
+ * Older entries are discarded once a checkpoint covers them, and a follower that still needs them receives a
+ * snapshot instead.
  */
 import type { RecoveredReplica } from '../storage/binlog/binlog.js';
 
@@ -9,15 +11,19 @@ interface Span {
 }
 
 /**
- * Entries are accounted in runs of this size, or of 1/STEPS_A_NODE of the node's tail if that is less, so that the accounting takes bounded
- * memory. A tiny tail is accounted entry by entry.
+ * Entries are accounted in spans of this size, or of 1/`SPANS_PER_NODE` of the node's retention limit if that
+ * is smaller, so that the accounting uses limited memory. With a very small limit, each entry is its own
+ * span.
  */
 const SPAN_BYTES_MAX = 1 << 20;
 const SPANS_PER_NODE = 4096;
-/** Bytes that an entry takes in the log beside its data. */
+/** Per-entry overhead in the log, in addition to the entry's data. */
 const ENTRY_OVERHEAD_BYTES = 16;
 
-/** The entries after index `after` will be needed. They are kept up to `bytesMax` beyond the slot's share of the tail. */
+/**
+ * Requests that the entries after index `after` be retained. They may exceed the slot's share of the
+ * retention limit by up to `bytesMax`.
+ */
 export interface RetentionNeed {
   readonly after: number;
   readonly bytesMax: number;
@@ -30,7 +36,10 @@ export class LogRetention {
   private openSpanBytes = 0;
   private retainedBytes = 0;
 
-  /** `nodeRetentionBytes`: what all slots of the node may keep together. `recovered`: what the log holds already. */
+  /**
+   * `nodeRetentionBytes` is the total that all slots of the node may retain. `recovered` describes the
+   * entries that are already in the log.
+   */
   constructor(
     private readonly nodeRetentionBytes: number,
     private readonly slotCount: () => number,
@@ -49,7 +58,7 @@ export class LogRetention {
     this.openSpanBytes = 0;
   }
 
-  /** A snapshot has replaced the log, which starts after `index`: earlier entries no longer count. */
+  /** Resets the accounting after a snapshot has replaced the log, which now starts after `index`. */
   resetToSnapshot(index: number): void {
     this.spans.length = 0;
     this.retainedBytes = 0;
@@ -58,8 +67,9 @@ export class LogRetention {
   }
 
   /**
-   * The index up to which the log may be freed; 0: no further than before. Entries after `durableIndex`, this slot's share of the tail, and
-   * `needed` entries are kept.
+   * Returns the index up to which the log can be compacted, or 0 if it has not advanced since the last call.
+   * Retains the entries after `durableIndex`, this slot's share of the retention limit, and the `needed`
+   * entries.
    */
   advanceCompactionIndex(durableIndex: number, needed: RetentionNeed): number {
     const shareBytes = this.nodeRetentionBytes / this.slotCount();

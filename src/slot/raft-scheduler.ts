@@ -1,15 +1,22 @@
 /**
- * Drives all slots of a node: one turn takes what every woken slot has ready, and one binlog batch carries it all.
- * One turn of the event loop may hold several turns of the pump. What a slot does in its turn, and in which order, is in `Slot.collect` (slot.ts).
+ * The Raft scheduler (Ready loop): drives all replicas on this node. Each *pass* handles the pending Raft
+ * work of every woken slot and writes the resulting records to the binlog in one batch (group commit). One
+ * event loop iteration may contain several passes. `Slot.handleReady` (`slot/slot.ts`) defines what a slot
+ * does in a pass.
  *
- * Save, then send: a vote, an ack or any other message that depends on a record is sent when the record's batch is durable.
+ * Records are persisted before messages are sent: a vote, an ack or any other message that depends on a
+ * record is sent only once that record's batch is durable.
  *
- * Entries are formed only when no batch is in flight or one just ended, so that the writes that arrive while the disk works become
- * one entry per slot; everything else (votes, acks, followers' entries) goes to the binlog at once and shares its next batch.
- * A batch whose records may all be synced later is in flight only until it is written; the sync comes soon, or with the next batch that
- * wants one. Results of the disk and messages of peers are handled at once, as waiting for the next turn of the event loop costs more than the work.
+ * New entries are proposed only when no batch is in flight or a batch has just completed. The writes that
+ * arrive while the disk is busy thus become one entry per slot. All other records (votes, acks, entries on
+ * followers) go to the binlog immediately and share its next batch.
  *
- * Only slots that wait for the clock get every tick. Resting slots, of which there may be a thousand, are checked now and then for expired keys.
+ * A batch that needs no immediate sync counts as in flight only until it is written. It is synced after a
+ * short delay, or with the next batch that needs a sync. Disk completions and peer messages are handled
+ * immediately, because waiting for the next event loop iteration would cost more than the work itself.
+ *
+ * Only slots with pending timers are checked on every tick. Quiesced slots, of which there may be a thousand,
+ * are ticked occasionally to check for expired keys.
  */
 
 import { type Env, LOOP_BUDGET_MS, type Timer } from '../runtime/env.js';
@@ -19,36 +26,44 @@ import { SaveBatch } from './async/save-batch.js';
 import type { Slot } from './slot.js';
 import type { SlotScheduler } from './slot-deps.js';
 
-/** How often resting slots get a tick. */
+/** Interval between ticks of quiesced slots. */
 const QUIESCED_TICK_MS = 250;
-/** The same for resting slots that have no keys to expire, as far as is known. */
+/** Interval between ticks of quiesced slots that are not known to have expiring keys. */
 const IDLE_TICK_MS = 1000;
 
-/** A tick this late means that the event loop was blocked, and messages that peers sent meanwhile are not read yet. */
+/**
+ * A tick that is this late means that the event loop was blocked, and that messages sent by peers in the
+ * meantime have not been read yet.
+ */
 const STALL_THRESHOLD_MS = 100;
-/** Time to read these messages, during which no peer counts as silent. */
+/**
+ * Grace period after an event loop stall for reading those messages. Peer timeouts are suspended during this
+ * period.
+ */
 const STALL_GRACE_MS = 200;
 
-/** Delay of a sync that may wait: async tables promise a sync within a second, and the sync takes time itself. */
+/**
+ * Delay of a deferred sync. Async tables guarantee a sync within one second, and the sync itself takes time.
+ */
 const DEFERRED_SYNC_MS = 500;
 
 export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
   private readonly slots = new Set<Slot<R>>();
-  /** Slots that have work for the pump's next turn. */
+  /** Slots that have work for the next pass. */
   private woken = new Set<Slot<R>>();
-  /** Slots that may be waiting for the clock: checked at every tick. */
+  /** Slots that may have pending timers. They are checked on every tick. */
   private readonly awake = new Set<Slot<R>>();
   private nextQuiescedTickMs = 0;
   private nextIdleTickMs = 0;
-  /** Called when a slot stops being awake. */
+  /** Called when a slot quiesces. */
   onQuiesce: (slot: Slot<R>) => void = () => {};
-  /** Slots that could apply nothing in this turn: they come first in the next one. */
+  /** Slots that got no time to apply entries in this event loop iteration. They run first in the next one. */
   private runFirst: Slot<R>[] = [];
-  /** When in this turn of the event loop the first slot began to apply. */
+  /** The time at which the first slot started applying entries in this event loop iteration. */
   private applyStartedAtMs: number | undefined;
-  /** Slots that have had their share of this turn, and have more to do. */
+  /** Slots that used up their time slice and have more work. They run last in the next iteration. */
   private runLast: Slot<R>[] = [];
-  /** Slots that have something to propose and wait for the batch in flight. */
+  /** Slots that have something to propose and are waiting for the batch in flight. */
   private waitingToPropose = new Set<Slot<R>>();
   private scheduled = false;
   private batchesInFlight = 0;
@@ -56,10 +71,10 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
   /** Resolves when everything handed to the binlog so far is durable. */
   private allDurable: Promise<void> = Promise.resolve();
   private timer: Timer | undefined;
-  /** Set while something is written and not synced. */
+  /** Set while the binlog has data that is written but not synced. */
   private syncTimer: Timer | undefined;
   private closed = false;
-  /** Set while slots take their turns: one that wakes now need not ask for another turn. */
+  /** True inside `coalesce`, which runs a pass itself, so a slot that wakes does not need to schedule one. */
   private isCoalescing = false;
 
   constructor(
@@ -67,7 +82,10 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
     private readonly binlog: Binlog,
     private readonly tickMs: number,
     private readonly fatal: (error: unknown) => void,
-    /** Called when the messages of this turn may be sent: the node flushes its outbox (node/peers/outbox.ts). */
+    /**
+     * Called when the messages of a pass may be sent. The node then flushes its outbox
+     * (`node/peers/outbox.ts`).
+     */
     private readonly flushMessages: () => void,
   ) {}
 
@@ -106,15 +124,16 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
     if (!this.isCoalescing) this.schedulePass();
   }
 
-  /** Continues the slot in the next turn, after all that are woken until then. */
+  /** Resumes the slot in the next event loop iteration, after all other slots that are woken by then. */
   wakeLast(slot: Slot<R>): void {
     this.runLast.push(slot);
     this.schedulePass();
   }
 
   /**
-   * Whether a slot may begin to apply in this turn of the event loop: the first always may, others until the turn's budget is used up. Without this
-   * limit, one command with keys in all slots would block the node for as long as all its parts take.
+   * Returns true if a slot may start applying entries in this event loop iteration. The first slot always
+   * may, and others may until the iteration's time budget is used up. Without this limit, one command with
+   * keys in every slot would block the node until all of its parts were applied.
    */
   mayApply(slot: Slot<R>): boolean {
     const nowMs = this.env.loopIterationMs();
@@ -125,14 +144,20 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
     return false;
   }
 
-  /** Wakes a slot that only has something to propose: it gets no turn while proposals wait for the batch in flight. */
+  /**
+   * Wakes a slot whose only work is a proposal. The slot does not run while proposals are waiting for the
+   * batch in flight.
+   */
   wakeToPropose(slot: Slot<R>): void {
     if (this.mayPropose || this.closed || !this.slots.has(slot)) return this.wake(slot);
     this.waitingToPropose.add(slot);
     this.markAwake(slot);
   }
 
-  /** Gives all slots that `run` wakes, such as by the frames of one message, one turn together and at once. Their proposals follow. */
+  /**
+   * Calls `run`, and then immediately handles all the slots that it woke (for example, through the frames of
+   * one peer message) in a single pass. Their proposals follow in a later pass.
+   */
   coalesce(run: () => void): void {
     this.isCoalescing = true;
     try {
@@ -179,7 +204,7 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
   /** Includes the slot in every tick. */
   private markAwake(slot: Slot<R>): void {
     if (this.awake.size === 0 && this.timer !== undefined) {
-      // The timer was set for resting slots.
+      // The timer was set to the longer interval for quiesced slots.
       this.timer.cancel();
       this.awake.add(slot);
       this.start();
@@ -197,21 +222,28 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
     });
   }
 
-  /** Whether new entries may be formed. */
+  /** Whether new entries may be proposed. */
   private get mayPropose(): boolean {
     return this.batchesInFlight === 0 || this.batchEnded;
   }
 
-  /** Proposes soon, but not in this callback: more writes for the same entries may have arrived in this turn of the event loop. */
+  /**
+   * Schedules the waiting proposals. They are deferred because more writes for the same entries may arrive in
+   * this event loop iteration.
+   */
   private scheduleProposals(): void {
     if (this.waitingToPropose.size === 0 || this.closed || !this.mayPropose) return;
     for (const slot of this.waitingToPropose) this.woken.add(slot);
-    // A new set instead of `clear`, whose discarded hash table would keep its successor in memory (util/churn-map.ts).
+    // Allocate a new set instead of calling `clear`, whose discarded hash table would keep its successor
+    // alive (see `util/churn-map.ts`).
     this.waitingToPropose = new Set();
     this.schedulePass();
   }
 
-  /** `isEndOfIteration`: all input of this turn of the event loop has been read, so new entries may be formed. */
+  /**
+   * Runs one pass over the woken slots. `isEndOfIteration` means that all input of this event loop iteration
+   * has been read, so new entries may be proposed.
+   */
   private runPass(isEndOfIteration: boolean): void {
     if (isEndOfIteration) this.requeueDeferredSlots();
     if (this.closed || this.woken.size === 0) return;
@@ -230,13 +262,14 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
       if (!batch.isEmpty) void this.write(batch);
       const { afterEarlier } = batch;
       if (this.batchesInFlight === 0) for (const callback of afterEarlier) callback();
-      // Even without records in this turn a message may depend on what an earlier batch is writing.
+      // Even if this pass wrote no records, a message may depend on a record that an earlier batch is still
+      // writing.
       else if (afterEarlier.length > 0) this.allDurable = this.runAfter(this.allDurable, afterEarlier);
     }
     this.flushMessages();
   }
 
-  /** Wakes the slots that the previous turn left unfinished (`first` and `last`). */
+  /** Wakes the slots that the previous iteration left unfinished (`runFirst` and `runLast`). */
   private requeueDeferredSlots(): void {
     this.applyStartedAtMs = undefined;
     if (this.runFirst.length > 0) {
@@ -245,7 +278,7 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
       this.runFirst = [];
     }
     for (const slot of this.runLast) {
-      // It may have been woken again meanwhile: it keeps its place behind the others.
+      // The slot may have been woken again in the meantime, but it must still run after the others.
       this.woken.delete(slot);
       if (this.slots.has(slot)) this.woken.add(slot);
     }
@@ -267,7 +300,7 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
     this.onBatchEnded([...batch.afterWrite, ...batch.afterEarlier, ...batch.afterSave]);
   }
 
-  /** Writes a batch that may be synced later. */
+  /** Writes a batch whose sync may be deferred. */
   private async write(batch: SaveBatch): Promise<void> {
     this.batchesInFlight++;
     const { written, durable } = this.binlog.appendUnsynced(batch.records);
@@ -292,21 +325,26 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
     });
   }
 
-  /** Stops the pump: messages that wait for a failed batch depend on records that may be missing. */
+  /**
+   * Stops the scheduler. The messages that wait for a failed batch must not be sent, because the records they
+   * depend on may be missing.
+   */
   private fail(error: unknown): void {
     if (this.closed) return;
     this.close();
     this.fatal(error);
   }
 
-  /** Runs what waited for a batch to be saved; most of it is `Slot.afterSave`. */
+  /**
+   * Runs the callbacks that were waiting for a batch to become durable. Most of them call `Slot.afterSave`.
+   */
   private runSaveCallbacks(afterSave: readonly (() => void)[]): void {
     if (this.closed) return;
     for (const callback of afterSave) callback();
     this.flushMessages();
   }
 
-  /** Called when a batch has ended: the next one may be formed. */
+  /** Called when a batch is no longer in flight, which allows the next entries to be proposed. */
   private onBatchEnded(callbacks: readonly (() => void)[]): void {
     invariant(this.batchesInFlight > 0, 'a binlog batch completed although none was in flight');
     this.batchesInFlight--;
@@ -314,7 +352,7 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
     this.batchEnded = true;
     this.coalesce(() => {
       for (const callback of callbacks) callback();
-      // What waited for the batch is sent before anything new.
+      // Send the messages that waited for this batch before any new ones.
       this.flushMessages();
     });
   }

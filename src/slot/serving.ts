@@ -1,8 +1,10 @@
 /**
- * What a replica does for clients as its log and its role move on: asks for read indexes, runs reads, answers writes, sends messages and
- * invalidations, and refuses waiting requests when the leader or the slot's keys change.
+ * The client-facing side of a replica. It reacts to log progress and role changes: it requests read indexes,
+ * runs reads, acknowledges writes, sends Pub/Sub messages and cache invalidations, and rejects waiting
+ * requests when the leader or the slot's key range changes.
  *
- * Left out: how a request gets in (admission.ts), applying (applier.ts), and when the pump gives the slot its turn (slot.ts).
+ * See also `slot/admission.ts` (how requests enter), `slot/apply/applier.ts` (applying entries) and
+ * `slot/slot.ts` (when each of these runs).
  */
 import type { RaftStatus } from '../raft/ready.js';
 import type { BinlogEntry } from '../storage/binlog/binlog.js';
@@ -25,9 +27,9 @@ export class Serving<R> implements ApplyListener<R> {
   readonly activeExpiry: ActiveExpiry;
   readonly clockCorrection: ClockCorrection<R>;
   private readContext = 0;
-  /** The newest term that this replica led. */
+  /** The latest term in which this replica was the leader. */
   private lastLeaderTerm = 0;
-  /** The newest entry of that term whose messages were sent. */
+  /** The latest entry of that term whose Pub/Sub messages have been sent. */
   private publishedIndex = 0;
 
   constructor(
@@ -56,7 +58,7 @@ export class Serving<R> implements ApplyListener<R> {
     this.slot.wake();
   }
 
-  /** Asks Raft for a read index for all reads that have come since the last call. */
+  /** Requests one read index from Raft for all reads that have arrived since the last call. */
   requestReadIndex(): void {
     const { requests, slot } = this;
     if (!requests.wantsReadIndex) return;
@@ -65,10 +67,11 @@ export class Serving<R> implements ApplyListener<R> {
     this.slot.raft.readIndex(context, slot.env.monotonicMs());
   }
 
-  /** Runs every read that may run now, and answers every question about acknowledgements that can be answered. */
+  /** Runs every read that is ready, and replies to every WAIT query that can be decided. */
   serveReady(): void {
     if (this.slot.mayRead()) {
-      // Before the reads: some are of blocking commands that have just arrived, and would take elements that earlier clients wait for.
+      // Serve blocked clients first. Some of the reads belong to blocking commands that have just arrived,
+      // and would otherwise take elements that earlier clients are waiting for.
       this.admission.blocked?.serve();
       if (this.requests.hasReadyReads) this.admission.reads.serve(this.slot.applier.index);
     }
@@ -76,7 +79,10 @@ export class Serving<R> implements ApplyListener<R> {
     this.sendInvalidations();
   }
 
-  /** The hook that runs before each write of an entry that this replica proposed; undefined for any other entry. */
+  /**
+   * Returns the hook that runs before each write of an entry that this replica proposed, or undefined for any
+   * other entry.
+   */
   hooksFor(entry: BinlogEntry, isCommitted: boolean): ExecutionHooks<R> | undefined {
     const writes = this.requests.writesOf(entry);
     if (writes === undefined) return undefined;
@@ -93,14 +99,15 @@ export class Serving<R> implements ApplyListener<R> {
   }
 
   /**
-   * An entry was applied: requests that wait for it are answered, and those that wait for a key that it unlocked go on. Its messages to other clients are
-   * sent once in the cluster, by the replica that led in the entry's term, and not again while a rolled back state catches up.
+   * Replies to the requests in an applied entry, and resumes the requests that were waiting for keys that it
+   * unlocked. The entry's Pub/Sub messages are sent only once in the cluster: by the replica that was the
+   * leader in the entry's term, and not again when the entry is reapplied after a rollback.
    */
   onEntryApplied(entry: LogPosition, execution: EntryExecution<R> | undefined): void {
     const { index, term } = entry;
     const shouldPublish =
       execution !== undefined && execution.notices.length > 0 && this.isPublisherOf(entry);
-    // Answers are sent first: a client expects them before messages about its own changes.
+    // Send the replies first, because a client expects them before any messages about its own changes.
     this.requests.onApplied(index, term, execution?.replies ?? []);
     if (this.admission.lockQueue.size > 0) this.admission.lockQueue.recheck();
     this.slot.state.watches.trackedKeys.writer = '';
@@ -127,7 +134,7 @@ export class Serving<R> implements ApplyListener<R> {
     this.slot.state.locks.resetToApplied();
     this.lastLeaderTerm = this.slot.raft.term;
     this.publishedIndex = 0;
-    // The former leader may have died with messages that it had not sent.
+    // The previous leader may have failed before sending all of its messages.
     if (this.channels.keyspaceEventsEnabled()) this.channels.publish(this.slot.descriptor.groupId, [ANY_KEY]);
     this.slot.state.watches.trackedKeys.invalidateAll();
     this.slot.state.watches.reset(this.slot.env.random.u32());
@@ -135,13 +142,16 @@ export class Serving<R> implements ApplyListener<R> {
     this.proposals.becomeLeader(lastIndex);
   }
 
-  /** A snapshot has replaced the state. Waiting reads are refused and routed again, as it may assign their keys to another slot. */
+  /**
+   * Called when a snapshot has replaced the state. Waiting reads are rejected and rerouted, because the
+   * snapshot may assign their keys to another slot.
+   */
   onSnapshotInstalled(index: number): void {
     this.admission.rejectUnlogged('notLeader');
     this.requests.abandonUpTo(index);
   }
 
-  /** Called when a split or a merge has changed which keys the slot owns. */
+  /** Called when a split or merge has changed which keys the slot owns. */
   onRangeChanged(): void {
     this.admission.onRangeChanged();
   }

@@ -1,4 +1,7 @@
-/** What a slot is constructed with: its settings, four services of its node (pump, disks, peers, channels), and a listener for its events. */
+/**
+ * The dependencies of a `Slot`: its settings, four services of its node (scheduler, storage, peers and
+ * Pub/Sub), and a listener for its events.
+ */
 
 import type { Message } from '../raft/message.js';
 import type { RaftSettings } from '../raft/ready.js';
@@ -21,13 +24,22 @@ import type { PoolStats } from './state/pool/pool-stats.js';
 import type { SharedPool } from './state/pool/shared-pool.js';
 
 export interface SlotSettings extends RequestSettings {
-  /** `memoryBytesMax` is for all slots of the node together. */
+  /** `memoryBytesMax` is the total for all slots of the node. */
   readonly raft: Omit<RaftSettings, 'followerRank'>;
-  /** Applied entries kept in the binlog for followers that lag, over all slots of the node. */
+  /**
+   * Bytes of applied entries to retain in the binlog for lagging followers, in total for all slots of the
+   * node.
+   */
   readonly logTailBytes: number;
-  /** Clean records and pages in memory, over all slots of the node (slot/state/pool/shared-pool.ts). */
+  /**
+   * Buffer pool size: bytes of clean records and pages in memory, in total for all slots of the node
+   * (`slot/state/pool/shared-pool.ts`).
+   */
   readonly poolBytes: number;
-  /** When a leader's node is gone, each voter campaigns this much later than the one before it, so that they don't collide. */
+  /**
+   * After the leader's node fails, each voter campaigns this much later than the previous one, to avoid split
+   * votes.
+   */
   readonly campaignStaggerMs: number;
 }
 
@@ -44,70 +56,88 @@ export interface SlotDeps<R, S> {
   onEvent(slot: S, event: SlotEvent): void;
 }
 
-/** The bounds and counters that the slots of a node have in common. */
+/** The limits and counters that all slots of a node share. */
 export interface SharedSlotResources {
-  /** Number of slots that share the node's bounds. */
+  /** Number of slots that share the node's limits. */
   readonly slotCount: number;
   readonly pool: SharedPool;
   readonly expiryPacer: ExpiryPacer;
   readonly stats: PoolStats;
 }
 
-/** Gives slots their turns (raft-scheduler.ts). */
+/** Schedules the work of slots (`slot/raft-scheduler.ts`). */
 export interface SlotScheduler<S> {
-  /** Asks for a turn, as something has happened. */
+  /** Schedules the slot, because it has new work. */
   wake(slot: S): void;
-  /** Asks for a turn after the other slots: this one has had its share of this turn of the event loop. */
+  /**
+   * Schedules the slot after all other slots, because it has used up its time slice in this event loop
+   * iteration.
+   */
   wakeLast(slot: S): void;
-  /** Asks for a turn in which waiting writes are proposed. */
+  /** Schedules the slot for a pass in which waiting writes are proposed. */
   wakeToPropose(slot: S): void;
-  /** Whether the slot may begin to apply in this turn of the event loop; else it comes first in the next one. */
+  /**
+   * Returns true if the slot may start applying entries in this event loop iteration. Otherwise it runs first
+   * in the next one.
+   */
   mayApply(slot: S): boolean;
 }
 
-/** Where log and state are kept, and how much room is left there. */
+/** The node's storage for logs and state, and its disk space check. */
 export interface SlotStorage<S> {
   readonly binlog: Binlog;
   readonly engine: Engine;
   readonly checkpointer: Pick<Checkpointer, 'shouldStallWrites' | 'isUncommittedFull' | 'exclusive'>;
-  /** `rejects`: the disks of the slot's group are too full for this write. */
+  /** `rejects` returns true if the disks of the slot's Raft group are too full for this write. */
   readonly pressure: { rejects(slot: S, body: RequestBody): boolean };
 }
 
-/** The other nodes. `createSlotServices` (node/replicas/open-replica.ts) implements this; `send` ends in node/peers/outbox.ts. */
+/**
+ * The slot's access to other nodes. `createSlotServices` (`node/replicas/open-replica.ts`) implements it, and
+ * `send` leads to `node/peers/outbox.ts`.
+ */
 export interface SlotPeers<S> {
   send(slot: S, message: Message): void;
-  /** Whether the node can't be reached: a group may then go to sleep without waiting for its members on that node. */
+  /**
+   * Returns true if the node is unreachable. A group may then quiesce without waiting for its members on that
+   * node.
+   */
   isDown(nodeId: number): boolean;
-  /** Announces that this node's event loop will be held up for this long. */
+  /** Announces that this node's event loop will be blocked for this long. */
   announceStall(forMs: number): void;
-  /** The lowest feature level of the cluster's nodes (cluster/features.ts). */
+  /** Returns the lowest feature level of any node in the cluster (`cluster/features.ts`). */
   featureLevel(): number;
-  /** The time by the clocks of the cluster's machines, at a current reading of the monotonic clock. Without it a leader uses its own clock. */
+  /**
+   * Returns cluster time for a current reading of the monotonic clock. If absent, a leader uses its own wall
+   * clock.
+   */
   readonly clusterTime?: ((atMs: number) => ClusterTime) | undefined;
   readonly snapshots: SlotSnapshots<S>;
 }
 
-/** Sends clients, on any node, what is not the reply to a request. */
+/** Sends push notifications (anything other than the reply to a request) to clients on any node. */
 export interface SlotPubSub extends BlockedClientNotifier {
-  /** Sends an entry's messages and key events to the clients that listen. */
+  /** Sends an entry's Pub/Sub messages and keyspace events to their subscribers. */
   publish(groupId: number, notices: readonly Notice[]): void;
-  /** Whether any client listens to key events. */
+  /** Returns true if any client subscribes to keyspace events. */
   keyspaceEventsEnabled(): boolean;
-  /** Reports changed keys to the clients that keep copies of them. */
+  /** Sends invalidations for changed keys to the clients that track them (client-side caching). */
   invalidate(stale: readonly Invalidation[]): void;
 }
 
-/** All that a slot reports to its node. */
+/** The events that a slot reports to its node. */
 export type SlotEvent =
-  /** Its role, term, leader or members have changed. */
+  /** The replica's role, term, leader or membership has changed. */
   | { readonly kind: 'statusChanged' }
-  /** The entry is applied and committed. */
+  /** The entry is both applied and committed. */
   | { readonly kind: 'entryApplied'; readonly entry: BinlogEntry }
-  /** A split or a merge is applied: the slot waits until the node has handed over its rows, or taken in the other slot's. */
+  /**
+   * A split or merge has been applied. The slot waits until the node has handed over its rows, or taken over
+   * the other slot's rows.
+   */
   | { readonly kind: 'handoverDue' }
-  /** A digest entry has just been applied; in an async group it may not be committed yet. */
+  /** A digest entry has just been applied. In an async group it may not be committed yet. */
   | { readonly kind: 'digestDue'; readonly command: DigestCommand }
   | AsyncEvent
-  /** The slot can't go on: its data is damaged, or a disk has failed. */
+  /** The replica cannot continue, because its data is corrupt or a disk has failed. */
   | { readonly kind: 'failed'; readonly error: unknown };

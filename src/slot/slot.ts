@@ -1,15 +1,21 @@
 /**
- * One replica of one slot: a Raft member, the log it writes, the state it applies, the requests it answers.
+ * One replica of a slot. A slot is a shard: a range of keys replicated by one Raft group (a region in TiKV, a
+ * range in CockroachDB). It is not a Redis hash slot. This class connects the Raft member, its log, the
+ * applied state and the requests that the replica serves.
  *
- * The pump (raft-scheduler.ts) drives it: `proposeWaiting` forms an entry of the waiting writes, `collect` handles Raft's Ready in
- * its one safe order, `afterSave` sends what depends on saved records. Applying (applier.ts) may stop for loads from the
- * engine; nothing else does. Checkpoints freeze the state between entries only.
+ * The scheduler (`slot/raft-scheduler.ts`) drives the replica. `proposeWaiting` turns the waiting writes into
+ * a log entry, `handleReady` processes Raft's Ready in the required order, and `afterSave` sends the messages
+ * that depend on persisted records. Applying entries (`slot/apply/applier.ts`) is the only work that may
+ * pause for loads from the storage engine. Checkpoints freeze the state only between entries.
  *
- * The leader of an async group applies and answers once an entry is in its file. Raft counts it as saved only when it is synced,
- * so votes, commit and the followers' state are the same as in a quorum group, and so is a checkpoint: it is written once all that
- * it holds is committed. If a newer leader replaces entries that were applied early, they are rolled back and counted as lost (async/).
+ * In an async group, the leader applies and acknowledges an entry as soon as it is written to the binlog
+ * file. Raft still treats the entry as saved only after the sync, so votes, commits and follower state behave
+ * as in a quorum group. So do checkpoints, which are written only once everything in them is committed. If a
+ * new leader overwrites entries that were applied early, they are rolled back and counted as lost
+ * (`slot/async/early-apply.ts`).
  *
- * Left out: what commands mean (the machine), which requests are allowed (the router), where bytes go (the node).
+ * This class does not interpret commands (the state machine does), decide which requests are allowed (the
+ * router does), or perform network and disk I/O itself (the node does).
  */
 
 import type { ConfigurationResult } from '../raft/leader.js';
@@ -62,7 +68,10 @@ import type { SlotState } from './state/slot-state.js';
 
 export type { SlotDeps, SlotSettings };
 
-/** The slot's components can't import this class, which imports them. They see it through the interfaces that it implements. */
+/**
+ * The slot's components cannot import this class, because it imports them. They access it through the
+ * interfaces that it implements.
+ */
 export class Slot<R>
   implements ServedSlot<R>, ApplierDeps<R>, LoaderDeps, InstallerDeps, EarlyApplyDeps, SplitMergeSlot<R>
 {
@@ -81,17 +90,20 @@ export class Slot<R>
   readonly serving: Serving<R>;
   readonly admission: Admission<R>;
   readonly splitMerge: SplitMergeState<R>;
-  /** Snapshots that replace state and log. */
+  /** Installs snapshots, which replace both the state and the log. */
   readonly installer: SnapshotInstaller;
-  /** Applies entries before they are committed; async groups only. */
+  /** Applies entries before they are committed. Set only for async groups. */
   private readonly earlyApply: EarlyApply | undefined;
   private readonly logRetention: LogRetention;
 
-  /** The last entry whose effects are in the engine. */
+  /** Index of the last entry whose changes are in the storage engine. */
   private durableIndex: number;
-  /** The engine's state of this slot: that of the newest complete checkpoint. */
+  /** This slot's state in the storage engine, as of the latest complete checkpoint. */
   stored: StoredState | undefined;
-  /** The time from which on the slot needs a tick; Infinity: it rests. Of a thousand slots most only wait for their next heartbeat. */
+  /**
+   * The time at which the slot next needs a tick, or Infinity if it is quiesced. This lets the scheduler skip
+   * the many slots that are only waiting for their next heartbeat.
+   */
   tickDueMs = 0;
   isClosed = false;
 
@@ -167,12 +179,18 @@ export class Slot<R>
     return this.applier.hasUncommitted;
   }
 
-  /** Takes a client's request; `expectedTerm` 0 accepts any term. A follower takes reads that are meant for it. */
+  /**
+   * Submits a client request. An `expectedTerm` of 0 matches any term. A follower accepts only reads that
+   * allow follower reads.
+   */
   execute(request: SlotRequest<R>, expectedTerm: number): void {
     this.admission.execute(request, expectedTerm);
   }
 
-  /** For WAIT: answers how many other members have an entry of this group on disk. Refused when this replica doesn't lead. */
+  /**
+   * Implements WAIT: reports how many other members have an entry on disk. The query is rejected if this
+   * replica is not the leader.
+   */
   queryAcks(query: AckQuery): void {
     this.serving.queryAcks(query);
   }
@@ -183,7 +201,7 @@ export class Slot<R>
     this.wake();
   }
 
-  /** Called by the pump's clock, from `tickDueMs` on; cheap when nothing is due. */
+  /** Runs timers. The scheduler calls this once `tickDueMs` is reached. It is cheap when nothing is due. */
   tick(nowMs: number): void {
     const { requests, acks, activeExpiry } = this.serving;
     const isRaftDue = nowMs >= this.raft.nextTickMs && !this.installer.isInstalling;
@@ -194,14 +212,20 @@ export class Slot<R>
     if (isRaftDue) this.wake();
   }
 
-  /** True when nothing waits for the clock and no client for an answer: the pump need not tick the slot until something happens. */
+  /**
+   * True if no timer is pending and no client is waiting for a reply. The scheduler then need not tick the
+   * slot until something happens.
+   */
   get isQuiesced(): boolean {
     const { acks, requests } = this.serving;
     const hasWaitingClients = requests.outstanding > 0 || acks.waiting.length > 0;
     return this.raft.nextTickMs === Number.POSITIVE_INFINITY && !hasWaitingClients;
   }
 
-  /** Called when a node is gone or unreachable: if it led this group, another leader may be elected, and messages to it may be lost. */
+  /**
+   * Called when a node is down or unreachable. Messages to it may have been lost, and if it led this group, a
+   * new leader may be elected.
+   */
   peerDown(nodeId: number): void {
     this.admission.blocked?.onNodeDisconnected(nodeId);
     for (const member of this.membersOn(nodeId)) {
@@ -212,13 +236,13 @@ export class Slot<R>
     }
   }
 
-  /** Until `untilMs` no member counts as lost for being silent. */
+  /** Prevents any member from being considered failed for its silence until `untilMs`. */
   suspendPeerTimeouts(untilMs: number): void {
     this.raft.extendGracePeriod(untilMs, this.now());
     this.updateTickDue();
   }
 
-  /** Whether the group has a member on that node. */
+  /** Returns true if the group has a member on the given node. */
   hasMemberOn(nodeId: number): boolean {
     return this.membersOn(nodeId).length > 0;
   }
@@ -238,13 +262,16 @@ export class Slot<R>
     return started;
   }
 
-  /** Wakes a sleeping group that this replica leads, though no request has come. */
+  /** Unquiesces a group that this replica leads, even though Raft has seen no request. */
   unquiesce(): void {
     this.raft.wakeGroup(this.now());
     this.wake();
   }
 
-  /** Refuses while an earlier change is under way or leadership is being handed over: the caller tries again later. */
+  /**
+   * Proposes a membership change. It is rejected while an earlier change or a leadership transfer is in
+   * progress; the caller retries later.
+   */
   proposeConfiguration(change: ConfigurationChange): ConfigurationResult {
     const result = this.raft.proposeConfiguration(change, this.now());
     this.wake();
@@ -256,8 +283,9 @@ export class Slot<R>
   }
 
   /**
-   * Proposes one entry with all waiting writes, stamped now. It waits until an entry of this leader's term is applied: until then the log may
-   * hold stamps of former leaders that this clock has not seen, and slot time would go back.
+   * Proposes the waiting writes as one entry with the current timestamp. Does nothing until an entry of this
+   * leader's term is applied: before that, the log may contain timestamps of earlier leaders that this clock
+   * has not seen, and slot time could go backward.
    */
   proposeWaiting(): void {
     if (this.maySplitOrMerge && this.splitMerge.blocksWrites) return;
@@ -265,7 +293,10 @@ export class Slot<R>
     if (this.isLeaderUpToDate) this.serving.proposals.proposeAll();
   }
 
-  /** Handles all that Raft has ready, applies and answers. Records to be saved, and the actions that wait for them, go into `batch`. */
+  /**
+   * Processes all pending Raft output, applies entries and serves reads. Adds the records to persist, and the
+   * callbacks that wait for them, to `batch`.
+   */
   handleReady(batch: SaveBatch): void {
     this.serving.requestReadIndex();
     let mustAckFirst = false;
@@ -282,16 +313,22 @@ export class Slot<R>
     this.updateTickDue();
   }
 
-  /** Freezes the state for a checkpoint; undefined when it must wait or there is nothing new. */
+  /**
+   * Freezes the state for a checkpoint. Returns undefined if the checkpoint must wait or nothing has changed.
+   */
   freeze(): ReturnType<Freezer['freeze']> {
     if (this.isClosed || this.installer.isMemoryOutdated || this.earlyApply?.isRollingBack) return undefined;
     const freeze = this.freezer.freeze(this.durableIndex);
-    // Even without a checkpoint, log may be freed: the slot's share of the tail may have shrunk, or a follower may no longer need it.
+    // The log may be compactable even without a checkpoint: the slot's share of the retained log may have
+    // shrunk, or a follower may no longer need it.
     if (freeze === undefined) this.compactLog();
     return freeze;
   }
 
-  /** Called when the checkpoint is in the engine, synced: the log up to it is no longer needed for recovery. */
+  /**
+   * Called once a checkpoint is synced to the storage engine. The log up to its index is no longer needed for
+   * recovery.
+   */
   onCheckpointed(meta: StateMeta, stateId: number): void {
     const { durableIndex } = this;
     const { appliedIndex } = meta;
@@ -315,19 +352,25 @@ export class Slot<R>
     this.wake();
   }
 
-  /** Called when the transfer of a snapshot to `member` has ended. */
+  /** Reports to Raft that the snapshot transfer to `member` has ended. */
   reportSnapshot(member: MemberId, ok: boolean): void {
     this.raft.snapshotReported(member, ok);
     this.wake();
   }
 
-  /** Called when a leader offers a snapshot. False when this replica needs none, or the leader is of another term. */
+  /**
+   * Handles a leader's snapshot offer. Returns false if this replica does not need the snapshot, or the
+   * leader's term is not the current one.
+   */
   onSnapshotOffered(message: Extract<Message, { kind: 'snapshot' }>): boolean {
     this.receive(message);
     return this.wantsSnapshot(message.term, message.metadata.index);
   }
 
-  /** Closes the replica. Requests that are not in the log are refused; the outcome of logged ones is unknown. */
+  /**
+   * Closes the replica. Requests that are not in the log are rejected, and logged requests complete with an
+   * unknown outcome.
+   */
   close(): void {
     this.isClosed = true;
     this.installer.close();
@@ -335,7 +378,7 @@ export class Slot<R>
     this.loader.close();
   }
 
-  /** Wakes the slot for the pump's next turn. */
+  /** Schedules the slot for the scheduler's next pass. */
   wake(): void {
     this.deps.scheduler.wake(this);
   }
@@ -352,7 +395,10 @@ export class Slot<R>
     return this.deps.scheduler.mayApply(this);
   }
 
-  /** Whether no further entry may be begun: the state is about to be replaced, or too much of it is dirty. */
+  /**
+   * Returns true if no new entry may be applied, because the state is about to be replaced or has too much
+   * dirty data (a write stall).
+   */
   mustWaitToApply(): boolean {
     if (this.installer.isPending || (this.maySplitOrMerge && this.state.ownership.needsHandover)) return true;
     return this.disks.checkpointer.shouldStallWrites(this);
@@ -378,7 +424,7 @@ export class Slot<R>
     this.report({ kind: 'failed', error });
   }
 
-  /** False while no split or merge is under way, as is usual. */
+  /** False in the common case where no split or merge is in progress. */
   private get maySplitOrMerge(): boolean {
     const { newSlot, mergeSource, mergeTarget } = this.state.ownership;
     const { isPaused, hasOutOfRangeRequests, hasPendingCommand } = this.splitMerge;
@@ -394,7 +440,7 @@ export class Slot<R>
     return this.env.monotonicMs();
   }
 
-  /** Computes `tickDueMs` anew. Must be called whenever anything may have changed. */
+  /** Recomputes `tickDueMs`. Must be called whenever any of its inputs may have changed. */
   private updateTickDue(): void {
     const { acks, requests, activeExpiry } = this.serving;
     const needsEveryTick = acks.waiting.length > 0 || (this.state.usesExpiry && activeExpiry.isActive);
@@ -405,7 +451,10 @@ export class Slot<R>
     return membersOf(this.raft.status.configuration).filter((member) => nodeIdOf(member) === nodeId);
   }
 
-  /** Frees the entries that a checkpoint covers, except those kept for followers that lag (log-compaction.ts). */
+  /**
+   * Discards the log entries that a checkpoint covers, except those retained for lagging followers
+   * (`slot/log-compaction.ts`).
+   */
   private compactLog(): void {
     const upTo = this.logRetention.advanceCompactionIndex(
       this.durableIndex,
@@ -421,7 +470,10 @@ export class Slot<R>
     this.disks.binlog.release(this.replicaId, upTo);
   }
 
-  /** Handles a Ready in the order of raft/ready.ts: messages now, then records, then what depends on them once they are saved. */
+  /**
+   * Processes one Ready in the order that `raft/ready.ts` requires: send the immediate messages, persist the
+   * records, and then do the work that depends on them.
+   */
   private processReady(ready: Ready, batch: SaveBatch): void {
     if (ready.lostAckedIndex > 0) return this.fatal(lostAckedEntryError(ready.lostAckedIndex, this.status));
     if (ready.conflictIndex > 0) return this.fatal(lostCommitsError(ready.conflictIndex, this.status));
@@ -448,14 +500,15 @@ export class Slot<R>
     const last = ready.entries.at(-1);
     if (last !== undefined) this.raft.saved(last.index, last.term);
     for (const message of ready.messagesAfterSave) this.peers.send(this, message);
-    // The acknowledgement leaves at the end of this turn of the event loop.
+    // The acknowledgment is sent at the end of this event loop iteration, so apply afterward.
     if (this.hasEntriesToAck(ready)) this.wakeLast();
     else this.wake();
   }
 
   /**
-   * Whether this replica is a follower with new entries to save. It then acknowledges them first and applies afterwards: the leader's clients wait
-   * for the acknowledgement, and the news that the previous entry is committed comes in the same message.
+   * Returns true if this replica is a follower with new entries to persist. A follower acknowledges such
+   * entries before it applies anything: the leader's clients are waiting for the acknowledgment, and the
+   * commit of the previous entry arrives in the same message as the new entries.
    */
   private hasEntriesToAck({ entries }: Ready): boolean {
     return entries.length > 0 && !this.isLeader;
@@ -473,7 +526,10 @@ export class Slot<R>
     this.report({ kind: 'statusChanged' });
   }
 
-  /** Reads old entries for a follower that lags. If that fails, Raft gets none and asks again. */
+  /**
+   * Reads old entries from the binlog for a lagging follower. If the read fails, Raft receives no entries and
+   * requests them again.
+   */
   private async loadEntries(load: EntryLoad): Promise<void> {
     const entries = await this.disks.binlog.read(this.replicaId, load.from, load.bytesMax).catch((error) => {
       this.env.log.warn('failed to read log entries for a follower', { why: String(error), ...load });
@@ -503,7 +559,10 @@ export class Slot<R>
     if (this.state.usesExpiry) this.serving.activeExpiry.onEntryApplied();
   }
 
-  /** Whether reads may run: only between entries, so that none sees half of one, and on a follower only if all that is applied is committed. */
+  /**
+   * Returns true if reads may run. They run only between entries, so that none sees a partially applied
+   * entry. On a follower they also require that every applied entry is committed.
+   */
   mayRead(): boolean {
     const { applier, earlyApply } = this;
     if (
@@ -515,14 +574,17 @@ export class Slot<R>
     return !applier.hasUncommitted || this.isLeader;
   }
 
-  /** Whether a snapshot up to `index`, from the leader of `term`, is of use. */
+  /** Returns true if this replica can use a snapshot up to `index` from the leader of `term`. */
   wantsSnapshot(term: number, index: number): boolean {
     if (this.isClosed || this.installer.isInstalling) return false;
     const { status } = this.raft;
     return status.term === term && status.commitIndex < index;
   }
 
-  /** Switches memory to the snapshot. The binlog's mark and the engine's pointer name it already. */
+  /**
+   * Switches the in-memory state to a snapshot. The binlog's snapshot record and the engine's state pointer
+   * already refer to it.
+   */
   switchToSnapshot({ stateId, meta, resident }: ReceivedSnapshot): void {
     if (this.isClosed) return;
     const { appliedIndex: index, appliedTerm: term, configuration } = meta;
@@ -546,7 +608,7 @@ export class Slot<R>
   }
 }
 
-/** Raft's settings for one group: the node's memory limit is divided among the slots that it has at the moment. */
+/** Returns the Raft settings for one group. The node's memory limit is divided among its current slots. */
 function raftSettings(
   { settings, shared }: Pick<SlotDeps<unknown, unknown>, 'settings' | 'shared'>,
   { memberId, isAsync }: ReplicaDescriptor,

@@ -1,9 +1,13 @@
 /**
- * A replica's own side of a split or a merge of its slot (node/splits/splits.ts, merges.ts).
+ * The replica's side of a slot split or merge. `node/splits/splits.ts` and `node/splits/merges.ts` drive the
+ * operation.
  *
- * The leader's replica is held before such a change is logged: new writes wait, and go into no entry yet, while reads still run. Once the change is
- * applied, each replica neither applies entries nor serves reads (`Slot.mayRead`) until its node has handed the rows from one slot to the other. Then
- * the waiting requests are refused as `moved`, also those whose keys stay, and their clients' nodes route them again (node/routing/session-queue.ts).
+ * Before the leader logs the change, it pauses writes: new writes wait without being proposed, while reads
+ * continue. Once the change is applied, each replica stops applying entries and serving reads
+ * (`Slot.mayRead`) until its node has handed the rows over from one slot to the other.
+ *
+ * All waiting requests are then rejected as `moved`, including those whose keys stayed, and the clients'
+ * nodes reroute them (`node/routing/session-queue.ts`).
  */
 
 import type { Raft } from '../raft/raft.js';
@@ -16,7 +20,7 @@ import type { ResidentState } from './state/pool/resident.js';
 import type { StateMeta } from './state/record-codec.js';
 import type { SlotState } from './state/slot-state.js';
 
-/** The slot (slot.ts) as this file sees it. `stored` is replaced together with its state. */
+/** The members of `Slot` that this file uses. `stored` is replaced together with the slot's state. */
 export interface SplitMergeSlot<R> {
   readonly state: SlotState;
   readonly raft: Raft;
@@ -30,34 +34,44 @@ export interface SplitMergeSlot<R> {
 }
 
 export class SplitMergeState<R> {
-  /** True from `hold` until `resumeWrites`. */
+  /** True between `pauseWrites` and `resumeWrites`. */
   isPaused = false;
-  /** True from the `handoverDue` event until `done`, so that the node is asked only once. */
+  /** True between the `handoverDue` event and `completeHandover`, so that the node is notified only once. */
   private isHandoverRequested = false;
-  /** True while requests wait for keys that the applied state doesn't own: committed entries that are not applied yet may change that. */
+  /**
+   * True while requests are waiting for keys that the applied state does not own. Committed entries that are
+   * not applied yet may still change the range.
+   */
   hasOutOfRangeRequests = false;
-  /** An upper bound for the index of the last entry that was proposed here. */
+  /** An upper bound on the index of the last entry that was proposed through this class. */
   private proposedIndex = 0;
   /**
-   * True from the proposal of a step until it is applied or this replica stops leading. Writes wait meanwhile, even if the attempt has been
-   * abandoned: they were checked against the old range, and would be logged behind the step that changes it.
+   * True from the proposal of a split or merge command until it is applied or this replica loses leadership.
+   * Writes wait during that time, even if the operation was abandoned, because they were checked against the
+   * old range but would be logged after the command that changes it.
    */
   hasPendingCommand = false;
 
   constructor(private readonly slot: SplitMergeSlot<R>) {}
 
-  /** True while new writes wait, and go into no entry. */
+  /** True while new writes must wait instead of being proposed. */
   get blocksWrites(): boolean {
     return this.isPaused || this.hasPendingCommand || this.blocksReads;
   }
 
-  /** True while a read would miss keys that are leaving or have not arrived. It waits for the change, and is then routed again. */
+  /**
+   * True while a read would miss keys that are moving out or have not arrived yet. Such a read waits for the
+   * change and is then rerouted.
+   */
   get blocksReads(): boolean {
     const { needsHandover, isMergingAway } = this.slot.state.ownership;
     return this.hasOutOfRangeRequests || needsHandover || isMergingAway;
   }
 
-  /** True while the group's members must not change, because a split or a merge is under way, or may be in unapplied entries. */
+  /**
+   * True while the group's membership must not change, because a split or merge is in progress or may be
+   * contained in unapplied entries.
+   */
   get isBusy(): boolean {
     const { expectedSource, mergeTarget, needsHandover } = this.slot.state.ownership;
     return (
@@ -68,18 +82,27 @@ export class SplitMergeState<R> {
     );
   }
 
-  /** Whether a leader has applied what earlier leaders logged, and what it has proposed itself. */
+  /**
+   * Whether the leader has applied the entries of earlier terms and the split or merge commands that it
+   * proposed itself.
+   */
   private get hasAppliedProposals(): boolean {
     const { applier, raft } = this.slot;
     return applier.term === raft.term && applier.index >= Math.min(this.proposedIndex, raft.status.lastIndex);
   }
 
-  /** True while lagging members need the whole log: no snapshot can be made of rows that another slot has taken in. */
+  /**
+   * True while lagging members need the entire log, because rows that another slot has taken over cannot be
+   * sent in a snapshot.
+   */
   get blocksLogCompaction(): boolean {
     return this.slot.state.ownership.mergeTarget !== undefined;
   }
 
-  /** Whether a request for keys that the slot doesn't own must wait for unapplied entries. If not, it is refused. */
+  /**
+   * Returns true if a request for keys outside the slot's range must wait for unapplied entries. If false,
+   * the request is rejected.
+   */
   holdOutOfRangeRequests(): boolean {
     this.hasOutOfRangeRequests ||= !this.isUpToDate;
     return this.hasOutOfRangeRequests;
@@ -90,7 +113,7 @@ export class SplitMergeState<R> {
     return applier.term === raft.term && applier.index >= raft.commitIndex;
   }
 
-  /** True when the whole log is applied, and no change of members or leader is under way. */
+  /** True if the entire log is applied and no membership change or leadership transfer is in progress. */
   get isStable(): boolean {
     const { applier, raft } = this.slot;
     const { configuration, lastIndex, transferringTo } = raft.status;
@@ -98,7 +121,7 @@ export class SplitMergeState<R> {
     return isSimpleConfiguration && transferringTo === 0 && applier.isIdle && applier.index === lastIndex;
   }
 
-  /** At the leader: entries that some member does not have on its disk yet. */
+  /** On the leader, the number of entries that the slowest member does not have on disk yet. */
   get lagEntries(): number {
     const { raft } = this.slot;
     return maxOf(
@@ -107,7 +130,7 @@ export class SplitMergeState<R> {
     );
   }
 
-  /** The meta row of the last checkpoint; undefined if the state has changed since. */
+  /** The metadata of the last checkpoint, or undefined if the state has changed since. */
   get checkpointedMeta(): StateMeta | undefined {
     const { applier, state, stored } = this.slot;
     const isCheckpointed = stored?.meta.appliedIndex === applier.index && !applier.isMidEntry;
@@ -127,7 +150,7 @@ export class SplitMergeState<R> {
     this.slot.wakeToPropose();
   }
 
-  /** Proposes a step of the change: the only thing that is proposed while the slot is held. */
+  /** Proposes a split or merge command. Nothing else is proposed while writes are paused. */
   propose(command: InternalCommand): boolean {
     const isProposed = this.slot.serving.proposals.proposeInternal(command);
     this.proposedIndex = this.slot.raft.status.lastIndex;
@@ -136,7 +159,7 @@ export class SplitMergeState<R> {
     return isProposed;
   }
 
-  /** Called in each turn, after entries were applied. */
+  /** Called in each scheduler pass, after entries have been applied. */
   afterApply(): void {
     const { applier, raft, serving, state } = this.slot;
     if (this.hasPendingCommand && (raft.kind !== 'leader' || this.hasAppliedProposals)) {
@@ -153,7 +176,7 @@ export class SplitMergeState<R> {
     this.slot.wakeToPropose();
   }
 
-  /** Called when the engine has the new state. */
+  /** Switches to the new state once the engine has it. */
   completeHandover(stored: StoredState, resident: ResidentState): void {
     if (this.slot.isClosed) return;
     this.isHandoverRequested = false;

@@ -1,18 +1,22 @@
 /**
- * Damaged data: what was read is not what was written. It is a class of its own because it is handled differently: a failing disk stops the
- * process, but a replica with damaged data is closed and rebuilt from its peers.
+ * Corruption errors: the data read from disk differs from what was written. Corruption has its own error
+ * class because it is handled differently from other disk failures. An I/O error stops the process, whereas a
+ * corrupt replica is quarantined and rebuilt from its peers.
  */
 export class CorruptionError extends Error {
   override readonly name = 'DamageError';
 }
 
-/** Whether the error means damaged data, also when LevelDB has reported it. */
+/** Returns true if the error indicates corrupt data, whether Talus or LevelDB detected it. */
 export function isCorruption(error: unknown): error is Error {
   if (!(error instanceof Error)) return false;
   return error instanceof CorruptionError || errorCodes(error).includes('LEVEL_CORRUPTION');
 }
 
-/** abstract-level wraps the engine's error when it can't open. */
+/**
+ * Returns the codes of the error and of its chain of causes. abstract-level wraps LevelDB's error when
+ * opening a database fails.
+ */
 function errorCodes(error: Error): readonly unknown[] {
   const codes: unknown[] = 'code' in error ? [error.code] : [];
   return error.cause instanceof Error ? [...codes, ...errorCodes(error.cause)] : codes;

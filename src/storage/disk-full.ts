@@ -1,16 +1,18 @@
 /**
- * Recognizes the errors of a full disk among all other failures of a disk.
+ * Disk-full detection: distinguishes out-of-space errors, which are recoverable, from all other disk
+ * failures.
  *
- * A write that found no space was not acknowledged: its beginning can be cut off, and the write tried again. After any other failure the content of the disk is
- * unknown. A failed sync is such a failure, whatever its error: the pages that it was to write may be gone from memory without being on the disk, and the
- * next sync would succeed.
+ * A write that ran out of space was never acknowledged, so the partial write can be truncated and retried.
+ * After any other failure, the contents of the disk are unknown. That includes every failed sync, whatever
+ * its error code: the kernel may have dropped the dirty pages without writing them, and the next sync would
+ * then succeed.
  */
 
 const DISK_FULL_CODES: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT']);
-/** Texts of the system's errors: LevelDB reports no codes. */
+/** Matches the operating system's error messages, because LevelDB does not report error codes. */
 const DISK_FULL_MESSAGE = /no space left on device|disk quota exceeded/i;
 
-/** A sync failed. This is final, even if there was no space. */
+/** A failed sync. It is always fatal, even if the cause was a full disk. */
 export class SyncFailed extends Error {
   override readonly name = 'SyncFailed';
 
@@ -19,12 +21,12 @@ export class SyncFailed extends Error {
   }
 }
 
-/** The disk is full, and the caller did not want to wait until it is not. */
+/** The disk is full, and the caller chose not to wait for free space. */
 export class DiskFull extends Error {
   override readonly name = 'DiskFull';
 }
 
-/** Whether a write failed because the disk is full, and for no other reason. */
+/** Returns true if a write failed only because the disk is full. */
 export function isDiskFull(error: unknown): boolean {
   if (error instanceof DiskFull) return true;
   if (!(error instanceof Error) || error instanceof SyncFailed) return false;

@@ -1,14 +1,19 @@
 /**
- * Samples the disk's free space, to notice in time that it is getting full, whichever program fills it.
+ * Disk space monitoring: samples the free space so that a node notices in time that its disk is filling up,
+ * whichever process fills it. The binlog writer owns the monitor.
  *
- *   AMPLE     all goes on
- *   LOW       below `freeBytesMin`: nothing that takes more room is begun where it can be helped
- *   RESERVED  below half of it: the rest is for what frees room (checkpoints, purge) and for what must not fail (votes)
- *   STARVED   a write of the log has found no room and waits
+ * The disk is in one of four states:
+ * - `DISK_OK`: normal operation.
+ * - `DISK_LOW`: free space is below the `freeBytesMin` watermark. Avoidable work that needs more space is not
+ *   started.
+ * - `DISK_CRITICAL`: free space is below half of the watermark. The rest is reserved for work that frees
+ *   space (checkpoints, purge) or must not fail (votes).
+ * - `DISK_FULL`: a binlog write ran out of space and is waiting.
  *
- * A sample is taken whenever the log has grown by a small part of the mark, and by the clock: so soon that not even a fast writer
- * (another program, or the engine) gets from where the disk was to the reserve unseen. Off and on are a quarter apart,
- * or it would flap around a mark.
+ * A sample is taken whenever the binlog has grown by a small fraction of the watermark, and also on a timer.
+ * The timer is short enough that even a fast writer, such as another process or the storage engine, cannot
+ * reach the reserve unnoticed. To prevent flapping, a state is left only when free space is 25% above its
+ * threshold.
  */
 import { DiskFull, isDiskFull } from './disk-full.js';
 import type { Files } from './files.js';
@@ -17,24 +22,24 @@ export const DISK_OK = 0;
 export const DISK_LOW = 1;
 export const DISK_CRITICAL = 2;
 export const DISK_FULL = 3;
-/** Levels of free space; a larger one is worse. */
+/** The state of the disk. A larger value means less free space. */
 export type DiskState = typeof DISK_OK | typeof DISK_LOW | typeof DISK_CRITICAL | typeof DISK_FULL;
 
 export const CRITICAL_FRACTION = 0.5;
 const HYSTERESIS_FACTOR = 1.25;
 const SAMPLE_BYTES_MAX = 16 * 1024 * 1024;
 const SAMPLE_BYTES_MIN = 64 * 1024;
-/** Samples between the mark and a full disk, if only the log grew. */
+/** Number of samples taken between the watermark and a full disk, assuming that only the binlog grows. */
 const SAMPLES_PER_WATERMARK = 16;
 const SAMPLE_MS_MIN = 100;
 const SAMPLE_MS_MAX = 2000;
-/** Assumed speed of the fastest writer. */
+/** Assumed write rate of the fastest writer: 1 GiB/s. */
 const WRITER_BYTES_PER_MS = (1024 * 1024 * 1024) / 1000;
 
 export class DiskSpaceMonitor {
-  /** Free bytes at the last sample. */
+  /** Free space at the last sample. */
   freeBytes = Number.POSITIVE_INFINITY;
-  /** True while the log waits for space; set by its writer. */
+  /** True while a binlog write is waiting for free space. Set by `DiskFullRetrier`. */
   isWriteBlocked = false;
   private level: DiskState = DISK_OK;
   private sinceSampleBytes = 0;
@@ -52,20 +57,23 @@ export class DiskSpaceMonitor {
     return this.isWriteBlocked ? DISK_FULL : this.level;
   }
 
-  /** Time from the last sample to the next one by the clock. */
+  /** The delay between the last sample and the next timed sample. */
   get sampleAfterMs(): number {
     if (this.diskState !== DISK_OK) return SAMPLE_MS_MIN;
     const headroomBytes = this.freeBytes - this.freeBytesMin * CRITICAL_FRACTION;
     return Math.max(SAMPLE_MS_MIN, Math.min(SAMPLE_MS_MAX, headroomBytes / WRITER_BYTES_PER_MS));
   }
 
-  /** Called with the number of bytes written. It may take a sample, which the log doesn't wait for. */
+  /** Counts bytes written to the binlog, and starts a background sample if enough have accumulated. */
   recordWrite(bytes: number): void {
     this.sinceSampleBytes += bytes;
     if (this.sinceSampleBytes >= this.sampleBytes) void this.sample();
   }
 
-  /** Takes a sample. Never rejects: if the file system doesn't report its space, the last value stays. */
+  /**
+   * Samples the free space and updates the state. Never rejects: if the file system cannot report its free
+   * space, the previous value is kept.
+   */
   async sample(): Promise<void> {
     this.sinceSampleBytes = 0;
     try {
@@ -82,10 +90,11 @@ export class DiskSpaceMonitor {
   }
 }
 
-// Repeats writes that found the disk full: at every sample of the gauge that shows some space.
+// `DiskFullRetrier` retries a write that failed because the disk was full, each time a sample shows enough
+// free space.
 //
-// Between two attempts the beginning of the write is removed, so that the write is done as a whole or not at all, and nothing is on the disk that was not
-// acknowledged. Any other failure, also of the removal, goes to the caller.
+// The partial write is undone between attempts, so the write is all-or-nothing and leaves no unacknowledged
+// data on disk. Any other failure, including a failure to undo, is passed to the caller.
 
 interface BlockedWrite {
   readonly bytes: number;
@@ -99,7 +108,10 @@ export class DiskFullRetrier {
 
   constructor(private readonly monitor: DiskSpaceMonitor) {}
 
-  /** Runs a write, one at a time. `bytes`: its size. */
+  /**
+   * Runs `work`, which writes `bytes` bytes, and retries it while the disk is full. Only one write may be in
+   * progress at a time.
+   */
   async write<Result>(
     bytes: number,
     work: () => Promise<Result>,
@@ -116,7 +128,7 @@ export class DiskFullRetrier {
     }
   }
 
-  /** Takes a sample. A waiting write is tried again if there is space. */
+  /** Samples the free space, and retries the blocked write if it now fits. */
   async sample(): Promise<void> {
     await this.monitor.sample();
     const { blockedWrite } = this;
@@ -125,7 +137,7 @@ export class DiskFullRetrier {
     blockedWrite.resolve();
   }
 
-  /** Rejects the waiting write, and all later ones that would wait. */
+  /** Rejects the blocked write, and any later write that would have to wait. */
   close(): void {
     this.closed = true;
     this.blockedWrite?.reject(new DiskFull('closed while the disk was full'));

@@ -1,47 +1,68 @@
 /**
- * The second seam: files as the log needs them. Paths are relative to the folder that the Files was made for.
+ * The file system interface used by the binlog and by a node's metadata files. It is injected so that the
+ * simulator can replace the real file system. Paths are relative to the root directory of the `Files`
+ * instance.
  *
- * Contract, held by every implementation (one exam for all):
- * - What `append` wrote survives a crash only once a later `sync` of the same file has resolved.
- * - After a crash, unsynced bytes may be there in part, and zeros that nobody appended may follow a file's end.
- * - A created, renamed or removed name survives only once a later `syncDirectory` of its folder has resolved.
- * - Calls on one file are made one after the other; a rejected `append` or `sync` is final: the caller stops the
- *   process, because what is on disk is then unknown (fsyncgate). An `append` that found no room (`isDiskFull`) is not: a part of
- *   it may be in the file, which `truncate` takes off, and then it may be tried again. A `sync` never rejects with `isDiskFull`.
+ * Every implementation must satisfy this contract, and all of them run the same test suite:
+ * - Appended data is guaranteed to survive a crash only after a later `sync` of the same file has resolved.
+ * - After a crash, unsynced data may be partially present, and the file may end in zeros that were never
+ *   appended.
+ * - Creating, renaming or removing a file is durable only after a later `syncDirectory` of its directory has
+ *   resolved.
+ * - Callers must not overlap operations on the same file.
+ * - A failed `append` or `sync` is fatal. The caller stops the process, because the contents of the disk are
+ *   then unknown ("fsyncgate").
+ * - The exception is an `append` that ran out of space (`isDiskFull`). It may have been partially written,
+ *   and may be retried after a `truncate`. A `sync` never fails with an `isDiskFull` error.
  */
 export interface Files {
-  /** One that is there stays, without what a `writeFileAtomic` left there that a crash broke off. */
+  /**
+   * Creates a directory if it does not exist. Removes any temporary files that a crash during
+   * `writeFileAtomic` left in it.
+   */
   createDirectory(path: string): Promise<void>;
-  /** Names, not paths, sorted; empty where the folder is missing. */
+  /**
+   * Returns the sorted file names (not paths) in a directory, or an empty array if the directory does not
+   * exist.
+   */
   list(directory: string): Promise<readonly string[]>;
-  /** A new, empty file opened for appending; rejects with EEXIST. */
+  /** Creates an empty file and opens it for appending. Rejects with EEXIST if the file exists. */
   create(path: string): Promise<AppendFile>;
-  /** An existing file opened for appending at its end. */
+  /** Opens an existing file for appending. */
   open(path: string): Promise<AppendFile>;
-  /** Fewer bytes than asked only at the file's end. `room` may give the memory for them, of at least so many bytes. */
+  /**
+   * Reads a byte range. Returns fewer than `length` bytes only at the end of the file. If given, `allocate`
+   * supplies the buffer, which must have at least the requested size.
+   */
   read(
     path: string,
     offset: number,
     length: number,
     allocate?: (lengthBytes: number) => Buffer,
   ): Promise<Buffer>;
-  /** The whole file, or undefined where there is none. */
+  /** Returns the contents of a file, or undefined if the file does not exist. */
   readFile(path: string): Promise<Buffer | undefined>;
-  /** Replaces the file's content atomically and durably: temporary file, sync, rename, folder sync. */
+  /**
+   * Replaces the contents of a file atomically and durably: writes a temporary file, syncs it, renames it,
+   * and syncs the directory.
+   */
   writeFileAtomic(path: string, bytes: Uint8Array): Promise<void>;
   remove(path: string): Promise<void>;
   syncDirectory(directory: string): Promise<void>;
-  /** Bytes that the file system could still take. */
+  /** Returns the free space of the file system. */
   freeBytes(): Promise<number>;
 }
 
 export interface AppendFile {
-  /** Bytes in the file, appended ones included. */
+  /** The size of the file, including appended data. */
   readonly lengthBytes: number;
-  /** `syncLater`: no sync follows at once, so the file need not make these bytes durable on the way. */
+  /**
+   * Appends data. `syncLater` indicates that no sync follows immediately, so the write itself need not be
+   * durable.
+   */
   append(chunks: readonly Uint8Array[], options?: { readonly syncLater?: boolean }): Promise<void>;
   sync(): Promise<void>;
-  /** Cuts the file; durable after the next `sync`. */
+  /** Truncates the file. The new length is durable after the next `sync`. */
   truncate(lengthBytes: number): Promise<void>;
   close(): Promise<void>;
 }

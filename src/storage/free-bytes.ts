@@ -1,12 +1,18 @@
 /**
- * How much a file system can still take. Its free blocks are counted in fragments, and where those are smaller than the blocks that it
- * likes to be read by (network and FUSE file systems), Node 20 tells the size of the latter only; `stat` knows both.
+ * Measures the free space of a file system.
+ *
+ * `statfs` counts free blocks in units of the fragment size. On network and FUSE file systems, that can be
+ * smaller than the preferred I/O block size, which is the only size that Node.js 20 reports. The fragment
+ * size is therefore read with the `stat` command.
  */
 import { execFile } from 'node:child_process';
 import { statfs } from 'node:fs/promises';
 import { promisify } from 'node:util';
 
-/** Answers a function that tells the bytes which are free for this process below `root`. */
+/**
+ * Returns a function that reports the bytes available to this process on the file system that contains
+ * `root`.
+ */
 export function createFreeSpaceProbe(
   root: string,
   fragmentBytes = queryFragmentBytes,
@@ -14,13 +20,13 @@ export function createFreeSpaceProbe(
   let cachedFragmentBytes: number | undefined;
   return async () => {
     const { bavail, bsize } = await statfs(root);
-    // Once: it belongs to the file system.
+    // The fragment size of a file system does not change, so it is queried only once.
     cachedFragmentBytes ??= (await fragmentBytes(root)) ?? bsize;
     return bavail * cachedFragmentBytes;
   };
 }
 
-/** Undefined where there is no such program. */
+/** Returns the fragment size of the file system, or undefined if the `stat` command is unavailable. */
 async function queryFragmentBytes(root: string): Promise<number | undefined> {
   if (process.platform !== 'linux') return undefined;
   const output = promisify(execFile)('stat', ['--file-system', '--format=%S', root]);

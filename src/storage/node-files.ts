@@ -1,19 +1,23 @@
 /**
- * Files on the real file system.
+ * The `Files` implementation for the real file system, built on `node:fs`.
  *
- * Measured choices for the log's road, where each thread-pool hop and each journal commit is a client's wait (ext4, 4 KiB
- * batches, medians of interleaved trials: write then fdatasync 290 us, O_DSYNC 266 us, O_DSYNC onto zeros 160 us):
- * - Appending descriptors are opened with O_DSYNC, so that a write comes back durable and `sync` has nothing left to do. It is
- *   one hop instead of two. `sync: 'onCall'` has the plain fdatasync, also taken where O_DSYNC doesn't promise as much.
- *   What may be synced later goes through a second descriptor without it; so does what follows before that sync, which has to
- *   come anyway: O_DSYNC answers for the bytes of its own write only.
- * - While appends are small, zeros are written ahead of the file's end, beside the appends. An append then changes no
- *   metadata and needs no journal commit. `close` takes the zeros off; after a crash they are still there.
- * - What may be synced later, and is small, is written by the event loop itself, as Redis writes its log: a copy into the page cache
- *   takes less than handing it to a thread does. Not while zeros are being written, which may hold the file.
+ * It is tuned for binlog writes, where every thread pool hop and every file system journal commit adds to
+ * client latency. Median latencies for 4 KiB batches on ext4 are 290 us for write plus fdatasync, 266 us with
+ * O_DSYNC, and 160 us with O_DSYNC into space prefilled with zeros. This leads to three optimizations:
+ * - Files are opened for appending with O_DSYNC, so a write is durable when it returns and `sync` has nothing
+ *   to do. That takes one thread pool hop instead of two. `sync: 'onCall'` uses fdatasync instead, and is the
+ *   default on platforms where O_DSYNC gives weaker guarantees. `syncLater` appends use a second descriptor
+ *   without O_DSYNC. So do all further appends until the next sync, which is needed anyway because O_DSYNC
+ *   covers only the bytes of its own write.
+ * - While appends are small, zeros are written ahead of the end of the file in the background. An append then
+ *   changes no metadata and needs no journal commit. `close` truncates the zeros, but they remain after a
+ *   crash.
+ * - Small `syncLater` appends are written synchronously on the event loop, as Redis does for its AOF, because
+ *   a copy into the page cache is cheaper than a handoff to a thread. This is skipped while zeros are being
+ *   written, because that write may hold a lock on the file.
  *
- * The zeros never meet appended bytes: they start at or after the end of the append that is under way, and an append that would
- * reach into zeros not yet written waits for them.
+ * The zeros never overwrite appended data. They start at or after the end of the append in progress, and an
+ * append that would reach into zeros that are still being written waits for them.
  */
 import { constants, write, writeSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, unlink } from 'node:fs/promises';
@@ -25,17 +29,22 @@ import type { AppendFile, Files } from './files.js';
 import { createFreeSpaceProbe } from './free-bytes.js';
 
 export interface NodeFilesOptions {
-  /** `onWrite`: appends are durable by themselves. `onCall`: fdatasync in `sync`. */
+  /**
+   * With `onWrite`, each append is durable when it returns (O_DSYNC). With `onCall`, `sync` calls fdatasync.
+   */
   readonly sync?: 'onWrite' | 'onCall';
-  /** 0: none. */
+  /** Number of zero bytes to preallocate ahead of the end of a file. 0 disables preallocation. */
   readonly zerosAheadBytes?: number;
 }
 
 const ZEROS_AHEAD_BYTES = 1024 * 1024;
-/** Larger appends are bound by bandwidth, which zeros would halve. */
+/**
+ * Larger appends skip preallocation. They are limited by disk bandwidth, which writing zeros first would
+ * halve.
+ */
 const SMALL_APPEND_BYTES = 64 * 1024;
 
-/** `root` must exist. */
+/** Returns the `Files` for the directory `root`, which must exist. */
 export function nodeFiles(root: string, options: NodeFilesOptions = {}): Files {
   const resolvePath = (path: string): string => join(root, path);
   const sync = options.sync ?? (process.platform === 'linux' ? 'onWrite' : 'onCall');
@@ -68,28 +77,34 @@ export function nodeFiles(root: string, options: NodeFilesOptions = {}): Files {
 
 class NodeAppendFile implements AppendFile {
   private length: number;
-  /** Up to here the file is written, be it with zeros. */
+  /** The physical size of the file, including preallocated zeros. */
   private writtenBytes: number;
   private preallocation: Promise<void> | undefined;
   private dirty: boolean;
   private fatalError: unknown;
-  /** Without room for them there are none until the next cut. */
+  /**
+   * The current preallocation size. Set to 0 when preallocation runs out of disk space, and restored by the
+   * next `truncate`.
+   */
   private zerosAheadBytes: number;
-  /** For appends that need not be durable by themselves; opened when the first one comes. */
+  /** A descriptor without O_DSYNC, for appends that need not be durable immediately. Opened on first use. */
   private bufferedHandle: FileHandle | undefined;
 
   constructor(
     private readonly handle: FileHandle,
     private readonly path: string,
     length: number,
-    /** undefined: `handle` is plain itself, and nothing is durable without a sync. */
+    /**
+     * Opens the descriptor without O_DSYNC. Undefined if `handle` itself has no O_DSYNC, in which case no
+     * write is durable without a sync.
+     */
     private readonly openBuffered: (() => Promise<FileHandle>) | undefined,
     private readonly zerosAheadBytesMax: number,
   ) {
     this.zerosAheadBytes = zerosAheadBytesMax;
     this.length = length;
     this.writtenBytes = length;
-    // What was there before may have been written by a process that was killed before it synced.
+    // Existing contents may have been written by a process that was killed before it synced them.
     this.dirty = !this.durableWrites || length > 0;
   }
 
@@ -110,7 +125,7 @@ class NodeAppendFile implements AppendFile {
     if (this.preallocation !== undefined && end > this.writtenBytes) await this.preallocation;
     if (this.fatalError !== undefined) throw this.fatalError;
     if (bytes <= SMALL_APPEND_BYTES) this.maybePreallocate(end);
-    // Behind unsynced bytes a sync must follow in any case: it covers both.
+    // Once the file has unsynced data, a sync must follow anyway, and it also covers this append.
     this.dirty ||= syncLater || !this.durableWrites;
     const handle = this.dirty ? await this.getBufferedHandle() : this.handle;
     if (syncLater && this.preallocation === undefined && bytes <= SMALL_APPEND_BYTES) {
@@ -152,7 +167,10 @@ class NodeAppendFile implements AppendFile {
     return this.bufferedHandle;
   }
 
-  /** `end` is where the append under way will end. */
+  /**
+   * Starts writing zeros in the background if less than half of the preallocated space remains. `end` is the
+   * end offset of the append in progress.
+   */
   private maybePreallocate(end: number): void {
     const aheadBytes = this.zerosAheadBytes;
     if (aheadBytes === 0 || this.preallocation !== undefined || end + aheadBytes / 2 <= this.writtenBytes)
@@ -161,7 +179,10 @@ class NodeAppendFile implements AppendFile {
     this.preallocation = this.preallocate(from, aheadBytes);
   }
 
-  /** Without room ahead there may still be room for what is appended; any other failure is the file's. */
+  /**
+   * Writes zeros ahead of the appends. A full disk only disables preallocation, because the appends
+   * themselves may still fit. Any other error is fatal for the file.
+   */
   private async preallocate(from: number, bytes: number): Promise<void> {
     try {
       await writeAll(this.handle, [zeros(bytes)], from);
@@ -183,7 +204,7 @@ function zeros(bytes: number): Buffer {
   return zeroBytes.subarray(0, bytes);
 }
 
-/** One after the other; whoever wants a single write gives a single chunk. */
+/** Writes the chunks one after another. A caller that needs a single write must pass a single chunk. */
 async function writeAll(handle: FileHandle, chunks: readonly Uint8Array[], position: number): Promise<void> {
   let at = position;
   for (const chunk of chunks) {
@@ -192,7 +213,7 @@ async function writeAll(handle: FileHandle, chunks: readonly Uint8Array[], posit
   }
 }
 
-/** The same, before it returns. */
+/** The synchronous version of `writeAll`. */
 function writeAllSync({ fd }: FileHandle, chunks: readonly Uint8Array[], position: number): void {
   let at = position;
   for (const chunk of chunks) {
@@ -202,8 +223,9 @@ function writeAllSync({ fd }: FileHandle, chunks: readonly Uint8Array[], positio
 }
 
 /**
- * A write may take less than it was given, most of all when the disk is full: then the next one says why. One promise for all of it,
- * where FileHandle makes a dozen objects a write.
+ * Writes a chunk, continuing after short writes. A short write usually means that the disk is full, and the
+ * next write then reports the error. Uses the callback API with a single promise, because `FileHandle`
+ * allocates about a dozen objects per write.
  */
 function writeChunk(handle: FileHandle, chunk: Uint8Array, position: number): Promise<void> {
   return new Promise((resolve, reject) => {
@@ -234,7 +256,7 @@ async function readRange(
   }
 }
 
-/** Less than all of it at the file's end only. */
+/** Reads into `buffer` until it is full or the file ends, and returns the filled part. */
 async function readFully(handle: FileHandle, offset: number, buffer: Buffer): Promise<Buffer> {
   let filled = 0;
   while (filled < buffer.length) {
@@ -245,7 +267,7 @@ async function readFully(handle: FileHandle, offset: number, buffer: Buffer): Pr
   return buffer.subarray(0, filled);
 }
 
-/** Names that replaceFile gives to files that it has not renamed yet. */
+/** Matches the temporary files that `replaceFile` has not renamed yet. */
 const TEMP_FILE_PATTERN = /^\..+\.tmp$/;
 
 async function replaceFile(path: string, bytes: Uint8Array): Promise<void> {
@@ -255,7 +277,7 @@ async function replaceFile(path: string, bytes: Uint8Array): Promise<void> {
     await handle.writeFile(bytes);
     await wrapSyncError(path, handle.sync());
   } catch (error) {
-    // What found no room doesn't keep any.
+    // Remove the partial file so that it does not take up space on a full disk.
     if (isDiskFull(error)) await unlink(temporary);
     throw error;
   } finally {
@@ -265,7 +287,7 @@ async function replaceFile(path: string, bytes: Uint8Array): Promise<void> {
   await wrapSyncError(path, syncDirectory(dirname(path)));
 }
 
-/** A sync that fails is told apart from a write that does: it is never tried again. */
+/** Wraps a sync failure in `SyncFailed`. Unlike a failed write, a failed sync is never retried. */
 function wrapSyncError(path: string, syncing: Promise<void>): Promise<void> {
   return syncing.catch((error) => {
     throw new SyncFailed(path, error);

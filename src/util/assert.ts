@@ -1,12 +1,12 @@
 /**
- * Invariants stay on in production: a broken one stops the process with the numbers in the message,
- * because going on would turn one wrong step into lost data.
+ * Assertions that stay enabled in production. A violated invariant stops the process and reports the relevant
+ * values, because continuing could turn one wrong step into data loss.
  */
 export class InvariantError extends Error {
   override readonly name = 'InvariantError';
 }
 
-/** Throws InvariantError with `fields` in the message unless `condition` holds. */
+/** Throws an `InvariantError` that includes `fields` in its message, unless `condition` is true. */
 export function invariant(
   condition: boolean,
   message: string,
@@ -15,7 +15,7 @@ export function invariant(
   if (!condition) throw new InvariantError(fields ? `${message} ${JSON.stringify(fields)}` : message);
 }
 
-/** For the default branch of a switch over a closed union. */
+/** Asserts exhaustiveness in the default branch of a switch over a union type. */
 export function unreachable(value: never): never {
   throw new InvariantError(`unreachable: ${JSON.stringify(value)}`);
 }

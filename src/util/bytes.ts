@@ -1,7 +1,9 @@
 /**
- * Growing writer and bounds-checked reader for the project's binary formats (binlog, wire, entries, keys).
+ * Binary encoding helpers: a growable writer and a bounds-checked reader for Talus' binary formats (the
+ * binlog, the wire protocol, log entries and keys).
  *
- * Integers are big-endian where order matters and LEB128 varints (unsigned, up to 2^53 - 1) elsewhere.
+ * Integers are big-endian where sort order matters. Elsewhere they are unsigned LEB128 varints of up to 2^53
+ * - 1.
  */
 import { plural } from './plural.js';
 export class FormatError extends Error {
@@ -9,22 +11,24 @@ export class FormatError extends Error {
 }
 
 /**
- * The same number, held by V8 as a small integer where it is one. What was computed with large ones (a counter's halves put together, an id
- * that came by protobuf) is a floating-point number to V8, whatever its value: as soon as one is put into a field that had small integers
- * only, all objects of that kind are laid out anew, and what was compiled for them is thrown away. One index did so to most of the program
- * (docs/performance.md).
+ * Returns the same number, represented as a V8 small integer (Smi) if it fits.
+ *
+ * V8 represents the result of a computation with large numbers as a double, regardless of its value. Examples
+ * are a counter assembled from two halves, and an id decoded from protobuf. Storing a double in a field that
+ * has only held Smis changes the layout of all objects of that shape, and deoptimizes the code that uses
+ * them. A single such index can deoptimize most of the program (docs/performance.md).
  */
 export function toSmi(value: number): number {
   const integer = value | 0;
   return integer === value ? integer : value;
 }
 
-/** A number of 64 bits from its halves. */
+/** Combines the high and low 32 bits of a 64-bit number. */
 export function joinUint64(high: number, low: number): number {
   return high === 0 ? low : high * 4294967296 + low;
 }
 
-/** Four bytes, big-endian. */
+/** Encodes a number as four big-endian bytes. */
 export function u32(value: number): Buffer {
   const out = Buffer.allocUnsafe(4);
   out.writeUInt32BE(value);
@@ -61,7 +65,9 @@ export class ByteWriter {
     return this;
   }
 
-  /** `value` is a safe non-negative integer; written as eight bytes, so that byte order is number order. */
+  /**
+   * Writes a non-negative safe integer as eight big-endian bytes, so that byte order matches numeric order.
+   */
   u64(value: number): this {
     this.u32(Math.floor(value / 4294967296));
     return this.u32(value % 4294967296);
@@ -80,23 +86,23 @@ export class ByteWriter {
     return this;
   }
 
-  /** Length as a varint, then the bytes. */
+  /** Writes the length as a varint, followed by the bytes. */
   bytes(value: Uint8Array): this {
     this.varint(value.length);
     return this.raw(value);
   }
 
-  /** UTF-8, length first. */
+  /** Writes a length-prefixed UTF-8 string. */
   text(value: string): this {
     return this.bytes(Buffer.from(value));
   }
 
-  /** As `bytes`, of a string of one character a byte. */
+  /** Like `bytes`, but for a Latin-1 string (one character per byte). */
   latin1(value: string): this {
     return this.varint(value.length).rawLatin1(value);
   }
 
-  /** As `raw`, of a string of one character a byte. */
+  /** Like `raw`, but for a Latin-1 string (one character per byte). */
   rawLatin1(value: string): this {
     this.reserve(value.length);
     this.used += this.buffer.write(value, this.used, 'latin1');
@@ -110,7 +116,7 @@ export class ByteWriter {
     return this;
   }
 
-  /** The bytes written so far. The writer must not be used afterwards. */
+  /** Returns the bytes written so far. The writer must not be used afterward. */
   finish(): Buffer {
     return this.buffer.subarray(0, this.used);
   }
@@ -123,7 +129,10 @@ export class ByteWriter {
   }
 }
 
-/** Every read past the end, and every malformed varint, throws FormatError. Returned bytes alias the input. */
+/**
+ * A bounds-checked reader. Reading past the end or reading a malformed varint throws a `FormatError`.
+ * Returned buffers share memory with the input.
+ */
 export class ByteReader {
   private readonly buffer: Buffer;
   position: number;
@@ -180,7 +189,7 @@ export class ByteReader {
     return this.raw(this.varint());
   }
 
-  /** As `bytes`, as a string of one character a byte. */
+  /** Like `bytes`, but returns a Latin-1 string (one character per byte). */
   latin1(): string {
     return toLatin1(this.bytes());
   }
@@ -195,7 +204,7 @@ export class ByteReader {
     return this.buffer.subarray(this.position - length, this.position);
   }
 
-  /** Throws unless everything was read. */
+  /** Throws unless the entire input has been read. */
   end(): void {
     if (this.remaining !== 0)
       throw new FormatError(`${plural(this.remaining, 'unexpected byte')} at the end of the input`);
@@ -211,8 +220,9 @@ export class ByteReader {
 }
 
 /**
- * A copy where `bytes` would keep something much larger alive, such as a whole log entry. In memory of its own, not of Node's pool:
- * there it would lie between what lives for a moment, and keep 8 KiB of that.
+ * Copies `bytes` if it is a slice that would keep a much larger buffer alive, such as an entire log entry.
+ * The copy is allocated outside Node's buffer pool, where it would pin an 8 KiB slab of otherwise short-lived
+ * data.
  */
 export function copyIfSmallSlice(bytes: Buffer): Buffer {
   if (bytes.buffer.byteLength <= 2 * bytes.length) return bytes;
@@ -223,16 +233,20 @@ export function copyIfSmallSlice(bytes: Buffer): Buffer {
 
 const NO_BYTES = Buffer.alloc(0);
 
-/** Bytes as a string of one character a byte: compared, hashed and kept without a Buffer's cost. */
+/**
+ * Converts bytes to a Latin-1 string (one character per byte), which is cheaper to compare, hash and store
+ * than a `Buffer`.
+ */
 export function toLatin1(bytes: Buffer): string {
   return bytes.length === 0 ? '' : bytes.toString('latin1');
 }
 
-/** Those of a command, as clients send them. */
+/** Converts strings and buffers to command arguments, in the form in which clients send them. */
 export function toArgs(...values: readonly (string | Buffer)[]): Buffer[] {
   return values.map((arg) => (typeof arg === 'string' ? Buffer.from(arg) : arg));
 }
 
+/** Converts a Latin-1 string back to bytes. This is the inverse of `toLatin1`. */
 export function fromLatin1(text: string): Buffer {
   return text.length === 0 ? NO_BYTES : Buffer.from(text, 'latin1');
 }

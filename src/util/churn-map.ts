@@ -1,16 +1,20 @@
 /**
- * A map whose entries come and go all the time, a few of them at once.
+ * A `Map` replacement that avoids garbage collection overhead when a small number of entries are constantly
+ * added and removed, such as pending requests to other nodes.
  *
- * V8's own map makes a new table whenever its table is used up, by entries that are gone too, and each table leads to the next one, for
- * iterators' sake. Young objects that an old one leads to are kept, be that one in use or not: so once a table has grown old, so
- * do all that come after it, with whatever each held when it was used up, and only a full collection takes them: requests to other
- * nodes, for one (docs/performance.md). This one begins a table that none leads to before the last is used up.
+ * V8 allocates a new backing table whenever a map's table fills up, counting deleted entries, and links the
+ * old table to the new one for the sake of live iterators. A minor GC treats every reference from the old
+ * generation as live, even from a dead object. Once one backing table is promoted, every later table is
+ * therefore promoted too, along with the entries it held, and only a full GC frees them
+ * (docs/performance.md).
+ *
+ * This class breaks the chain by switching to a fresh `Map` before the current backing table fills up.
  */
 const DELETIONS_MIN = 16;
 
 export class ChurnMap<Key, Value> implements Iterable<readonly [Key, Value]> {
   private map = new Map<Key, Value>();
-  /** Deletions in the present table. */
+  /** The number of deletions since `map` was last replaced. */
   private deletions = 0;
 
   get size(): number {
@@ -29,7 +33,7 @@ export class ChurnMap<Key, Value> implements Iterable<readonly [Key, Value]> {
     this.map.set(key, value);
   }
 
-  /** False where it was not there. */
+  /** Deletes the key. Returns false if it was not present. */
   delete(key: Key): boolean {
     if (!this.map.delete(key)) return false;
     const { size } = this.map;
@@ -44,7 +48,10 @@ export class ChurnMap<Key, Value> implements Iterable<readonly [Key, Value]> {
     this.deletions = 0;
   }
 
-  /** As they are now: what comes or goes during the walk may or may not be met. */
+  /**
+   * Iterates over the current entries. Entries that are added or deleted during the iteration may or may not
+   * be visited.
+   */
   [Symbol.iterator](): Iterator<readonly [Key, Value]> {
     return this.map[Symbol.iterator]();
   }

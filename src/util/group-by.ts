@@ -1,4 +1,4 @@
-/** What belongs together, in the order in which it came. */
+/** Groups items by key, preserving the order of both keys and items. */
 export function groupBy<Item, Key>(items: Iterable<Item>, keyOf: (item: Item) => Key): Map<Key, Item[]> {
   const groups = new Map<Key, Item[]>();
   for (const item of items) {

@@ -1,12 +1,13 @@
 /**
- * Latencies told apart in eighths of each power of two, in microseconds: 256 places for all that a command may take.
+ * The bucket layout of latency histograms, in microseconds. Each power of two is divided into eight linear
+ * buckets, so 256 buckets cover every possible command latency.
  */
 const BUCKETS_PER_OCTAVE = 8;
 const OCTAVES = 32;
 
 export const LATENCY_BUCKETS = OCTAVES * BUCKETS_PER_OCTAVE;
 
-/** Up to 7 microseconds each has a place of its own. */
+/** Returns the bucket index for a latency. Each value up to 7 microseconds has its own bucket. */
 export function latencyBucket(micros: number): number {
   const value = Math.min(micros, 2 ** 31 - 1);
   if (value < BUCKETS_PER_OCTAVE) return value;
@@ -14,14 +15,17 @@ export function latencyBucket(micros: number): number {
   return (octave - 2) * BUCKETS_PER_OCTAVE + ((value >> (octave - 3)) & (BUCKETS_PER_OCTAVE - 1));
 }
 
-/** The highest latency that belongs to the place. */
+/** Returns the highest latency that falls into the bucket. */
 export function bucketUpperBound(bucket: number): number {
   if (bucket < BUCKETS_PER_OCTAVE) return bucket;
   const octave = Math.floor(bucket / BUCKETS_PER_OCTAVE) + 2;
   return (BUCKETS_PER_OCTAVE + (bucket % BUCKETS_PER_OCTAVE) + 1) * 2 ** (octave - 3) - 1;
 }
 
-/** The latency that `part` percent of `calls` don't exceed; `counts` has one number for each place. */
+/**
+ * Returns the latency at the given percentile. `counts` has one entry per bucket, and `calls` is the total
+ * number of calls.
+ */
 export function latencyPercentile(counts: ArrayLike<number>, calls: number, percent: number): number {
   let remaining = Math.ceil((calls * percent) / 100);
   for (let bucket = 0; bucket < counts.length; bucket++) {

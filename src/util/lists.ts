@@ -1,22 +1,23 @@
 /**
- * Operations on lists of any length.
+ * List operations that are safe for lists of any length.
  *
- * `list.push(...items)` and `Math.max(...numbers)` put each item on the call stack, and throw beyond some hundred thousand. A client can send that
- * many keys in one command, and an entry that throws while it is applied stops every replica, again at each start.
+ * `list.push(...items)` and `Math.max(...numbers)` put every item on the call stack, and throw beyond a few
+ * hundred thousand items. A client can send that many keys in one command, and a log entry that throws while
+ * it is applied crashes every replica, again on each restart.
  */
 
 export function pushAll<Item>(list: Item[], items: Iterable<Item>): void {
   for (const item of items) list.push(item);
 }
 
-/** The largest of the numbers and `floor`. */
+/** Returns the largest of `numbers` and `floor`. */
 export function maxOf(numbers: Iterable<number>, floor = Number.NEGATIVE_INFINITY): number {
   let max = floor;
   for (const number of numbers) max = Math.max(max, number);
   return max;
 }
 
-/** The smallest of the numbers and `ceiling`. */
+/** Returns the smallest of `numbers` and `ceiling`. */
 export function minOf(numbers: Iterable<number>, ceiling = Number.POSITIVE_INFINITY): number {
   let min = ceiling;
   for (const number of numbers) min = Math.min(min, number);

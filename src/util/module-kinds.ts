@@ -1,8 +1,10 @@
 /**
- * Kinds of values that Redis has from its modules, by the names that TYPE gives them and that stand in serialized values.
+ * The value types that Redis provides through modules (RedisBloom and RedisJSON), by the names that `TYPE`
+ * returns and that appear in serialized values.
  *
- * Each has a head, and rows as a stream has, or a long run of bytes; what they mean is for its commands to say. A new kind is a line here and
- * its row in commands/core/module-types.ts. Its place is its number on disk (slot/state/record-codec.ts), so new ones come last.
+ * Each value has a header, plus either rows (like a stream) or a long byte string. The type's commands define
+ * what these contain. To add a type, add it here and in `commands/core/module-types.ts`. A type's index in
+ * this list is its type code on disk (`slot/state/record-codec.ts`), so new types must be appended.
  */
 export const MODULE_KINDS = [
   'CMSk-TYPE',

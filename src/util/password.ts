@@ -1,15 +1,22 @@
 /**
- * Passwords at rest: `scrypt$N$r$p$salt$hash`, salt and hash in base64url. The cost is part of the text, so that it can be
- * raised later without invalidating what exists. Verification takes tens of milliseconds on purpose: whoever checks many
- * must remember successes and limit attempts.
+ * Password hashing with scrypt. A hash is stored as `scrypt$N$r$p$salt$hash`, with the salt and hash in
+ * base64url. The cost parameters are part of the string, so they can be raised later without invalidating
+ * existing hashes. Verification deliberately takes tens of milliseconds, so callers that verify many
+ * passwords must cache successes and limit attempts.
  */
 import { randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
 
-/** As strong as OWASP asks for (2024), in the form that takes least memory: a node checks passwords beside its data. */
+/**
+ * The OWASP recommendation (2024), in the variant that uses the least memory, because a node verifies
+ * passwords in the process that holds its data.
+ */
 const COST = { N: 16384, r: 8, p: 5 };
 const SALT_BYTES = 16;
 const HASH_BYTES = 32;
-/** 128 * N * r of any cost that is accepted: a forged hash must not exhaust memory. */
+/**
+ * The limit on the memory (128 * N * r) that a stored hash may require, so that a forged hash cannot exhaust
+ * memory.
+ */
 const MEMORY_BYTES_MAX = 256 * 1024 * 1024;
 
 interface Cost {
@@ -24,7 +31,10 @@ export async function hashPassword(password: string): Promise<string> {
   return `scrypt$${COST.N}$${COST.r}$${COST.p}$${salt.toString('base64url')}$${hash.toString('base64url')}`;
 }
 
-/** False for a wrong password and for a text that is no hash. Compares in constant time. */
+/**
+ * Verifies a password with a constant-time comparison. Returns false if the password is wrong or the stored
+ * hash is malformed.
+ */
 export async function verifyPassword(password: string, stored: string): Promise<boolean> {
   const parsed = parseHash(stored);
   if (parsed === undefined) return false;

@@ -1,14 +1,17 @@
 /**
- * First in, first out, however many there are: once an array has some ten thousand items its own `shift` moves all of them, for each that
- * leaves.
+ * A FIFO queue with amortized constant-time `shift`. Once an array has a few tens of thousands of items,
+ * `Array.prototype.shift` moves all of them on every call.
  */
 
-/** Gone ones are let go of when there are so many, and as many as are left. */
+/**
+ * The array is compacted when at least this many items have been removed, and they make up at least half of
+ * it.
+ */
 const COMPACT_AFTER_MIN = 64;
 
 export class Queue<Item> {
   private items: (Item | undefined)[];
-  /** Items that have left: those before `first`. */
+  /** The index of the first item, which equals the number of items removed since the last compaction. */
   private head = 0;
 
   constructor(items: Iterable<Item> = []) {

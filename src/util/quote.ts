@@ -1,4 +1,4 @@
-/** Bytes of users as Redis shows them to people. */
+/** Formats arbitrary user-supplied bytes for display, with the same escaping as Redis. */
 
 const ESCAPES: Readonly<Record<string, string>> = {
   '\n': '\\n',
@@ -10,7 +10,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
   '\\': '\\\\',
 };
 
-/** In quotes, and on one line whatever it holds. */
+/** Returns the bytes as a single-line string in double quotes, with non-printable characters escaped. */
 export function quoted(bytes: Buffer): string {
   const text = bytes.toString('latin1').replace(/[^ !#-[\]-~]/g, (character) => {
     const code = character.charCodeAt(0).toString(16).padStart(2, '0');

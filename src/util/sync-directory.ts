@@ -1,7 +1,10 @@
-/** Makes the names in a folder durable: those of files that were created, renamed or removed. */
+/** Calls fsync on a directory, which makes the creation, renaming and deletion of its files durable. */
 import { open } from 'node:fs/promises';
 
-/** What network shares and some other file systems answer for a folder; Redis passes these over, too. */
+/**
+ * The errors that network shares and some other file systems return when they cannot sync a directory. Redis
+ * ignores them too.
+ */
 const UNSUPPORTED_SYNC_CODES = ['EBADF', 'EINVAL', 'EISDIR'];
 
 export async function syncDirectory(path: string): Promise<void> {

@@ -1,5 +1,6 @@
 /**
- * `talus node list|drain|activate|replace|remove`: lists nodes, and empties, replaces and removes them.
+ * Implements `talus node list|drain|activate|replace|remove`, the commands that manage cluster membership
+ * through the placement manager (PM).
  */
 import type { Command } from 'commander';
 import { findNodeByNameOrId, type LivenessPreference } from '../../pm/nodes/node-lookup.js';
@@ -103,7 +104,10 @@ async function remove(node: string, options: Readonly<Record<string, unknown>>):
   });
 }
 
-/** Prints which node is meant before anything is done: a number can be mistaken for another node. */
+/**
+ * If the node was specified by number, prints which node that is before acting on it, because a number is
+ * easily mistaken for another node.
+ */
 async function printResolvedNode(
   client: AdminClient,
   selector: string,
@@ -114,6 +118,7 @@ async function printResolvedNode(
   process.stderr.write(`${selector} refers to node ${nodeId} (${name})\n`);
 }
 
+/** Resolves a node name or ID from the command line to a node of the cluster. */
 export async function resolveNode(
   client: AdminClient,
   selector: string,
@@ -124,7 +129,10 @@ export async function resolveNode(
   return findNodeByNameOrId({ nodes, removedNodes: [] }, selector, expectedState, isAlive);
 }
 
-/** Waits until no slot counts on the node. While PM is away it goes on waiting, as the decision is saved. */
+/**
+ * Waits until no slot depends on the node. Keeps waiting while PM is unavailable, because the replacement has
+ * already been committed.
+ */
 async function waitUntilReplaced(client: AdminClient, nodeId: number, timeoutSeconds: number): Promise<void> {
   const env = systemEnv(silentLog);
   const deadlineMs = env.monotonicMs() + timeoutSeconds * 1000;

@@ -1,7 +1,9 @@
 /**
- * `talus operation list|cancel`, `talus rebalance`, and how commands wait for an operation.
+ * Implements `talus operation list|cancel` and `talus rebalance`, and the `--wait` option of all commands
+ * that start an operation.
  *
- * PM carries operations out by itself: ending a command that waits doesn't end its operation.
+ * An operation is a long-running change, such as a drain or a split, that the placement manager (PM) executes
+ * in the background. Interrupting a command that is waiting does not cancel the operation.
  */
 import type { Command } from 'commander';
 import type { AdminClient } from '../../rpc/admin/admin-client.js';
@@ -58,7 +60,10 @@ export function registerOperations(program: Command): void {
   });
 }
 
-/** Prints what was begun and, with --wait, the progress until it has ended. */
+/**
+ * Prints the operation that was started. With --wait, also shows its progress until it finishes, and throws
+ * if it does not succeed.
+ */
 export async function reportOperation(
   client: AdminClient,
   operation: AdminOperation,
@@ -78,7 +83,7 @@ export async function reportOperation(
       );
     }
     await pause(env, POLL_MS);
-    // While PM is away the command goes on waiting: another PM continues the operation.
+    // Keep waiting while PM is unavailable, because the next PM leader resumes the operation.
     const operations = await client.listOperations().catch((error: unknown) => {
       tolerateUnavailable(error);
       return [latest];
@@ -134,12 +139,14 @@ function formatOperation(operation: AdminOperation): string {
   return `operation ${id} (${text}): ${state}${remaining}`;
 }
 
-/** True for operations that split or merge slots, and move no copies. */
+/** Returns true for operations that split or merge slots instead of moving replicas. */
 function isSplitOrMerge({ kind }: AdminOperation): boolean {
   return kind === 'split' || kind === 'merge' || kind === 'slots';
 }
 
-/** One line that is overwritten on a terminal; elsewhere a line for each change. */
+/**
+ * Shows the progress of an operation: as a progress bar on a terminal, and otherwise as one line per change.
+ */
 class OperationProgress {
   private lastPrinted = '';
 
@@ -148,7 +155,7 @@ class OperationProgress {
     const done = Math.max(0, copies - copiesLeft);
     const summary = `${done} of ${isSplitOrMerge(operation) ? plural(copies, 'slot') : `${plural(copies, 'replica')} moved`}`;
     if (!process.stderr.isTTY) return this.printIfChanged(summary);
-    // Slots differ in size, so the share of bytes is shown where it is known.
+    // Slots differ in size, so measure progress in bytes when the size is known.
     const fraction = bytes > 0 ? fractionDone(bytes, bytesLeft) : fractionDone(copies, copiesLeft);
     const secondsLeft = Math.round(((nowMs - startedAtMs) / 1000) * (1 / fraction - 1));
     const estimate = fraction > 0 && fraction < 1 ? `, about ${secondsLeft} s left` : '';

@@ -1,5 +1,6 @@
 /**
- * `talus pm move`: brings a living cluster's placement manager and its metadata into the nodes, or to a PM process.
+ * Implements `talus pm move`, which migrates the placement manager (PM) and its metadata while the cluster is
+ * running: either to the built-in PM of the nodes, or to a separate PM process.
  */
 import type { Command } from 'commander';
 import { pmConfigSchema } from '../../pm/config.js';

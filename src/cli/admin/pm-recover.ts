@@ -1,5 +1,6 @@
 /**
- * `talus pm recover`: founds PM's lost metadata anew from the nodes.
+ * Implements `talus pm recover`, which rebuilds the lost metadata of the placement manager (PM) from the
+ * topology that the nodes have stored.
  */
 import type { Command } from 'commander';
 import { type PmConfig, pmConfigSchema } from '../../pm/config.js';
@@ -43,7 +44,7 @@ export function registerPmRecover(pm: Command): void {
     .option('--in-nodes', 'recover the built-in PM (manager: true) by reinitializing it on one of the nodes');
   addConfigOptions(command, pmConfigSchema).action(
     async ({ fromNodes, without = [], inNodes = false, ...flags }: RecoverOptions) => {
-      // A PM's file has credentials of its own.
+      // A PM configuration file specifies its own credentials.
       const localCredentials =
         inNodes && flags.config === undefined ? await localCredentialsFor(fromNodes, flags) : {};
       const config = loadConfig(pmConfigSchema, {

@@ -1,6 +1,10 @@
 /**
- * `talus slot transfer`: hands one slot's leadership to another node. `talus slot move`: one copy of its data. `talus slot split` and `merge`:
- * makes two of one, or one of two. `talus slot recover`: goes on without a majority that is lost for good.
+ * Implements the `talus slot` commands, which act on one slot (a shard replicated by one Raft group):
+ *
+ * - `transfer` transfers leadership to another node.
+ * - `move` moves a replica to another node.
+ * - `split` and `merge` split a slot in two, or merge two adjacent slots.
+ * - `recover` performs unsafe recovery after a permanent loss of quorum.
  */
 import type { Command } from 'commander';
 import { MANAGER_TABLE } from '../../cluster/manager-table.js';
@@ -47,7 +51,7 @@ export function registerSlot(program: Command): void {
     async (table: string, slotText: string, nodeText: string, options: Readonly<Record<string, unknown>>) => {
       const slotNumber = integerOption('slot', 0)(slotText);
       await withAdminClient(options, async (client) => {
-        // The id is sent, as PMs of earlier versions take no names.
+        // Send the node ID, because older PM versions do not accept names.
         const { nodeId: toNodeId, name } = await resolveNode(client, nodeText, 'alive');
         const { fromNodeId } = await client.transferLeader({ table, slot: slotNumber, toNodeId });
         const outcome =
@@ -66,7 +70,8 @@ function registerSplitAndMerge(slot: Command): void {
     )
     .action((table: string, slotText: string, { at = '', ...options }: SplitOptions) =>
       withAdminClient(options, async (client) => {
-        // Both forms are sent: PM knows by the table which one is meant.
+        // Send the split point both as a hash slot and as a key. PM picks the one that matches the table's
+        // partitioning.
         const splitPoint = { at: /^\d{1,5}$/.test(at) ? Number(at) : 0, atKey: Buffer.from(at) };
         const request = { table, slot: integerOption('slot', 0)(slotText), ...splitPoint };
         await reportOperation(client, await client.splitSlot(request), options);
@@ -82,7 +87,10 @@ function registerSplitAndMerge(slot: Command): void {
   );
 }
 
-/** Always shows first what may be lost, which is known only now. */
+/**
+ * Runs unsafe recovery. Without --yes, it only prints what could be lost, which depends on the current state
+ * of the replicas.
+ */
 async function recover(table: string, slotText: string | undefined, options: RecoverOptions): Promise<void> {
   if (table === MANAGER_TABLE)
     throw new Error("to recover the placement manager's metadata, use `talus pm recover --in-nodes`");
@@ -98,7 +106,7 @@ async function recover(table: string, slotText: string | undefined, options: Rec
     for (const slot of slots) {
       const text = await client.recoverSlot({ table, slot, dryRun: !options.yes }).then(
         (result) => result.text,
-        // The other slots are recovered all the same.
+        // Continue with the remaining slots.
         (error: unknown) => void errors.push(error instanceof Error ? error.message : String(error)),
       );
       if (text !== undefined) process.stdout.write(`${text}\n`);

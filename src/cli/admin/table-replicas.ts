@@ -1,8 +1,9 @@
 /**
- * `talus table replicas`: asks PM for another number of replicas, and waits, if asked to, until every slot has them.
+ * Implements `talus table replicas`, which changes a table's replication factor and optionally waits until
+ * every slot has reached it.
  *
- * PM keeps the number and the slots' leaders work towards it by themselves, so ending this command changes nothing: it only
- * watches. It can be repeated at any time.
+ * The placement manager (PM) stores the desired count, and the slot leaders converge on it in the background.
+ * Interrupting the command therefore does not cancel the change, and the command is safe to repeat.
  */
 import type { Command } from 'commander';
 import type { AdminClient } from '../../rpc/admin/admin-client.js';
@@ -24,7 +25,7 @@ interface ReplicasOptions extends Readonly<Record<string, unknown>> {
 
 const TIMEOUT_SECONDS = 600;
 const POLL_MS = 500;
-/** Slots that the message of a time-out names. */
+/** Maximum number of slots listed in a message. */
 const SLOTS_LISTED_MAX = 8;
 const UNAVAILABLE_SUFFIX = 'down or corrupt';
 
@@ -58,7 +59,10 @@ async function setReplicaCount(name: string, numberText: string, options: Replic
   process.stdout.write(`table ${name}: replica count set to ${replicas}; ${state}\n`);
 }
 
-/** Waits until all slots have their replicas. While PM is away it goes on waiting, as the decision is saved. */
+/**
+ * Waits until every slot has the desired replicas. Keeps waiting while PM is unavailable, because the change
+ * has already been committed.
+ */
 async function waitForReplicas(
   client: AdminClient,
   name: string,
@@ -73,7 +77,8 @@ async function waitForReplicas(
       .listSlots(name)
       .then((slots) => describeRemaining(slots, replicas), tolerateUnavailable);
     if (remaining === undefined) return;
-    // A copy on a node that is down needs the operator, who must know it now and not after the time-out.
+    // A replica on a node that is down needs the operator's attention, so report it now instead of at the
+    // timeout.
     if (remaining !== previous && remaining.includes(UNAVAILABLE_SUFFIX))
       process.stderr.write(`waiting: ${remaining}\n`);
     previous = remaining;
@@ -85,7 +90,10 @@ async function waitForReplicas(
   }
 }
 
-/** What is still to be done, as text; undefined: nothing. A PM that doesn't have the change yet answers with the older number. */
+/**
+ * Describes the remaining work, or returns undefined if the change is complete. Also compares the count,
+ * because a PM that has not seen the change yet reports the old one.
+ */
 function describeRemaining(slots: readonly AdminSlot[], replicas: number): string | undefined {
   const isPending = ({ asWished: asDesired, wishedNodeIds: desiredNodeIds }: AdminSlot): boolean =>
     !asDesired || desiredNodeIds.length !== replicas;

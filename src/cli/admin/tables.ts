@@ -1,5 +1,6 @@
 /**
- * `talus table create|list|replicas|slots|password|drop`.
+ * Implements `talus table create|list|replicas|slots|password|drop`. A table is an independent keyspace, like
+ * a Redis database, with its own replication settings.
  */
 import { createInterface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
@@ -29,7 +30,7 @@ interface CreateOptions extends PasswordSource {
   readonly by: string;
 }
 
-/** --password-file with this name reads standard input. */
+/** The --password-file value that selects standard input. */
 const STDIN = '-';
 
 export function registerTable(program: Command): void {
@@ -177,7 +178,10 @@ async function drop(name: string, options: Readonly<Record<string, unknown>>): P
   process.stdout.write(`table ${name} dropped\n`);
 }
 
-/** The password; empty: none. It is never taken from the command's arguments, which every user of the machine can read. */
+/**
+ * Returns the password, or an empty string if none was requested. Passwords are never accepted as arguments,
+ * because every user on the machine can read those.
+ */
 async function readPassword(options: PasswordSource): Promise<string> {
   const password = await readPasswordSource(options);
   if (password === '') throw new Error('the password must not be empty');
@@ -195,7 +199,7 @@ async function readPasswordSource(options: PasswordSource): Promise<string | und
   return first;
 }
 
-/** Reads a line without showing it. */
+/** Prompts for a line of input without echoing it. */
 async function promptHidden(question: string): Promise<string> {
   if (!process.stdin.isTTY)
     throw new Error('--password-prompt requires a terminal; use --password-file instead');

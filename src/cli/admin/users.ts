@@ -1,5 +1,6 @@
 /**
- * `talus user drop`: users are made by clients (ACL SETUSER); this lets an operator in again whom they have locked out.
+ * Implements `talus user drop`. Clients manage users with ACL SETUSER, and this command lets an operator
+ * regain access after being locked out by an ACL change.
  */
 import type { Command } from 'commander';
 import { addClientOptions, withAdminClient } from '../common/admin-client.js';

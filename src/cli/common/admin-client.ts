@@ -1,5 +1,7 @@
 /**
- * How commands reach PM: its address, the token, and one client for the length of a command.
+ * Shared code for the CLI commands that call the admin API of the placement manager (PM): resolves PM's
+ * address and the credentials, and opens a client for the duration of a command. Also contains helpers for
+ * parsing options and formatting output.
  */
 
 import type { Command } from 'commander';
@@ -56,7 +58,10 @@ export function addClientOptions(command: Command): Command {
     .option('--tls-ca-file <file>', "path to the cluster's CA certificate (PEM)");
 }
 
-/** How to reach the PM that the options and the environment name, or else the cluster that this machine belongs to, or that of `npm start`. */
+/**
+ * Resolves PM's address and credentials. Flags and environment variables take precedence. Otherwise, uses the
+ * cluster of the node on this machine or, if there is none, the local cluster of `npm start`.
+ */
 export async function resolveClientOptions(
   options: Readonly<Record<string, unknown>>,
 ): Promise<AdminClientOptions & { readonly files: SecretFiles }> {
@@ -70,20 +75,26 @@ export async function resolveClientOptions(
   };
 }
 
-/** Returns the PM addresses and the credentials that this machine adds to the operator's options. */
+/**
+ * Returns default PM addresses and credentials, taken from this machine, for the options that the operator
+ * did not set.
+ */
 async function localDefaults(options: Readonly<Record<string, unknown>>): Promise<object> {
   if (isOptionSet(options, ['pm'])) {
     const { pm } = loadConfig(clientSchema.pick({ pm: true }), { flags: options, env: process.env });
     return localCredentialsFor(pm, options);
   }
   if (!hasCredentials(options)) return (await findLocalMembership()) ?? { pm: localPmAddresses(DEFAULT_PM) };
-  // The credentials may be meant for another cluster at the default address.
+  // The operator's credentials may be for a different cluster that listens on the default address.
   const local = await tryFindLocalMembership();
   if (local === undefined || (await identifyPeer(local, DEFAULT_PM)) === 'foreign') return {};
   return { pm: local.pm, ...missingCredentials(local, options) };
 }
 
-/** Runs `use` with a client for that PM. The token and the certificates are reloaded from their files meanwhile. */
+/**
+ * Runs `action` with an admin client and closes the client afterwards. While `action` runs, the token and
+ * certificates are reloaded from their files.
+ */
 export async function withAdminClient<T>(
   options: Readonly<Record<string, unknown>>,
   action: (client: AdminClient, security: Security) => Promise<T>,
@@ -105,7 +116,10 @@ export async function withAdminClient<T>(
 
 const SETTLE_POLL_MS = 200;
 
-/** Waits for a PM that has just begun to lead to get the nodes' reports: before that they would look as if they were down. */
+/**
+ * Returns the cluster state. If PM has only just become leader, first waits until it has received the nodes'
+ * reports, because until then the nodes appear to be down.
+ */
 export async function getSettledCluster(client: AdminClient): Promise<AdminCluster> {
   const env = systemEnv(silentLog);
   for (;;) {
@@ -115,14 +129,20 @@ export async function getSettledCluster(client: AdminClient): Promise<AdminClust
   }
 }
 
-/** For commands that wait: while no PM is available the answer counts as "not done yet". Throws any other error. */
+/**
+ * Error handler for commands that poll. Returns the error message if PM is temporarily unavailable, so that
+ * the caller keeps waiting, and rethrows any other error.
+ */
 export function tolerateUnavailable(error: unknown): string {
   if (error instanceof AdminError && ['UNAVAILABLE', 'DEADLINE_EXCEEDED'].includes(error.code))
     return error.message;
   throw error;
 }
 
-/** A whole number from the command line; the message names the option. */
+/**
+ * Returns a parser for an integer argument that must be at least `min`. Error messages refer to the argument
+ * as `name`.
+ */
 export function integerOption(name: string, min: number): (text: string) => number {
   return (text) => {
     if (/^\d+$/.test(text) && Number(text) >= min) return Number(text);
@@ -130,12 +150,12 @@ export function integerOption(name: string, min: number): (text: string) => numb
   };
 }
 
-/** `1 slot`, `2 slots`. */
+/** Formats a count and a noun, for example `1 slot` or `2 slots`. */
 export function formatCount(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }
 
-/** Columns as wide as their widest cell; numbers to the right. */
+/** Formats rows as a text table. Each column is as wide as its widest cell, and numbers are right-aligned. */
 export function formatTable(
   header: readonly string[],
   rows: readonly (readonly (string | number)[])[],

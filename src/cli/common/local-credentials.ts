@@ -1,8 +1,10 @@
 /**
- * Supplies admin commands with the keys of the node on this machine, whichever member of its cluster they are sent to.
+ * Supplies admin commands with the credentials of the local node, whichever member of the node's cluster they
+ * connect to.
  *
- * A machine may also be used to administer other clusters. For an address that the node does not know, a TLS handshake decides whether it belongs to
- * the node's cluster. The handshake presents neither a certificate nor the token, so another cluster never sees them.
+ * The same machine may also be used to administer other clusters. For an address that the local node does not
+ * know, a TLS handshake determines whether the server belongs to the node's cluster. The handshake sends
+ * neither a client certificate nor the token, so another cluster never sees them.
  */
 import { connect } from 'node:tls';
 import { MEMBER_NAME } from '../../rpc/security/credentials.js';
@@ -16,7 +18,7 @@ const TOKEN_OPTIONS = ['clusterToken', 'clusterTokenFile'];
 const TLS_OPTIONS = ['tlsCertFile', 'tlsKeyFile', 'tlsCaFile'];
 const HANDSHAKE_TIMEOUT_MS = 3000;
 
-/** Whether a flag or an environment variable sets one of these options. */
+/** Returns true if a flag or an environment variable sets any of the given options. */
 export function isOptionSet(options: Options, keys: readonly string[]): boolean {
   return keys.some((key) => options[key] !== undefined || process.env[environmentName(key)] !== undefined);
 }
@@ -25,7 +27,7 @@ export function hasCredentials(options: Options): boolean {
   return isOptionSet(options, [...TOKEN_OPTIONS, ...TLS_OPTIONS]);
 }
 
-/** Returns the node's token file and TLS files, except those that the operator has set. */
+/** Returns the local node's token file and TLS files, except those that the operator has set. */
 export function missingCredentials(local: LocalMembership, options: Options): Options {
   const { clusterTokenFile, tlsCertFile, tlsKeyFile, tlsCaFile } = local;
   return {
@@ -34,7 +36,10 @@ export function missingCredentials(local: LocalMembership, options: Options): Op
   };
 }
 
-/** Returns the credentials that `options` lack if one of the addresses belongs to the cluster of this machine's node, and none otherwise. */
+/**
+ * Returns the credentials that are missing from `options` if the first reachable address belongs to the local
+ * node's cluster. Otherwise returns none.
+ */
 export async function localCredentialsFor(addresses: readonly string[], options: Options): Promise<Options> {
   if (isOptionSet(options, TOKEN_OPTIONS) && isOptionSet(options, TLS_OPTIONS)) return {};
   const local = await tryFindLocalMembership();
@@ -46,7 +51,10 @@ export async function localCredentialsFor(addresses: readonly string[], options:
   return {};
 }
 
-/** A broken node.yaml on this machine must not block commands that are meant for another cluster. */
+/**
+ * Like `findLocalMembership`, but prints a warning instead of failing. An invalid local node.yaml must not
+ * block commands for another cluster.
+ */
 export function tryFindLocalMembership(): Promise<LocalMembership | undefined> {
   return findLocalMembership().catch((error: Error) => {
     process.stderr.write(`talus: ignoring the local node's credentials: ${error.message}\n`);
@@ -56,11 +64,15 @@ export function tryFindLocalMembership(): Promise<LocalMembership | undefined> {
 
 type PeerKind = 'member' | 'foreign' | 'unreachable';
 
+/**
+ * Determines whether the server at `address` belongs to the local node's cluster, by checking its certificate
+ * against the cluster's CA.
+ */
 export async function identifyPeer({ pm, tlsCaFile }: LocalMembership, address: string): Promise<PeerKind> {
   if (pm.includes(address)) return 'member';
   const [, host, port] = /^\[?(.+?)\]?:(\d{1,5})$/.exec(address) ?? [];
   if (tlsCaFile === undefined || host === undefined || Number(port) > 65_535) return 'unreachable';
-  // Only the issuer matters here. The command's own connection verifies the name.
+  // Only the issuer matters here. The command's actual connection verifies the server name.
   const trust = { ca: readPemFile(tlsCaFile), checkServerIdentity: () => undefined };
   const socket = connect({
     host,

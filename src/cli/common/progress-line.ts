@@ -1,5 +1,6 @@
 /**
- * Progress of a long command on standard error: one line that is overwritten on a terminal, elsewhere a line now and then.
+ * Prints the progress of a long-running command to stderr. On a terminal, a single line is updated in place.
+ * Otherwise a new line is printed every few seconds.
  */
 import type { Env } from '../../runtime/env.js';
 
@@ -12,7 +13,7 @@ export class ProgressLine {
 
   constructor(private readonly env: Pick<Env, 'monotonicMs'>) {}
 
-  /** Calls `text` only if it is time to show something. */
+  /** Updates the progress line, subject to a rate limit. Calls `text` only if an update is due. */
   update(text: () => string): void {
     const nowMs = this.env.monotonicMs();
     const { isTTY } = process.stderr;
@@ -22,7 +23,7 @@ export class ProgressLine {
     this.isVisible = isTTY;
   }
 
-  /** Prints a line that stays. */
+  /** Clears the progress line and prints a permanent message. */
   print(text: string): void {
     this.clear();
     process.stderr.write(`${text.replaceAll('\n', ' ')}\n`);

@@ -1,4 +1,4 @@
-/** Quotes an argument for a command line that the operator is meant to paste into a POSIX shell. */
+/** Quotes an argument for a suggested command that the operator can paste into a POSIX shell. */
 export function shellQuote(arg: string): string {
   return /^[\w@%+=:,./-]+$/.test(arg) ? arg : `'${arg.replaceAll("'", "'\\''")}'`;
 }

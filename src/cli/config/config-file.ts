@@ -1,4 +1,7 @@
-/** Configuration files that Talus writes and people may add to. */
+/**
+ * Generates and updates the YAML configuration files that the CLI writes, preserving any edits by the
+ * operator.
+ */
 import { existsSync } from 'node:fs';
 import { chown, mkdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -11,8 +14,9 @@ export interface PlannedFile {
 }
 
 /**
- * Sets what Talus decides, and removes what it leaves undefined. What the operator added stays, comments too. `initialDefaults` is written
- * into a new file only: from then on it is the operator's.
+ * Returns the new contents of a configuration file without writing it. Sets the keys in `settings`, and
+ * removes those whose value is undefined. Other keys and comments are preserved. `initialDefaults` are only
+ * written to a new file, so the operator can change them later.
  */
 export async function planConfigFile(
   path: string,
@@ -21,7 +25,8 @@ export async function planConfigFile(
 ): Promise<PlannedFile> {
   const isNew = !existsSync(path);
   const document = parseDocument(isNew ? '' : normalizeWhitespace(decodeText(await readFile(path))));
-  // The process itself would report this, but for a file that it did not write.
+  // Report a syntax error now. Otherwise the launched process would report it, for a file that it did not
+  // write.
   if (document.errors.length > 0) throw new Error(`${path}: invalid YAML: ${document.errors[0]!.message}`);
   for (const [key, value] of Object.entries(isNew ? { ...initialDefaults, ...settings } : settings)) {
     if (value === undefined) document.delete(key);
@@ -30,7 +35,7 @@ export async function planConfigFile(
   return { path, text: String(document) };
 }
 
-/** Writes a file that only its owner may read, whole or not at all, also when the machine loses its power. */
+/** Writes a file that only its owner can read. The write is atomic, even across a power failure. */
 export async function writePrivateFile({ path, text }: PlannedFile): Promise<void> {
   await mkdir(dirname(path), { recursive: true, mode: 0o700 });
   await writeFile(`${path}.new`, text, { mode: 0o600, flush: true });

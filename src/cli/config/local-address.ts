@@ -1,6 +1,7 @@
 /**
- * Chooses the address at which other machines reach this one, where the operator names none: that of the default route's interface, or else the
- * first that is no bridge to containers. Host names are never resolved: a machine may not know its own.
+ * Detects the address that this machine advertises to other nodes when the operator does not specify one.
+ * Prefers the interface of the default route, then the first interface that is not a container bridge. Never
+ * resolves host names, because a machine may be unable to resolve its own.
  */
 import { readFileSync } from 'node:fs';
 import { BlockList, isIP } from 'node:net';
@@ -8,10 +9,13 @@ import { hostname, type NetworkInterfaceInfo, networkInterfaces } from 'node:os'
 
 type Interfaces = Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
 
-/** Interfaces that lead to containers and virtual machines on this machine only. */
+/** Interfaces that only connect to local containers and virtual machines. */
 const BRIDGES = /^(docker|br-|veth|virbr|cni|flannel|cali|podman|lxc|lxd|vmnet)/;
 
-/** Addresses for other machines, the best first. Empty without a network. Pure. */
+/**
+ * Returns the addresses that other machines could connect to, in order of preference. Returns an empty list
+ * if there is no network.
+ */
 export function externalAddresses(
   interfaces: Interfaces,
   defaultRouteInterface: string | undefined,
@@ -24,14 +28,15 @@ export function externalAddresses(
     .map(({ address }) => address.address);
 }
 
-/** This machine's addresses, the best first. */
+/** Returns this machine's external addresses in order of preference. */
 export function localAddresses(): readonly string[] {
   return externalAddresses(networkInterfaces(), defaultInterface());
 }
 
 /**
- * The address to announce instead of `previous`: `previous` itself while an interface has it, else one of the same family, preferably in a subnet
- * with one of the `peers`. Undefined without a network. Pure.
+ * Returns the address to advertise. This is `previous` if an interface still has it. Otherwise it is an
+ * address of the same IP family, preferably in the same subnet as one of the `peers`. Returns undefined if
+ * there is no network.
  */
 export function currentAddress(
   previous: string,
@@ -55,25 +60,28 @@ export function currentAddress(
   return candidates.find(isNearPeer) ?? candidates[0];
 }
 
-/** `currentAddress` for this machine's interfaces. */
+/** Calls `currentAddress` with this machine's interfaces. */
 export function currentLocalAddress(previous: string, peers: readonly string[]): string | undefined {
   return currentAddress(previous, peers, networkInterfaces(), defaultInterface());
 }
 
-/** The node's name where the operator gives none. */
+/** Returns the default node name, which is derived from the hostname. */
 export function defaultNodeName(): string {
   const name = hostname().split('.')[0]!.slice(0, NAME_LENGTH_MAX);
   return name === '' || name === 'localhost' ? 'node-1' : name;
 }
 
-/** Leaves room for a number behind it. */
+/** Leaves room for a numeric suffix. */
 const NAME_LENGTH_MAX = 56;
 
 function family({ family }: NetworkInterfaceInfo): number {
   return family === 'IPv4' ? 4 : 6;
 }
 
-/** Linux' table has a line for each route: interface, destination and more, as hexadecimal numbers. */
+/**
+ * Returns the interface of the default route on Linux. /proc/net/route has one line per route, which starts
+ * with the interface and the destination in hexadecimal.
+ */
 function defaultInterface(): string | undefined {
   try {
     const routes = readFileSync('/proc/net/route', 'utf8').split('\n').slice(1);

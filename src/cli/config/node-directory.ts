@@ -1,13 +1,15 @@
 /**
- * What `talus init` and `talus join` keep in a machine's data folder: the node's settings and the cluster's secrets. Commands that run on the
- * machine find them there.
+ * The layout of a data directory created by `talus init` or `talus join`, which holds the node's
+ * configuration and the cluster's secrets. CLI commands on the same machine read these files to find and
+ * authenticate to the cluster.
  *
- *   node.yaml                settings, for `talus node --config`; people may add to them
- *   local-address            the `advertise-host` of node.yaml, once it was seen on one of the machine's interfaces
- *   keys/node.pem            the node's key and certificate, with that of the authority
- *   keys/authority.pem       the certificate authority that all processes of the cluster trust
- *   keys/authority-key.pem   its key, which renews certificates and lets machines in
- *   keys/cluster-token
+ * - `node.yaml`: the configuration for `talus node --config`. Operators may add settings.
+ * - `local-address`: the `advertise-host` from node.yaml, recorded once it has been seen on a local
+ *   interface.
+ * - `keys/node.pem`: the node's key and certificate, followed by the CA certificate.
+ * - `keys/authority.pem`: the certificate of the CA that all processes in the cluster trust.
+ * - `keys/authority-key.pem`: the CA's key, used to renew certificates and to admit new nodes.
+ * - `keys/cluster-token`: the cluster token.
  */
 import { accessSync, constants, existsSync, readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
@@ -26,13 +28,16 @@ import { currentLocalAddress } from './local-address.js';
 
 export interface NodePaths {
   readonly directory: string;
+  /** The path of node.yaml. */
   readonly configFile: string;
+  /** The path of the node's own key and certificate. */
   readonly nodePem: string;
   readonly ca: string;
   readonly caKey: string;
   readonly token: string;
 }
 
+/** The PM addresses and credentials of the cluster that this machine's node belongs to. */
 export interface LocalMembership {
   readonly pm: readonly string[];
   readonly tlsCertFile: string | undefined;
@@ -42,7 +47,10 @@ export interface LocalMembership {
   readonly files: NodePaths;
 }
 
-/** The data folder when none is named: root's node belongs to the machine, another user's to that user. */
+/**
+ * Returns the default data directory: a system-wide directory for root, and a per-user directory for anyone
+ * else.
+ */
 export function defaultDataDirectory(): string {
   if (process.getuid?.() === 0) return SYSTEM_DATA_DIRECTORY;
   return join(process.env.XDG_DATA_HOME || join(homedir(), '.local', 'share'), 'talus');
@@ -62,7 +70,7 @@ export function nodePaths(directory: string): NodePaths {
   };
 }
 
-/** The settings by which a node finds its secrets. */
+/** Returns the settings that point a node to its secret files. */
 export function secretSettings(files: NodePaths): Readonly<Record<string, string>> {
   return {
     'cluster-token-file': files.token,
@@ -92,7 +100,10 @@ export async function writeSecrets(
   for (const [path, text] of Object.entries(contents)) await writePrivateFile({ path, text });
 }
 
-/** What commands on this machine need to reach its cluster. Undefined where no node of `talus init` or `join` is, or another user owns it. */
+/**
+ * Returns the addresses and credentials of the cluster that this machine's node belongs to. Returns undefined
+ * if `talus init` or `talus join` has not created a node here, or if another user owns it.
+ */
 export async function findLocalMembership(): Promise<LocalMembership | undefined> {
   const directories = [process.env.TALUS_DATA_DIR ?? defaultDataDirectory(), SYSTEM_DATA_DIRECTORY];
   const files = directories.map(nodePaths).find(({ nodePem }) => isReadable(nodePem));
@@ -103,14 +114,20 @@ export async function findLocalMembership(): Promise<LocalMembership | undefined
   return { pm: knownPmAddresses(config), tlsCertFile, tlsKeyFile, tlsCaFile, clusterTokenFile, files };
 }
 
-/** Addresses (`host:port`) of the cluster's managers: first the one on this machine, then those that its node knows. */
+/**
+ * Returns the addresses (`host:port`) of the cluster's placement managers (PMs): first the local one, then
+ * the others that the node knows about.
+ */
 export function knownPmAddresses(config: NodeConfig): readonly string[] {
   const { dataDir, manager, pm } = config;
   const localAddresses = manager ? [ownManagerAddress(config)] : [];
   return [...new Set([...localAddresses, ...managerAddresses(readKnownNodes(dataDir)), ...pm])];
 }
 
-/** The `pm` setting of a member, with `address` in front. Old entries are dropped beyond `SEEDS_MAX`. */
+/**
+ * Returns the node's `pm` setting with `address` moved or added to the front. Keeps at most `SEEDS_MAX`
+ * entries and drops the oldest.
+ */
 export function prependSeed(address: string, { configFile }: NodePaths): readonly string[] {
   const pm: unknown = existsSync(configFile)
     ? parseDocument(readFileSync(configFile, 'utf8')).toJS()?.pm
@@ -123,28 +140,34 @@ const SEEDS_MAX = 8;
 const LOCAL_ADDRESS_FILE = 'local-address';
 
 /**
- * The configuration with the address that the machine has now. Only an address that once belonged to the machine is replaced: a host name, or an
- * address behind NAT, is the operator's choice. `machine` follows the address if it was derived from it.
+ * Returns the configuration, updated with the machine's current IP address. The advertised address is
+ * replaced only if it once belonged to a local interface, because a host name or a NAT address is a
+ * deliberate choice by the operator. The `machine` setting is also updated if it was derived from the
+ * address.
  */
 export function withCurrentAddress(config: NodeConfig): NodeConfig {
   const { dataDir, host, advertiseHost, machine, pm } = config;
   if (advertiseHost === undefined || !wasLocalAddress(config, advertiseHost)) return config;
   const nodes = readKnownNodes(dataDir);
   const peers = [...pm.map((seed) => seed.replace(/^\[|\]?:\d+$/g, '')), ...nodes.map((node) => node.host)];
-  // Without a network a single node still serves its own machine. In a cluster, loopback would mislead the peers once the network is up.
+  // Without a network, a single node can still serve local clients on loopback. In a larger cluster,
+  // advertising loopback would mislead the peers once the network is up.
   const offline = nodes.length > 1 ? advertiseHost : '127.0.0.1';
   const address = isWildcard(host) ? (currentLocalAddress(advertiseHost, peers) ?? offline) : host;
   return { ...config, advertiseHost: address, machine: machine === advertiseHost ? address : machine };
 }
 
-/** To be called at each start of a node. Returns the configuration to run with, and adds to `notes` what the log should say about it. */
+/**
+ * Detects whether the machine's address has changed. Call it on every node start. Returns the configuration
+ * to run with, and appends messages for the log to `notes`.
+ */
 export async function detectAddress(config: NodeConfig, notes: string[]): Promise<NodeConfig> {
   const { dataDir, advertiseHost } = config;
   const isManagedNode = existsSync(nodePaths(dataDir).nodePem);
   if (!isManagedNode || advertiseHost === undefined || isIP(advertiseHost) === 0) return config;
   const isLocal = currentLocalAddress(advertiseHost, []) === advertiseHost;
   if (isLocal && readRecordedAddress(dataDir) !== advertiseHost) {
-    // A full disk must not keep the node from starting; the next start tries again.
+    // A full disk must not prevent the node from starting. The next start retries the write.
     await writePrivateFile({ path: join(dataDir, LOCAL_ADDRESS_FILE), text: `${advertiseHost}\n` }).catch(
       () => {},
     );
@@ -161,7 +184,10 @@ export async function detectAddress(config: NodeConfig, notes: string[]): Promis
   return current;
 }
 
-/** Earlier versions recorded nothing, but `talus init` took the address from an interface, and made it the only entry of `pm`. */
+/**
+ * Returns true if the address once belonged to a local interface. Older versions did not record this, but
+ * their `talus init` took the address from an interface and made it the only entry of `pm`.
+ */
 function wasLocalAddress({ dataDir, machine, pm, managerPort }: NodeConfig, address: string): boolean {
   if (isIP(address) === 0) return false;
   const recorded = readRecordedAddress(dataDir);
@@ -174,7 +200,10 @@ function readRecordedAddress(directory: string): string | undefined {
   return isReadable(path) ? readFileSync(path, 'utf8').trim() : undefined;
 }
 
-/** The nodes in this node's copy of the topology, as last written whole. Empty before it has joined. */
+/**
+ * Returns the nodes in the last full topology that this node wrote to disk. Returns an empty list if the node
+ * has not joined yet.
+ */
 function readKnownNodes(directory: string): readonly NodeInfo[] {
   try {
     return (JSON.parse(readFileSync(join(directory, TOPOLOGY_FILE), 'utf8')) as Topology).nodes;

@@ -1,5 +1,6 @@
 /**
- * What the data folder of `talus start` says about its cluster: whether the nodes carry PM, and where their managers listen.
+ * Inspects the data directory of `talus start` to find out whether its cluster uses the built-in placement
+ * manager (PM), and at which addresses PM listens.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,11 +16,15 @@ interface PmOptions {
   readonly metadata?: string | undefined;
 }
 
-/** The cluster in the folder decides, and only for a new one the options do. Throws when they name metadata that the cluster doesn't use. */
+/**
+ * Returns true if the nodes run the built-in PM. An existing cluster keeps its mode, so the options only
+ * apply to a new cluster. Throws if the options specify a metadata store that the cluster does not use.
+ */
 export function usesBuiltInPm(directory: string, { manager, metadata }: PmOptions): boolean {
   const nodes = nodeDirectories(directory);
   const hasSeparatePm = existsSync(join(directory, 'pm-1'));
-  // Before the cluster is founded, only the settings of an earlier start tell.
+  // Until the cluster has been bootstrapped, only the configuration from an earlier start shows which mode it
+  // uses.
   const isBuiltIn = nodes.some(
     (node) => hasManagerTable(node) || (!hasSeparatePm && readBootstrapAddresses(node).length > 0),
   );
@@ -31,7 +36,10 @@ export function usesBuiltInPm(directory: string, { manager, metadata }: PmOption
   return isBuiltIn || (isNew && manager && metadata === undefined);
 }
 
-/** `first`, and behind it the other managers of the cluster in ./data if `first` is one of its managers: any node may be down. */
+/**
+ * Returns `first`, followed by the other PM addresses of the cluster in ./data if `first` belongs to that
+ * cluster. Callers need all addresses because any node may be down.
+ */
 export function localPmAddresses(first: string): readonly string[] {
   const managers = nodeDirectories(DEFAULT_START_DIRECTORY)
     .map(readBootstrapAddresses)
@@ -49,7 +57,10 @@ function hasManagerTable(node: string): boolean {
   return tryRead(() => topology().tables.some(isManagerTable)) ?? false;
 }
 
-/** The managers that the node's settings name, if they found a cluster together. */
+/**
+ * Returns the PM addresses in the node's configuration if the node is configured to bootstrap a cluster with
+ * them.
+ */
 function readBootstrapAddresses(node: string): readonly string[] {
   const settings: { readonly bootstrap?: unknown; readonly pm?: unknown } | undefined = tryRead(() =>
     parse(readFileSync(join(node, 'node.yaml'), 'utf8')),
@@ -57,7 +68,7 @@ function readBootstrapAddresses(node: string): readonly string[] {
   return settings?.bootstrap === true && Array.isArray(settings.pm) ? settings.pm.map(String) : [];
 }
 
-/** A file that can't be read says nothing here: the process that needs it reports that. */
+/** Returns undefined if `read` throws. An unreadable file is reported later, by the process that needs it. */
 function tryRead<Value>(read: () => Value): Value | undefined {
   try {
     return read();

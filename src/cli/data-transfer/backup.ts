@@ -1,5 +1,6 @@
 /**
- * `talus backup`, once or for as long as it runs, and `talus restore`, which makes a cluster of one node out of it.
+ * Implements `talus backup`, which takes one backup or runs continuously, and `talus restore`, which creates
+ * a single-node cluster from a backup.
  */
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -87,7 +88,8 @@ async function backup(location: string, options: BackupOptions): Promise<void> {
     await runBackup(options.full === true);
     while (options.every !== undefined) {
       await pause(env, options.every * 1000);
-      // A failure is not final: the next run saves what this one lacks.
+      // With --every, a failed backup is not fatal, because the next backup includes the changes that this
+      // one missed.
       await runBackup(false).catch((reason: Error) => note(reason.message));
     }
   });
@@ -122,7 +124,7 @@ async function restoreBackup(location: string, { dataDir, to }: RestoreOptions):
     import('../../backup/restore.js'),
   ]);
   const directory = expandPath(dataDir);
-  // The root of a new file system is not quite empty.
+  // Ignore `lost+found`, which exists at the root of a new file system.
   const listContents = async (): Promise<readonly string[]> =>
     (await readdir(directory).catch(() => [])).filter((name) => name !== 'lost+found');
   if ((await listContents()).length > 0)
@@ -141,7 +143,7 @@ async function restoreBackup(location: string, { dataDir, to }: RestoreOptions):
     progressLine.update(() => `restored ${done} of ${plural(slots, 'slot')}`);
   const topology = await restore({ store, manifest, toMs, directory, env, progress })
     .catch(async (reason) => {
-      // An incomplete folder is useless, and would block the next attempt.
+      // A partially restored directory is unusable and would block the next attempt.
       for (const name of await listContents())
         await rm(join(directory, name), { recursive: true, force: true });
       throw reason;

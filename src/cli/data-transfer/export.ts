@@ -1,6 +1,4 @@
-/**
- * `talus export`: a table as an RDB file that a Redis loads.
- */
+/** Implements `talus export`, which writes a table to an RDB file that Redis can load. */
 import { open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
@@ -53,7 +51,10 @@ async function runExport(options: Options): Promise<void> {
   }
 }
 
-/** Writes under another name first: an older file stays until the new one is complete on the disk. */
+/**
+ * Writes the RDB file and returns the number of keys. Writes to a temporary file and renames it, so an
+ * existing file is replaced only after the new one is complete and synced.
+ */
 async function writeRdbFile(
   path: string,
   runner: import('../../import-export/client/command-runner.js').CommandRunner,

@@ -1,5 +1,6 @@
 /**
- * `talus import`: a copy of a Redis or Valkey, of a Redis Cluster or of an RDB file, into a table.
+ * Implements `talus import`, which imports data into a table from a running Redis or Valkey server, a Redis
+ * Cluster or an RDB file.
  */
 import { createInterface } from 'node:readline';
 import { createSecureContext } from 'node:tls';
@@ -31,7 +32,7 @@ interface Options extends TlsOptions {
   readonly passwordFile?: string;
 }
 
-/** TLS files for the connections to source and target. */
+/** TLS files, used for the connections to both the source and the target. */
 export interface TlsOptions {
   readonly tlsCaFile?: string;
   readonly tlsCertFile?: string;
@@ -139,7 +140,10 @@ function withTls(address: ServerAddress, { tlsCaFile, tlsCertFile, tlsKeyFile }:
   return { ...address, tls };
 }
 
-/** For a table with a password of its own, its name is the user. */
+/**
+ * Returns the address and credentials of the Talus node to connect to. For a named table with a password, the
+ * user name defaults to the table name.
+ */
 export function targetAddress(
   to: string,
   options: TlsOptions,
@@ -188,7 +192,8 @@ async function importLive(
   progressLine.print(
     `importing from ${masters.map(({ address }) => formatAddress(address)).join(', ')}; ${stopInstructions(options)}`,
   );
-  // A copy that ends by itself may run in the background, where reading from the terminal would stop it.
+  // With --cut-over the import stops automatically and may run as a background job, which the shell would
+  // suspend if it read from the terminal.
   const removeListeners = onStopRequest(options.cutOver !== true, () => {
     void live.stop().then((isStopping) => {
       if (isStopping) return progressLine.print('stopping: applying the remaining changes from the source');
@@ -223,7 +228,10 @@ function formatProgress({ isStreaming, keys, bytes, lagBytes, lagSeconds }: Live
     : `${received}; initial sync in progress`;
 }
 
-/** Calls `run` at the first Ctrl-C or typed line. Another Ctrl-C ends the process. */
+/**
+ * Calls `callback` on the first SIGINT, SIGTERM or, if `readsStdin` is set, line of input. A second Ctrl-C
+ * terminates the process. Returns a function that removes the listeners.
+ */
 function onStopRequest(readsStdin: boolean, callback: () => void): () => void {
   let isRequested = false;
   const requestStop = (): void => {

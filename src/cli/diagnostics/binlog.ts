@@ -1,7 +1,8 @@
 /**
- * `talus binlog`: reads a node's binlog, running or not, and changes nothing.
+ * Implements `talus binlog`, a read-only tool for inspecting a node's binlog (its Raft log). The node may be
+ * running or stopped.
  *
- * `dump` prints what is in it. `verify` names every damaged place and ends with exit code 1 if there is one.
+ * `dump` prints the contents. `verify` reports every corrupt location and exits with code 1 if it finds any.
  */
 import type { Command } from 'commander';
 import type { Inspection } from '../../node/disk/binlog-tool.js';

@@ -1,43 +1,64 @@
 /**
- * What to report of a node, from what PM knows and how the node looks from here. Pure.
+ * The per-node checks of `talus doctor`. Derives findings from the placement manager's (PM's) view of a node
+ * and from the result of probing the node. Performs no I/O.
  */
 import type { AdminNode } from '../../rpc/admin/admin-wire.js';
 
 export interface Finding {
-  /** `bad`: something has to be done. `look`: an operator should know. */
+  /**
+   * Severity. `bad` is printed as FAIL and requires action, `look` is printed as WARN, and `ok` as OK. These
+   * values are part of the `--json` output.
+   */
   readonly kind: 'bad' | 'look' | 'ok';
   readonly text: string;
 }
 
-/** How a node looks from here. */
+/** The result of probing a node from this machine. */
 export interface NodeProbe {
-  /** For the RESP, cluster, peer and manager ports: why it can't be reached; undefined when it can. */
+  /**
+   * The connection error for each of the RESP, cluster, peer and PM ports, or undefined if the port is
+   * reachable.
+   */
   readonly ports: Readonly<Record<string, string | undefined>>;
-  /** The answer of its HTTP port; undefined when that can't be reached, as when it is bound to loopback. */
+  /**
+   * Status read from the node's HTTP port. Undefined if that port is unreachable, for example because it is
+   * bound to loopback.
+   */
   readonly http:
     | {
-        /** Why the node takes no clients; empty when it does. */
+        /** The reasons why the node is not accepting clients. Empty if it is ready. */
         readonly reasons: readonly string[];
-        /** How far its clock is ahead of this machine's. */
+        /** How far the node's clock is ahead of this machine's clock. */
         readonly clockAheadMs: number;
-        /** How far its clock is ahead of the clocks of a majority of the cluster's machines. */
+        /** How far the node's clock is ahead of the clocks of a majority of the cluster's hosts. */
         readonly clockOffsetMs?: number;
-        /** The same for the time of the slot that it leads and that is furthest off. */
+        /**
+         * Like `clockOffsetMs`, but for slot time: the largest offset among the slots that the node leads.
+         */
         readonly slotTimeOffsetMs?: number;
         readonly isDiskLow: boolean;
       }
     | undefined;
 }
 
-/** A larger difference of clocks is reported: clients send absolute expiries. HTTP has whole seconds only. */
+/**
+ * Clock skew above this limit is reported, because clients send absolute expiry times. The HTTP Date header
+ * only has a resolution of one second.
+ */
 const CLOCK_SKEW_MS_MAX = 2000;
 
-/** How to name the node in a command: by its name, or by its id where other nodes have the same name. */
+/**
+ * Returns the argument that identifies the node in a CLI command: its name, or `id:<n>` if the name is not
+ * unique.
+ */
 export function nodeSelector({ nodeId, name }: AdminNode, nodes: readonly AdminNode[]): string {
   return nodes.some((other) => other.name === name && other.nodeId !== nodeId) ? `id:${nodeId}` : name;
 }
 
-/** `hasSlotsWithoutQuorum`: some slots have no majority, and nothing can be replaced before that is repaired. `word`: how to name the node in a command. */
+/**
+ * Returns the findings for one node. `hasSlotsWithoutQuorum` means that some slots have lost quorum and must
+ * be recovered before any node can be replaced. `selector` identifies the node in suggested commands.
+ */
 export function nodeFindings(
   node: AdminNode,
   { ports, http }: NodeProbe,

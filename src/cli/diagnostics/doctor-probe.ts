@@ -1,5 +1,6 @@
 /**
- * Tests a node's ports: whether they can be reached, and what its HTTP port answers.
+ * Probes a node for `talus doctor`: checks that its ports are reachable, and reads its readiness and metrics
+ * over HTTP.
  */
 
 import type { AdminNode } from '../../rpc/admin/admin-wire.js';
@@ -19,7 +20,7 @@ export async function probeNode(
   return { http, ports: Object.fromEntries(ports.map((port, at) => [port, errors[at]])) };
 }
 
-/** The value of a metric without labels; 0 if the node is too old to have it. */
+/** Returns the value of an unlabeled metric, or 0 if the node's version does not export it. */
 function parseGauge(metrics: string, name: string): number {
   return Number(new RegExp(`^${name} (\\S+)$`, 'm').exec(metrics)?.[1] ?? 0);
 }
@@ -32,7 +33,7 @@ async function probeHttp(host: string, port: number, env: Pick<Env, 'wallMs'>): 
     const nowMs = env.wallMs();
     const { status, reasons } = (await ready.json()) as { status: string; reasons: readonly string[] };
     const metrics = await (await fetch(`${baseUrl}/metrics`, { signal })).text();
-    // The header has whole seconds: adding half of one gives the best estimate.
+    // The Date header is truncated to whole seconds, so adding half a second gives the best estimate.
     const nodeTimeMs = Date.parse(ready.headers.get('date') ?? '') + 500;
     return {
       reasons: status === 'ok' ? [] : reasons,

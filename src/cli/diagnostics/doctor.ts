@@ -1,6 +1,7 @@
 /**
- * `talus doctor`: looks for what goes wrong most, from where it is run: ports that can't be reached, nodes that refuse clients and why,
- * clocks that are off, disks that are nearly full. Exit code 1 where something has to be done.
+ * Implements `talus doctor`, which checks a cluster for common problems from the machine on which it runs:
+ * unreachable ports, nodes that reject clients, clock skew and low disk space. Exits with code 1 if any check
+ * fails.
  */
 
 import type { Command } from 'commander';
@@ -13,8 +14,9 @@ import { type Finding, nodeFindings, nodeSelector } from './doctor-findings.js';
 import { probeNode } from './doctor-probe.js';
 import { isStateUnknown } from './status.js';
 
-/** Nodes that are asked at once. */
+/** Maximum number of nodes that are probed concurrently. */
 const CONCURRENT_PROBES_MAX = 32;
+/** The label printed for each kind of finding. The keys are the `kind` values of the `--json` output. */
 const LABELS = { bad: 'FAIL', look: 'WARN', ok: 'OK  ' } as const;
 
 export function registerDoctor(program: Command): void {
@@ -41,7 +43,7 @@ async function runChecks(options: Readonly<Record<string, unknown>>): Promise<vo
 }
 
 function clusterFindings({ risks = [] }: AdminCluster): readonly Finding[] {
-  // A cluster on a single machine may be what the operator wants.
+  // Too few hosts is only a warning, because a single-host cluster may be intentional.
   const atRisk = risks.map(
     ({ kind, text }): Finding => ({ kind: kind === 'few-machines' ? 'look' : 'bad', text }),
   );
@@ -52,7 +54,7 @@ function clusterFindings({ risks = [] }: AdminCluster): readonly Finding[] {
 
 async function checkNode(reported: AdminNode, cluster: AdminCluster): Promise<readonly Finding[]> {
   const { nodes, tables } = cluster;
-  // Without reports from the leading manager, only the probes can tell whether a node is running.
+  // Without reports from the PM leader, only the probes can determine whether a node is running.
   const node = isStateUnknown(cluster) ? { ...reported, alive: true } : reported;
   const hasSlotsWithoutQuorum = tables.some(({ slotList }) => slotList.some((slot) => slot.isRecoverable));
   return nodeFindings(

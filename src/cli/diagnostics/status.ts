@@ -1,5 +1,6 @@
 /**
- * `talus status`: nodes, tables and slots as PM knows them, for people or as JSON of a shape that stays.
+ * Implements `talus status`, which prints the placement manager's (PM's) view of nodes, tables and slots, as
+ * text or as JSON with a stable schema.
  */
 import type { Command } from 'commander';
 import type { AdminClient } from '../../rpc/admin/admin-client.js';
@@ -42,7 +43,7 @@ async function printStatus(client: AdminClient, options: StatusOptions): Promise
     const text = await getSettledCluster(client).then(
       (cluster) => (options.json ? JSON.stringify(statusJson(cluster)) : formatStatus(cluster)),
       (error: unknown) => {
-        // With --watch the command goes on, to show when PM is back.
+        // With --watch, print the error and keep polling until PM is available again.
         if (!options.watch) throw error;
         return error instanceof Error ? error.message : String(error);
       },
@@ -53,7 +54,7 @@ async function printStatus(client: AdminClient, options: StatusOptions): Promise
   } while (options.watch);
 }
 
-/** The document of `--json`. Fields are added, never renamed or removed. */
+/** Returns the `--json` output. Fields may be added, but never renamed or removed. */
 export function statusJson(cluster: AdminCluster): object {
   return {
     clusterId: cluster.clusterId,
@@ -93,7 +94,7 @@ export function formatNodeState({ alive, disconnected, draining }: AdminNode): s
   return draining ? 'draining' : 'alive';
 }
 
-/** The node's version; earlier ones don't report it. */
+/** Returns the node's version for display. Older versions do not report one. */
 export function formatNodeVersion({ alive, version }: AdminNode): string {
   return version || (alive ? 'unknown' : '-');
 }
@@ -102,7 +103,10 @@ function formatCertificateExpiry({ certificateEndsMs }: AdminNode): string {
   return certificateEndsMs ? new Date(certificateEndsMs).toISOString().slice(0, 'yyyy-mm-dd'.length) : '-';
 }
 
-/** A table without its slots' states; `slotCount` because `slots` is their list in the status. */
+/**
+ * Returns the JSON for a table, without its slots. The count is named `slotCount` because the status output
+ * uses `slots` for the list.
+ */
 export function tableJson(table: AdminTable): object {
   return {
     tableId: table.tableId,
@@ -117,7 +121,7 @@ export function tableJson(table: AdminTable): object {
   };
 }
 
-/** `3 replicas`; `1 of 3 replicas` while there are too few machines. */
+/** Formats the replica count as `3 replicas`, or as `1 of 3 replicas` while there are too few hosts. */
 export function formatReplicaCount({ replicas, replicasWanted = 0 }: AdminTable): string {
   return replicasWanted > replicas
     ? `${replicas} of ${replicasWanted} replicas`
@@ -163,12 +167,15 @@ function slotJson(slot: AdminSlot): object {
   };
 }
 
-/** Whether the answer came from a manager that is cut off from the leading one. It has no reports, so all nodes would seem to be down. */
+/**
+ * Returns true if the response came from a PM that cannot reach the PM leader. That PM has no node reports,
+ * so all nodes would appear to be down.
+ */
 export function isStateUnknown({ risks = [] }: AdminCluster): boolean {
   return risks.some(({ kind }) => kind === 'unreachable-pm');
 }
 
-/** Begins with what is at risk, as that matters most. */
+/** Formats the status as text. Risks are listed first, because they matter most. */
 export function formatStatus(cluster: AdminCluster): string {
   const risks = (cluster.risks ?? []).map(({ text }) => `  ${text}`);
   const pm = cluster.pmVersion ? `  PM ${cluster.pmVersion}` : '';
@@ -265,8 +272,16 @@ function corruptionLines(table: AdminTable): readonly string[] {
 }
 
 /**
- * The replica on node 2: `2` is caught up, `2(-17)` is 17 entries behind the leader's commit, `2(-40s)` has been lagging for 40 seconds,
- * `2(unreachable)` is cut off from the leader, `2?` has not reported, `2!` is damaged, `+2` is being added, and `-2` is being removed.
+ * Formats a replica for the REPLICAS column. For a replica on node 2:
+ *
+ * - `2`: caught up
+ * - `2(-17)`: 17 entries behind the leader's commit index
+ * - `2(-40s)`: lagging for the last 40 seconds
+ * - `2(unreachable)`: not reachable from the leader
+ * - `2?`: has not reported
+ * - `2!`: corrupt
+ * - `+2`: being added
+ * - `-2`: being removed
  */
 function formatReplica(replica: AdminReplica, slot: AdminSlot): string {
   const { nodeId } = replica;

@@ -1,6 +1,6 @@
 /**
- * `talus top`: what the cluster does at this moment, the busiest nodes, slots, commands and keys first. As text that is renewed every second, or
- * as JSON of a stable form.
+ * Implements `talus top`, which shows the cluster's current activity: the busiest nodes, slots, commands and
+ * keys. The output is either text that refreshes every second or JSON with a stable schema.
  */
 import type { Command } from 'commander';
 import type { AdminClient } from '../../rpc/admin/admin-client.js';
@@ -53,7 +53,7 @@ async function printActivity(client: AdminClient, { json, once, rows }: TopOptio
   }
 }
 
-/** The document of `--json`. Fields are added, never renamed or removed. */
+/** Returns the `--json` output. Fields may be added, but never renamed or removed. */
 function activityJson({ keys, ...activity }: AdminActivity): object {
   return {
     ...activity,

@@ -1,4 +1,7 @@
-/** `talus verify`: compares the replicas of every slot now, instead of waiting for the background check. */
+/**
+ * Implements `talus verify`, which runs the replica consistency check on every slot immediately instead of
+ * waiting for the background check.
+ */
 import type { Command } from 'commander';
 import type { AdminClient } from '../../rpc/admin/admin-client.js';
 import type { VerifyProblem, VerifyResponse } from '../../rpc/admin/verify-wire.js';
@@ -7,7 +10,7 @@ import { systemEnv } from '../../runtime/system-env.js';
 import { addClientOptions, formatCount, withAdminClient } from '../common/admin-client.js';
 import { ProgressLine } from '../common/progress-line.js';
 
-/** Exit code 1 is left to failures of the command itself. */
+/** Exit code 1 is reserved for failures of the command itself. */
 const [EXIT_MISMATCH, EXIT_INCOMPLETE] = [2, 3];
 const MIB = 1 << 20;
 

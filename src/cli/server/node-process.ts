@@ -1,10 +1,14 @@
 /**
- * Runs a node as its configuration says: alone, or with the placement manager that it carries.
+ * Runs a node in the current process, together with the built-in placement manager (PM) if the configuration
+ * enables it. Used by `talus node`, `talus init` and `talus join`.
  */
 import type { NodeConfig } from '../../node/config/config.js';
 import { detectAddress } from '../config/node-directory.js';
 
-/** Runs until SIGTERM or SIGINT. Rejects with one line when it can't start. `notes` on the configuration go into the log. */
+/**
+ * Runs the node until SIGTERM or SIGINT. Rejects with a one-line error if the node cannot start.
+ * `initialNotes` are messages about the configuration to write to the log.
+ */
 export async function runNodeProcess(
   storedConfig: NodeConfig,
   initialNotes: readonly string[] = [],

@@ -1,5 +1,6 @@
 /**
- * `talus node`: one node process in the foreground; with a word behind it, something about the cluster's nodes (cli/admin/nodes.ts).
+ * Implements `talus node`, which runs one node in the foreground. Its subcommands for managing the cluster's
+ * nodes are in `cli/admin/nodes.ts`.
  */
 import type { Command } from 'commander';
 import { nodeConfigSchema } from '../../node/config/config.js';
@@ -22,7 +23,7 @@ export function registerNode(program: Command): void {
       note: (line) => notes.push(line),
     });
     await runNodeProcess(config, notes);
-    // A library's timer must not keep a stopped node running.
+    // Exit explicitly, so that a library's timer cannot keep the process alive after the node has stopped.
     process.exit(0);
   });
 }

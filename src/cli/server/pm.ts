@@ -1,5 +1,6 @@
 /**
- * `talus pm`: one placement manager in the foreground; `talus pm move`: cli/admin/pm-move.ts; `talus pm recover`: cli/admin/pm-recover.ts.
+ * Implements `talus pm`, which runs a placement manager (PM) in the foreground. Its subcommands are in
+ * `cli/admin/pm-move.ts` and `cli/admin/pm-recover.ts`.
  */
 import type { Command } from 'commander';
 import { pmConfigSchema } from '../../pm/config.js';
@@ -24,7 +25,7 @@ export function registerPm(program: Command): void {
     });
     const { runPm } = await import('../../pm/process.js');
     await runPm(config, notes);
-    // A library's timer must not keep a stopped PM running.
+    // Exit explicitly, so that a library's timer cannot keep the process alive after PM has stopped.
     process.exit(0);
   });
 }

@@ -1,6 +1,7 @@
 /**
- * Looks for data that `talus init` or `talus join` would otherwise ignore. A new, empty node must never start on top of a restored backup or of another
- * node's files, and `sudo` must not turn a user's cluster into a second one.
+ * Preflight checks for existing data that `talus init`, `talus join` or `talus start` would otherwise ignore.
+ * A new, empty node must never start on top of a restored backup or another node's files, and running under
+ * `sudo` must not create a second cluster next to the user's own.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
@@ -9,17 +10,17 @@ import { IDENTITY_FILE } from '../../node/identity/data-directory.js';
 import { shellQuote } from '../common/shell-quote.js';
 import { nodePaths } from '../config/node-directory.js';
 
-/** Entries that only the data directory of a node or a PM has. */
+/** Paths that exist only in the data directory of a node or a placement manager (PM). */
 const DATA_ENTRIES = [IDENTITY_FILE, join('engine', 'CURRENT'), 'binlog', join('metadata', 'CURRENT')];
 
-/** Whether the directory holds a cluster of one node with a PM process, as `talus restore` creates it. */
+/** Returns true if the directory has the layout that `talus restore` creates: one node and a separate PM. */
 export function isRestoredCluster(directory: string): boolean {
   const names = listDataDirectories(directory).filter((name) => name !== '.');
   const isComplete = existsSync(join(directory, 'node-1', IDENTITY_FILE));
   return isComplete && names.join() === 'node-1,pm-1';
 }
 
-/** Throws unless a new node may be created in the directory. */
+/** Throws if the directory contains data that a new node would ignore. */
 export function rejectExistingData(directory: string): void {
   const remedy = 'use a different --data-dir';
   if (isRestoredCluster(directory))
@@ -37,19 +38,27 @@ export function rejectExistingData(directory: string): void {
     );
 }
 
-/** Throws for the directory of a single node, in which `talus start` would create an empty cluster beside the node's data. */
+/**
+ * Throws if the directory belongs to a single node. `talus start` would create an empty cluster next to that
+ * node's data.
+ */
 export function rejectNodeDirectory(directory: string): void {
-  // Earlier versions let `talus init` create a node beside a restored cluster, which must stay accessible.
+  // Older versions allowed `talus init` to create a node next to a restored cluster. That cluster must remain
+  // accessible.
   const hasOwnCluster = existsSync(join(directory, 'node-1', 'binlog'));
   const isNode = existsSync(join(directory, IDENTITY_FILE));
-  // Keys without an identity mean that `talus init` was interrupted, possibly while it moved the files of node-1.
+  // Keys without an identity file mean that `talus init` was interrupted, possibly while it was moving the
+  // files of node-1.
   if (isNode ? hasOwnCluster : !existsSync(nodePaths(directory).nodePem)) return;
   throw new Error(
     `data-dir ${directory} belongs to a single node: start it with \`talus init\`, \`talus join\` or \`talus node\` as before, or use a different --data-dir`,
   );
 }
 
-/** Throws if the user who ran `sudo` has a node in their default data directory, which differs from root's. */
+/**
+ * Throws if the user who ran `sudo` has a node in their own default data directory, which differs from
+ * root's.
+ */
 export function rejectSudoUsersNode(newDirectory: string): void {
   const { SUDO_UID: uid } = process.env;
   if (uid === undefined || process.getuid?.() !== 0) return;
@@ -62,14 +71,14 @@ export function rejectSudoUsersNode(newDirectory: string): void {
   );
 }
 
-/** Lists the directory itself (as `.`) and its subdirectories, as far as they hold data. */
+/** Lists the subdirectories that contain Talus data, including the directory itself (as `.`) if it does. */
 function listDataDirectories(directory: string): readonly string[] {
   const holdsData = (name: string): boolean =>
     DATA_ENTRIES.some((entry) => existsSync(join(directory, name, entry)));
   try {
     return ['.', ...readdirSync(directory).sort()].filter(holdsData);
   } catch {
-    // The directory does not exist yet, or the first write will report what is wrong with it.
+    // Either the directory does not exist yet, or the first write to it will report the problem.
     return [];
   }
 }

@@ -1,6 +1,9 @@
 /**
- * `talus init`: a cluster of one machine, ready for clients and for more machines. It makes the cluster's authority and secrets on the way. Run again
- * it starts the node again. In a directory from `talus restore` the cluster starts with the restored data.
+ * Implements `talus init`, which bootstraps a single-node cluster that serves clients and that other nodes
+ * can join. It also generates the cluster's certificate authority (CA) and secrets.
+ *
+ * Running the command again restarts the node. In a directory created by `talus restore`, the cluster starts
+ * with the restored data.
  */
 import { randomBytes } from 'node:crypto';
 import type { Command } from 'commander';
@@ -45,6 +48,10 @@ function init(options: SetupOptions): Promise<void> {
   });
 }
 
+/**
+ * Generates the secrets and the initial cluster state, unless an interrupted run already did. Returns the
+ * node.yaml to write.
+ */
 async function initializeCluster(
   paths: NodePaths,
   options: SetupOptions,

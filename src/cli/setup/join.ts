@@ -1,6 +1,7 @@
 /**
- * `talus join`: makes this machine one of a cluster's, by a ticket that `talus init` or `talus ticket` has shown, and runs its node. Run again it
- * starts the node again.
+ * Implements `talus join`, which adds this machine to a cluster and runs its node. The node authenticates
+ * with a join token printed by `talus init` or `talus join-token`. Running the command again restarts the
+ * node.
  */
 import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
@@ -105,7 +106,10 @@ function screen(cluster: AdminCluster, localNode: AdminNode, config: NodeConfig)
   return `${lines.join('\n')}\n`;
 }
 
-/** Counts the machines that can hold a copy now: those that are up, each once, however many nodes it runs. */
+/**
+ * Returns the summary that is printed after joining. It counts the hosts that can currently hold a replica:
+ * each host with a live node counts once, even if it runs several nodes.
+ */
 export function joinSummaryLines(nodes: readonly AdminNode[], localNode: AdminNode): readonly string[] {
   const liveNodes = nodes.filter((node) => node.alive);
   const hostCount = new Set(liveNodes.map(({ machine, nodeId }) => machine || nodeId)).size;

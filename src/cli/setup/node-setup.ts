@@ -1,6 +1,7 @@
 /**
- * A machine of a cluster: one node process, whose settings and secrets lie in the machine's data folder (cli/config/node-directory.ts). What `talus init` and
- * `talus join` have in common: options, checks before anything is written, and the start.
+ * Node setup shared by `talus init` and `talus join`: the common options, the preflight checks that run
+ * before anything is written, and the startup of the node process. The node's configuration and secrets are
+ * stored in its data directory (`cli/config/node-directory.ts`).
  */
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -31,7 +32,7 @@ import { runNodeProcess } from '../server/node-process.js';
 import { rejectSudoUsersNode } from './existing-data.js';
 import { installService, planService } from './systemd-unit.js';
 
-/** All but the last two are written into node.yaml. */
+/** Command-line options. All except `dataDir` and `service` are saved to node.yaml. */
 export interface SetupOptions {
   readonly name?: string;
   readonly host?: string;
@@ -74,10 +75,16 @@ export function addSetupOptions(command: Command): Command {
     .option('--service', 'install a systemd unit instead of running in the foreground');
 }
 
-/** Operators export these for commands that ask a cluster; they would also override the settings of this machine's node. */
+/**
+ * Operators export these variables for admin commands, but they would also override the configuration of the
+ * local node.
+ */
 const CONFLICTING_VARIABLES = ['TALUS_PM', 'TALUS_CLUSTER_TOKEN', 'TALUS_CLUSTER_TOKEN_FILE'];
 
-/** Rejects while another process uses the folder. */
+/**
+ * Returns the paths in the node's data directory. Rejects if another process is using the directory, or if a
+ * conflicting environment variable is set.
+ */
 async function resolveNodePaths({ dataDir }: SetupOptions): Promise<NodePaths> {
   const variable = CONFLICTING_VARIABLES.find((name) => process.env[name] !== undefined);
   if (variable !== undefined)
@@ -87,10 +94,16 @@ async function resolveNodePaths({ dataDir }: SetupOptions): Promise<NodePaths> {
   return nodePaths(directory);
 }
 
-/** What is in a machine's folder. `founded`: `init` was stopped before it had written the settings. */
+/**
+ * The state of a data directory. `founded` means that `talus init` created the cluster but was interrupted
+ * before it wrote node.yaml.
+ */
 export type DirectoryState = 'empty' | 'founded' | 'member';
 
-/** Throws for a node that neither `init` nor `join` has made. */
+/**
+ * Returns the state of the data directory. Throws if it belongs to a node that was not created by `talus
+ * init` or `talus join`.
+ */
 function detectDirectoryState({ directory, configFile, nodePem }: NodePaths): DirectoryState {
   if (existsSync(configFile) && existsSync(nodePem)) return 'member';
   if (!existsSync(join(directory, IDENTITY_FILE))) return 'empty';
@@ -100,7 +113,10 @@ function detectDirectoryState({ directory, configFile, nodePem }: NodePaths): Di
   );
 }
 
-/** Plans node.yaml with the given options and the `generated` keys. What people have added to it stays. */
+/**
+ * Plans node.yaml from the command-line options and the `generated` settings. Preserves the operator's
+ * additions.
+ */
 function planSettings(
   paths: NodePaths,
   options: SetupOptions,
@@ -119,21 +135,27 @@ function planSettings(
   return planConfigFile(paths.configFile, { ...generated, ...specified });
 }
 
-/** Text that is no number stays: reading the settings refuses it, with its name. */
+/**
+ * Converts numeric text to a number. Other text is returned unchanged, so that configuration validation
+ * rejects it with the setting's name.
+ */
 function numberIfNumeric(text: string | undefined): string | number | undefined {
   return text !== undefined && /^\d+$/.test(text) ? Number(text) : text;
 }
 
 export interface Membership {
   readonly name: string;
-  /** Where others reach this machine. */
+  /** The address at which other nodes reach this one. */
   readonly address: string;
-  /** Absent: the cluster's nodes carry no manager. */
+  /** Set if the cluster's nodes run the built-in placement manager (PM). */
   readonly manager?: true;
   readonly pm: readonly string[];
 }
 
-/** Plans node.yaml of a machine that has just become one of a cluster's, and has its secrets. It listens everywhere, unless the options say where. */
+/**
+ * Plans node.yaml for a node that has just become a cluster member and already has its secrets. The node
+ * listens on all interfaces unless --host is given.
+ */
 export function planMemberConfig(
   paths: NodePaths,
   options: SetupOptions,
@@ -146,21 +168,27 @@ export function planMemberConfig(
   });
 }
 
-/** The configuration that the node will read from this file. `notes` are for its log. */
+/**
+ * Returns the configuration that the node will load from the planned file. Appends messages for the node's
+ * log to `notes`.
+ */
 export function loadPlannedConfig({ path, text }: PlannedFile, notes: string[] = []): NodeConfig {
   const note = (line: string) => notes.push(line);
-  // TALUS_DATA_DIR may name another machine's folder.
+  // Pass the directory as a flag, because TALUS_DATA_DIR may point to another node's directory.
   const flags = { dataDir: dirname(path) };
   return loadConfig(nodeConfigSchema, { file: path, text, flags, env: process.env, note });
 }
 
-/** Checks options and ports of a new machine, before anything is written or a ticket is shown. Returns the settings that the options imply. */
+/**
+ * Validates the options and ports of a new node before anything is written or a join token is sent. Returns
+ * the resulting configuration.
+ */
 async function runPreflightChecks(paths: NodePaths, options: SetupOptions): Promise<NodeConfig> {
   if ((options.dataDir ?? process.env.TALUS_DATA_DIR) === undefined) rejectSudoUsersNode(paths.directory);
   const planned = await planSettings(paths, options, { host: '0.0.0.0', manager: true });
   const config = loadConfig(nodeConfigSchema, {
     ...{ file: planned.path, text: planned.text, env: process.env },
-    // So that messages name the option, and not the file that would be written.
+    // Pass the options as flags, so that errors refer to the flag and not to a file that does not exist yet.
     flags: { ...options, dataDir: undefined },
   });
   await requireFreePorts(config).catch(({ message }: Error) => {
@@ -170,19 +198,25 @@ async function runPreflightChecks(paths: NodePaths, options: SetupOptions): Prom
   return config;
 }
 
-/** How a machine comes into its cluster: what `talus init` and `talus join` have of their own. */
+/** The parts of node setup that differ between `talus init` and `talus join`. */
 export interface SetupStrategy {
-  /** False for a new machine. Throws for a folder that belongs to another cluster. */
+  /** Returns false for a new node. Throws if the directory belongs to a different cluster. */
   isMember(directoryState: DirectoryState, paths: NodePaths): boolean;
-  /** Settings that the command changes on a machine that is a member already. */
+  /** Returns the settings to update when the node is already a member. */
   memberSettings?(paths: NodePaths): Readonly<Record<string, unknown>>;
-  /** Makes the machine a member, and plans its settings. They are written last: without them the next attempt begins here. */
+  /**
+   * Makes the node a cluster member and plans its node.yaml. The file is written last, so after an
+   * interruption the next attempt repeats this step.
+   */
   createMember(paths: NodePaths, directoryState: DirectoryState, config: NodeConfig): Promise<PlannedFile>;
-  /** What the operator reads once the node serves clients. */
+  /** Returns the text to print once the node is serving clients. */
   formatBanner(cluster: AdminCluster, localNode: AdminNode, config: NodeConfig, paths: NodePaths): string;
 }
 
-/** Runs the machine's node until it is stopped: then the process ends. With `--service` it writes systemd's unit instead. */
+/**
+ * Sets up the node, runs it until it is stopped, and then exits the process. With `--service`, writes a
+ * systemd unit instead of running the node.
+ */
 export async function setUpAndRunNode(options: SetupOptions, strategy: SetupStrategy): Promise<void> {
   const paths = await resolveNodePaths(options);
   const directoryState = detectDirectoryState(paths);
@@ -205,7 +239,10 @@ export async function setUpAndRunNode(options: SetupOptions, strategy: SetupStra
   process.exit(0);
 }
 
-/** The lines that say how clients connect. Without a password only clients on the machine itself can, as with Redis. */
+/**
+ * Returns the banner lines that explain how to connect. As with Redis, only local clients can connect until a
+ * password is set.
+ */
 export function clientLines({ tables }: AdminCluster, config: NodeConfig): readonly string[] {
   const { host, advertiseHost = host, port } = config;
   const isProtected = tables.find(({ name }) => name === 'default')?.passwordProtected ?? false;
@@ -223,7 +260,7 @@ export function clientLines({ tables }: AdminCluster, config: NodeConfig): reado
   return lines;
 }
 
-/** The line that says where the board is, which the machine's manager serves. */
+/** Returns the banner line with the dashboard URL, if this node runs the built-in PM. */
 export function dashboardLines(config: NodeConfig): readonly string[] {
   const { manager, host, advertiseHost = host, managerPort, managerHttpPort = managerPort + 1 } = config;
   const url = `https://${hostPort(reachableHost(advertiseHost), managerHttpPort)}/board/`;
@@ -232,13 +269,19 @@ export function dashboardLines(config: NodeConfig): readonly string[] {
     : [];
 }
 
-/** The line that lets admin commands find the keys of a node outside the default data directory. */
+/**
+ * Returns the banner line that explains how admin commands find the node's credentials, if the data directory
+ * is not the default.
+ */
 export function environmentLines({ dataDir }: NodeConfig): readonly string[] {
   if (dataDir === defaultDataDirectory()) return [];
   return [`  admin commands      first run: export TALUS_DATA_DIR=${shellQuote(dataDir)}`];
 }
 
-/** Polls until this process is one of the cluster's nodes, and table default has a leader. */
+/**
+ * Polls until this process is registered as a live node and every slot of the `default` table has a leader.
+ * Returns undefined if the node stops first.
+ */
 async function waitUntilReady(
   config: NodeConfig,
   stopped: { readonly value: boolean },

@@ -1,8 +1,9 @@
 /**
- * Chooses the user and the capabilities of a node's systemd service, and tests them with a trial run.
+ * Chooses the user and capabilities of a node's systemd service, and verifies them with a test run.
  *
- * The service runs as the user who created the node, without capabilities. Root without capabilities cannot enter another user's private home
- * directory, where nvm and local installs keep Node.js and Talus. Only in that case the service keeps the capability to read files.
+ * The service runs as the user who created the node, without capabilities. Without capabilities, even root
+ * cannot enter another user's private home directory, which is where nvm and local installs put Node.js and
+ * Talus. Only in that case does the service keep the capability to read all files.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';
@@ -13,9 +14,9 @@ import type { NodePaths } from '../config/node-directory.js';
 export interface ServiceAccount {
   readonly uid: number;
   readonly gid: number;
-  /** Whether the service keeps READ_ALL_FILES. */
+  /** Whether the service keeps the `READ_ALL_FILES` capability. */
   readonly readsAllFiles: boolean;
-  /** Lines for the operator. */
+  /** Messages to print for the operator. */
   readonly notes: readonly string[];
 }
 
@@ -26,7 +27,9 @@ export const TALUS_COMMAND = [process.execPath, join(packageRoot(), 'bin', 'talu
 
 const TEST_RUN_TIMEOUT_MS = 60_000;
 
-/** Throws with the reason if the service could not start. */
+/**
+ * Returns the least privileged account that can run the service. Throws if the service would fail to start.
+ */
 export function chooseAccount(paths: NodePaths): ServiceAccount {
   const { uid, gid } = existsSync(paths.nodePem) ? statSync(paths.nodePem) : ROOT;
   const unprivileged = { ...ROOT, uid, gid };
@@ -53,7 +56,7 @@ function findStartupProblem(account: ServiceAccount, { directory }: NodePaths): 
     return `cannot run ${TALUS_COMMAND.join(' ')} (${failure}): install Node.js and Talus where all users can read them, for example under /usr/local`;
   let nearest = directory;
   while (!existsSync(nearest)) nearest = dirname(nearest);
-  // Node.js checks the access, because the shell's `test` assumes that root may do anything.
+  // Use Node.js to check access, because the shell's `test` assumes that root can access everything.
   const script =
     nearest === directory
       ? 'fs.rmdirSync(fs.mkdtempSync(process.argv[1]))'
@@ -62,7 +65,10 @@ function findStartupProblem(account: ServiceAccount, { directory }: NodePaths): 
   return `cannot access ${nearest}: change the owner of that directory, or use a different --data-dir`;
 }
 
-/** Runs the command with the service's privileges. Returns why it failed, or undefined if it succeeded. */
+/**
+ * Runs the command with the service's privileges. Returns the reason if it fails, or undefined if it
+ * succeeds.
+ */
 function tryRunAs(
   { uid, gid, readsAllFiles }: ServiceAccount,
   command: readonly string[],

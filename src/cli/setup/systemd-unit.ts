@@ -1,7 +1,9 @@
 /**
- * Writes the systemd unit that runs a machine's node. It does not enable the unit, but prints the command that does.
+ * Writes the systemd unit for `talus init --service` and `talus join --service`. It does not enable the unit,
+ * but prints the command to do so.
  *
- * `planService` runs before the node is created, so a unit that cannot be written or could not start leaves no half-installed cluster behind.
+ * `planService` runs before the node is created, so a unit that cannot be written or started does not leave a
+ * partially installed cluster behind.
  */
 import { accessSync, constants, existsSync, readdirSync, readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
@@ -19,7 +21,10 @@ import {
 
 const UNIT_DIRECTORY = '/etc/systemd/system';
 
-/** Returns the account that the service will use. Throws with the reason if the unit cannot be written or could not start. */
+/**
+ * Returns the account that the service will run as. Throws if the unit cannot be written or would fail to
+ * start.
+ */
 export function planService(paths: NodePaths): ServiceAccount {
   if (!existsSync(UNIT_DIRECTORY))
     throw new Error(`--service requires systemd, but ${UNIT_DIRECTORY} does not exist; nothing was changed`);
@@ -32,7 +37,10 @@ export function planService(paths: NodePaths): ServiceAccount {
   return chooseAccount(paths);
 }
 
-/** Root has another PATH and another default data directory, so the command names the program and an existing node's directory in full. */
+/**
+ * Returns the current command line, rewritten for `sudo`. Root has a different PATH and default data
+ * directory, so the command uses the full path of the program and of an existing node's directory.
+ */
 function sudoCommand({ directory, nodePem }: NodePaths): string {
   const hasDataDirFlag = process.argv.some((arg) => /^--data-dir(=|$)/.test(arg));
   const needsDirectory = !hasDataDirFlag && (existsSync(nodePem) || process.env.TALUS_DATA_DIR !== undefined);
@@ -60,7 +68,10 @@ export async function installService(
   process.stdout.write(`${lines.join('\n')}\n`);
 }
 
-/** Returns the unit that already runs this node, or else an unused name: `talus` for the first node, `talus-<name>` for further ones. */
+/**
+ * Returns the path of the unit that already runs this node, or else an unused one: `talus` for the first node
+ * and `talus-<name>` for additional nodes.
+ */
 export function chooseUnitPath(directory: string, { configFile }: NodePaths, nodeName: string): string {
   const units = readdirSync(directory).filter((name) => /^talus(-.+)?\.service$/.test(name));
   const runsThisNode = (name: string): boolean =>
@@ -74,7 +85,10 @@ export function chooseUnitPath(directory: string, { configFile }: NodePaths, nod
   return join(directory, unit);
 }
 
-/** Fills in the paths of this machine. The process can write to its data directory only. */
+/**
+ * Renders the unit template with this machine's paths. The unit restricts writes to the node's data
+ * directory.
+ */
 export function renderUnit(template: string, { directory, configFile }: NodePaths, account = ROOT): string {
   const command = [...TALUS_COMMAND, 'node', '--config', configFile];
   const isRoot = account.uid === 0;
@@ -88,7 +102,7 @@ export function renderUnit(template: string, { directory, configFile }: NodePath
     StateDirectory: [`ReadWritePaths=${quotePath(directory)}`],
     WorkingDirectory: [`WorkingDirectory=${escapeSpecifiers(directory)}`],
     CapabilityBoundingSet: [`CapabilityBoundingSet=${account.readsAllFiles ? READ_ALL_FILES : ''}`],
-    // Talus, or Node, may be installed there.
+    // Talus or Node.js may be installed in a home directory.
     ProtectHome: ['ProtectHome=read-only'],
     ...(usesTmp && { PrivateTmp: ['PrivateTmp=no', 'ReadWritePaths=/tmp'] }),
   };
@@ -96,17 +110,17 @@ export function renderUnit(template: string, { directory, configFile }: NodePath
   return `# Written by Talus.\n${lines.flatMap((line) => overrides[line.split('=')[0]!] ?? line).join('\n')}`;
 }
 
-/** Quotes a word of ExecStart, where systemd also expands variables. */
+/** Quotes an argument of ExecStart, where systemd also expands variables. */
 function quoteExecArg(arg: string): string {
   return quotePath(arg).replaceAll('$', '$$$$');
 }
 
-/** Quotes a path as one word for systemd. */
+/** Quotes a path so that systemd parses it as a single value. */
 function quotePath(path: string): string {
   return `"${escapeSpecifiers(path).replace(/["\\]/g, '\\$&')}"`;
 }
 
-/** systemd expands specifiers, which begin with `%`. */
+/** Escapes `%`, which systemd would otherwise expand as a specifier. */
 function escapeSpecifiers(path: string): string {
   return path.replaceAll('%', '%%');
 }

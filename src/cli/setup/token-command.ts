@@ -1,4 +1,7 @@
-/** `talus ticket`: lets further machines in. Any machine of the cluster can make one, also while the others are down. */
+/**
+ * Implements `talus join-token` (alias `talus ticket`), which prints the command for adding a node to the
+ * cluster. It works on any node of the cluster, even while the others are down.
+ */
 import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import { createJoinToken } from '../../join/join-token.js';
@@ -31,10 +34,16 @@ export function registerJoinToken(program: Command): void {
     });
 }
 
-/** A ticket names several machines, since the first may be lost, but not all, since people copy it. */
+/**
+ * Number of addresses embedded in a token. It has several in case the first node is down, but not all, so
+ * that it stays short enough to copy and paste.
+ */
 const ADDRESSES_MAX = 3;
 
-/** What to type on another machine. */
+/**
+ * Creates a join token and returns the `talus join` command to run on the new machine. The token is the last
+ * argument, which scripts rely on.
+ */
 export function formatJoinCommand(
   { pm, files }: Pick<LocalMembership, 'pm' | 'files'>,
   hours = DEFAULT_TTL_HOURS,

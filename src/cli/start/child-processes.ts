@@ -1,10 +1,13 @@
 /**
- * The processes that `talus start` runs: it starts them, watches them, and stops them.
+ * Process supervision for `talus start`: spawns the node and PM processes, monitors them, and stops them.
  *
- * A Ctrl-C in the terminal reaches them too, but they leave it to the parent process, which stops them in order (process.ts). Each also ends when its
- * standard input ends, and so when the parent has died in any way. They stay in the parent's session: Linux
- * gives each session an equal share of the cores, whatever the priorities in it, so that one node's compaction would be as
- * important as another node's event loop.
+ * Ctrl-C in the terminal also reaches the children, but they ignore it and wait for the parent to stop them
+ * in order (`process.ts`). Each child also exits when its standard input closes, so it never outlives the
+ * parent, even if the parent crashes.
+ *
+ * The children stay in the parent's session. Linux gives every session an equal share of the CPU regardless
+ * of the priorities within it, so with separate sessions one node's compaction would compete equally with
+ * another node's event loop.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
@@ -13,56 +16,71 @@ import { packageRoot } from '../../rpc/grpc/package-root.js';
 import { type MemoryLimits, memoryLimits } from '../../runtime/memory-limit.js';
 
 /**
- * Number of glibc's heaps in a process. With fewer heaps than threads, the event loop waits for a heap that LevelDB's compaction has locked, and that
- * thread, at the lowest priority, waits for a core: up to 57 ms. glibc's own 8 for each core keep more of what was freed.
+ * Number of glibc malloc arenas per process. With fewer arenas than threads, the event loop can block for up
+ * to 57 ms on an arena held by LevelDB's compaction thread, which has the lowest priority and may be waiting
+ * for a core. glibc's default of 8 per core retains more freed memory.
  */
 const MALLOC_ARENA_MAX = '10';
 
 /**
- * Memory for large values comes in pages of 2 MiB where Linux has them: each page costs a fault, and a value of 60 MB is copied many times on its
- * way (docs/performance.md).
+ * Allocates large values from 2 MiB huge pages where Linux provides them. Every page costs a page fault, and
+ * a 60 MB value is copied many times while it is processed (docs/performance.md).
  */
 const GLIBC_TUNABLES = 'glibc.malloc.hugetlb=1';
 
-/** libuv's threads read the engine and sync the log. This is their number for all processes that share a machine's cores. */
+/**
+ * Total number of libuv threads for all processes on this machine. These threads read from the storage engine
+ * and sync the binlog.
+ */
 const DISK_WORKERS = 16;
 const DISK_WORKERS_MIN = 4;
 
-/** How many of these threads each of `processes` has. More would slow the event loop, which waits for those that it has just woken (docs/performance.md). */
+/**
+ * Returns the number of libuv threads per process. More threads would slow down the event loop, which waits
+ * for the threads that it has just woken (docs/performance.md).
+ */
 export function diskWorkers(processCount: number): number {
   return Math.max(DISK_WORKERS_MIN, Math.floor(DISK_WORKERS / processCount));
 }
 
-/** Node's own number of V8's helper threads. */
+/** The default number of V8 worker threads in Node.js. */
 const V8_WORKERS_MAX = 4;
 
 /**
- * Number of V8's helper threads for a process that shares `cores` with others like it. They mark and sweep the heap for a tenth of a second every few
- * seconds, and four of them take two cores from all event loops meanwhile (docs/performance.md).
+ * Returns the number of V8 worker threads for each of the processes that share `cores`. These threads mark
+ * and sweep the heap for about 100 ms every few seconds, and four of them take two cores away from the event
+ * loops during that time (docs/performance.md).
  */
 export function v8Workers(cores: number, processCount: number): number {
   return Math.max(1, Math.min(Math.floor(cores / processCount), V8_WORKERS_MAX));
 }
 
 /**
- * Half the size of V8's young generation. What is still alive when it is full is copied, and all that a node loads and writes is. With V8's 16 MiB
- * that is a pause of up to 50 ms where three nodes share two cores, and 24 MiB more for each of them.
+ * Size of one semi-space, which is half of V8's young generation. When it fills up, V8 copies all live
+ * objects, including everything that the node has loaded or written. V8's default of 16 MiB causes pauses of
+ * up to 50 ms when three nodes share two cores, and uses 24 MiB more per node.
  */
 const SEMI_SPACE_MIB_MAX = 8;
 
-/** First size of V8's old generation: below it there is no full collection, which takes cores from all processes. */
+/**
+ * Initial size of V8's old generation. Below this size V8 runs no full garbage collection, which would take
+ * CPU from all processes.
+ */
 const OLD_SPACE_MIB = 192;
 
 const MIB = 1 << 20;
-/** The heap limit is never set below this, however many processes there are: an idle node must fit. */
+/** Minimum heap limit, regardless of the number of processes. An idle node must fit in it. */
 const HEAP_MIB_MIN = 128;
 
-/** The percentage of the memory that each of `processes` gets. */
+/** Returns the percentage of the machine's memory that each process gets. */
 export function memoryPercent(processCount: number): number {
   return Math.max(0.1, Math.floor(1000 / processCount) / 10);
 }
 
-/** V8 sizes its heap as if the process had all the memory. These flags fit it to the share of one of `processes`. */
+/**
+ * Returns the flags that limit V8's heap to one process's share of memory. By default V8 sizes its heap as if
+ * it had the whole machine.
+ */
 function heapFlags({ totalBytes, heapBytes }: MemoryLimits, processCount: number): Record<string, number> {
   const shareMib = Math.max(HEAP_MIB_MIN, Math.floor(totalBytes / processCount / MIB));
   return {
@@ -71,7 +89,7 @@ function heapFlags({ totalBytes, heapBytes }: MemoryLimits, processCount: number
   };
 }
 
-/** V8's flags for one of `processes` on `cores`, without those that the operator sets in NODE_OPTIONS (`given`). */
+/** Returns the V8 flags for a child process, omitting any that the operator has set in NODE_OPTIONS. */
 export function v8Flags(
   cores: number,
   processCount: number,
@@ -89,11 +107,14 @@ export function v8Flags(
   );
 }
 
-/** How long a child may take to stop before it is killed. */
+/** Time that a child has to shut down gracefully before it is killed. */
 const STOP_TIMEOUT_MS = 15_000;
 
 export class ChildProcesses {
-  /** Resolves with the last output of the first child that died. */
+  /**
+   * Resolves when the first child exits unexpectedly, with an error that contains the last line of its
+   * stderr.
+   */
   readonly failure: Promise<Error>;
   private readonly children = new Map<string, ChildProcess>();
   private fail!: (error: Error) => void;
@@ -102,7 +123,7 @@ export class ChildProcesses {
 
   private readonly flags: readonly string[];
 
-  /** `processes` is how many of them will run. */
+  /** `processCount` is the number of processes that will share this machine's CPU and memory. */
   constructor(
     private readonly environment: NodeJS.ProcessEnv,
     private readonly processCount: number,
@@ -136,7 +157,7 @@ export class ChildProcesses {
     child.stderr!.on('data', (chunk: Buffer) => {
       stderrTail = (stderrTail + chunk.toString()).slice(-4096);
     });
-    // `close` and not `exit`: by then all of its output has been read.
+    // Unlike `exit`, `close` fires only after all of the child's output has been read.
     child.on('close', (code, signal) => {
       this.children.delete(name);
       if (this.stopping) return;
@@ -151,17 +172,23 @@ export class ChildProcesses {
     });
   }
 
-  /** Whether the process is a running child. */
+  /** Returns true if `pid` belongs to a running child. */
   has(pid: number): boolean {
     return [...this.children.values()].some((child) => child.pid === pid);
   }
 
-  /** From now on a child that dies is reported, and is no failed start. */
+  /**
+   * Registers a callback for children that exit unexpectedly. Call it once startup has finished, when an exit
+   * no longer means a failed start.
+   */
   reportExits(report: (name: string, exitDescription: string) => void): void {
     this.report = report;
   }
 
-  /** Asks all children to stop, waits, and kills those that don't. */
+  /**
+   * Sends SIGTERM to all children and waits for them to exit. Kills any that are still running after
+   * `STOP_TIMEOUT_MS`.
+   */
   async stop(): Promise<void> {
     this.stopping = true;
     const exits = [...this.children.values()].map(

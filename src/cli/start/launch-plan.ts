@@ -1,9 +1,10 @@
 /**
- * The settings of each process that `talus start` is about to run, as that process will read them: from the file that is written for it, with what
- * the operator added there, and from the environment, which overrides both.
+ * Plans the configuration of every process that `talus start` launches. Each configuration is resolved as the
+ * process itself will resolve it: from the generated file, the operator's additions to that file, and the
+ * environment, which overrides both.
  *
- * Conflicts are refused here, before anything is written: a variable that would send the nodes to another cluster, or a port that two of the
- * processes, or another program, use.
+ * Conflicts are rejected before anything is written, for example an environment variable that would point the
+ * nodes to another cluster, or a port that is assigned twice or already in use.
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -19,10 +20,10 @@ import { loadConfig } from '../../runtime/config.js';
 import { decodeText } from '../../runtime/config-parsing.js';
 import { type PlannedFile, planConfigFile, writePrivateFile } from '../config/config-file.js';
 
-/** The settings that the launcher decides. */
+/** The settings that `talus start` controls. */
 export interface LaunchSettings {
   readonly directory: string;
-  /** Undefined: the nodes carry PM. */
+  /** Settings of the separate placement manager (PM) process. Undefined if the nodes run the built-in PM. */
   readonly pm: Readonly<Record<string, unknown>> | undefined;
   readonly nodes: readonly (Readonly<Record<string, unknown>> & { readonly name: string })[];
 }
@@ -30,21 +31,24 @@ export interface LaunchSettings {
 type Environment = Readonly<Record<string, string | undefined>>;
 
 export interface LaunchPlan {
-  /** Settings of the first process that runs PM. */
+  /** Configuration of the first process that runs PM. */
   readonly pm: PmConfig | NodeConfig;
-  /** Addresses of all such processes, for this machine. */
+  /** Addresses of all processes that run PM, as reachable from this machine. */
   readonly pmAddresses: readonly string[];
-  /** The token's file, and one for each process. */
+  /** The files to write: one configuration file per process, and the cluster token if it is new. */
   readonly files: readonly PlannedFile[];
 }
 
-/** Rejects with one line that says what to change. Writes nothing. */
+/**
+ * Returns the launch plan without writing anything. On a conflict, rejects with a one-line error that says
+ * what to change.
+ */
 export async function planLaunch(settings: LaunchSettings, environment: Environment): Promise<LaunchPlan> {
   const { directory } = settings;
   const tokenPath = join(directory, 'cluster-token');
   const isNew = !existsSync(tokenPath);
   const token = isNew ? `${randomBytes(24).toString('base64url')}\n` : decodeText(await readFile(tokenPath));
-  // Its file may not be there yet.
+  // The token file may not exist yet, so pass the token through the environment.
   const hasOwnToken =
     environment.TALUS_CLUSTER_TOKEN !== undefined || environment.TALUS_CLUSTER_TOKEN_FILE !== undefined;
   const env = hasOwnToken ? environment : { ...environment, TALUS_CLUSTER_TOKEN: token.trim() };
@@ -57,7 +61,7 @@ export async function planLaunch(settings: LaunchSettings, environment: Environm
   return isNew ? { ...plan, files: [{ path: tokenPath, text: token }, ...plan.files] } : plan;
 }
 
-/** PM is a process of its own. */
+/** Plans a cluster in which PM runs as a separate process. */
 async function planWithSeparatePm(
   settings: LaunchSettings,
   shared: object,
@@ -83,14 +87,18 @@ async function planWithSeparatePm(
   return { pm, pmAddresses, files: [pmFile, ...files] };
 }
 
-/** The nodes carry PM, and found the cluster together (node/disk/bootstrap.ts). */
+/**
+ * Plans a cluster whose nodes run the built-in PM and bootstrap the cluster together
+ * (node/disk/bootstrap.ts).
+ */
 async function planWithBuiltInPm(
   settings: LaunchSettings,
   shared: object,
   env: Environment,
 ): Promise<LaunchPlan> {
   const builtIn = { manager: true, bootstrap: true, ...shared };
-  // Each file names the managers of all nodes, whose addresses follow from the other settings.
+  // Every file lists the PM addresses of all nodes. These depend on the other settings, so the nodes are
+  // planned twice.
   const pmAddresses = (await planNodes(settings, builtIn, env)).nodes.map(ownManagerAddress);
   const { files, nodes } = await planNodes(settings, { pm: pmAddresses, ...builtIn }, env);
   checkConsistency(pmAddresses, nodes);
@@ -123,8 +131,9 @@ export async function writePlan({ files }: LaunchPlan): Promise<void> {
 }
 
 /**
- * For nodes that share a machine's cores. They keep each other waiting, so silence proves less. And a follower that isn't needed for the majority
- * takes less from the others when it gets many entries at a time.
+ * Defaults for nodes that share one machine's CPU. The nodes delay each other, so failure detection needs
+ * longer timeouts. A follower that is not needed for the quorum uses less CPU when it receives entries in
+ * larger batches.
  */
 const SHARED_MACHINE_DEFAULTS = { 'election-timeout-ms': 2000, 'peer-silence-ms': 3000, 'spare-send-ms': 10 };
 
@@ -141,7 +150,7 @@ function checkConsistency(pmAddresses: readonly string[], nodes: readonly NodeCo
     throw new Error(`all nodes would be named ${nodes[0]!.name}: unset TALUS_NAME`);
 }
 
-/** Whether two addresses are the same: loopback has several names. */
+/** Returns true if two addresses are equal. All names of the loopback interface count as the same host. */
 function isSameAddress(address: string, other: string): boolean {
   const [at, otherAt] = [address, other].map((text) => text.lastIndexOf(':')) as [number, number];
   if (address.slice(at) !== other.slice(otherAt)) return false;
@@ -170,7 +179,10 @@ function portClaims(node: NodeConfig): readonly PortClaim[] {
   return Object.entries(namedPorts(node)).map(([purpose, port]) => ({ host, port, processName, purpose }));
 }
 
-/** Refuses ports that two of the processes, or another program, use: the failure would be hard to understand later. */
+/**
+ * Rejects ports that are assigned twice or are in use by another program. Otherwise startup would fail later
+ * with a confusing error.
+ */
 async function checkPorts(claims: readonly PortClaim[], env: Environment): Promise<void> {
   const used = new Map<number, string>();
   const variables = PORT_VARIABLES.filter((name) => env[name] !== undefined);

@@ -1,8 +1,9 @@
 /**
- * `talus start` for programs: a whole cluster on this machine, for the length of a test.
+ * `startCluster`, the programmatic form of `talus start`: runs a complete cluster on this machine, typically
+ * for the duration of a test.
  *
- * It runs the command as a process of its own, which ends with the program that started it, however that one ends. The program's
- * own TALUS_ variables don't reach it, so that a test does the same on every machine.
+ * The command runs as a child process that exits with the calling program, even if that program crashes. The
+ * caller's TALUS_* environment variables are not passed on, so a test behaves the same on every machine.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
@@ -13,13 +14,19 @@ import { join } from 'node:path';
 import { packageRoot } from '../../rpc/grpc/package-root.js';
 
 export interface LocalClusterOptions {
-  /** Default 3. */
+  /** Number of nodes. Default: 3. */
   readonly nodes?: number;
-  /** Slots of table `default`; default 1. */
+  /** Number of slots in the `default` table. Default: 1. */
   readonly slots?: number;
-  /** RESP port of the first node. The other nodes' ports follow, up to 500 higher. Default: free ones. */
+  /**
+   * RESP port of the first node. The cluster's other ports are up to 500 higher. Default: a random free
+   * range.
+   */
   readonly port?: number;
-  /** Folder for the data. It is kept, and used again when it exists. Default: a temporary folder, which is removed. */
+  /**
+   * Data directory. It is preserved after `stop`, and reused if it exists. Default: a temporary directory
+   * that `stop` deletes.
+   */
   readonly dataDir?: string;
 }
 
@@ -28,25 +35,34 @@ export interface LocalCluster {
   readonly url: string;
   /** RESP port of each node on 127.0.0.1. */
   readonly ports: readonly number[];
-  /** Ports for clients that speak the protocol of Redis Cluster. */
+  /** Port of each node for Redis Cluster clients. */
   readonly clusterPorts: readonly number[];
   /** `host:port` of the placement manager, for `connectAdmin` and `talus status --pm`. */
   readonly pm: string;
   readonly dataDir: string;
-  /** Resolves when all its processes have ended. */
+  /** Stops the cluster. Resolves when all of its processes have exited. */
   stop(): Promise<void>;
 }
 
-/** Distance between a node's RESP port and its other ports (docs/settings.md, "Ports"). PM's ports come behind the last node's. */
+/**
+ * Offset of the placement manager's port from the first RESP port. It is above the ports of all nodes
+ * (docs/settings.md, "Ports").
+ */
 const PM_OFFSET = 500;
 const NODES_MAX = 64;
-/** First port to try: Linux uses higher ones for outgoing connections. */
+/**
+ * Start of the range for random ports. The range stays below the ephemeral ports that Linux uses for outgoing
+ * connections.
+ */
 const RANDOM_PORT_MIN = 10_000;
 const RANDOM_PORT_MAX = 32_000;
 const ATTEMPTS_MAX = 20;
 const OUTPUT_TAIL_MAX = 16_384;
 
-/** Resolves when every slot has a leader. Rejects with the command's own error when it can't start. */
+/**
+ * Starts a cluster and resolves when every slot has a leader. Rejects with the error of `talus start` if
+ * startup fails.
+ */
 export async function startCluster(options: LocalClusterOptions = {}): Promise<LocalCluster> {
   const { nodes = 3, port } = options;
   if (!Number.isInteger(nodes) || nodes < 1 || nodes > NODES_MAX)
@@ -68,7 +84,10 @@ export async function startCluster(options: LocalClusterOptions = {}): Promise<L
   }
 }
 
-/** The command stops when its standard input ends, and so with this process. No load balancer is here that would need time to notice. */
+/**
+ * Makes the child stop when its standard input closes, which happens when this process exits. The drain delay
+ * is disabled because no load balancer needs time to notice the shutdown.
+ */
 const CHILD_VARIABLES = { TALUS_STOP_WITH_STDIN: '1', TALUS_DRAIN_NOTICE_MS: '0' };
 
 type LaunchOptions = LocalClusterOptions & Required<Pick<LocalClusterOptions, 'nodes' | 'port' | 'dataDir'>>;
@@ -131,10 +150,12 @@ function waitUntilReady(child: ChildProcess): Promise<void> {
 }
 
 /**
- * Lets a program end that never calls `stop`: the cluster then ends with it. A program that waits for `stop` must not end before that.
+ * Controls whether the child keeps this process alive. With `unref`, a program that never calls `stop` can
+ * still exit, and the cluster exits with it. With `ref`, a program that awaits `stop` stays alive until the
+ * cluster has stopped.
  */
 function setHandleRef(child: ChildProcess, method: 'ref' | 'unref'): void {
   child[method]();
-  // Pipes are sockets, which Node's types don't say.
+  // The pipes are sockets at run time, although the Node.js types do not declare them as such.
   for (const pipe of [child.stdin, child.stdout, child.stderr]) (pipe as Socket | null)?.[method]();
 }

@@ -1,15 +1,21 @@
 /**
- * `npx talus start` runs the command in a shell of npm's, and a signal for npm ends that shell at most: the cluster would go on alone. So the
- * launcher watches npm itself, and stops when it has gone.
+ * Detects when the npm process that launched `talus start` exits.
+ *
+ * `npx talus start` runs the command in a shell that npm spawns. A signal sent to npm terminates that shell
+ * at most, which would leave the cluster running. The launcher therefore monitors npm and stops when npm
+ * exits.
  */
 import { readFile } from 'node:fs/promises';
 import { type Env, pause } from '../../runtime/env.js';
 
 const POLL_MS = 500;
-/** npm, its shell, this process. */
+/** Number of ancestors to check: npm's shell, then npm itself. */
 const ANCESTOR_DEPTH_MAX = 2;
 
-/** Resolves when the npm that runs this command has ended; never where there is none, or its script left this command in the background. */
+/**
+ * Resolves when the npm process that runs this command exits. Never resolves if the command was not started
+ * by npm, or if the npm script put it in the background.
+ */
 export async function waitForNpmExit(
   env: Pick<Env, 'after'>,
   { npm_lifecycle_script: script }: NodeJS.ProcessEnv = process.env,
@@ -30,12 +36,15 @@ async function findNpmAncestor(): Promise<number | undefined> {
   return undefined;
 }
 
-/** Recognizes npm by its process title, which an ended process no longer has. */
+/** Identifies npm by its process title. A process that has exited has no title. */
 async function isNpm(pid: number): Promise<boolean> {
   return /^np[mx]\b/.test(await readProcFile(pid, 'cmdline'));
 }
 
-/** A file of /proc; empty when the system has no such files, or no such process. */
+/**
+ * Reads a file in /proc/<pid>. Returns an empty string if the process does not exist or the system has no
+ * /proc.
+ */
 function readProcFile(pid: number, name: string): Promise<string> {
   return readFile(`/proc/${pid}/${name}`, 'utf8').catch(() => '');
 }

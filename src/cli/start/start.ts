@@ -1,10 +1,14 @@
 /**
- * `talus start`: a whole cluster on this machine, each node a process of its own. PM is one more, or the nodes carry it (`--manager`,
- * which `npm start` passes).
+ * Implements `talus start`, which runs a complete cluster on this machine, with one process per node. The
+ * placement manager (PM) is either a separate process or built into the nodes (`--manager`, which `npm start`
+ * passes).
  *
- * It writes one YAML file for each process, so that each can be stopped and started again alone; starts them; says `ready` when
- * every slot of table default has a leader; and takes all of them down with itself. A process that dies is reported with the
- * line that starts it again, and is not restarted: on a laptop a user may have killed it on purpose.
+ * The command writes one YAML file per process, so that each process can be stopped and restarted
+ * individually. It starts the processes, prints `ready` once every slot of the `default` table has a leader,
+ * and stops them all when it exits.
+ *
+ * A process that exits is not restarted, because a developer may have killed it on purpose. Instead, the
+ * command prints how to restart it.
  */
 import { join, resolve } from 'node:path';
 import type { Command } from 'commander';
@@ -80,7 +84,7 @@ const startSchema = z.object({
 
 type StartConfig = z.output<typeof startSchema>;
 
-/** Distances from a node's RESP port to the ports of its manager. The first node has those of PM instead. */
+/** Offsets of the built-in PM's ports from a node's RESP port. The first node uses --pm-port instead. */
 const MANAGER_OFFSET = 300;
 const MANAGER_HTTP_OFFSET = 700;
 
@@ -113,7 +117,8 @@ async function runCluster(config: StartConfig): Promise<void> {
   const environment = childEnvironment();
   const isBuiltInPm = usesBuiltInPm(directory, config);
   const plan = await prepare(launchSettings(directory, config, isBuiltInPm), environment);
-  // TALUS_PM names none but the cluster's own managers (launch-plan.ts), and the nodes' files name all of them.
+  // TALUS_PM can only contain this cluster's own PM addresses (`launch-plan.ts`), and the nodes' files
+  // already list all of them.
   const children = new ChildProcesses({ ...environment, TALUS_PM: undefined }, config.nodes);
   let isStopped = false;
   try {
@@ -138,7 +143,10 @@ async function runCluster(config: StartConfig): Promise<void> {
   }
 }
 
-/** The environment without the launcher's own settings: TALUS_PORT would give all processes one port. */
+/**
+ * Returns the environment without the launcher's own settings. For example, TALUS_PORT would give all
+ * processes the same port.
+ */
 function childEnvironment(): NodeJS.ProcessEnv {
   const launcherVariables = new Set(Object.keys(startSchema.shape).map(environmentName));
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !launcherVariables.has(name)));
@@ -148,7 +156,9 @@ function nodeNames(config: StartConfig): string[] {
   return Array.from({ length: config.nodes }, (_, i) => `node-${i + 1}`);
 }
 
-/** Refuses impossible settings at once. Else table default would never be ready. */
+/**
+ * Rejects placement options that cannot be satisfied. Otherwise the `default` table would never become ready.
+ */
 function validatePlacement(config: StartConfig): void {
   const { nodes, hosts, leader, replicas = 1 } = config;
   if (leader !== undefined && !nodeNames(config).includes(leader))
@@ -163,18 +173,20 @@ function validatePlacement(config: StartConfig): void {
     );
 }
 
-/** Gives the nodes the hosts in turn. */
+/** Assigns nodes to the simulated hosts round-robin. */
 function simulatedHost({ hosts }: StartConfig, at: number): string | undefined {
   return hosts === undefined ? undefined : `host-${(at % hosts) + 1}`;
 }
 
-/** Checks everything first, then writes the folders, the cluster token and the YAML files. */
+/**
+ * Validates the configuration, and only then writes the directories, the cluster token and the YAML files.
+ */
 async function prepare(settings: LaunchSettings, environment: NodeJS.ProcessEnv): Promise<LaunchPlan> {
   const { directory, nodes } = settings;
-  // Checked before a file is written: the files of a running cluster are in use.
+  // Check before writing anything, so that the files of a running cluster are not overwritten.
   for (const name of ['pm-1', ...nodes.map(({ name }) => name)])
     await rejectIfDirectoryLocked(join(directory, name));
-  // Imported here, as every command loads this file, and `talus node` needs nothing of PM.
+  // Import lazily, because every command loads this file and `talus node` does not need PM's code.
   const { planLaunch, writePlan } = await import('./launch-plan.js');
   try {
     const plan = await planLaunch(settings, environment);
@@ -214,7 +226,10 @@ function managerPorts({ port, pmPort }: StartConfig, at: number): object {
   return { 'manager-port': port + at + MANAGER_OFFSET, 'manager-http-port': port + at + MANAGER_HTTP_OFFSET };
 }
 
-/** Polls PM until every slot of table default has a leader, or the start has failed. A PM that doesn't answer yet is asked again. */
+/**
+ * Polls PM until all nodes are up and every slot of the `default` table has a leader. Retries while PM is
+ * unavailable. Returns undefined if the launcher stops first.
+ */
 async function waitUntilReady(
   config: StartConfig,
   { pm, pmAddresses }: LaunchPlan,
@@ -234,7 +249,8 @@ async function waitUntilReady(
     const cluster = await client.getCluster().catch(() => undefined);
     const table = cluster?.tables.find(({ name }) => name === 'default');
     const slotsWithLeader = table?.slotList.filter(({ leaderNodeId }) => leaderNodeId !== 0).length ?? 0;
-    // Counts only own processes: another PM that took the port a moment ago may report another cluster.
+    // Count only our own children. Another PM may have just taken the port, and would report a different
+    // cluster.
     const alive = cluster?.nodes.filter((node) => node.alive && children.has(node.pid)).length ?? 0;
     if (
       cluster !== undefined &&
@@ -258,7 +274,10 @@ async function waitUntilReady(
   return undefined;
 }
 
-/** `managers`: their addresses, where the nodes carry PM. */
+/**
+ * Prints how to connect to the cluster. `builtInPmAddresses` is undefined if PM is a separate process.
+ * Scripts and `startCluster` wait for the last line, which must end in `: ready`.
+ */
 function printBanner(
   config: StartConfig,
   cluster: AdminCluster,

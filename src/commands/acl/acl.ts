@@ -1,6 +1,8 @@
 /**
- * ACL: users beside the owners of tables, and who was denied what. Users belong to the cluster and are on all nodes at once; the log is that of
- * this node.
+ * The ACL command and its subcommands CAT, GENPASS, LOG and WHOAMI. The subcommands that manage users are in
+ * commands/acl/users.ts.
+ *
+ * ACL users exist in addition to table owners. Users are cluster-wide, whereas each node has its own ACL LOG.
  */
 import { array, bulk, error, integer, map, OK, type Reply } from '../../resp/reply.js';
 import { integerArgument, isKeyword } from '../core/arguments.js';
@@ -117,7 +119,10 @@ function showLog({ node }: Session, args: Args): Reply {
   );
 }
 
-/** A change is on the placement manager's disk before it is answered. */
+/**
+ * Defines ACL LOAD or ACL SAVE, which always fail. No ACL file is needed, because the placement manager
+ * persists each change before it is acknowledged.
+ */
 function unsupportedFileCommand(name: 'load' | 'save', summary: string): LocalCommand {
   const local = (): never => {
     throw new CommandError(

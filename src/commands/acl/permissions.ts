@@ -1,8 +1,9 @@
 /**
- * What a user may do: its rules worked out against the commands that this node has. Asked for each request of a user that has limits, and
- * by whoever runs commands in a client's name with keys that the client didn't name (scripts).
+ * Evaluates a user's ACL rules against the commands that this node supports. The check runs for each request
+ * of a restricted user, and for each command that a script calls on the user's behalf, since those may use
+ * keys that the client did not name.
  *
- * One set of rights must allow the whole of a command: command, all keys, all channels.
+ * A single selector must allow the entire call: the command, all of its keys and all of its channels.
  */
 import { isKeyword } from '../core/arguments.js';
 import type { CommandRegistry } from '../core/command-registry.js';
@@ -12,7 +13,7 @@ import { globMatches } from '../util/glob.js';
 import type { KeyPattern, Selector } from './selector.js';
 import type { User } from './user.js';
 
-/** A command that is known, with as many arguments as it should have. */
+/** A call of a known command with a valid number of arguments. */
 export interface Call {
   readonly spec: CommandSpec;
   readonly argv: Args;
@@ -22,16 +23,16 @@ export interface Denial {
   readonly reason: 'command' | 'key' | 'channel';
   /** The command's name, the key or the channel. */
   readonly object: string;
-  /** The whole error, as in Redis. */
+  /** The complete error message, as in Redis. */
   readonly text: string;
 }
 
-/** In the order of what it says most about. */
+/** Denial reasons, from least to most specific. */
 const REASONS = ['command', 'key', 'channel'] as const;
 
 interface Violation {
   readonly reason: Denial['reason'];
-  /** Among the arguments. */
+  /** Index of the offending argument. */
   readonly at: number;
 }
 
@@ -48,7 +49,7 @@ export class Permissions {
     );
   }
 
-  /** Undefined: it may. */
+  /** Returns the reason that the call is denied, or undefined if it is allowed. */
   check(call: Call): Denial | undefined {
     let mostSpecific: Violation = { reason: 'command', at: 0 };
     for (const selector of this.selectors) {
@@ -72,7 +73,7 @@ export class Permissions {
     return { reason: 'command', object: name, text };
   }
 
-  /** Whatever keys there are come with what they hold. */
+  /** TALUS.RANGE returns arbitrary keys with their values, so it requires read access to all keys. */
   private checkRangeCommand(call: Call): Denial | undefined {
     if (call.spec.name !== 'talus.range') return undefined;
     if (
@@ -82,7 +83,10 @@ export class Permissions {
     return { reason: 'key', object: call.spec.name, text: 'NOPERM No permissions to access a key' };
   }
 
-  /** A pattern of SORT reads keys that nobody can tell beforehand: only who may read all of them has it. */
+  /**
+   * The BY and GET patterns of SORT read keys that are not known in advance, so they require read access to
+   * all keys.
+   */
   private checkSortPatterns(call: Call): Denial | undefined {
     const option = externalKeyOption(call);
     if (option === undefined) return undefined;
@@ -108,7 +112,7 @@ const OWN_ELEMENT = Buffer.from('#');
 
 class CompiledSelector {
   private readonly allowed: ReadonlySet<CommandSpec>;
-  /** First arguments of commands that are allowed only with certain ones. */
+  /** The allowed first arguments of commands that are restricted to specific ones, as in `+select|0`. */
   private readonly firstArguments = new Map<CommandSpec, string[]>();
   private readonly keys: 'all' | readonly CompiledPattern[];
   private readonly channels: 'all' | readonly Buffer[];
@@ -158,7 +162,7 @@ class CompiledSelector {
     );
   }
 
-  /** A pattern must be among the rules as it is. */
+  /** Returns whether a channel or pattern is allowed. A pattern must match one of the rules literally. */
   mayUseChannel(channel: Buffer, isPattern: boolean): boolean {
     if (this.channels === 'all') return true;
     return this.channels.some((glob) => (isPattern ? glob.equals(channel) : globMatches(glob, channel)));
@@ -195,7 +199,7 @@ class CompiledSelector {
   private allowFirstArgument(name: string, registry: CommandRegistry): void {
     const [command = '', arg = ''] = name.split('|');
     const spec = registry.findByName(command);
-    // A subcommand that this node doesn't have can't be called here either.
+    // A subcommand that this node does not support cannot be called on it, so the rule can be ignored.
     if (spec === undefined || spec.subcommands !== undefined || arg === '') return;
     const allowedArgs = this.firstArguments.get(spec);
     if (allowedArgs === undefined) this.firstArguments.set(spec, [arg]);
@@ -214,7 +218,10 @@ interface ChannelPosition {
   readonly isPattern: boolean;
 }
 
-/** Channels that a command speaks to or listens to; whoever leaves one needs no right to it. */
+/**
+ * Returns the positions of the channels that a command publishes or subscribes to. Unsubscribing requires no
+ * permission.
+ */
 function channelPositions({ name }: CommandSpec, argv: Args): readonly ChannelPosition[] {
   switch (name) {
     case 'publish':

@@ -1,6 +1,7 @@
 /**
- * Commands and categories that Redis knows and this server lacks, up to Redis 8.10 with what it has built in. Rules may name them: those
- * that forbid SHUTDOWN are written for any Redis, and nobody should have to rewrite them.
+ * The commands and ACL categories that Redis has and Talus lacks, up to Redis 8.10 and including its built-in
+ * modules. ACL rules may name them, so that rules written for Redis, such as one that forbids SHUTDOWN, work
+ * without changes.
  */
 const NAMES_BY_PREFIX: Readonly<Record<string, string>> = {
   '': `asking backup bgrewriteaof bgsave blmovem failover himport lastsave lmovem lolwut migrate replicaof save sdiffcard sflush shutdown
@@ -26,12 +27,15 @@ const names = new Set(
   ),
 );
 
-/** Whether Redis has the command. `name` is its full name in lower case: `shutdown`, `cluster|meet`. */
+/**
+ * Returns whether this is one of the listed Redis commands. `name` is the full name in lowercase, such as
+ * `shutdown` or `cluster|meet`.
+ */
 export function isKnownToRedis(name: string): boolean {
   return names.has(name);
 }
 
-/** Whether rules may allow it with certain first arguments only, as `shutdown|nosave`. */
+/** Returns whether rules may restrict the command to specific first arguments, as in `shutdown|nosave`. */
 export function takesFirstArgument(name: string): boolean {
   return names.has(name) && !name.includes('|') && NAMES_BY_PREFIX[`${name}|`] === undefined;
 }

@@ -1,4 +1,7 @@
-/** Scripts of users that have limits: what they call is decided where they run, by the rights that came with the call. */
+/**
+ * Enforces ACL rules inside scripts. The permissions of a restricted user are sent along with the script
+ * call, and each command that the script calls is checked on the replica that runs it.
+ */
 import { error, type Reply } from '../../resp/reply.js';
 import type { ScriptUser } from '../../slot/model/txn.js';
 import type { CommandRegistry } from '../core/command-registry.js';
@@ -7,7 +10,7 @@ import type { ScriptEngine } from '../scripts/script-engine.js';
 import { Permissions } from './permissions.js';
 import { formatSelectors, parseUser, type User } from './user.js';
 
-/** Users' rights that were worked out. */
+/** Maximum number of compiled permission sets in the cache. */
 const CACHE_SIZE_MAX = 1000;
 
 export function toScriptUser(name: string, user: User): ScriptUser {
@@ -16,7 +19,7 @@ export function toScriptUser(name: string, user: User): ScriptUser {
 
 const permissionsCache = new Map<string, Permissions>();
 
-/** What runs scripts, with no more rights than the user of the call has. */
+/** Wraps a script engine so that scripts run with the permissions of the calling user. */
 export function restrictScripts(
   user: ScriptUser,
   scripts: ScriptEngine,

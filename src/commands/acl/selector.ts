@@ -1,8 +1,10 @@
 /**
- * One set of rights of a user (ACL): the keys, channels and commands that belong together. Plain data, and how rules change it.
+ * An ACL selector: one set of allowed keys, channels and commands. This file defines the data, applies rules
+ * to it, and formats it.
  *
- * What was allowed and denied is kept as it was given, in order, so that it can be shown and read back without loss, also by a node that
- * knows other commands; permissions.ts makes out what it comes to.
+ * Command rules are stored in the order in which they were given, so that they can be printed and parsed
+ * again without loss, even by a node that supports different commands. commands/acl/permissions.ts evaluates
+ * them.
  */
 
 import type { CommandRegistry } from '../core/command-registry.js';
@@ -10,19 +12,19 @@ import { CommandError } from '../core/command-spec.js';
 import { isKnownToRedis, REDIS_CATEGORIES, takesFirstArgument } from './redis-names.js';
 
 export interface KeyPattern {
-  /** One character a byte, as are channels. */
+  /** A latin1 string with one character per byte. Channels are stored in the same way. */
   readonly pattern: string;
   readonly reads: boolean;
   readonly writes: boolean;
 }
 
 export interface Selector {
-  /** `all`: no pattern is looked at. */
+  /** The allowed key patterns, or `all` if keys are not checked. */
   readonly keys: 'all' | readonly KeyPattern[];
   readonly channels: 'all' | readonly string[];
-  /** Where the commands below begin: with all that there are and will be, or with none. */
+  /** Whether the rules in `commands` start from all commands, including future ones, or from none. */
   readonly allCommands: boolean;
-  /** Since then, in order: `+get`, `-@hash`, `+select|0`. */
+  /** The command rules in order, such as `+get`, `-@hash` or `+select|0`. */
   readonly commands: readonly string[];
 }
 
@@ -34,7 +36,10 @@ const ADDED_TO_ALL = (what: string, option: string, reset: string): string =>
   `Adding a pattern after the * pattern (or the '${option}' flag) is not valid and does not have any effect. ` +
   `Try '${reset}' to start with an empty list of ${what}`;
 
-/** Throws a CommandError whose text says what is wrong with the rule. `catalogue` undefined: it was checked when it was given. */
+/**
+ * Returns the selector with a rule applied. Throws a `CommandError` if the rule is invalid. Pass undefined
+ * for `registry` if the rule has already been validated.
+ */
 export function applyRule(selector: Selector, rule: string, registry: CommandRegistry | undefined): Selector {
   switch (rule.toLowerCase()) {
     case 'allkeys':
@@ -69,7 +74,7 @@ export function applyRule(selector: Selector, rule: string, registry: CommandReg
   }
 }
 
-/** `%R~a*` */
+/** Parses a key pattern with access flags, such as `%R~a*`. */
 function parseKeyPattern(rule: string): KeyPattern {
   const [match, access = '', pattern = ''] = /^%([RW]{1,2})~(.*)$/is.exec(rule) ?? [];
   const kinds = access.toUpperCase();
@@ -96,7 +101,7 @@ function withChannel(selector: Selector, channel: string): Selector {
   return channels.includes(channel) ? selector : { ...selector, channels: [...channels, channel] };
 }
 
-/** A rule takes the place of what it repeats, turns round or covers. */
+/** Appends a command rule, and removes the earlier rules for the same name or its subcommands. */
 function withCommand(selector: Selector, rule: string): Selector {
   const name = rule.slice(1);
   const others = selector.commands.filter((existing) => {
@@ -106,7 +111,7 @@ function withCommand(selector: Selector, rule: string): Selector {
   return { ...selector, commands: [...others, rule] };
 }
 
-/** In the spelling of the catalogue. */
+/** Validates a command rule, and returns it in lowercase, as the registry spells command names. */
 function normalizeCommandRule(rule: string, registry: CommandRegistry): string {
   const sign = rule[0]!;
   const name = rule.slice(1).toLowerCase();
@@ -126,21 +131,24 @@ function normalizeCommandRule(rule: string, registry: CommandRegistry): string {
   return sign + name;
 }
 
-/** Redis' own, in its order; all of them are there, also where no command is in one yet. */
+/** The ACL categories in Redis' order, including those that contain no command yet. */
 export const CATEGORIES: readonly string[] = [
   ...['keyspace', 'read', 'write', 'set', 'sortedset', 'list', 'hash', 'string', 'bitmap', 'hyperloglog'],
   ...['geo', 'stream', 'pubsub', 'admin', 'fast', 'slow', 'blocking', 'dangerous', 'connection'],
   ...['transaction', 'scripting', 'bloom', 'cuckoo', 'cms', 'topk', 'tdigest', 'json'],
 ];
 
-/** Rules are parted by blanks when they are shown. Those of ASCII: characters are bytes here. */
+/**
+ * ASCII whitespace, which separates rules when they are formatted. Other characters are excluded, because
+ * each character represents a byte.
+ */
 export const WHITESPACE = /[ \t\n\v\f\r]+/;
 
 export function hasWhitespaceOrNul(text: string): boolean {
   return WHITESPACE.test(text) || text.includes('\0');
 }
 
-// --- shown -------------------------------------------------------------------------------------------------
+// --- Formatting ------------------------------------------------------------------------------------------
 
 export function formatCommandRules({ allCommands, commands }: Selector): string {
   return [allCommands ? '+@all' : '-@all', ...commands].join(' ');

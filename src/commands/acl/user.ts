@@ -1,8 +1,10 @@
 /**
- * A user of ACL SETUSER: plain data, how the rules of Redis 7.2 change it, and how it is written down (cluster/topology.ts, UserInfo).
+ * An ACL user. This file defines the data, applies ACL SETUSER rules to it as Redis 7.2 does, and converts it
+ * to and from its stored form (`UserInfo` in cluster/topology.ts).
  *
- * Passwords are SHA-256 hashes, as in Redis: whoever manages users hands such hashes over, and compares them with what is here. Tables are
- * Valkey's `db=0,1`, by number or name; a user that has none named may use all databases, and tables that need no password.
+ * As in Redis, passwords are stored as SHA-256 hashes, because user management tools supply such hashes and
+ * compare them with the stored ones. Table access uses Valkey's `db=0,1` syntax, with numbers or names. A
+ * user without a list of tables may use all numbered databases and all tables that have no password.
  */
 import type { UserInfo } from '../../cluster/topology.js';
 import type { CommandRegistry } from '../core/command-registry.js';
@@ -11,13 +13,13 @@ import { applyRule, EMPTY_SELECTOR, formatSelector, type Selector, WHITESPACE } 
 
 export interface User {
   readonly isEnabled: boolean;
-  /** Any password lets it in. */
+  /** Set by `nopass`. Any password is accepted. */
   readonly isNoPass: boolean;
   readonly skipsSanitizing: boolean;
-  /** SHA-256, in hex. */
+  /** SHA-256 hashes in hex. */
   readonly passwords: readonly string[];
   readonly root: Selector;
-  /** Further sets of rights, each for itself. */
+  /** Additional selectors, each of which is evaluated independently. */
   readonly selectors: readonly Selector[];
   readonly tables: readonly string[] | undefined;
 }
@@ -32,7 +34,7 @@ export const NEW_USER: User = {
   tables: undefined,
 };
 
-/** What is left to the default user before anybody takes something from it. */
+/** The default user's permissions, until an operator restricts them. */
 export const UNRESTRICTED_USER: User = {
   ...NEW_USER,
   isEnabled: true,
@@ -48,7 +50,9 @@ const HASH = /^[0-9a-f]{64}$/;
 const BAD_HASH =
   'The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters';
 
-/** All rules or none: throws a CommandError that names the one that is wrong, but for its secret. */
+/**
+ * Applies all rules or none. Throws a `CommandError` that names the invalid rule, with any password redacted.
+ */
 export function applyUserRules(before: User, rules: readonly Buffer[], deps: RuleDeps): User {
   return joinSelectorArgs(rules).reduce((user, rule) => {
     try {
@@ -62,7 +66,10 @@ export function applyUserRules(before: User, rules: readonly Buffer[], deps: Rul
   }, before);
 }
 
-/** A selector may be spread over several words: from one that opens a parenthesis to one that closes it. */
+/**
+ * Joins the arguments of a selector, which may extend from an argument that opens a parenthesis to one that
+ * closes it.
+ */
 function joinSelectorArgs(rules: readonly Buffer[]): readonly Buffer[] {
   const joined: Buffer[] = [];
   let open: Buffer[] = [];
@@ -142,7 +149,7 @@ function applyPasswordRule(user: User, rule: Buffer, { sha256 }: RuleDeps): User
   return { ...user, passwords: others };
 }
 
-// --- written down ------------------------------------------------------------------------------------------
+// --- Serialization ---------------------------------------------------------------------------------------
 
 export function userFlags({ isEnabled, isNoPass, skipsSanitizing }: User): readonly string[] {
   return [
@@ -156,7 +163,7 @@ export function formatUserRules(user: User): string {
   return [...userFlags(user), ...user.passwords.map((hash) => `#${hash}`), formatSelectors(user)].join(' ');
 }
 
-/** Without flags and passwords. */
+/** Formats the user's permissions, without flags and passwords. */
 export function formatSelectors({ root, selectors }: User): string {
   return [formatSelector(root), ...selectors.map((selector) => `(${formatSelector(selector)})`)].join(' ');
 }
@@ -165,7 +172,10 @@ export function serializeUser(name: string, user: User): UserInfo {
   return { name, rules: formatUserRules(user), ...(user.tables && { tables: user.tables }) };
 }
 
-/** Commands that this node doesn't know are kept: another one may. */
+/**
+ * Parses a stored user. Rules for commands that this node does not know are kept, because another node may
+ * know them.
+ */
 export function parseUser({ rules, tables }: UserInfo): User {
   const [text = '', ...selectors] = rules.split(/ (?=\()/);
   const tokens = text.split(' ');

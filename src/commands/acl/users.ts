@@ -1,8 +1,9 @@
 /**
- * ACL SETUSER, DELUSER, GETUSER, LIST, USERS, DRYRUN.
+ * The ACL subcommands that manage users: SETUSER, DELUSER, GETUSER, LIST, USERS and DRYRUN.
  *
- * The user `default` is the owner of table default and of the databases: its password is the table's, and can't be changed here. What it may
- * do can be, as long as somebody else is left who may change users.
+ * The user `default` owns table `default` and the numbered databases. Its password is that table's password,
+ * and cannot be changed with ACL SETUSER. Its permissions can be restricted, as long as some user remains who
+ * may manage users.
  */
 import type { UserInfo } from '../../cluster/topology.js';
 import { array, bulk, error, integer, map, NULL, OK, type Reply } from '../../resp/reply.js';
@@ -81,7 +82,7 @@ function formatTables(tables: readonly string[]): string {
   return tables.length === 0 ? 'resetdbs' : `db=${tables.join(',')}`;
 }
 
-/** The default user is always there. */
+/** Returns a user by name. The default user always exists. */
 function findUser({ all, defaultUserHasPassword }: UsersView, name: string): User | undefined {
   const info = all.get(name);
   if (name !== DEFAULT_USER) return info && parseUser(info);
@@ -136,7 +137,7 @@ function setuser(registry: () => CommandRegistry): LocalCommand {
         const before = existing === undefined ? initial : parseUser(existing);
         const after = serializeUser(name, applyUserRules(before, rules, deps));
         checkTableGrants(session, before.tables, after.tables);
-        // The default user always exists.
+        // The default user exists implicitly, so it needs no stored record while it is unrestricted.
         const isUnrestrictedDefault =
           name === DEFAULT_USER &&
           after.tables === undefined &&
@@ -160,7 +161,10 @@ function reuseIfUnchanged(existing: UserInfo | undefined, after: UserInfo): User
 
 const PASSWORD_RULE = /^(?:[>#<!]|resetpass$)/i;
 
-/** `nopass` says what is, where table default has none. */
+/**
+ * Rejects rules that would change the default user's password. `nopass` is accepted and dropped if table
+ * `default` has no password, because it then changes nothing.
+ */
 function checkDefaultUserRules({ context }: Session, rules: Args): Args {
   const others = rules.filter((rule) => !isKeyword(rule, 'nopass'));
   const hasNoPass = others.length < rules.length;
@@ -171,7 +175,7 @@ function checkDefaultUserRules({ context }: Session, rules: Args): Args {
   );
 }
 
-/** Refuses rights to a table that the asking user may not enter. */
+/** Rejects granting access to a table that the calling user may not use. */
 function checkTableGrants(
   { context }: Session,
   before: readonly string[] = [],
@@ -184,7 +188,7 @@ function checkTableGrants(
   );
 }
 
-/** The change, if after it somebody may still change users. */
+/** Returns `after` if some user can still manage users after the change, and throws otherwise. */
 function ensureAdminRemains(
   view: UsersView,
   name: string,
@@ -257,7 +261,7 @@ function dryrun(registry: () => CommandRegistry): LocalCommand {
   };
 }
 
-/** The caller is an operator, and may see the key. */
+/** Returns the message of ACL DRYRUN. It names the key or channel, because the caller is an operator. */
 function dryRunMessage(name: string, { reason, object, text }: Denial): string {
   if (reason === 'command' || text.startsWith('ERR')) return text.slice(text.indexOf(' ') + 1);
   return `User ${name} has no permissions to access the '${object}' ${reason}`;

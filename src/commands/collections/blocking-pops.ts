@@ -1,7 +1,9 @@
 /**
- * Pops from lists and sorted sets that wait for an element: BLPOP and its kin.
+ * Blocking pops from lists and sorted sets: BLPOP, BRPOP, BLMPOP, BLMOVE, BRPOPLPUSH, BZPOPMIN, BZPOPMAX and
+ * BZMPOP.
  *
- * The handlers take what is there, or say that there is nothing; who waits, and how, is not theirs to know (commands/streams/blocking-reads.ts).
+ * The handlers never block. They pop an available element or return a null reply. The node and the slot's
+ * leader do the blocking, based on each command's `BlockingSpec` (`commands/core/blocking-spec.ts`).
  */
 import { array, bulk, NULL_ARRAY, type Reply } from '../../resp/reply.js';
 import type { Txn, View } from '../../slot/model/txn.js';
@@ -18,7 +20,10 @@ import { LIST_ENDS, parseMultiPop, popFromList, popFromSortedSet, SCORE_ENDS } f
 
 const TIMEOUT_MAX_MS = 2 ** 63;
 
-/** Seconds, with a fraction, as milliseconds; 0 is for ever. */
+/**
+ * Parses a timeout in (possibly fractional) seconds and returns it in milliseconds. A timeout of 0 means no
+ * limit and is returned as infinity.
+ */
 function secondsArgument(bytes: Buffer): number {
   const seconds = parseLongDouble(bytes);
   if (seconds === undefined) throw new CommandError('ERR timeout is not a float or out of range');
@@ -52,7 +57,7 @@ const SORTED_SETS = {
     view.get(key)?.kind === 'zset' ? view.sorted(key).scores.count : 0,
 } as const;
 
-/** `key ... timeout` */
+/** Blocking behavior of commands of the form `key ... timeout`. */
 const SINGLE_POP = {
   timeoutMs: (args: Args) => secondsArgument(args.at(-1)!),
   consumeCount: () => 1,
@@ -63,7 +68,7 @@ const SINGLE_POP = {
   ],
 } as const satisfies Partial<BlockingSpec>;
 
-/** `timeout numkeys key ... end [COUNT count]` */
+/** Returns the blocking behavior of commands of the form `timeout numkeys key ... end [COUNT count]`. */
 function multiPopBlocking(ends: readonly [string, string]) {
   return {
     timeoutMs: (args: Args) => secondsArgument(args[1]!),
@@ -141,7 +146,7 @@ function sortedSetPopCommand(name: 'bzpopmin' | 'bzpopmax', summary: string): Wr
   };
 }
 
-/** A key of another type before it is the user's mistake. */
+/** Returns the first key that exists. Throws WRONGTYPE if that key holds another type. */
 function firstExistingKey(txn: Txn, names: readonly Buffer[], kind: 'list' | 'zset'): Buffer | undefined {
   txn.prefetch(names);
   return names.find((key) => existsAs(txn, key, kind));
@@ -195,7 +200,7 @@ const bzmpop = {
   },
 } as const satisfies WriteCommand;
 
-/** A client waits for the source only, not for the list that the element goes to. */
+/** The client blocks on the source list only, not on the destination. */
 const MOVE_BLOCKING = {
   ...LISTS,
   timeoutMs: (args: Args) => secondsArgument(args.at(-1)!),

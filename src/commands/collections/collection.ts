@@ -1,6 +1,6 @@
 /**
- * What the types that hold many elements share: the check of a key's type, ranges of ranks, random picks, and HSCAN with its
- * relatives.
+ * Helpers shared by the collection types (hashes, sets, sorted sets and lists): type checks, rank ranges,
+ * random sampling, and the implementation of HSCAN, SSCAN and ZSCAN.
  */
 import { array, bulk, NULL, pairs, type Reply } from '../../resp/reply.js';
 import type { Direction, Fields, KeyRecord, Pair, ReadContext, View } from '../../slot/model/txn.js';
@@ -10,34 +10,40 @@ import { NOT_AN_INTEGER, NOT_POSITIVE, syntaxError, WRONG_TYPE } from '../core/e
 import { parseScanCursor, parseScanOptions } from '../keys/scan.js';
 import { globMatches } from '../util/glob.js';
 
-/** Picks with repetition in one reply; Redis would try any number. */
+/** Maximum number of elements in a reply that samples with repetition. Redis has no such limit. */
 export const randomCountMax = 1_000_000;
-/** A collection no larger than this is walked in one step, as Redis does with its compact encodings. */
+/**
+ * A scan returns a collection of at most this many elements in a single call, as Redis does for its compact
+ * encodings.
+ */
 const SINGLE_SCAN_MAX = 128;
 
 const RANDOM_COUNT_OUT_OF_RANGE = `ERR value is out of range, value must between -${randomCountMax} and 9223372036854775807`;
 
-/** Whether there is a value of the kind at the key; WRONGTYPE where there is something else. */
+/** Returns whether `key` exists. Throws WRONGTYPE if it holds a value of a type other than `kind`. */
 export function existsAs(view: View, key: Buffer, kind: KeyRecord['kind']): boolean {
   const record: KeyRecord | undefined = view.get(key);
   if (record !== undefined && record.kind !== kind) throw new CommandError(WRONG_TYPE);
   return record !== undefined;
 }
 
-/** Ranks `from` <= rank < `to`. */
+/** A half-open range of ranks: `from` <= rank < `to`. */
 export interface RankRange {
   readonly from: number;
   readonly to: number;
 }
 
-/** Both ends included, negative ones count from the end; outside the collection there is nothing. */
+/**
+ * Converts Redis' inclusive `start` and `stop` indexes to a `RankRange` within a collection of `count`
+ * elements. Negative indexes count from the end.
+ */
 export function rankRange(start: number, stop: number, count: number): RankRange {
   const from = Math.max(0, start < 0 ? start + count : start);
   const to = Math.min(count, (stop < 0 ? stop + count : stop) + 1);
   return from < to ? { from, to } : { from: 0, to: 0 };
 }
 
-/** The elements of a range, first to last or last to first, whatever the source iterates over. */
+/** Iterates over the elements of `source` in a rank range, in ascending or descending order. */
 export function elementsInRange<Element>(
   source: { iterateFrom(rank: number, direction: Direction, limit: number): Iterable<Element> },
   { from, to }: RankRange,
@@ -50,21 +56,24 @@ export function* mapIterable<From, To>(items: Iterable<From>, map: (item: From) 
   for (const item of items) yield map(item);
 }
 
-/** A count that may not be negative. */
+/** Parses a non-negative count. */
 export function countArgument(bytes: Buffer): number {
   const count = Number(integerArgument(bytes, NOT_POSITIVE));
   if (count < 0) throw new CommandError(NOT_POSITIVE);
   return count;
 }
 
-/** The number of random picks; a negative one means with repetition. */
+/** Parses the count of a command that returns random elements. A negative count allows repetition. */
 export function randomCountArgument(bytes: Buffer): number {
   const count = Number(integerArgument(bytes, NOT_AN_INTEGER));
   if (count < -randomCountMax) throw new CommandError(RANDOM_COUNT_OUT_OF_RANGE);
   return count;
 }
 
-/** Random elements: `count` different ones, or all; where it is negative, -count that may repeat. */
+/**
+ * Returns `count` distinct random elements, or all elements if there are fewer. If `count` is negative,
+ * returns `-count` elements that may repeat.
+ */
 export function pickRandom(fields: Fields, count: number, { random }: ReadContext): Pair[] {
   const total = fields.count;
   if (count >= total) return [...fields.all()];
@@ -76,12 +85,12 @@ export function pickRandom(fields: Fields, count: number, { random }: ReadContex
 }
 
 export interface RandomPickOptions {
-  /** Undefined: one element, not an array. */
+  /** If undefined, the reply is a single element instead of an array. */
   readonly count: number | undefined;
   readonly withValues: boolean;
 }
 
-/** HRANDFIELD and ZRANDMEMBER: `KEY [COUNT [WORD]]`. */
+/** Parses the arguments of HRANDFIELD and ZRANDMEMBER: `key [count [WITHVALUES|WITHSCORES]]`. */
 export function parseRandomPickOptions(args: Args, keyword: 'withvalues' | 'withscores'): RandomPickOptions {
   if (args.length === 2) return { count: undefined, withValues: false };
   const count = randomCountArgument(args[2]!);
@@ -89,7 +98,7 @@ export function parseRandomPickOptions(args: Args, keyword: 'withvalues' | 'with
   return { count, withValues: args.length === 4 };
 }
 
-/** HRANDFIELD and ZRANDMEMBER: names, each with its value where that is asked for. */
+/** Builds the reply of HRANDFIELD and ZRANDMEMBER: random names, with their values if requested. */
 export function randomPickReply(
   { count, withValues }: RandomPickOptions,
   fields: Fields | undefined,
@@ -102,7 +111,10 @@ export function randomPickReply(
   return pairs(picked.map(({ key, value }) => [bulk(key), formatValue(value)] as const));
 }
 
-/** Floyd's sample: every set of `count` numbers below `total` is as likely as any other. */
+/**
+ * Returns `count` distinct numbers below `total`, using Floyd's sampling algorithm. Every subset is equally
+ * likely.
+ */
 function sampleDistinct(count: number, total: number, below: (bound: number) => number): number[] {
   const chosen = new Set<number>();
   for (let bound = total - count; bound < total; bound++) {
@@ -112,7 +124,7 @@ function sampleDistinct(count: number, total: number, below: (bound: number) => 
   return [...chosen];
 }
 
-/** HSCAN and its relatives: the cursor is a position in hash order plus one, as SCAN's is. */
+/** Runs one call of HSCAN, SSCAN or ZSCAN. As for SCAN, the cursor is a position in hash order plus one. */
 export function scanCollection(
   args: Args,
   fields: Fields,
@@ -127,7 +139,7 @@ export function scanCollection(
   return scanReply(next === undefined ? 0 : next + 1, matching.flatMap(formatPair));
 }
 
-/** What a walk over a key that is not there answers. */
+/** The reply to a scan of a key that does not exist. */
 export const EMPTY_SCAN_REPLY: Reply = scanReply(0, []);
 
 function scanReply(cursor: number, elements: readonly Reply[]): Reply {

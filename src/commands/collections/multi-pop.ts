@@ -1,5 +1,6 @@
 /**
- * LMPOP and ZMPOP: from the first of several keys that has anything.
+ * LMPOP and ZMPOP, which pop elements from the first non-empty key of several. The blocking variants share
+ * this code.
  */
 import { array, bulk, NULL_ARRAY, type Reply } from '../../resp/reply.js';
 import type { Txn } from '../../slot/model/txn.js';
@@ -15,12 +16,15 @@ import { elementsInRange, existsAs } from './collection.js';
 
 export interface MultiPopOptions {
   readonly keys: readonly Buffer[];
-  /** From the head of a list, or the lowest scores. */
+  /** If true, pops from the head of a list or the lowest scores of a sorted set. */
   readonly fromStart: boolean;
   readonly count: number;
 }
 
-/** `numkeys key ... LEFT|RIGHT [COUNT n]`, with the type's own words for the two ends; `at` is where the count stands. */
+/**
+ * Parses `numkeys key ... LEFT|RIGHT [COUNT n]`. `at` is the index of `numkeys`, and `start` and `end` are
+ * the data type's keywords for its two ends.
+ */
 export function parseMultiPop(
   args: Args,
   at: number,
@@ -52,7 +56,7 @@ export function popFromList(txn: Txn, key: Buffer, { fromStart, count }: MultiPo
   return array([bulk(key), array(items)]);
 }
 
-/** Pairs are nested whatever the protocol. */
+/** Pops members from a sorted set. The reply has nested member-score pairs in both RESP2 and RESP3. */
 export function popFromSortedSet(txn: Txn, key: Buffer, { fromStart, count }: MultiPopOptions): Reply {
   const set = txn.editSorted(key);
   const range = rangeAtEnd(set.scores.count, fromStart, count);

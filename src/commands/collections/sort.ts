@@ -1,9 +1,10 @@
 /**
- * SORT and SORT_RO: a list, set or sorted set in another order, by its elements or by what other keys hold for them.
+ * SORT and SORT_RO, which sort a list, set or sorted set by its elements or by values stored in other keys.
  *
- * A pattern names those keys: `weight_*` with the element for the star, `user_*->age` for a field of a hash. They are read from the slot
- * of the sorted key, so over several slots a pattern needs a hash tag before its star. Elements that compare alike keep the order of
- * their bytes; text is compared by bytes, as under the C locale.
+ * A pattern names those other keys: in `weight_*` the star is replaced with the element, and `user_*->age`
+ * refers to a hash field. The keys are read from the slot of the sorted key, so in a table with several slots
+ * a pattern needs a hash tag before its star. Ties are ordered by the elements' bytes. Text is compared
+ * bytewise, as in the C locale.
  */
 import { array, bulk, integer, NULL, type Reply } from '../../resp/reply.js';
 import type { Direction, View } from '../../slot/model/txn.js';
@@ -63,7 +64,7 @@ function withPattern(keyword: Buffer, next: Buffer, options: SortOptions, maySto
   throw syntaxError();
 }
 
-/** A key, or a field of one, for each element. */
+/** A BY or GET pattern, which maps each element to a key or to a hash field. */
 class KeyPattern {
   private readonly before: Buffer;
   private readonly after: Buffer;
@@ -78,7 +79,7 @@ class KeyPattern {
     this.field = hasField ? text.subarray(arrow + 2) : undefined;
   }
 
-  /** What all the elements' keys hold, loaded together. */
+  /** Returns the value for each element. The keys are loaded in one batch. */
   valuesFor(view: View, elements: readonly Buffer[]): (Buffer | undefined)[] {
     const keys = elements.map((element) => Buffer.concat([this.before, element, this.after]));
     view.prefetch(keys);
@@ -94,7 +95,10 @@ class KeyPattern {
   }
 }
 
-/** `#` is the element itself; a pattern without a star names nothing. */
+/**
+ * Returns the value that `pattern` selects for each element. `#` selects the element itself, and a pattern
+ * without a star selects nothing.
+ */
 function lookupByPattern(
   view: View,
   pattern: Buffer,
@@ -108,7 +112,7 @@ function lookupByPattern(
 interface Source {
   readonly kind: 'list' | 'set' | 'zset';
   readonly count: number;
-  /** Elements by rank in the value's own order; a set has no order to reverse. */
+  /** Returns elements by rank in the value's natural order. Sets are unordered and ignore `direction`. */
   elements(range: RankRange, direction: Direction): Buffer[];
 }
 
@@ -147,10 +151,10 @@ function selectElements(view: View, args: Args, options: SortOptions): Buffer[] 
   const source = openSource(view, args[1]!);
   const { from, to } = limitRange(source.count, options);
   const isConstant = options.by !== undefined && !options.by.includes(STAR);
-  // The order of a set means nothing, and what is stored must not depend on it.
+  // The order of a set is arbitrary and must not affect a stored result, so the set is sorted alphabetically.
   const forceAlpha = isConstant && source.kind === 'set' && options.store !== undefined;
   if (!isConstant || forceAlpha) return sortElements(view, source, options, forceAlpha).slice(from, to);
-  // Only what is wanted is read.
+  // No sorting is needed, so only the requested range is read.
   if (!options.descending || source.kind === 'set') return source.elements({ from, to }, 'up');
   return source.elements({ from: source.count - to, to: source.count - from }, 'down');
 }
@@ -177,7 +181,7 @@ function sortElements(view: View, source: Source, options: SortOptions, forceAlp
 
 type Compare = (a: Buffer | undefined, b: Buffer | undefined, at: number, otherAt: number) => number;
 
-/** What is missing comes first. */
+/** Missing values sort first. */
 const compareText: Compare = (a, b) => {
   if (a !== undefined && b !== undefined) return Buffer.compare(a, b);
   return Number(a !== undefined) - Number(b !== undefined);
@@ -191,7 +195,10 @@ function compareScores(weights: readonly (Buffer | undefined)[]): Compare {
   };
 }
 
-/** As C reads a number: up to the first zero byte, without the blanks before it; nothing is 0, nothing but blanks is no number. */
+/**
+ * Parses a weight as C would: up to the first zero byte, skipping leading whitespace. An empty string is 0,
+ * but a string of only whitespace is invalid.
+ */
 function parseWeight(weight: Buffer): number {
   const end = weight.indexOf(0);
   const text = weight.toString('latin1', 0, end < 0 ? weight.length : end);
@@ -200,10 +207,13 @@ function parseWeight(weight: Buffer): number {
     : scoreArgument(Buffer.from(text.replace(LEADING_WHITESPACE, ''), 'latin1'), NOT_A_SCORE);
 }
 
-/** White space as C defines it, not JavaScript. */
+/** Whitespace as defined by C, which differs from JavaScript's definition. */
 const LEADING_WHITESPACE = /^[\t-\r ]+/;
 
-/** Rows of what GET asks for, one after the other; the elements where it asks for nothing. */
+/**
+ * Returns the values of all GET patterns for each element as a flat list, or the elements themselves if there
+ * are no GET patterns.
+ */
 function applyGetPatterns(
   view: View,
   elements: readonly Buffer[],
@@ -218,7 +228,10 @@ function valuesReply(values: readonly (Buffer | undefined)[]): Reply {
   return array(values.map((value) => (value === undefined ? NULL : bulk(value))));
 }
 
-/** The patterns, where each has a hash tag that no element can change. */
+/**
+ * Returns the BY and GET patterns if each has a hash tag that does not depend on the element, and undefined
+ * otherwise.
+ */
 function keyPatterns(args: Args): readonly Buffer[] | undefined {
   const { by, get } = parseSortOptions(args, true);
   const patterns = [...(by === undefined ? [] : [by]), ...get].filter((pattern) => pattern.includes(STAR));
@@ -234,7 +247,10 @@ function hasFixedTag(pattern: Buffer): boolean {
 const SOURCE = keyAt(1, 'RO', 'access');
 const TARGET = unknownKeys('OW', 'update');
 
-/** The places of the keys. The last of several STOREs counts. */
+/**
+ * Returns the positions of the source and destination keys. If STORE is given more than once, the last one
+ * applies.
+ */
 function findKeyPositions(args: Args): readonly KeyPosition[] {
   const source = { at: 1, flags: SOURCE.flags };
   let target: KeyPosition | undefined;

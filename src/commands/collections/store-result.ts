@@ -1,7 +1,8 @@
 /**
- * What the STORE forms share: a result takes the place of whatever was at the key; an empty one leaves nothing there.
+ * Stores the result of a command such as SINTERSTORE or SORT ... STORE. The result replaces any existing
+ * value, and an empty result deletes the key.
  *
- * A result is whole before it is stored: the key may be one of those that it was made of.
+ * Callers must compute the entire result first, because the destination may also be one of the sources.
  */
 import { encodeSortableScore } from '../../slot/model/key-encoding.js';
 import type { Txn } from '../../slot/model/txn.js';

@@ -1,7 +1,9 @@
 /**
- * Arguments as Redis reads them: exact 64-bit integers, case-insensitive words.
+ * Parses command arguments the way Redis does: integers are exact to 64 bits, and keywords are
+ * case-insensitive.
  *
- * An integer is a number inside the safe range and a bigint outside it, never a rounded number.
+ * An `Integer` is a `number` within JavaScript's safe integer range and a `bigint` outside it, so it is never
+ * rounded.
  */
 import { CommandError } from './command-spec.js';
 import { NOT_AN_INTEGER } from './errors.js';
@@ -11,13 +13,15 @@ export type Integer = number | bigint;
 export const INT64_MAX = 9223372036854775807n;
 export const INT64_MIN = -9223372036854775808n;
 
-/** Digits that a safe integer surely fits in. */
+/** Any integer with at most this many digits is a safe integer. */
 const SAFE_DIGITS = 15;
 const INT64_DIGITS = 19;
 
 /**
- * Redis' string2ll: an optional minus and digits, no sign of plus, no space, no leading zero, in 64 bits; else undefined.
- * A stored `010` is therefore not a number, and INCR never changes how a number was written by more than its value.
+ * Parses a 64-bit integer like Redis' `string2ll`: an optional minus sign followed by digits, with no plus
+ * sign, spaces or leading zeros. Returns undefined for anything else.
+ *
+ * A stored value such as `010` is therefore not a number, so INCR never silently reformats a value.
  */
 export function parseInteger(bytes: Buffer): Integer | undefined {
   const negative = bytes[0] === 45;
@@ -35,33 +39,39 @@ export function parseInteger(bytes: Buffer): Integer | undefined {
   return narrowInt64(BigInt(bytes.toString('latin1')));
 }
 
-/** A number where that is exact, undefined beyond 64 bits. */
+/**
+ * Converts `value` to a `number` if that is exact. Returns undefined if it does not fit in a signed 64-bit
+ * integer.
+ */
 export function narrowInt64(value: bigint): Integer | undefined {
   if (value > INT64_MAX || value < INT64_MIN) return undefined;
   const number = Number(value);
   return Number.isSafeInteger(number) ? number : value;
 }
 
-/** The 64-bit integer in `bytes`, or a CommandError of `message`. */
+/** Parses a 64-bit integer argument. Throws a `CommandError` with `message` if it is invalid. */
 export function integerArgument(bytes: Buffer, message = NOT_AN_INTEGER): Integer {
   const value = parseInteger(bytes);
   if (value === undefined) throw new CommandError(message);
   return value;
 }
 
-/** As a number: what lies beyond the safe range is rounded, which is harmless where lengths bound it anyway. */
+/**
+ * Parses an index argument as a `number`. Values beyond the safe range are rounded, which is harmless because
+ * indexes are limited by a length anyway.
+ */
 export function indexArgument(bytes: Buffer): number {
   return Number(integerArgument(bytes));
 }
 
-/** In milliseconds; 0 is for ever. */
+/** Parses a timeout in milliseconds. A timeout of 0 means no limit and is returned as infinity. */
 export function timeoutArgument(bytes: Buffer): number {
   const timeout = Number(integerArgument(bytes, 'ERR timeout is not an integer or out of range'));
   if (timeout < 0) throw new CommandError('ERR timeout is negative');
   return timeout === 0 ? Number.POSITIVE_INFINITY : timeout;
 }
 
-/** Whether `bytes` spell `word` (given in lower case) in any case. */
+/** Returns whether `bytes` equals `keyword`, ignoring case. `keyword` must be in lower case. */
 export function isKeyword(bytes: Buffer, keyword: string): boolean {
   if (bytes.length !== keyword.length) return false;
   for (let at = 0; at < bytes.length; at++) {
@@ -70,7 +80,7 @@ export function isKeyword(bytes: Buffer, keyword: string): boolean {
   return true;
 }
 
-/** ASCII only, as Redis' tolower under the C locale. */
+/** Converts an ASCII letter to lower case, like `tolower` in the C locale that Redis uses. */
 export function lowerByte(byte: number): number {
   return byte >= 65 && byte <= 90 ? byte + 32 : byte;
 }

@@ -1,37 +1,56 @@
 /**
- * What a row says of a command that waits until there is something for it: for whoever sends it (node/clients/blocked/) and for the
- * slot's leader, where its client stands in line (slot/blocked/blocked-clients.ts).
+ * Describes how a blocking command such as BLPOP or XREAD waits. The client's node (node/clients/blocked/)
+ * and the slot's leader, which keeps the wait queues (`slot/blocked/blocked-clients.ts`), both use this
+ * description.
  *
- * Its handler never waits. It answers "nothing" where it finds nothing, which is also what it does in a transaction.
+ * The command's handler never blocks. It returns a null reply if nothing is available, which is also the
+ * command's behavior inside a transaction.
  */
 import type { Reply } from '../../resp/reply.js';
 import type { View } from '../../slot/model/txn.js';
 import type { Args } from './key-specs.js';
 
 export interface BlockingSpec {
-  /** In milliseconds, infinite for ever; undefined: this call doesn't wait. */
+  /** Returns the timeout in milliseconds: infinity for no limit, or undefined if this call does not block. */
   timeoutMs(args: Args): number | undefined;
-  /** The keys it waits for, where these are not all that it has. */
+  /** Returns the keys to wait on. The default is all of the command's keys. */
   keys?(args: Args): readonly Buffer[];
-  /** Clients of the same queue take from the same elements of a key. */
+  /** Returns the name of the wait queue. Clients in the same queue compete for the same elements of a key. */
   queueName(args: Args): string;
-  /** Elements that it takes, at most; 0 where it leaves them to others, too. */
+  /**
+   * Returns the maximum number of elements that the call consumes, or 0 if the elements remain available to
+   * other clients.
+   */
   consumeCount(args: Args): number;
-  /** Elements that are at the key for it; of another type: none. */
+  /**
+   * Returns the number of elements at `key` that are available to the call, or 0 if the key holds another
+   * type.
+   */
   availableCount(view: View, args: Args, key: Buffer): number;
-  /** Whether it would do anything at all. Where this is missing: when any of its keys is there. */
+  /**
+   * Returns whether the call would do anything now. By default, a call is ready if any of its keys exists.
+   */
   isReady?(view: View, args: Args): boolean;
-  /** Arguments that mean "as it is now", which would change each time the command is sent. */
+  /**
+   * Handles arguments that refer to a key's current state, such as `$` in XREAD. They must be resolved once,
+   * or their meaning would change each time the command is resent.
+   */
   readonly relativeArgs?: RelativeArgs;
-  /** The same command for some of its keys, which stand at these places among them. Missing: all of them must share a slot. */
+  /**
+   * Returns the same call for a subset of its keys, given by their indexes in the key list. If this method is
+   * absent, all keys must be in one slot.
+   */
   forKeys?(args: Args, keyIndexes: readonly number[]): Args;
 }
 
 export interface RelativeArgs {
-  /** The keys that they are about. */
+  /** Returns the keys that have relative arguments. */
   keys(args: Args): readonly Buffer[];
-  /** The command that tells what it is now with a key. */
+  /** Returns the command that reads the current state of `key`. */
   queryCommand(key: Buffer): Args;
-  /** The arguments with what was answered, in the order of the keys. */
+  /**
+   * Returns `args` with the relative arguments replaced. `replies` are the replies to `queryCommand`, in key
+   * order.
+   */
   substitute(args: Args, replies: readonly Reply[]): Args;
 }

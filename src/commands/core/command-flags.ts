@@ -1,12 +1,12 @@
 /**
- * What rows share: the ACL categories that follow from flags.
+ * Derives a command's ACL categories from its flags.
  *
- * Redis derives `read`, `write`, `admin`, `dangerous`, `fast` and `slow` from a command's flags (setImplicitACLCategories);
- * so do we, and a row names only the category of its own.
+ * As in Redis (`setImplicitACLCategories`), the categories `read`, `write`, `admin`, `dangerous`, `fast` and
+ * `slow` follow from the flags, so a command spec lists only its other categories.
  */
 import type { CommandBase } from './command-spec.js';
 
-/** Flags of commands that only concern the connection: allowed at any time. */
+/** Flags for commands that affect only the connection and are allowed at any time. */
 export const CONNECTION_FLAGS = ['noscript', 'loading', 'stale'] as const;
 
 export function flagsAndCategories(

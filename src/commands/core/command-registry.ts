@@ -1,28 +1,29 @@
 /**
- * From a command's name to its row, on the hot path of every request.
+ * The command registry, which finds a command's spec by name. The lookup is on the hot path of every request.
  *
- * Names are kept in lower and in upper case, as nearly all clients send them; only other spellings are folded first. Those of up to four
- * bytes, which most requests begin with, are found by their bytes as one number: making a string of them costs more than all the rest.
- * A name longer than any that is known is refused before a string is made of it.
+ * Names are indexed in both lower and upper case, which covers nearly all clients; only other spellings need
+ * case folding. Most requests use a name of up to four bytes. These names are packed into an integer and
+ * looked up directly, because creating a string would cost more than the rest of the lookup. A name that is
+ * longer than any known name is rejected without creating a string.
  */
 import type { Args, CommandSpec } from './command-spec.js';
 
 export interface CommandRegistry {
   readonly specs: readonly CommandSpec[];
   /**
-   * The row that argv names: of the subcommand where the command is a container and one is given. Undefined for unknown names,
-   * also for a known container with an unknown subcommand.
+   * Returns the spec for `argv`, or the subcommand's spec if the command is a container and a subcommand is
+   * given. Returns undefined for an unknown command or subcommand.
    */
   find(argv: Args): CommandSpec | undefined;
-  /** Looks a full name up, in any case: `get`, `config|get`. */
+  /** Returns the spec for a full name such as `get` or `config|get`, ignoring case. */
   findByName(name: string): CommandSpec | undefined;
-  /** The row of argv[0] alone. */
+  /** Returns the spec for `argv[0]`, ignoring any subcommand. */
   findContainer(argv: Args): CommandSpec | undefined;
 }
 
 interface NameIndex {
   readonly all: ReadonlyMap<string, CommandSpec>;
-  /** Rows by the length of their name, then by `packShortName`. */
+  /** Specs with short names, indexed by name length and then by `packShortName`. */
   readonly short: readonly ReadonlyMap<number, CommandSpec>[];
 }
 
@@ -48,7 +49,7 @@ export function createCommandRegistry(specs: readonly CommandSpec[]): CommandReg
   };
 }
 
-/** `get` of `config|get`. */
+/** Returns the subcommand part of a full name: `get` for `config|get`. */
 export function subcommandName(spec: CommandSpec): string {
   return spec.name.slice(spec.name.indexOf('|') + 1);
 }
@@ -66,7 +67,7 @@ function buildNameIndex(specs: readonly CommandSpec[], getName: (spec: CommandSp
 }
 
 const NAME_BYTES_MAX = 32;
-/** What a small integer holds. */
+/** Names of up to this length fit in a 32-bit integer. */
 const SHORT_BYTES_MAX = 4;
 
 function packShortName(arg: Buffer): number {
@@ -83,7 +84,7 @@ function lookup(names: NameIndex, arg: Buffer | undefined): CommandSpec | undefi
   return names.all.get(name) ?? names.all.get(asciiLower(name));
 }
 
-/** Not toLowerCase: that folds letters beyond ASCII, too. */
+/** Converts only ASCII letters to lower case. `toLowerCase` would also convert other letters. */
 function asciiLower(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
 }

@@ -1,10 +1,14 @@
 /**
- * What a command is: one row of data that the gate, the router, COMMAND, the docs and the log all read.
+ * Command specs: the declarative definition of a command. Validation, routing, the state machine, COMMAND and
+ * the generated docs all read the same spec.
  *
- * A row has exactly one of `read`, `write` and `local`, but for what a node does by itself and a script as a part of its entry, which has
- * `local` and `write` (PUBLISH). `read` and `write` are synchronous functions of one slot
- * (slot/model/txn.ts says what may happen to them); `local` runs on the node that the client is connected to.
- * Arguments are argv with the command's name first, as Redis counts arity and key positions.
+ * A spec has one of three handlers. `read` and `write` are synchronous functions that run against one slot
+ * (see `slot/model/txn.ts` for the rules they must follow). `local` runs on the node that the client is
+ * connected to. PUBLISH and SPUBLISH have both `local` and `write`, because a script or transaction runs them
+ * as part of its log entry.
+ *
+ * Arguments are passed as argv with the command name first, which is how Redis counts arity and key
+ * positions.
  */
 import type { ErrorKind, Reply } from '../../resp/reply.js';
 import type { ReadContext, Txn, View, WriteContext } from '../../slot/model/txn.js';
@@ -16,57 +20,71 @@ export type { Args };
 
 import type { Session } from '../server/session.js';
 
-/** Redis' command tips: how a command over many slots is split, and how its parts are merged. */
+/**
+ * Redis' request and response policies (command tips): how a multi-slot command is split, and how the partial
+ * replies are merged.
+ */
 export interface ShardPolicy {
   readonly request: 'multi_shard' | 'all_shards' | 'special';
-  /** `concat`: Redis' default, one array of all the parts (for multi_shard in the order of the keys). */
+  /**
+   * `concat` is Redis' default: the partial replies are joined into one array, in key order for
+   * `multi_shard`.
+   */
   readonly response: 'concat' | 'agg_sum' | 'agg_logical_and' | 'all_succeeded' | 'special';
 }
 
 /**
- * Which slots a command goes to, where the keys among its arguments don't say it:
- * - `walk`: one after the other, as its cursor says (SCAN);
- * - `names`: all of them, each by many small reads (KEYS);
- * - `sample`: all of them, and if none finds a key, one after the other by many small reads (RANDOMKEY);
- * - `range`: one after the other, until there is enough (TALUS.RANGE);
- * - `databases`: all slots of all numbered databases (FLUSHALL).
+ * How a command is routed when its keys do not determine the slots:
+ * - `'walk'`: to one slot at a time, as selected by the cursor (SCAN).
+ * - `'names'`: to all slots, each of which is read in many small steps (KEYS).
+ * - `'sample'`: to all slots; if none finds a key, they are searched one by one in small steps (RANDOMKEY).
+ * - `'range'`: to one slot after another until the page is full (TALUS.RANGE).
+ * - `'databases'`: to all slots of all numbered databases (FLUSHALL).
  */
 export type Routing = 'walk' | 'names' | 'sample' | 'range' | 'databases';
 
 /**
- * What a command is to a transaction, where MULTI doesn't simply queue it:
- * - `begins`, `runs`, `drops`: MULTI, EXEC, DISCARD;
- * - `guards`: WATCH;
- * - `turns`: queued, and what follows speaks of another database (SELECT);
- * - `passes`: done at once, whatever is queued.
+ * The role of a command in a MULTI transaction, for commands that are not simply queued:
+ * - `'begins'`, `'runs'`, `'drops'`: MULTI, EXEC and DISCARD.
+ * - `'guards'`: WATCH.
+ * - `'turns'`: the command is queued, and later commands refer to another database (SELECT).
+ * - `'passes'`: the command runs immediately, even inside a transaction.
  */
 export type TransactionRole = 'begins' | 'runs' | 'drops' | 'guards' | 'turns' | 'passes';
 
-/** What a command does with scripts and functions, which a node makes the same in all slots (node/clients/script-manager.ts). */
+/**
+ * How a command uses scripts and functions. The client's node uses this to keep them identical in all slots
+ * (`node/clients/script-manager.ts`). The kinds `'load'`, `'tell'` and `'forget'` stand for SCRIPT LOAD,
+ * SCRIPT EXISTS and SCRIPT FLUSH.
+ */
 export type ScriptUse =
   | {
       readonly kind: 'call';
-      /** What names the script. */
+      /** How the call identifies the script. */
       readonly identifiedBy: 'text' | 'digest' | 'function';
-      /** The command that does the same and may only read; missing where this one may only read, too. */
+      /** Name of the read-only variant of this command. Absent if this command is read-only itself. */
       readonly readOnlyCommand?: string;
-      /** The command that takes the text in place of the digest. */
+      /** Name of the variant that takes the script's text instead of its SHA-1 digest. */
       readonly textCommand?: string;
     }
   | { readonly kind: 'load' | 'tell' | 'forget' }
-  /** It changes or shows the table's functions. */
+  /** The command changes or lists the table's function libraries. */
   | { readonly kind: 'libraries' };
 
-/** Another database that a command names by its number. */
+/** Describes the argument with which a command refers to another database by number. */
 export interface DatabaseArgument {
-  /** Which argument is the number; undefined: none. */
+  /** Returns the index of the database number among the arguments, or undefined if there is none. */
   at(args: Args): number | undefined;
-  /** It may be left out, with the word before it: then the command stays in its own database. */
+  /**
+   * If true, the number and the keyword before it may be omitted, in which case the command uses the current
+   * database.
+   */
   readonly isOptional: boolean;
 }
 
+/** The fields that all command specs have. */
 export interface CommandBase {
-  /** Lower case; a subcommand's full name is `config|get`. */
+  /** The name in lower case. A subcommand has a full name such as `config|get`. */
   readonly name: string;
   readonly summary: string;
   readonly since: string;
@@ -94,14 +112,14 @@ export interface CommandBase {
     | 'topk'
     | 'tdigest';
   readonly complexity: string;
-  /** As Redis: the count with the name; negative: at least. */
+  /** The number of arguments including the command name, as in Redis. A negative value is a minimum. */
   readonly arity: number;
   readonly flags: readonly string[];
   readonly categories: readonly string[];
   readonly keys?: KeySpecs;
   /**
-   * For a command that reads keys which it names while it runs: words in whose hash slots all of these lie, or undefined where that
-   * can't be told.
+   * For a command that computes key names while it runs (SORT): returns patterns whose hash slots cover all
+   * of those keys, or undefined if the hash slots cannot be determined in advance.
    */
   readonly keyPatterns?: (args: Args) => readonly Buffer[] | undefined;
   readonly policy?: ShardPolicy;
@@ -109,63 +127,102 @@ export interface CommandBase {
   readonly transactionRole?: TransactionRole;
   readonly scripts?: ScriptUse;
   readonly otherDatabase?: DatabaseArgument;
-  /** What its client has sent behind it waits for its answer: it reads all of a table, or changes what later commands find. */
+  /**
+   * If true, later pipelined commands on this connection wait for this command's reply. Set it for commands
+   * that read a whole table or change what later commands see.
+   */
   readonly pausesPipeline?: boolean;
-  /** True for a read whose reply depends on chance: two clients must not be given the same one. */
+  /**
+   * True for a read with a random result. Its reply must not be shared between clients that send identical
+   * requests.
+   */
   readonly isRandom?: boolean;
-  /** May be asked in RESP2 by a client that listens to channels. */
+  /** If true, a RESP2 client may run the command while it is subscribed to Pub/Sub channels. */
   readonly allowedWhileSubscribed?: boolean;
-  /** Its own reply goes by the mode that it sets (CLIENT REPLY). */
+  /** If true, the command sets the reply mode, and the new mode applies to its own reply (CLIENT REPLY). */
   readonly setsReplyMode?: boolean;
-  /** CLIENT CACHING speaks of the request that comes after it. */
+  /** If true, the command does not consume the flag that CLIENT CACHING sets for the next request. */
   readonly keepsCachingFlag?: boolean;
-  /** May it need more room than it frees? Where the flag `denyoom` doesn't say. */
+  /** Returns whether the call may use more space than it frees. Overrides the `denyoom` flag. */
   mayNeedSpace?(args: Args): boolean;
-  /** How a command waits until there is something for it. */
+  /** For a blocking command, describes what it waits for. */
   readonly blocking?: BlockingSpec;
   readonly subcommands?: readonly CommandSpec[];
 }
 
-/** A command that runs in a slot, and that all replicas must therefore understand (feature-levels.ts). */
+/**
+ * A command that runs in a slot. All replicas must understand it, so it has a feature level
+ * (`commands/core/feature-levels.ts`).
+ */
 export interface SlotCommand extends CommandBase {
-  /** The feature level that introduced the command. A new command takes the value of `FEATURE_LEVEL` (cluster/features.ts). */
+  /**
+   * The feature level that introduced the command. A new command takes the value of `FEATURE_LEVEL`
+   * (cluster/features.ts).
+   */
   readonly level: number;
-  /** The feature level that the options of this call need, if some are newer than the command. The arguments are valid. */
+  /**
+   * Returns the feature level that this call's options require, for options that are newer than the command.
+   * The arguments have been validated.
+   */
   optionsLevel?(args: Args): number;
 }
 
 export interface ReadCommand extends SlotCommand {
-  /** Throws CommandError on arguments that Redis would refuse. Run at the gate, before anything is logged. */
+  /**
+   * Throws a `CommandError` for arguments that Redis would reject. Runs before dispatch, so invalid commands
+   * are never logged.
+   */
   validate?(args: Args): void;
-  /** `scripts`: for the few that run some. */
+  /** Runs the command. `scripts` is needed only by commands that run scripts. */
   read(view: View, args: Args, ctx: ReadContext, scripts: ScriptEngine): Reply;
-  /** Replaces `read` outside transactions and scripts, where the command need not finish in one step. */
+  /**
+   * Replaces `read` outside transactions and scripts, where the command does not have to finish in one step.
+   */
   readStandalone?(view: View, args: Args, ctx: ReadContext): Reply;
 }
 
 export interface WriteCommand extends SlotCommand {
   validate?(args: Args): void;
-  /** As how many arguments it counts where one of them holds much. */
+  /**
+   * Returns the cost of the call, measured in arguments, for commands in which a single argument can cause a
+   * lot of work.
+   */
   weight?(args: Args): number;
-  /** May such a call turn out to change nothing? Then it is tried as a read first (slot/read-only-fast-path.ts). */
+  /**
+   * Returns whether the call might not write anything. If so, it is first tried as a read
+   * (`slot/read-only-fast-path.ts`).
+   */
   mayOnlyRead?(args: Args): boolean;
-  /** Runs the command; state-machine.ts calls it. Each row names its own function: that of SET is in strings/string.ts. */
+  /**
+   * Runs the command. Called by `commands/core/state-machine.ts`. Each spec supplies its own handler; for
+   * example, SET's is in `commands/strings/string.ts`.
+   */
   write(txn: Txn, args: Args, ctx: WriteContext, scripts: ScriptEngine): Reply;
 }
 
+/** A command that runs on the node that the client is connected to. */
 export interface LocalCommand extends CommandBase {
   validate?(args: Args): void;
-  /** A promise only where the answer needs the world (password check, cluster-wide figures). */
+  /**
+   * Runs the command. Returns a promise only if the reply needs asynchronous work, such as a password check
+   * or cluster-wide stats.
+   */
   local(session: Session, args: Args): Reply | Promise<Reply>;
 }
 
 export type CommandSpec = ReadCommand | WriteCommand | LocalCommand;
 
-/** The user's mistake, as a reply. The only exception that a handler or a `validate` may throw on purpose. */
+/**
+ * An error caused by the client, which is sent as an error reply. It is the only exception that a handler or
+ * `validate` may throw deliberately.
+ */
 export class CommandError extends Error {
   override readonly name = 'CommandError';
 
-  /** Without a stack, which nobody reads and which takes several times as long as the command. */
+  /**
+   * Skips capturing a stack trace, which is never used and would take several times as long as the command
+   * itself.
+   */
   constructor(
     message: string,
     readonly reason?: ErrorKind,

@@ -1,8 +1,10 @@
 /**
- * The one list of commands, and the gate, where words become a request: row, arguments and keys, for all who handle it afterwards.
+ * The command table, which lists every command, and `resolveCommand`, which turns argv into a `Request`
+ * (spec, arguments and keys) for all later stages.
  *
- * A request's road: `resolveCommand` (known? arguments counted?), then the caller's own checks (password, table), then `validateRequest` (the
- * row's `validate`): Redis answers a missing password before it looks at a command's options, and so do we.
+ * A request is checked in three steps: `resolveCommand` checks the name and arity, the caller runs its own
+ * checks (password, table), and `validateRequest` runs the spec's `validate`. The order matches Redis, which
+ * reports missing authentication before it looks at a command's options.
  */
 
 import { error, type Reply } from '../../resp/reply.js';
@@ -86,7 +88,7 @@ import {
 } from './command-spec.js';
 import { quoteArg, wrongArity } from './errors.js';
 
-/** Every command, containers with their subcommands inside; sorted by name. */
+/** All commands, sorted by name. Subcommands are nested in their containers. */
 export const commandTable: readonly CommandSpec[] = [
   ...stringCommands,
   ...stringMultiKeyCommands,
@@ -162,7 +164,7 @@ export const commandTable: readonly CommandSpec[] = [
 
 export const commandRegistry = createCommandRegistry(commandTable);
 
-/** The row that argv names, a subcommand's own where there is one. argv is not empty. */
+/** Returns the spec for `argv`, or for its subcommand if it has one. `argv` must not be empty. */
 export function lookupCommand(argv: Args): CommandSpec | undefined {
   return commandRegistry.find(argv);
 }
@@ -175,7 +177,10 @@ export function isWrite(spec: CommandSpec): spec is WriteCommand {
   return 'write' in spec;
 }
 
-/** What a Redis may tell its replicas of beside writes: it has a flag for these that it doesn't show. */
+/**
+ * Commands other than writes that Redis may propagate to replicas. Redis marks them with its hidden
+ * `may_replicate` flag.
+ */
 const MAY_REPLICATE = ['publish', 'spublish', 'eval', 'evalsha', 'fcall', 'pfcount'];
 
 export function mayReplicate({ name, flags }: CommandSpec): boolean {
@@ -186,12 +191,12 @@ export function isLocal(spec: CommandSpec): spec is LocalCommand {
   return 'local' in spec;
 }
 
-/** A command that is known and has as many arguments as it should. */
+/** A known command with the correct number of arguments. */
 export class Request {
   readonly kind = 'request';
-  /** The row has nothing against the arguments. */
+  /** True once the arguments have passed the spec's `validate`. */
   isValid = false;
-  /** Looked for when somebody asks: who applies a log mostly doesn't. */
+  /** Computed on demand, because applying a log entry usually doesn't need the keys. */
   private cachedKeys: readonly Buffer[] | undefined;
 
   constructor(
@@ -199,7 +204,10 @@ export class Request {
     readonly argv: Args,
   ) {}
 
-  /** The keys among the arguments. None where the argument that counts them makes no sense, which `validateRequest` then says. */
+  /**
+   * The keys among the arguments. Empty if the key count argument is invalid, which `validateRequest`
+   * reports.
+   */
   get keys(): readonly Buffer[] {
     this.cachedKeys ??= this.spec.keys?.extract(this.argv) ?? NO_KEYS;
     return this.cachedKeys;
@@ -211,17 +219,21 @@ const NO_KEYS: readonly Buffer[] = [];
 export interface Rejected {
   readonly kind: 'refused';
   readonly reply: Reply;
-  /** Where only the count of arguments is wrong. */
+  /** Set if the command is known and only its arity is wrong. */
   readonly spec: CommandSpec | undefined;
 }
 
 /**
- * The newest request. A read that is answered at once comes back from its slot in the same turn, by the same argv: then it is neither
- * looked up nor checked again. An argv is never changed.
+ * Caches the most recently resolved request. A read that is served immediately reaches the state machine in
+ * the same event loop iteration with the same argv, and so needs no second lookup or validation. An argv is
+ * never modified.
  */
 let lastRequest: Request | undefined;
 
-/** Looks the command up and checks its count of arguments, before any gate of node/clients/request-checks.ts. A refusal has Redis' error. */
+/**
+ * Looks up the command and checks its arity. Runs before the pre-dispatch checks in
+ * `node/clients/request-checks.ts`. A rejection carries Redis' error message.
+ */
 export function resolveCommand(argv: Args): Request | Rejected {
   if (lastRequest?.argv === argv) return lastRequest;
   const spec = commandRegistry.find(argv);
@@ -232,7 +244,9 @@ export function resolveCommand(argv: Args): Request | Rejected {
   return lastRequest;
 }
 
-/** What the row's `validate` has against the arguments. */
+/**
+ * Runs the spec's `validate`. Returns an error reply if the arguments are invalid, and undefined otherwise.
+ */
 export function validateRequest(request: Request): Reply | undefined {
   if (request.isValid) return undefined;
   try {

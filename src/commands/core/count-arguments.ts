@@ -1,13 +1,16 @@
-/** Counts among the arguments that Redis refuses with a sentence of their own: of keys, and of options such as LIMIT and COUNT. */
+/**
+ * Parsers for count arguments that have their own error messages in Redis: `numkeys`, and options such as
+ * LIMIT and COUNT.
+ */
 import { integerArgument } from './arguments.js';
 import { type Args, CommandError } from './command-spec.js';
 
-/** `numkeys`, at least one. */
+/** Parses `numkeys`, which must be at least 1. */
 export function parseNumKeys(args: Args, at: number): number {
   return parsePositiveCount(args[at]!, 'numkeys');
 }
 
-/** `what` is how Redis names it in its complaint. */
+/** Parses a count that must be at least 1. `name` is the argument's name in Redis' error message. */
 export function parsePositiveCount(bytes: Buffer, name: string): number {
   const message = `ERR ${name} should be greater than 0`;
   const count = Number(integerArgument(bytes, message));
@@ -15,7 +18,7 @@ export function parsePositiveCount(bytes: Buffer, name: string): number {
   return count;
 }
 
-/** Not below zero. */
+/** Parses the value of an option that must not be negative. */
 export function parseNonNegativeOption(bytes: Buffer, name: string): number {
   const message = `ERR ${name} can't be negative`;
   const value = Number(integerArgument(bytes, message));

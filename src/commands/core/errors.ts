@@ -1,7 +1,7 @@
 /**
- * The words of Redis 7.2 for the user's mistakes, each written once.
+ * Error messages shared by several commands, worded as in Redis 7.2.
  *
- * Clients and their test suites compare these texts, so they are kept to the letter.
+ * Clients and their test suites compare these messages, so they must match Redis exactly.
  */
 import { CommandError } from './command-spec.js';
 
@@ -19,7 +19,7 @@ export const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
 export const FUNCTION_NOT_FOUND = 'ERR Function not found';
 export const FOREIGN_KEYS = 'ERR Script attempted to access a non local key in a cluster node';
 
-/** `name` is the row's name: `get`, `config|get`. */
+/** Returns the arity error. `name` is the command's full name, such as `get` or `config|get`. */
 export function wrongArity(name: string): string {
   return `ERR wrong number of arguments for '${name}' command`;
 }
@@ -33,8 +33,8 @@ export function syntaxError(): CommandError {
 }
 
 /**
- * An argument as Redis quotes it in an error: up to the first zero byte, at most `most` bytes, line ends turned into
- * spaces so that the reply stays one line.
+ * Formats an argument for an error message as Redis does. It is truncated at the first zero byte or after
+ * `maxBytes` bytes, and line breaks are replaced with spaces so that the reply stays on one line.
  */
 export function quoteArg(bytes: Buffer, maxBytes = 128): string {
   const end = bytes.indexOf(0);
@@ -42,7 +42,7 @@ export function quoteArg(bytes: Buffer, maxBytes = 128): string {
   return truncated.toString().replace(/[\r\n]/g, ' ');
 }
 
-/** The error for a subcommand that exists, but not with so many arguments. */
+/** Returns the error for a known subcommand that was called with the wrong number of arguments. */
 export function wrongSubcommandUse(container: string, subcommand: Buffer): string {
   const name = quoteArg(subcommand);
   return `ERR unknown subcommand or wrong number of arguments for '${name}'. Try ${container.toUpperCase()} HELP.`;

@@ -1,9 +1,11 @@
 /**
- * What steps do to a slot: those of units over several slots, of splits and merges, and of the placement manager's metadata (slot/model/internal-commands.ts says what they are, docs/units.md tells the
- * protocol of units).
+ * Executes internal commands against a slot. They implement cross-slot transactions (two-phase commit),
+ * splits and merges, and updates to the placement manager's metadata. `slot/model/internal-commands.ts`
+ * defines the commands, and docs/units.md describes the transaction protocol.
  *
- * They are logged and replied to like commands, but no client can send them. None of them fails once a unit is decided: what may be refused is refused
- * when the keys are locked.
+ * Internal commands are logged and replied to like other commands, but clients cannot send them. None can
+ * fail once a transaction has committed, because anything that could be rejected is rejected when the keys
+ * are locked.
  */
 import { array, bulk, error, integer, NULL, OK, type Reply } from '../../resp/reply.js';
 import {
@@ -35,16 +37,17 @@ import { encodeTxnRecord, txnRecordName } from '../../slot/txn/txn-records.js';
 import { INTERNAL_ERROR } from './errors.js';
 import { applyMetadataTxn } from './metadata-txn.js';
 
-/** Nothing of the unit was done, nor will be. */
+/** The transaction has had no effect and never will. */
 const ABORTED = error('TRYAGAIN transaction aborted');
 
-/** What the unit has read may not be so any more. */
+/** The data that the transaction read may have changed since. */
 const CONFLICT = error('TRYAGAIN keys changed during the transaction');
 
 export function readInternalCommand(view: View, command: InternalCommand): Reply {
   switch (command.kind) {
     case 'readRows':
-      // Only who has locked a key may ask for its pages: those of others may be gone at any moment.
+      // Only the transaction that holds a key's lock may read its pages. Without the lock, the pages could be
+      // deleted at any time.
       return isAborted(view, command.txnId) ? ABORTED : array(view.rows(command.rows).map(orNull));
     case 'confirm':
       return isAborted(view, command.txnId) ? ABORTED : OK;
@@ -80,12 +83,13 @@ export function applyInternalCommand(txn: Txn, command: InternalCommand): Reply 
     case 'forget':
       return putInternalRecords(txn, { [txnRecordName(command.txnId)]: undefined });
     case 'copyPages':
-      // A copy has pages of its own.
+      // Copying a key onto itself gives it its own pages.
       for (const key of command.keys) txn.copy(key, key);
       return OK;
     case 'initialRange':
       return putInternalRecords(txn, { [INITIAL_INTERVAL]: encodeInterval(command.interval) });
-    // What follows from these is the slot's own business, once it has applied them (slot/split-merge.ts).
+    // These commands only record the split or merge. The slot carries it out after applying them
+    // (`slot/split-merge.ts`).
     case 'split':
       return putInternalRecords(txn, {
         [INTERVAL]: encodeInterval(command.interval),
@@ -126,7 +130,10 @@ function readRecords(view: View, keys: readonly Buffer[]): readonly Reply[] {
   return view.rows(keys.map((key) => rowName(key, view.isByRange))).map(orNull);
 }
 
-/** What is there under the keys comes with the lock: the unit is going to ask for it. */
+/**
+ * Locks the keys (the prepare phase). Also returns their records, because the transaction is about to read
+ * them.
+ */
 function lock(txn: Txn, command: LockCommand): Reply {
   const name = lockRecordName(command.txnId);
   const existingLock = txn.internal(name);
@@ -136,12 +143,15 @@ function lock(txn: Txn, command: LockCommand): Reply {
 }
 
 function compareKeys(view: View, { readSets, rows }: CompareKeysCommand): Reply {
-  // Before the rows: those of a key that was changed may be gone.
+  // Validate before reading the rows, because the rows of a changed key may have been deleted.
   if (!readSets.every(({ readVersion, keys }) => view.isUnchanged(keys, readVersion))) return CONFLICT;
   return array(view.rows(rows).map(orNull));
 }
 
-/** Without a count only the size is asked for. */
+/**
+ * Lists keys for a transaction that reads the whole slot. With a count of 0, only the number of keys is
+ * returned.
+ */
 function listKeys(view: View, { txnId = '', from, count }: ListKeysCommand): Reply {
   const readVersion = view.takeReadVersion([]);
   if (!view.isSlotUnchanged(readVersion, txnId)) return CONFLICT;
@@ -151,6 +161,10 @@ function listKeys(view: View, { txnId = '', from, count }: ListKeysCommand): Rep
   return array([bulk(Buffer.from(readVersion)), integer(view.size()), next, ...entries]);
 }
 
+/**
+ * Commits the transaction at the coordinator: applies its write set, releases its locks and, if there are
+ * other participants, stores the transaction record.
+ */
 function commit(txn: Txn, { txnId, writeSet, participants }: CommitCommand): Reply {
   if (txn.internal(lockRecordName(txnId)) === undefined) return ABORTED;
   txn.applyWriteSet(writeSet);
@@ -159,7 +173,10 @@ function commit(txn: Txn, { txnId, writeSet, participants }: CommitCommand): Rep
   return OK;
 }
 
-/** However often it is asked: the lock is there once. */
+/**
+ * Applies the write set at a participant and releases the locks. This is idempotent, because a repeated call
+ * finds no lock.
+ */
 function resolve(txn: Txn, txnId: string, writeSet: Buffer): Reply {
   if (txn.internal(lockRecordName(txnId)) === undefined) return OK;
   txn.applyWriteSet(writeSet);
@@ -170,7 +187,7 @@ function resolve(txn: Txn, txnId: string, writeSet: Buffer): Reply {
 function releaseLocks(txn: Txn, txnId: string): void {
   const name = lockRecordName(txnId);
   const keys = [...decodeLock(txn.internal(name)!).keys()].map(fromKeyName);
-  // What came of age while it was locked is due now: its records must be known.
+  // Keys that expired while they were locked can be removed now, which requires their records to be loaded.
   txn.prefetch(keys);
   txn.putInternal(name, undefined);
 }

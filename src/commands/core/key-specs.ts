@@ -1,15 +1,20 @@
 /**
- * Where a command's keys stand among its arguments, in Redis' own words: the key specs that COMMAND INFO tells.
+ * Key specs: descriptions of where a command's keys are among its arguments, in the format that Redis'
+ * COMMAND INFO reports.
  *
- * Everybody who wants to know a command's keys asks here: the gate for the whole road of a request, COMMAND GETKEYS, the docs.
- * A spec says where the keys begin (at an index, or after a keyword), how many follow (to an argument, or as many as a count
- * among the arguments says), and what is done to them. A few commands need a function, because an option decides.
+ * Request routing, COMMAND GETKEYS and the generated docs all find keys through these specs. A spec says
+ * where the keys begin (at an index or after a keyword), how many follow (up to a given argument, or as many
+ * as a count argument says), and how they are accessed. A few commands need a function instead, because their
+ * options determine the keys.
  */
 
-/** argv, with the command's name first. */
+/** A command's arguments, with the command name first. */
 export type Args = readonly Buffer[];
 
-/** `RO` reads, `RW` reads and writes, `OW` overwrites unseen, `RM` removes; the others say what becomes of the value. */
+/**
+ * Redis' key flags. `RO` reads, `RW` reads and writes, `OW` overwrites without reading, and `RM` removes. The
+ * others describe the logical operation on the value.
+ */
 export type KeyFlag =
   | 'RO'
   | 'RW'
@@ -29,12 +34,15 @@ export interface KeySpec {
   readonly flags: KeyFlags;
   readonly begin:
     | { readonly type: 'index'; readonly index: number }
-    /** The argument after the keyword, looked for from `startfrom` on; a negative one counts from the end, and goes backwards. */
+    /**
+     * The argument after `keyword`. The search begins at `startfrom`; a negative value counts from the end
+     * and searches backward.
+     */
     | { readonly type: 'keyword'; readonly keyword: string; readonly startfrom: number }
     | { readonly type: 'unknown' };
-  readonly find: /** `lastkey` counts from the first key, a negative one from the end. `limit` n: only the first nth of what is left holds keys. */
+  readonly find: /** `lastkey` is relative to the first key, or to the end if negative. A `limit` of n means that only the first 1/n of the remaining arguments are keys. */
     | { readonly type: 'range'; readonly lastkey: number; readonly keystep: number; readonly limit: number }
-    /** Both numbers count from where the spec begins. */
+    /** `keynumidx` and `firstkey` are relative to the position that `begin` finds. */
     | {
         readonly type: 'keynum';
         readonly keynumidx: number;
@@ -45,12 +53,12 @@ export interface KeySpec {
 }
 
 export interface KeyPosition {
-  /** Among the arguments. */
+  /** The index of the key among the arguments. */
   readonly at: number;
   readonly flags: KeyFlags;
 }
 
-/** What COMMAND told before there were specs. */
+/** The legacy first key, last key and step that COMMAND reported before key specs existed. */
 export interface KeyRange {
   readonly first: number;
   readonly last: number;
@@ -61,13 +69,13 @@ const NO_RANGE: KeyRange = { first: 0, last: 0, step: 0 };
 const UNKNOWN = { type: 'unknown' } as const;
 
 export class KeySpecs {
-  /** The only key of a command that always has one; 0 where the count may differ. */
+  /** The index of the key if the command always has exactly one, and 0 otherwise. */
   readonly singleKeyIndex: number;
   readonly range: KeyRange;
-  /** The range doesn't tell all keys. */
+  /** True if `range` does not cover all keys (Redis' `movablekeys` flag). */
   readonly movable: boolean;
 
-  /** `findPositions`: finds the keys of commands whose specs don't say enough. */
+  /** `findPositions` locates the keys of commands for which the specs are not sufficient. */
   constructor(
     readonly specs: readonly KeySpec[],
     private readonly findPositions?: (args: Args) => readonly KeyPosition[],
@@ -84,7 +92,10 @@ export class KeySpecs {
     this.movable = movable;
   }
 
-  /** In the order of the specs. None where the arguments make no sense: the command's own checks say why. */
+  /**
+   * Returns the keys in `args`, in spec order. Returns none if the arguments are malformed; the command's own
+   * validation reports the error.
+   */
   extract(args: Args): readonly Buffer[] {
     if (this.singleKeyIndex !== 0) return [args[this.singleKeyIndex]!];
     return this.positions(args).map(({ at }) => args[at]!);
@@ -135,13 +146,13 @@ function findStart(begin: KeySpec['begin'], args: Args): number | undefined {
   return undefined;
 }
 
-/** 0 where it is no count; then there are no keys either. */
+/** Parses a key count. Returns 0, meaning no keys, if the argument is not a valid count. */
 function parseKeyCount(argument: Buffer | undefined): number {
   const text = argument === undefined || argument.length > 9 ? '' : argument.toString('latin1');
   return /^[1-9]\d*$/.test(text) ? Number(text) : 0;
 }
 
-/** As Redis draws it from the specs: ranges that follow each other without a gap are one. */
+/** Derives the legacy key range from the specs as Redis does, merging contiguous ranges. */
 function legacyRange(specs: readonly KeySpec[]): { readonly range: KeyRange; readonly movable: boolean } {
   let range = NO_RANGE;
   let movable = false;
@@ -161,12 +172,15 @@ function startIndex(begin: KeySpec['begin']): number {
   return begin.type === 'index' ? begin.index : Number.NaN;
 }
 
-/** The argument at `index`. */
+/** Returns a spec for the single key at `index`. */
 export function keyAt(index: number, ...flags: KeyFlags): KeySpec {
   return keysBetween(index, 0, ...flags);
 }
 
-/** From the argument at `index` to the `lastkey`th after it. */
+/**
+ * Returns a spec for the keys from `index` through `index + lastkey`. A negative `lastkey` counts from the
+ * end.
+ */
 export function keysBetween(index: number, lastkey: number, ...flags: KeyFlags): KeySpec {
   return {
     flags,
@@ -175,12 +189,12 @@ export function keysBetween(index: number, lastkey: number, ...flags: KeyFlags):
   };
 }
 
-/** From the argument at `index` to the end. */
+/** Returns a spec for the keys from `index` through the last argument. */
 export function keysFrom(index: number, ...flags: KeyFlags): KeySpec {
   return keysBetween(index, -1, ...flags);
 }
 
-/** key value key value ... */
+/** Returns a spec for alternating keys and values, starting at `index`. */
 export function keysInPairs(index: number, ...flags: KeyFlags): KeySpec {
   return {
     flags,
@@ -189,7 +203,10 @@ export function keysInPairs(index: number, ...flags: KeyFlags): KeySpec {
   };
 }
 
-/** A count at `index`, then so many keys; `keystep` 2: each with a value. */
+/**
+ * Returns a spec for a count at `index` followed by that many keys. With a `keystep` of 2, each key is
+ * followed by a value.
+ */
 export function countedKeys(index: number, flags: KeyFlags, keystep = 1): KeySpec {
   return {
     flags,
@@ -198,7 +215,7 @@ export function countedKeys(index: number, flags: KeyFlags, keystep = 1): KeySpe
   };
 }
 
-/** The argument after a keyword (in capitals). */
+/** Returns a spec for the key after `keyword`, which must be in upper case. */
 export function keyAfter(keyword: string, startfrom: number, ...flags: KeyFlags): KeySpec {
   return {
     flags,
@@ -207,7 +224,7 @@ export function keyAfter(keyword: string, startfrom: number, ...flags: KeyFlags)
   };
 }
 
-/** After STREAMS come keys, and as many ids. */
+/** Returns a spec for the STREAMS clause, which lists keys followed by the same number of IDs. */
 export function streamKeys(startfrom: number): KeySpec {
   return {
     flags: ['RO', 'access'],
@@ -216,7 +233,7 @@ export function streamKeys(startfrom: number): KeySpec {
   };
 }
 
-/** Keys of which only the command itself knows where they are. */
+/** Returns a spec for keys whose positions only the command itself can determine. */
 export function unknownKeys(...flags: KeyFlags): KeySpec {
   return { flags, begin: UNKNOWN, find: UNKNOWN };
 }
@@ -225,20 +242,20 @@ export function keys(...specs: readonly KeySpec[]): KeySpecs {
   return new KeySpecs(specs);
 }
 
-/** The one key of most commands, by what they do to it. */
+/** Common specs for commands with a single key, named after the type of access. This one reads the value. */
 export const READ_KEY = keys(keyAt(1, 'RO', 'access'));
-/** Whether it is there, its type, its size: nothing of what it holds. */
+/** Reads only metadata, such as existence, type or size, and not the value itself. */
 export const INSPECT_KEY = keys(keyAt(1, 'RO'));
 export const INSERT_KEY = keys(keyAt(1, 'RW', 'insert'));
 export const UPDATE_KEY = keys(keyAt(1, 'RW', 'update'));
 export const DELETE_KEY = keys(keyAt(1, 'RW', 'delete'));
-/** What is changed is also told. */
+/** Updates the value and also returns data from it. */
 export const READ_UPDATE_KEY = keys(keyAt(1, 'RW', 'access', 'update'));
 export const READ_DELETE_KEY = keys(keyAt(1, 'RW', 'access', 'delete'));
 export const CREATE_KEY = keys(keyAt(1, 'OW', 'insert'));
 export const REPLACE_KEY = keys(keyAt(1, 'OW', 'update'));
 
-/** A key that is read, or changed, as the arguments say. */
+/** Returns specs for a single key whose flags depend on the arguments. */
 export function keyByOption(index: number, flagsFor: (args: Args) => KeyFlags): KeySpecs {
   const spec = keyAt(index, 'RW', 'access', 'update', 'variable_flags');
   return new KeySpecs([spec], (args) => [{ at: index, flags: flagsFor(args) }]);

@@ -1,10 +1,11 @@
 /**
- * Commands that wait for something to happen, when asked to: how long they took says nothing of the node.
+ * Detects calls that may block. Their duration includes the time spent waiting, so it says nothing about the
+ * node's performance.
  */
 import { isKeyword } from './arguments.js';
 import type { Args, CommandSpec } from './command-spec.js';
 
-/** Wait only with BLOCK. */
+/** Commands that block only if the BLOCK option is given. */
 const NEEDS_BLOCK_OPTION = ['xread', 'xreadgroup'];
 
 export function mayBlock({ name, flags }: CommandSpec, args: Args): boolean {

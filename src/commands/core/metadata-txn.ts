@@ -1,6 +1,8 @@
 /**
- * A transaction of the placement manager on its own slot (cluster/metadata-slot.ts): all of its writes, or none where a compare doesn't hold.
- * A delete of nothing is no change, and only a change takes a revision.
+ * Applies a metadata transaction of the built-in placement manager (PM) to its slot
+ * (`cluster/metadata-slot.ts`). Either all writes are applied, or none if a compare fails.
+ *
+ * Deleting a missing key is not a change, and the revision advances only if something changes.
  */
 import {
   COMPARE_FAILED,
@@ -24,7 +26,8 @@ export function applyMetadataTxn(txn: Txn, { compares, writes, atMs }: MetadataT
     (write) => write.kind === 'put' || txn.internal(recordKeyToRowName(write.key)) !== undefined,
   );
   if (changes.length === 0) return integer(previousRevision);
-  // Milliseconds, so that metadata that is founded anew in another slot goes on beyond what managers have seen of the lost one.
+  // Revisions are at least the time in milliseconds. If the metadata is lost and rebuilt in another slot, its
+  // revisions still exceed any that a PM has seen.
   const revision = Math.max(previousRevision + 1, atMs);
   for (const change of changes) {
     const row = change.kind === 'put' ? encodeRow({ revision, value: change.value }) : undefined;

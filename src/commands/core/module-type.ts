@@ -1,14 +1,20 @@
-/** What a value of one of Redis' modules needs beside its own commands. */
+/**
+ * The operations that a Redis module type, such as JSON or a Bloom filter, provides in addition to its
+ * commands: serialization and memory usage.
+ */
 import type { ElementReader } from '../../rdb/module-element-reader.js';
 import type { ModuleElement } from '../../rdb/value.js';
 import type { Txn, View } from '../../slot/model/txn.js';
 
 export interface ModuleType {
-  /** Version of the encoding that is written; it belongs to the module. */
+  /** The module's encoding version that `serialize` writes. */
   readonly version: number;
   serialize(view: View, key: Buffer): Iterable<ModuleElement>;
-  /** Makes the value where there is none. Throws MalformedValue for what Redis would not load. `version`: of the encoding that it has. */
+  /**
+   * Creates the value at `key`, which must not exist, from data in the given encoding `version`. Throws
+   * `MalformedValue` if Redis would not load the data.
+   */
   restore(txn: Txn, key: Buffer, elements: ElementReader, version: number): void;
-  /** As Redis' MEMORY USAGE counts the value. */
+  /** Returns the size of the value in bytes, as Redis' MEMORY USAGE reports it. */
   memoryUsage(view: View, key: Buffer): number;
 }

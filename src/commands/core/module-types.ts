@@ -1,8 +1,9 @@
 /**
- * The kinds of values that Redis has from its modules (util/module-kinds.ts), each with its serialized form, which DUMP, RESTORE, RDB files and
- * imports share, and its size.
+ * The value types that Redis implements in modules (`util/module-kinds.ts`). Each type provides its memory
+ * usage and its serialized form, which DUMP, RESTORE, RDB files and imports share.
  *
- * A value is a head with rows, or with a long run of bytes, and everything else follows from that: TYPE, SCAN, COPY, expiry, snapshots, splits.
+ * Each value is stored as a header plus either rows or a long byte array. TYPE, SCAN, COPY, expiry, snapshots
+ * and splits work on that generic layout and need no type-specific code.
  */
 import type { ModuleKind } from '../../util/module-kinds.js';
 import { jsonType } from '../json/serialization.js';

@@ -1,6 +1,7 @@
 /**
- * Commands that concern all clients of a node: whoever may be the default user runs them. The owner of a single table, who has shown that
- * table's password and no other, is told nothing of others, and stops nobody.
+ * Restricts commands that affect all clients of a node to operators, that is, clients that can act as the
+ * default user. A client that has authenticated only with a table's password must not be able to see or
+ * disrupt other clients.
  */
 
 import type { Session } from '../server/session.js';

@@ -1,17 +1,22 @@
 /**
- * The two functions that a slot is given: how commands read and change its keys.
+ * The replicated state machine that each slot runs. It executes commands against the slot's keys: `read` for
+ * reads, and `apply` for logged commands.
  *
- * How a run ends, and what the slot does then:
- *   a reply                   effects stand, also of a script that ended in an error
- *   CommandError              the user's mistake: an error reply, `failed`, effects dropped
- *   anything else thrown      ours: `ERR internal error`, `failed`, effects dropped, alike on every replica, so that no
- *                             entry kills its group at every restart
- *   PageFault                 let through: the slot loads what is missing and runs again
- *   InvariantError            let through: the process stops
- * `failed` says only that effects must go; it says nothing of whether the command may be sent again.
+ * A command can end in five ways:
+ * - It returns a reply. Its writes are kept, even if it is a script that ended in an error.
+ * - It throws a `CommandError` (a client error). The result is an error reply with `failed` set, and its
+ *   writes are dropped.
+ * - It throws a `PageFault`. The exception propagates, and the slot loads the missing data and runs the
+ *   command again.
+ * - It throws an `InvariantError`. The exception propagates and stops the process.
+ * - It throws anything else (a bug). The result is `ERR internal error` with `failed` set, and its writes are
+ *   dropped. This happens identically on every replica, so a log entry cannot crash its Raft group on every
+ *   restart.
  *
- * Commands are checked again here although the gate has seen them: an entry may have been written by another version. A command that
- * this version does not know stops the process.
+ * `failed` only means that the writes must be dropped. It does not say whether the command can be retried.
+ *
+ * Commands were validated before dispatch, but are validated again here because another version may have
+ * written the log entry. A logged command that this version does not know stops the process.
  */
 
 import { error, integer, NULL_ARRAY, type Reply } from '../../resp/reply.js';
@@ -44,7 +49,7 @@ import { applyInternalCommand, readInternalCommand } from './internal-commands.j
 
 export interface Outcome {
   readonly reply: Reply;
-  /** The run threw: its effects must be dropped. */
+  /** True if the command was rejected or threw, in which case its writes must be dropped. */
   readonly failed: boolean;
 }
 
@@ -52,25 +57,34 @@ export interface CommandStateMachine {
   readInternal(view: View, step: InternalCommand): Reply;
   applyInternal(txn: Txn, step: InternalCommand): Reply;
   read(view: View, argv: Args, ctx: ReadContext): Reply;
-  /** Reads are welcome, too: a MULTI/EXEC group holds both. */
+  /**
+   * Applies a logged command. Also accepts reads, because a MULTI/EXEC transaction can contain both reads and
+   * writes.
+   */
   apply(txn: Txn, argv: Args, ctx: WriteContext): Outcome;
-  /** The keys that a command will touch, to be loaded together before it runs; none where it is not understood. */
+  /**
+   * Returns the keys that a command will access, so that they can be loaded together before it runs. Returns
+   * none for an unknown command or wrong arity.
+   */
   keys(argv: Args): readonly Buffer[];
-  /** Keys among these that the command doesn't change. */
+  /** Returns the keys that the command reads but does not change. */
   keysRead(argv: Args): readonly Buffer[];
   fastPathKey(argv: Args): string | undefined;
   returnsData(argv: Args): boolean;
-  /** As how many arguments it counts. */
+  /** Returns the cost of the command, measured in arguments. */
   weight(argv: Args): number;
 }
 
-/** May it need more room than it frees? Redis' own list: what it denies where memory is short. */
+/**
+ * Returns whether a command may use more space than it frees. By default this is Redis' `denyoom` flag, which
+ * marks the commands that Redis rejects when it is out of memory.
+ */
 export function mayNeedSpace(argv: Args): boolean {
   const spec = lookupCommand(argv);
   return spec?.mayNeedSpace?.(argv) ?? spec?.flags.includes('denyoom') ?? true;
 }
 
-/** How a slot's leader keeps clients that wait. */
+/** The callbacks that a slot's leader uses to manage blocked clients. */
 const waiting = {
   targetOf(argv: Args) {
     const { spec, keys } = resolveCommand(argv) as Request;
@@ -88,7 +102,10 @@ const waiting = {
   isEmptyReply: ({ kind }: Reply) => kind === 'null',
 };
 
-/** `engineFor` is injected, because scripts in turn run commands. It chooses the engine by the feature level of the run. */
+/**
+ * Creates the state machine. `engineFor` selects the script engine for a command's feature level. It is
+ * injected because scripts in turn run commands.
+ */
 export function createStateMachine(
   engineFor: (ctx: ReadContext) => ScriptEngine,
 ): CommandStateMachine & { readonly blocking: typeof waiting } {
@@ -126,7 +143,10 @@ function read(view: View, argv: Args, ctx: ReadContext, scripts: ScriptEngine): 
   }
 }
 
-/** Before it is logged: would a command that waits do anything? */
+/**
+ * Checks whether a blocking command would do anything, before it is logged. Returns 1 if so, and a null array
+ * otherwise.
+ */
 function probeBlockingCommand(
   view: View,
   argv: Args,
@@ -147,7 +167,7 @@ function apply(txn: Txn, argv: Args, ctx: WriteContext, scripts: ScriptEngine): 
   const rejected = validateRequest(request);
   if (rejected !== undefined) return { reply: rejected, failed: true };
   try {
-    // undefined: no client follows keys. A script's own commands publish their events themselves.
+    // Undefined if no client needs keyspace events. Commands called from a script publish their own events.
     const publishEvents =
       spec.group === 'scripting' ? undefined : recordKeyspaceEvents(spec, txn, argv, ctx.nowMs);
     const reply = isWrite(spec) ? spec.write(txn, argv, ctx, scripts) : spec.read(txn, argv, ctx, scripts);
@@ -158,7 +178,10 @@ function apply(txn: Txn, argv: Args, ctx: WriteContext, scripts: ScriptEngine): 
   }
 }
 
-/** Another replica may know the command and apply it, so skipping it would make this replica diverge. */
+/**
+ * Returns the fatal error for an unknown command in the log. Another replica may know the command and apply
+ * it, so skipping it would make this replica diverge.
+ */
 function unknownCommandError(argv: Args, { index }: WriteContext): InvariantError {
   const advice = 'start this node with the version that the rest of the cluster runs';
   return new InvariantError(

@@ -1,7 +1,10 @@
-/** Replies that are text for people: HELP of a container as Redis lays it out, and whole reports (INFO, CLUSTER NODES). */
+/**
+ * Builds human-readable replies: the HELP output of container commands in Redis' layout, and reports such as
+ * INFO and CLUSTER NODES.
+ */
 import { array, type Reply, simple } from '../../resp/reply.js';
 
-/** A line on usage, the subcommands, HELP itself. */
+/** Builds a HELP reply from a usage line, the given lines, and an entry for HELP itself. */
 export function helpReply(container: string, lines: readonly string[]): Reply {
   const usage = `${container.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`;
   return array([usage, ...lines, 'HELP', '    Prints this help.'].map(simple));

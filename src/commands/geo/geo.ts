@@ -1,5 +1,6 @@
 /**
- * Places in a sorted set, by their geohash as score: GEOADD, GEOPOS, GEODIST, GEOHASH.
+ * Basic geospatial commands: GEOADD, GEOPOS, GEODIST and GEOHASH. A geospatial index is a sorted set in which
+ * each member's score is the geohash of its position.
  */
 import { array, bulk, NULL, NULL_ARRAY, type Reply } from '../../resp/reply.js';
 import { decodeSortableScore } from '../../slot/model/key-encoding.js';
@@ -18,7 +19,7 @@ import { type Distance, distanceM, type GeoPoint, legacyDistanceM } from './sphe
 
 const READ_SPEC = { group: 'geo', ...flagsAndCategories('geo', ['readonly']), keys: READ_KEY } as const;
 
-/** `longitude latitude` */
+/** Parses and validates a longitude and a latitude. */
 export function parsePoint(longitude: Buffer, latitude: Buffer): GeoPoint {
   const point = { longitude: scoreArgument(longitude), latitude: scoreArgument(latitude) };
   if (Math.abs(point.longitude) <= LONGITUDE_MAX && Math.abs(point.latitude) <= LATITUDE_MAX) return point;
@@ -35,7 +36,7 @@ const METERS_PER_UNIT: readonly (readonly [unit: string, meters: number])[] = [
   ['mi', 1609.34],
 ];
 
-/** The unit's length in meters. */
+/** Parses a distance unit and returns its length in meters. */
 export function parseUnit(arg: Buffer): number {
   const match = METERS_PER_UNIT.find(([unit]) => isKeyword(arg, unit));
   if (match === undefined) {
@@ -48,7 +49,7 @@ export function distanceFunction(ctx: ReadContext): Distance {
   return usesRedis74Behavior(ctx) ? distanceM : legacyDistanceM;
 }
 
-/** Four digits after the point say enough, whatever the unit. */
+/** Formats a distance with four decimal places, regardless of the unit. */
 export function distanceReply(distance: number): Reply {
   return bulk(distance.toFixed(4));
 }
@@ -57,7 +58,7 @@ export function pointReply({ longitude, latitude }: GeoPoint): Reply {
   return array([degreesReply(longitude), degreesReply(latitude)]);
 }
 
-/** With 17 digits after the point, as Redis prints it. */
+/** Formats a coordinate with up to 17 decimal places, as Redis does. */
 function degreesReply(value: number): Reply {
   return { kind: 'double', value, text: value.toFixed(17).replace(/\.?0+$/, '') };
 }
@@ -96,7 +97,7 @@ function parseGeoadd(args: Args): ZaddRequest {
   return { options, scored };
 }
 
-/** undefined for members that aren't there. */
+/** Returns the position of each member, or undefined for members that do not exist. */
 function lookupPoints(view: View, key: Buffer, members: readonly Buffer[]): (GeoPoint | undefined)[] {
   const found = openSortedSet(view, key)?.members.getAll(members);
   return members.map((_, at) => {

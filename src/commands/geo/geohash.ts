@@ -1,8 +1,10 @@
 /**
- * Places as scores: 26 bits of longitude and 26 of latitude, one of each in turn, longitude first.
+ * Geohash encoding: converts between a point and a sorted set score. A score interleaves 26 bits of longitude
+ * with 26 bits of latitude, starting with longitude.
  *
- * So places in one cell of a grid follow each other in the order of scores, whatever the grid's step. Longitudes go from -180 to 180;
- * latitudes end where a square map of the world does. What lies on the upper edge itself is a cell beyond the grid, as in Redis.
+ * At any grid resolution, the points in one cell therefore form a contiguous range of scores. Longitudes
+ * range from -180 to 180, and latitudes are limited to the square Web Mercator map. As in Redis, a point
+ * exactly on the upper edge falls into a cell just outside the grid.
  */
 import { type GeoPoint, metersToLatitudeDegrees, metersToLongitudeDegrees } from './sphere.js';
 
@@ -12,7 +14,7 @@ const HALF_BITS = BITS / 2;
 const HALF_CELLS = 1 << HALF_BITS;
 export const LATITUDE_MAX = 85.05112878;
 export const LONGITUDE_MAX = 180;
-/** Above all scores of the grid. */
+/** The exclusive upper limit of the scores inside the grid. */
 const SCORES_END = CELLS * CELLS;
 
 export function encodeGeohash(point: GeoPoint): number {
@@ -26,13 +28,13 @@ function cellIndex(degrees: number, maxDegrees: number, cells: number): number {
   return Math.floor(((degrees + maxDegrees) / (2 * maxDegrees)) * cells);
 }
 
-/** `across` stands for the higher bit of each pair. */
+/** Interleaves the bits of two cell indexes. `x` (longitude) supplies the higher bit of each pair. */
 function interleave(x: number, y: number): number {
   const high = 2 * spreadBits(Math.floor(x / HALF_CELLS)) + spreadBits(Math.floor(y / HALF_CELLS));
   return high * CELLS + 2 * spreadBits(x % HALF_CELLS) + spreadBits(y % HALF_CELLS);
 }
 
-/** A zero before each bit. */
+/** Inserts a zero bit before each bit. */
 function spreadBits(bits: number): number {
   let out = 0;
   for (let remaining = bits, weight = 1; remaining > 0; remaining >>= 1, weight *= 4)
@@ -40,7 +42,7 @@ function spreadBits(bits: number): number {
   return out;
 }
 
-/** The middle of the score's cell. */
+/** Returns the center of the cell that a score identifies. */
 export function decodeGeohash(score: number): GeoPoint {
   let x = 0;
   let y = 0;
@@ -54,7 +56,7 @@ export function decodeGeohash(score: number): GeoPoint {
   return { longitude: cellCenter(x, LONGITUDE_MAX), latitude: cellCenter(y, LATITUDE_MAX) };
 }
 
-/** Computed as Redis does, so that the digits are the same. */
+/** Returns the center of a cell in degrees. Uses the same operations as Redis, so that the digits match. */
 function cellCenter(cell: number, maxDegrees: number): number {
   const low = -maxDegrees + (cell / CELLS) * (2 * maxDegrees);
   const high = -maxDegrees + ((cell + 1) / CELLS) * (2 * maxDegrees);
@@ -64,7 +66,10 @@ function cellCenter(cell: number, maxDegrees: number): number {
 const ALPHABET = '0123456789bcdefghjkmnpqrstuvwxyz';
 const TEXT_LATITUDE_MAX = 90;
 
-/** The standard's text, whose latitudes go to the poles. Its eleventh letter would need more bits than there are. */
+/**
+ * Returns the standard geohash string, whose latitudes extend to the poles. The eleventh character is always
+ * 0, because a score has too few bits for it.
+ */
 export function geohashText({ longitude, latitude }: GeoPoint): string {
   let remaining = interleave(
     cellIndex(longitude, LONGITUDE_MAX, CELLS),
@@ -79,25 +84,26 @@ export function geohashText({ longitude, latitude }: GeoPoint): string {
   return text;
 }
 
-/** Scores `from` <= score < `to`. */
+/** A half-open range of scores: `from` <= score < `to`. */
 export interface ScoreRange {
   readonly from: number;
   readonly to: number;
 }
 
-/** What is searched: places within these distances of one, along meridians and across. */
+/** The area to search: all points within the given north-south and east-west distances of `center`. */
 export interface SearchArea {
   readonly center: GeoPoint;
   readonly northSouthM: number;
   readonly eastWestM: number;
 }
 
-/** Beyond what rounding may take away. */
+/** A safety margin that exceeds any rounding error. */
 const MARGIN_DEGREES = 1e-6;
 
 /**
- * Ranges that hold all scores within reach, and some others. They are apart from each other; the center's own comes first, so that who
- * wants any members gets near ones. The cells are at least half as large as what is searched, so it touches three in a row at most.
+ * Returns disjoint score ranges that together cover the area, and possibly more. The range that contains the
+ * center comes first, so that a search with ANY finds nearby members first. Cells are at least half as large
+ * as the area, so it spans at most three cells in each direction.
  */
 export function coveringRanges({ center, northSouthM, eastWestM }: SearchArea): ScoreRange[] {
   const latitudeSpan = metersToLatitudeDegrees(northSouthM) + MARGIN_DEGREES;
@@ -117,11 +123,11 @@ export function coveringRanges({ center, northSouthM, eastWestM }: SearchArea): 
   );
   for (let row = southmost; row <= northmost; row++) {
     for (let column = 0; column < columns; column++) {
-      // East of the last column the first one follows.
+      // Columns wrap around at the antimeridian.
       rangeStarts.push(interleave((westmost + column + cells) % cells, row) * size);
     }
   }
-  // The last range is what lies on the map's edges.
+  // The extra range added below covers the points on the map's upper edges.
   const ranges = rangeStarts.sort((a, b) => a - b).map((from) => ({ from, to: from + size }));
   ranges.push({ from: SCORES_END, to: Number.POSITIVE_INFINITY });
   const centerScore = encodeGeohash(center);

@@ -1,13 +1,17 @@
 /**
- * Polygons for GEOSEARCH BYPOLYGON, as in Valkey 9. Edges are straight lines on the map of longitudes and latitudes, and distances are measured
- * from the centroid of the vertices. Like sphere.ts, this file uses only operations that give the same bits on every replica.
+ * Polygons for GEOSEARCH BYPOLYGON, as in Valkey 9. Edges are straight lines on the map of longitudes and
+ * latitudes, and distances are measured from the centroid of the vertices. Like sphere.ts, this file uses
+ * only operations that give the same bits on every replica.
  */
 import { maxOf } from '../../util/lists.js';
 import { arcsine, cosine, type GeoPoint, latitudeDistanceM, sine } from './sphere.js';
 
 const RADIANS_PER_DEGREE = Math.PI / 180;
 
-/** The even-odd rule: a ray from an inner point crosses the edges an odd number of times. */
+/**
+ * Returns whether a point is inside the polygon, using the even-odd rule: a ray from an interior point
+ * crosses an odd number of edges.
+ */
 export function polygonContains(vertices: readonly GeoPoint[], { longitude, latitude }: GeoPoint): boolean {
   let crossings = 0;
   let previous = vertices.at(-1)!;
@@ -21,7 +25,7 @@ export function polygonContains(vertices: readonly GeoPoint[], { longitude, lati
   return crossings % 2 === 1;
 }
 
-/** The place in the direction of the sum of the vertices' unit vectors. */
+/** Returns the centroid: the point in the direction of the sum of the vertices' unit vectors. */
 export function polygonCentroid(vertices: readonly GeoPoint[]): GeoPoint {
   let [x, y, z] = [0, 0, 0];
   for (const vertex of vertices) {
@@ -34,7 +38,7 @@ export function polygonCentroid(vertices: readonly GeoPoint[]): GeoPoint {
   return { longitude: angleDegrees(y, x), latitude: angleDegrees(z, Math.sqrt(x * x + y * y)) };
 }
 
-/** How far the polygon reaches from `center` in each direction, in meters on a great circle. */
+/** Returns how far the polygon extends from `center` along each axis, in meters on a great circle. */
 export function polygonExtent(
   vertices: readonly GeoPoint[],
   center: GeoPoint,
@@ -44,7 +48,7 @@ export function polygonExtent(
   return { northSouthM: maxDistance('latitude'), eastWestM: maxDistance('longitude') };
 }
 
-/** atan2, in degrees. */
+/** Computes atan2 in degrees. */
 function angleDegrees(y: number, x: number): number {
   const length = Math.sqrt(x * x + y * y);
   if (length === 0) return 0;

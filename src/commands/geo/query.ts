@@ -1,7 +1,9 @@
 /**
- * What GEOSEARCH and its older names are asked: options, in any order, some of which exclude others.
+ * Parses the arguments of GEOSEARCH, GEOSEARCHSTORE and the older GEORADIUS commands. Options can appear in
+ * any order, and some are mutually exclusive.
  *
- * Redis looks at the key before it reads the options, and so does this: which mistake is told depends on it, and a center may be a member.
+ * Like Redis, these commands look up the key before they parse the options. That order determines which error
+ * is reported, and it is needed because the center can be a member of the set.
  */
 
 import { decodeSortableScore } from '../../slot/model/key-encoding.js';
@@ -15,7 +17,7 @@ import { decodeGeohash } from './geohash.js';
 import { polygonCentroid } from './polygon.js';
 import type { GeoPoint } from './sphere.js';
 
-/** In the unit given; `unitM` is its length. */
+/** The area to search. Lengths are in the client's unit, and `unitM` is the length of that unit in meters. */
 export type GeoShape =
   | { readonly kind: 'polygon'; readonly vertices: readonly GeoPoint[]; readonly unitM: 1 }
   | { readonly kind: 'circle'; readonly radius: number; readonly unitM: number }
@@ -23,27 +25,32 @@ export type GeoShape =
 
 export interface GeoQuery {
   center?: GeoPoint;
-  /** Where the center would be a member of a set that isn't there. */
+  /** True if FROMMEMBER was given. `center` is still undefined if the key does not exist. */
   isFromMember: boolean;
   shape?: GeoShape;
   withDistance: boolean;
   withHash: boolean;
   withCoordinates: boolean;
   order: 'none' | 'nearest' | 'farthest';
-  /** 0: all. */
+  /** The maximum number of results, or 0 for no limit. */
   count: number;
   any: boolean;
   store?: Buffer;
   storesDistance: boolean;
 }
 
-/** The older names have center and radius at fixed places, and may store where they don't only read. */
+/**
+ * The syntax variant of a search command. The GEORADIUS commands take the center and radius as positional
+ * arguments, and accept STORE unless they are the read-only variants.
+ */
 export interface SearchForm {
   readonly kind: 'radius' | 'member' | 'search' | 'searchstore';
   readonly mayStore: boolean;
 }
 
-/** `set`: what is searched; undefined where there is none. */
+/**
+ * Parses and validates a query. `set` is the sorted set to search, or undefined if the key does not exist.
+ */
 export function parseGeoQuery(args: Args, form: SearchForm, set: Sorted | undefined): GeoQuery {
   const query = parseArguments(args, form, set);
   checkQuery(args, form, query);
@@ -72,7 +79,7 @@ function parseArguments(args: Args, form: SearchForm, set: Sorted | undefined): 
   return query;
 }
 
-/** Answers where the options begin. */
+/** Parses the positional arguments into `query`. Returns the index of the first option. */
 function parsePositionalArguments(
   args: Args,
   { kind }: SearchForm,
@@ -125,7 +132,10 @@ function parsePolygonVertices(args: Args, at: number): readonly GeoPoint[] {
   return Array.from({ length: count }, (_, i) => parsePoint(args[at + 1 + 2 * i]!, args[at + 2 + 2 * i]!));
 }
 
-/** The feature level that the options of GEOSEARCH or GEOSEARCHSTORE need. They are not validated yet. */
+/**
+ * Returns the feature level that the options of GEOSEARCH or GEOSEARCHSTORE require. The options have not
+ * been validated yet.
+ */
 export function searchFeatureLevel(args: Args, kind: SearchForm['kind']): number {
   if (kind !== 'search' && kind !== 'searchstore') return 2;
   for (let at = kind === 'search' ? 2 : 3; at < args.length; at++) {
@@ -146,7 +156,9 @@ function parseFlag(keyword: Buffer, query: GeoQuery): boolean {
   return true;
 }
 
-/** COUNT and STORE. Answers how many arguments were taken. */
+/**
+ * Parses a COUNT, STORE or STOREDIST option. Returns the number of arguments consumed, or 0 if none matches.
+ */
 function parseCountOrStore(args: Args, at: number, { kind, mayStore }: SearchForm, query: GeoQuery): number {
   const keyword = args[at]!;
   const value = args[at + 1];
@@ -167,7 +179,10 @@ function parseCountOrStore(args: Args, at: number, { kind, mayStore }: SearchFor
   return 2;
 }
 
-/** FROM and BY, of GEOSEARCH. Answers how many arguments were taken. */
+/**
+ * Parses a FROM... or BY... option of GEOSEARCH. Returns the number of arguments consumed, or 0 if none
+ * matches.
+ */
 function parseCenterOrShape(
   args: Args,
   at: number,

@@ -1,34 +1,39 @@
 /**
- * Sine, cosine and arcsine, correctly rounded. Redis uses the C library's functions, which nearly always return the same bits.
+ * Sine, cosine and arcsine, correctly rounded. Redis uses the C library's functions, which nearly always
+ * return the same bits.
  *
- * The series are summed in double-double arithmetic (Dekker, 1971): a value is the unevaluated sum of two doubles, which gives about 106
- * bits. Only operations that IEEE 754 defines exactly are used, so every replica computes the same result.
+ * The series are summed in double-double arithmetic (Dekker, 1971): a value is the unevaluated sum of two
+ * doubles, which gives about 106 bits. Only operations that IEEE 754 defines exactly are used, so every
+ * replica computes the same result.
  */
 
 type DoubleDouble = readonly [high: number, low: number];
 
 /** Splits a double into two halves of 26 bits, whose products are exact. */
 const SPLITTER = 134_217_729;
-/** Smaller terms, relative to the first, no longer change the sum. */
+/** Terms smaller than this, relative to the first term, no longer change the sum. */
 const NEGLIGIBLE = 1e-33;
 
-/** For -pi to pi. */
+/** Returns the sine of an angle between -pi and pi. */
 export function roundedSine(angle: number): number {
   return taylor(angle, 1)[0];
 }
 
-/** For -pi / 2 to pi / 2. */
+/** Returns the cosine of an angle between -pi / 2 and pi / 2. */
 export function roundedCosine(angle: number): number {
   return taylor(angle, 0)[0];
 }
 
-/** For 0 to below 1. One step of Newton's method corrects an estimate that is wrong in its last digits. */
+/**
+ * Returns the arcsine of a value in [0, 1). One step of Newton's method corrects the last digits of
+ * `estimate`.
+ */
 export function roundedArcsine(value: number, estimate: number): number {
   const [high, low] = taylor(estimate, 1);
   return estimate + (value - high - low) / Math.sqrt((1 - value) * (1 + value));
 }
 
-/** The series of the cosine begins with the power 0, that of the sine with the power 1. */
+/** Sums the Taylor series of the cosine (`firstPower` 0) or the sine (`firstPower` 1). */
 function taylor(angle: number, firstPower: 0 | 1): DoubleDouble {
   const factor = exactProduct(angle, -angle);
   let term: DoubleDouble = [firstPower === 0 ? 1 : angle, 0];

@@ -1,8 +1,8 @@
 /**
- * Members near a place: GEOSEARCH, GEOSEARCHSTORE, and their older names GEORADIUS and GEORADIUSBYMEMBER.
+ * Geospatial searches: GEOSEARCH, GEOSEARCHSTORE, and the older GEORADIUS and GEORADIUSBYMEMBER.
  *
- * The search reads the few ranges of scores that may hold what is near, and measures each member that it finds there. Without an order it
- * answers as it finds them, near the center first.
+ * A search reads the few score ranges that cover the area and computes the distance of each member in them.
+ * If no order is requested, members are returned in the order found, starting with the center's cell.
  */
 
 import { array, bulk, EMPTY_ARRAY, integer, type Reply } from '../../resp/reply.js';
@@ -41,7 +41,9 @@ function search(
   return { query, matches: sortAndLimit(findMatches(set, query, distanceFunction(ctx)), query) };
 }
 
-/** With ANY the search ends as soon as there are enough. */
+/**
+ * Returns the members inside the shape. With ANY, the search stops as soon as it has found `count` members.
+ */
 function findMatches(set: Sorted, { center, shape, any, count }: GeoQuery, distanceM: Distance): GeoMatch[] {
   const matches: GeoMatch[] = [];
   for (const { from, to } of coveringRanges({ center: center!, ...shapeExtent(shape!, center!) })) {
@@ -60,7 +62,7 @@ function findMatches(set: Sorted, { center, shape, any, count }: GeoQuery, dista
   return matches;
 }
 
-/** How far from the center a member may be. */
+/** Returns the maximum north-south and east-west distance of a match from the center. */
 function shapeExtent(
   shape: GeoShape,
   center: GeoPoint,
@@ -71,7 +73,10 @@ function shapeExtent(
   return { northSouthM: (shape.height / 2) * unitM, eastWestM: (shape.width / 2) * unitM };
 }
 
-/** undefined outside of the shape. A box is measured along the meridian, and across where the member is. */
+/**
+ * Returns a point's distance from the center, or undefined if it is outside the shape. For a box, the height
+ * is measured along a meridian and the width at the point's latitude.
+ */
 function distanceWithin(
   shape: GeoShape,
   center: GeoPoint,
@@ -92,7 +97,7 @@ function distanceWithin(
     : distanceM(center, point);
 }
 
-/** The nearest ones, where only some are wanted and no order is. */
+/** Applies the order and COUNT. A COUNT without ANY or an explicit order selects the nearest members. */
 function sortAndLimit(matches: GeoMatch[], { order, count, any }: GeoQuery): GeoMatch[] {
   const isOrdered = order !== 'none' || (count > 0 && !any);
   const sign = order === 'farthest' ? -1 : 1;

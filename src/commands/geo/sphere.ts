@@ -1,19 +1,20 @@
 /**
- * Distances on earth, which is a ball here as in Redis.
+ * Great-circle distances (the haversine formula). As in Redis, the Earth is modeled as a sphere.
  *
- * Whether a point lies within a radius decides what GEOSEARCHSTORE writes, so all replicas must compute the very same distance. Math.sin and
- * its kin may differ in the last digit from one V8 to the next; what stands here uses sums, products, quotients and square roots, which
- * IEEE 754 defines to the last bit. The series are as exact as a double can show.
+ * Whether a point is within a radius determines what GEOSEARCHSTORE writes, so all replicas must compute
+ * exactly the same distance. `Math.sin` and related functions may differ in the last digit between V8
+ * versions. The functions here use only addition, multiplication, division and square roots, whose results
+ * IEEE 754 defines exactly. Their series are accurate to double precision.
  */
 import { roundedArcsine, roundedCosine, roundedSine } from './rounded-trigonometry.js';
 
 const EARTH_RADIUS_M = 6372797.560856;
 const RADIANS_PER_DEGREE = Math.PI / 180;
 const HALF_PI = Math.PI / 2;
-/** The longest distance: half a great circle. */
+/** The longest possible distance: half of a great circle. */
 export const DISTANCE_MAX_M = EARTH_RADIUS_M * Math.PI;
 
-/** Degrees. */
+/** A position in degrees. */
 export interface GeoPoint {
   readonly longitude: number;
   readonly latitude: number;
@@ -34,19 +35,28 @@ const ROUNDED: Trigonometry = {
   arcsine: (value) => (value >= 1 ? HALF_PI : roundedArcsine(value, arcsine(value))),
 };
 
-/** The distance by Redis' formula. It may differ from Redis' in the last digit or two. */
+/**
+ * Returns the distance in meters using Redis' formula. The last one or two digits may differ from Redis'
+ * result.
+ */
 export const distanceM: Distance = (a, b) =>
   haversineM(a, b, radians(b.longitude) - radians(a.longitude), SERIES);
 
-/** Slower than `distanceM`, but with correctly rounded functions as in Redis' C library. For distances that are stored with all digits. */
+/**
+ * Like `distanceM`, but slower, because it uses correctly rounded functions as Redis' C library does. Used
+ * for distances that are stored with full precision.
+ */
 export const exactDistanceM: Distance = (a, b) =>
   haversineM(a, b, radians(b.longitude) - radians(a.longitude), ROUNDED);
 
-/** The distance for log entries below `REDIS_74_LEVEL`, which subtract the longitudes before they convert them to radians. */
+/**
+ * Returns the distance as computed for log entries below `REDIS_74_LEVEL`, which subtract the longitudes
+ * before converting them to radians.
+ */
 export const legacyDistanceM: Distance = (a, b) =>
   haversineM(a, b, radians(b.longitude - a.longitude), SERIES);
 
-/** `across` is the difference of the longitudes in radians. */
+/** Applies the haversine formula. `longitudeDelta` is the difference between the longitudes in radians. */
 function haversineM(a: GeoPoint, b: GeoPoint, longitudeDelta: number, math: Trigonometry): number {
   const sinHalfLongitude = math.sine(longitudeDelta / 2);
   if (sinHalfLongitude === 0) return latitudeDistanceM(a.latitude, b.latitude);
@@ -62,12 +72,12 @@ export function latitudeDistanceM(a: number, b: number): number {
   return EARTH_RADIUS_M * Math.abs(radians(b) - radians(a));
 }
 
-/** Degrees of latitude that a way to the north crosses. */
+/** Converts a north-south distance to degrees of latitude. */
 export function metersToLatitudeDegrees(meters: number): number {
   return meters / EARTH_RADIUS_M / RADIANS_PER_DEGREE;
 }
 
-/** Degrees of longitude that may lie within the distance, where no latitude is above `latitude`. */
+/** Returns the largest difference in longitude that a distance can span at latitudes up to `latitude`. */
 export function metersToLongitudeDegrees(meters: number, latitude: number): number {
   if (meters >= DISTANCE_MAX_M) return 180;
   const half = sine(meters / EARTH_RADIUS_M / 2) / cosine(radians(latitude));
@@ -78,26 +88,29 @@ function radians(degrees: number): number {
   return degrees * RADIANS_PER_DEGREE;
 }
 
-/** For -pi to pi. */
+/** Returns the sine of an angle between -pi and pi. */
 export function sine(angle: number): number {
   if (angle < 0) return -sine(-angle);
   const folded = angle > HALF_PI ? Math.PI - angle : angle;
   return folded > HALF_PI / 2 ? cosineSeries(HALF_PI - folded) : sineSeries(folded);
 }
 
-/** For -pi / 2 to pi / 2. */
+/** Returns the cosine of an angle between -pi / 2 and pi / 2. */
 export function cosine(angle: number): number {
   const folded = Math.abs(angle);
   return folded > HALF_PI / 2 ? sineSeries(HALF_PI - folded) : cosineSeries(folded);
 }
 
-/** For 0 to 1. */
+/** Returns the arcsine of a value between 0 and 1. */
 export function arcsine(value: number): number {
   if (value >= 1) return HALF_PI;
   return value > 0.5 ? HALF_PI - 2 * arcsineSeries(Math.sqrt((1 - value) / 2)) : arcsineSeries(value);
 }
 
-/** Taylor's, for angles up to pi / 4: further terms are below half of the last digit. */
+/**
+ * Sums the Taylor series for angles up to pi / 4. The omitted terms are less than half a unit in the last
+ * place.
+ */
 function sineSeries(angle: number): number {
   return series(angle, angle, 3, 17);
 }
@@ -106,7 +119,10 @@ function cosineSeries(angle: number): number {
   return series(angle, 1, 2, 18);
 }
 
-/** Each term is the one before by -angle^2 / (n (n - 1)). The smallest are added first. */
+/**
+ * Sums a series in which each term is the previous one times -angle^2 / (n (n - 1)). The smallest terms are
+ * added first.
+ */
 function series(angle: number, first: number, from: number, to: number): number {
   const square = angle * angle;
   let sum = 1;
@@ -114,7 +130,7 @@ function series(angle: number, first: number, from: number, to: number): number 
   return first * sum;
 }
 
-/** Up to a half, where each term is below a quarter of the one before. */
+/** Sums the series for values up to 0.5, where each term is less than a quarter of the previous one. */
 function arcsineSeries(value: number): number {
   const square = value * value;
   let factor = value;

@@ -1,8 +1,9 @@
 /**
- * Fields of hashes that expire, as Redis 7.4 and 8 have them: HEXPIRE and HTTL with their relatives, HPERSIST, HGETEX, HSETEX, HGETDEL.
+ * Hash field expiry, as in Redis 7.4 and 8: HEXPIRE, HTTL and their variants, HPERSIST, HGETEX, HSETEX and
+ * HGETDEL.
  *
- * A field whose time has come is not there, for any command. A moment that is past already deletes the field at once. A field that is
- * named twice is handled twice, as if by two commands.
+ * An expired field is invisible to all commands. Setting an expiry in the past deletes the field immediately.
+ * A field that is given twice is processed twice, as if by two commands.
  */
 
 import { FIELD_EXPIRY_MS_MAX } from '../../rdb/value.js';
@@ -37,19 +38,22 @@ const CONDITION_NOT_MET = integer(0);
 const DONE = integer(1);
 const DELETED = integer(2);
 
-/** Each name once. */
+/** Removes duplicate names. */
 function deduplicate(names: readonly Buffer[]): Buffer[] {
   return [...new Set(names.map(toLatin1))].map(fromLatin1);
 }
 
-/** Fields that are there get another expiry, or go where it is past. */
+/** Sets the expiry of existing fields, or deletes them if the time has already passed. */
 function expireFields(hash: EditableFields, names: readonly Buffer[], atMs: number, nowMs: number): void {
   if (names.length === 0) return;
   if (atMs <= nowMs) hash.deleteAll(deduplicate(names));
   else hash.expire(deduplicate(names).map((name) => ({ name, atMs })));
 }
 
-/** Redis rejects later times, and so could not load an export that contains one. */
+/**
+ * Rejects an expiry after `FIELD_EXPIRY_MS_MAX`. Redis rejects such times, and could not load an export that
+ * contained one.
+ */
 function checkExpiryLimit(atMs: number | undefined, ctx: WriteContext, command: string): void {
   if (atMs !== undefined && atMs > FIELD_EXPIRY_MS_MAX && usesRedis74Behavior(ctx))
     throw invalidExpireTime(command);
@@ -127,7 +131,7 @@ function ttlCommand(name: string, summary: string, format: ExpiryFormat): ReadCo
 }
 
 const remainingMs: ExpiryFormat = (atMs, { nowMs }) => atMs - nowMs;
-/** Rounded up, unlike those of keys. */
+/** Rounds up to whole seconds. Key expiries, in contrast, are rounded to the nearest second. */
 const toSeconds = (ms: number): number => Math.ceil(ms / 1000);
 
 const hpersist = {
@@ -206,7 +210,8 @@ const hsetex = {
   write(txn, args, ctx) {
     const { nowMs } = ctx;
     const options = parseHsetexOptions(args);
-    // An invalid time is an error even if the condition fails. Entries of lower levels check the condition first.
+    // An invalid time is an error even if the condition fails. Log entries with a lower feature level check
+    // the condition first.
     if (usesRedis74Behavior(ctx)) checkExpiryLimit(requestedExpiry(options, nowMs, 'hsetex'), ctx, 'hsetex');
     const pairs: Pair[] = [];
     for (let at = 0; at < options.fields.length; at += 2) {

@@ -1,7 +1,8 @@
 /**
- * The arguments of commands that name fields of a hash behind the word FIELDS and a count.
+ * Parses the arguments of hash commands that take a `FIELDS numfields field ...` clause.
  *
- * Three generations of them check differently; the texts are those of Redis 8.
+ * Redis added these commands in three batches that validate the clause differently. The error messages are
+ * those of Redis 8.
  */
 import { INT64_MAX, integerArgument, isKeyword } from '../core/arguments.js';
 import { type Args, CommandError } from '../core/command-spec.js';
@@ -10,7 +11,7 @@ import { parseExpireAt, type TimeUnit } from '../keys/expire-time.js';
 import { CONDITIONS, type Condition } from '../keys/expiry.js';
 import { type ExpiryOption, parseExpiryUnit } from '../strings/string.js';
 
-/** KEY FIELDS COUNT FIELD ..., and nothing else. */
+/** Parses `key FIELDS numfields field ...` with no other options, and returns the fields. */
 export function parseFieldsClause(args: Args): readonly Buffer[] {
   if (!isKeyword(args[2]!, 'fields')) {
     throw new CommandError('ERR Mandatory argument FIELDS is missing or not at the right position');
@@ -23,7 +24,10 @@ export function parseFieldsClause(args: Args): readonly Buffer[] {
   return fields;
 }
 
-/** Behind the word FIELDS, which is at `at`; `width` 2: each with its value. */
+/**
+ * Parses the clause whose FIELDS keyword is at index `at`. If `argsPerField` is 2, each field is followed by
+ * a value.
+ */
 function parseCountedFields(args: Args, at: number, argsPerField: 1 | 2, message: string): readonly Buffer[] {
   const count = parseFieldCount(args[at + 1]!, message);
   const fields = args.slice(at + 2, at + 2 + count * argsPerField);
@@ -37,7 +41,7 @@ function parseFieldCount(bytes: Buffer, message: string): number {
   return Number(count);
 }
 
-/** A moment that may be past, but not before the beginning. */
+/** Parses an expiry time, which may be in the past but must not be negative. */
 export function parseFieldExpireAt(time: Buffer, unit: TimeUnit, nowMs: number, command: string): number {
   if (integerArgument(time) < 0) throw new CommandError('ERR invalid expire time, must be >= 0');
   return parseExpireAt(time, unit, nowMs, command);
@@ -48,7 +52,10 @@ export interface ExpireOptions {
   readonly condition: Condition | undefined;
 }
 
-/** KEY TIME [NX | XX | GT | LT] FIELDS COUNT FIELD ..., in any order from TIME on. */
+/**
+ * Parses `key time [NX | XX | GT | LT] FIELDS numfields field ...`. The options after `time` can be in any
+ * order.
+ */
 export function parseExpireOptions(args: Args): ExpireOptions {
   let fields: readonly Buffer[] | undefined;
   const conditions = new Set<Condition>();
@@ -76,20 +83,26 @@ const DUPLICATE_FIELDS = 'ERR FIELDS keyword specified multiple times';
 const MISSING_FIELDS = 'ERR missing FIELDS argument';
 
 export interface AccessOptions {
-  /** The fields; for HSETEX with their values. */
+  /** The field names. For HSETEX, each name is followed by its value. */
   readonly fields: readonly Buffer[];
   readonly expiry: ExpiryOption | undefined;
-  /** PERSIST of HGETEX, which removes expiries; KEEPTTL of HSETEX, which keeps them. */
+  /** True if PERSIST (HGETEX, removes expiries) or KEEPTTL (HSETEX, keeps them) was given. */
   readonly hasTtlFlag: boolean;
   readonly condition: 'fnx' | 'fxx' | undefined;
 }
 
-/** KEY [EX | PX | EXAT | PXAT TIME | PERSIST] FIELDS COUNT FIELD ..., in any order. */
+/**
+ * Parses `key [EX | PX | EXAT | PXAT time | PERSIST] FIELDS numfields field ...`. The options can be in any
+ * order.
+ */
 export function parseHgetexOptions(args: Args): AccessOptions {
   return parseAccessOptions(args, 'persist', 1);
 }
 
-/** KEY [FNX | FXX] [EX | PX | EXAT | PXAT TIME | KEEPTTL] FIELDS COUNT FIELD VALUE ..., in any order. */
+/**
+ * Parses `key [FNX | FXX] [EX | PX | EXAT | PXAT time | KEEPTTL] FIELDS numfields field value ...`. The
+ * options can be in any order.
+ */
 export function parseHsetexOptions(args: Args): AccessOptions {
   return parseAccessOptions(args, 'keepttl', 2);
 }

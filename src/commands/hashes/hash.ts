@@ -1,7 +1,8 @@
 /**
- * Hashes: HSET with its relatives.
+ * Hash commands: HSET, HGET and related commands.
  *
- * A hash's fields lie in the order of their names' hashes, so HGETALL answers in that order and not in that of insertion.
+ * Fields are stored in the order of the hashes of their names, so HGETALL returns them in that order instead
+ * of insertion order.
  */
 import { buildEntries, buildList } from '../../resp/packer.js';
 import { array, bulk, integer, NULL, OK, type Reply } from '../../resp/reply.js';
@@ -41,6 +42,10 @@ const FAST_WRITE = {
   keys: UPDATE_KEY,
 } as const;
 
+/**
+ * Returns the hash at `key`, or undefined if the key does not exist. Throws WRONGTYPE if it holds another
+ * type.
+ */
 export function openHash(view: View, key: Buffer): Fields | undefined {
   return existsAs(view, key, 'hash') ? view.fields(key) : undefined;
 }
@@ -81,7 +86,7 @@ function checkPairs(args: Args, name: string): void {
   if (args.length % 2 === 1) throw new CommandError(wrongArity(name));
 }
 
-/** How many fields are new. */
+/** Sets the field-value pairs in `args`. Returns the number of new fields. */
 function putPairs(txn: Txn, args: Args): number {
   const pairs: Pair[] = [];
   for (let at = 2; at < args.length; at += 2) pairs.push({ key: args[at]!, value: args[at + 1]! });
@@ -229,7 +234,7 @@ function* mapFields<Item>(view: View, args: Args, map: (pair: Pair) => Item): Ge
   for (const pair of openHash(view, args[1]!)?.all() ?? []) yield map(pair);
 }
 
-/** A counter lives as long as it was meant to, however often it is counted up. */
+/** Sets a field and preserves its expiry, so that incrementing a counter does not change when it expires. */
 function putKeepingExpiry(hash: EditableFields, name: Buffer, value: Buffer): void {
   const [atMs] = hash.expiries([name]);
   hash.put(name, value);
@@ -318,7 +323,10 @@ const hscan = {
   },
 } as const satisfies ReadCommand;
 
-/** Removes the option NOVALUES. All other options of HSCAN take a value, which may be that word. */
+/**
+ * Removes the NOVALUES option. Every other HSCAN option takes a value, which is skipped because it could
+ * itself be `novalues`.
+ */
 function stripNoValuesOption(args: Args): Args {
   const scanArgs = args.slice(0, 3);
   for (let at = 3; at < args.length; at++) {

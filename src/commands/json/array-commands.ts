@@ -1,7 +1,8 @@
 /**
- * Arrays in documents.
+ * JSON array commands: JSON.ARRAPPEND, JSON.ARRINSERT, JSON.ARRINDEX, JSON.ARRLEN, JSON.ARRPOP and
+ * JSON.ARRTRIM.
  *
- * Negative indexes count from the end.
+ * Negative indexes count from the end of the array.
  */
 
 import { bulk, integer, NULL, type Reply } from '../../resp/reply.js';
@@ -116,7 +117,10 @@ const arrindex = {
   },
 } as const satisfies ReadCommand;
 
-/** Between `start` and `stop`, which isn't looked at; 0 is the end. */
+/**
+ * Returns the first index of `target` from `start` (inclusive) to `stop` (exclusive), or -1. A `stop` of 0
+ * means the end of the array.
+ */
 function findIndex(items: JsonArray, target: Json, start: number, stop: number): number {
   const { length } = items;
   const clamp = (index: number): number => Math.min(length, Math.max(0, index < 0 ? index + length : index));
@@ -148,9 +152,9 @@ const arrlen = {
 } as const satisfies ReadCommand;
 
 interface PopOptions {
-  /** undefined: not asked for. */
+  /** Undefined if the FORMAT option was not given. */
   readonly format: Format | undefined;
-  /** Among the arguments. */
+  /** The index of the path among the arguments. */
   readonly pathAt: number;
 }
 
@@ -179,7 +183,7 @@ const arrpop = {
       throw new CommandError('ERR FORMAT argument needs a path that begins with $');
     const index = args[pathAt + 1];
     const document = editExistingDocument(txn, args[1]!);
-    // In either protocol: a client that got an error would have lost the element.
+    // FORMAT is accepted in RESP2 too, because a client that got an error would lose the popped element.
     return updateMatches(document, path, NOT_AN_ARRAY, ({ value }) => {
       if (!isArray(value)) return undefined;
       if (value.length === 0) return NULL;
@@ -193,7 +197,7 @@ const arrpop = {
   },
 } as const satisfies WriteCommand;
 
-/** Beyond the ends it is the first or the last element. */
+/** Resolves an index, clamping it to the first or last element if it is out of range. */
 function clampPopIndex({ length }: JsonArray, index: number): number {
   return Math.min(length - 1, Math.max(0, index < 0 ? index + length : index));
 }

@@ -1,7 +1,9 @@
 /**
- * Documents in CBOR (RFC 8949), as the newest versions of Redis serialize them: read only.
+ * Decodes JSON documents from CBOR (RFC 8949), which the newest Redis versions use to serialize them. Talus
+ * never writes this format.
  *
- * Arrays of numbers that are alike may come as typed arrays (RFC 8746): a tag, and their bytes. They become arrays like others.
+ * An array of numbers of one type may be encoded as a typed array (RFC 8746), which is a tag followed by raw
+ * bytes. It is decoded as an ordinary array.
  */
 import { MalformedValue } from '../../rdb/input.js';
 import { FLOAT_TYPES, shortestDouble } from './floats.js';
@@ -14,7 +16,7 @@ const BREAK = 0xff;
 
 type ReadNumber = (bytes: Buffer, at: number) => bigint | number;
 
-/** Typed arrays by tag: how many bytes a number has, and how it is read. Only little-endian ones are written. */
+/** The element width and reader for each typed array tag. Redis writes only the little-endian variants. */
 const TYPED_ARRAYS: ReadonlyMap<number, readonly [width: number, read: ReadNumber]> = new Map([
   [64, [1, (bytes, at) => BigInt(bytes.readUInt8(at))]],
   [69, [2, (bytes, at) => BigInt(bytes.readUInt16LE(at))]],
@@ -27,7 +29,7 @@ const TYPED_ARRAYS: ReadonlyMap<number, readonly [width: number, read: ReadNumbe
   [84, [2, (bytes, at) => shortestDouble(decodeFloat16(bytes.readUInt16LE(at)), FLOAT_TYPES.fp16)]],
   [85, [4, (bytes, at) => shortestDouble(bytes.readFloatLE(at), FLOAT_TYPES.fp32)]],
   [86, [8, (bytes, at) => bytes.readDoubleLE(at)]],
-  // The upper half of a float, under a tag that no standard has.
+  // bfloat16 (the upper half of a 32-bit float), which uses a nonstandard tag.
   [0x10000, [2, (bytes, at) => shortestDouble(decodeBfloat16(bytes.readUInt16LE(at)), FLOAT_TYPES.bf16)]],
 ]);
 
@@ -150,7 +152,7 @@ function requireFinite(value: number): number {
   return value;
 }
 
-/** 1 bit sign, 5 bits exponent, 10 bits fraction. */
+/** Decodes an IEEE 754 half-precision float: 1 sign bit, 5 exponent bits and 10 fraction bits. */
 function decodeFloat16(bits: number): number {
   const exponent = (bits >> 10) & 31;
   const fraction = (bits & 1023) / 1024;

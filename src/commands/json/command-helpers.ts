@@ -1,8 +1,8 @@
 /**
- * What the commands on documents share: finding the document, finding the values of a path, and the shape of the answer.
+ * Helpers shared by the JSON commands: opening the document, evaluating the path, and building the reply.
  *
- * A JSONPath is answered with an array, one element for each value that it finds; a path of the older form with the one value
- * itself, and an error where there is none.
+ * The reply to a JSONPath is an array with one element per match. The reply to a legacy path (one without
+ * `$`) is a single value, or an error if nothing matches.
  */
 import { array, NULL, type Reply } from '../../resp/reply.js';
 import type { Txn, View } from '../../slot/model/txn.js';
@@ -26,7 +26,7 @@ export function pathArgument(args: Args, at: number): Path {
   return parsePath(bytes === undefined ? ROOT_PATH : decodeUtf8(bytes));
 }
 
-/** What the rows of reads have in common that take a key, and a path or none. */
+/** The spec fields shared by read commands that take a key and an optional path. */
 export const PATH_READ_SPEC = {
   since: '1.0.0',
   level: 6,
@@ -37,7 +37,7 @@ export const PATH_READ_SPEC = {
   validate: (args: Args) => void pathArgument(args, 2),
 } as const;
 
-/** undefined where nothing is. */
+/** Opens the document at `key` for reading. Returns undefined if the key does not exist. */
 export function findDocument(view: View, key: Buffer): JsonDocument | undefined {
   return documentExists(view, key) ? openDocument(view, key) : undefined;
 }
@@ -58,13 +58,16 @@ export function missingPathError({ text }: Pick<Path, 'text'>, mismatchText = ''
   return new CommandError(`ERR Path '${path}' does not exist${mismatchText && ` or ${mismatchText}`}`);
 }
 
-/** Answers each value that the path finds. `wanted`: the type that `show` knows to answer; it gives undefined for others. */
+/**
+ * Builds the reply for the values that `path` matches. `toReply` returns undefined for a value that is not of
+ * `expectedType`.
+ */
 export function replyForMatches(
   document: JsonDocument,
   path: Path,
   expectedType: TypeName,
   toReply: (node: Node) => Reply | undefined,
-  /** Said in place of which type was found. */
+  /** If given, a type mismatch is reported with this text instead of the type that was found. */
   mismatchText?: string,
 ): Reply {
   const nodes = evaluatePath(document, path);
@@ -81,8 +84,9 @@ export function replyForMatches(
 }
 
 /**
- * Changes each value that the path finds, and answers like `replyForMatches`. What lies deeper is changed first, so that no place moves before
- * its turn. Of a path of the older form the last value that could be changed is answered.
+ * Applies `change` to each value that `path` matches, and builds the reply like `replyForMatches`. Matches
+ * are changed in reverse order, so that a change never moves a match that is still to be processed. For a
+ * legacy path, the reply is that of the last match that could be changed.
  */
 export function updateMatches(
   document: JsonDocument,

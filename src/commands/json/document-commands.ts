@@ -1,5 +1,6 @@
 /**
- * Documents as a whole and their parts: written, merged, taken away.
+ * Commands that set, merge and delete JSON documents or their parts: JSON.SET, JSON.MSET, JSON.MERGE,
+ * JSON.DEL, JSON.FORGET and JSON.CLEAR.
  */
 import { integer, NULL, OK, type Reply } from '../../resp/reply.js';
 import type { Txn } from '../../slot/model/txn.js';
@@ -19,16 +20,16 @@ import { isStaticPath, type Path } from './path-parser.js';
 import { isArray, isContainer, isObject, type Json, PlainArray, PlainObject } from './values.js';
 
 const NOT_AT_ROOT = 'ERR new objects must be created at the root';
-/** A longer text is read once only, where it is applied. */
+/** Longer JSON text is not validated before dispatch. It is parsed only once, when the command is applied. */
 const PREVALIDATE_BYTES_MAX = 16_384;
-/** Bytes of text that take as long as an argument. */
+/** Parsing this many bytes of JSON text costs about as much as processing one argument. */
 const BYTES_PER_ARGUMENT = 64;
 
 export function checkJson(text: Buffer): void {
   if (text.length <= PREVALIDATE_BYTES_MAX) parseJsonArgument(text);
 }
 
-/** As how many arguments such a command counts. */
+/** Returns the cost of a command that carries JSON text, measured in arguments. */
 export function jsonTextWeight(args: Args): number {
   return args.reduce((sum, argument) => sum + Math.ceil(argument.length / BYTES_PER_ARGUMENT), 0);
 }
@@ -97,7 +98,7 @@ function create(txn: Txn, key: Buffer, path: Path, value: Json, isForbidden: boo
   return !isForbidden;
 }
 
-/** A path that found nothing, and could never make anything. */
+/** Throws if the path matches nothing and is also of a form that can never create a value. */
 function checkPathCanCreate(document: JsonDocument, path: Path): void {
   if (evaluatePath(document, path).length > 0) return;
   if (!isStaticPath(path)) throw new CommandError('ERR wrong static path');
@@ -236,7 +237,7 @@ const clear = {
   },
 } as const satisfies WriteCommand;
 
-/** undefined: there is nothing to clear. */
+/** Returns the value that JSON.CLEAR replaces `value` with, or undefined if there is nothing to clear. */
 function clearedValue(value: Json): Json | undefined {
   if (isArray(value)) return value.length === 0 ? undefined : new PlainArray([]);
   if (isObject(value)) return value.size === 0 ? undefined : new PlainObject(new Map());

@@ -1,11 +1,13 @@
 /**
- * One document while a command reads or changes it, over its key's head and rows (storage-format.ts).
+ * A JSON document opened for one command, on top of its key's header and rows
+ * (`commands/json/storage-format.ts`).
  *
- * A value whose text fits a *cell* stands there whole, as text; a larger array or object has a row for each element, and each of these holds
- * a cell again. So a small document is one text, and a path into a large one reads and writes few rows. What a command changes in a cell
- * is written once, by `save`. A value that has outgrown its cell gets rows then; one that has rows keeps them until it goes.
+ * A value whose JSON text fits in a *cell* is stored inline as text. A larger array or object gets one row
+ * per element, and each row again holds a cell. A small document is therefore a single text, and a path into
+ * a large document reads and writes only a few rows. Changed cells are written once, by `save`. A value that
+ * has outgrown its cell is split into rows at that point, and keeps its rows until it is removed.
  *
- * Left out: which values a path means (path.ts), and what commands do to them.
+ * Path evaluation is in `commands/json/path.ts`.
  */
 
 import type { Change, EditableStream, Ordered, Pair, Stream, Txn, View } from '../../slot/model/txn.js';
@@ -40,21 +42,30 @@ import {
 import { scalarText, stringText } from './stringify.js';
 import { type ChangeListener, isContainer, type Json, type JsonArray, type JsonObject } from './values.js';
 
-/** Characters of text that a cell holds. Part of the rules: all replicas must part values alike. */
+/**
+ * The maximum number of characters in a cell. All replicas must split values identically, so this must not
+ * differ between versions that run together.
+ */
 const CELL_MAX = 1024;
 export const DOCUMENT_BYTES_MAX = 512 * 1024 * 1024;
 const TOO_LARGE = 'ERR a document may take 512 MB at most';
 const EMPTY_HEADER: DocumentHeader = { nextId: 1, bytes: 0, encoded: Buffer.alloc(0) };
 
-/** A value that stands as text, or as a reference, in one place. */
+/**
+ * One stored value, held either as inline text or as a reference to rows. A cell is the unit of change
+ * tracking.
+ */
 class Cell implements ChangeListener {
   value: Json;
 
   constructor(
     private readonly dirty: Set<Cell>,
-    /** Key of the value's row; undefined: it is the document itself, in the head. */
+    /**
+     * The key of the row that holds the value, or undefined for the document root, which is stored in the
+     * header.
+     */
     public key: Buffer | undefined,
-    /** The member's name, where the value is in an object. */
+    /** The member name, if the value is in an object. */
     readonly name: string | undefined,
     encoded: Buffer | undefined,
     store: ContainerStore,
@@ -75,7 +86,10 @@ class Cell implements ChangeListener {
 }
 
 export class JsonDocument implements ContainerStore {
-  /** Cells of a document that is changed, by their rows' keys: all that find a value must find the same one. */
+  /**
+   * The open cells of an editable document, by row key. Every lookup of a value must return the same cell, so
+   * that it sees earlier changes.
+   */
   private readonly cells = new Map<string, Cell>();
   private readonly dirty = new Set<Cell>();
   private readonly ranges = new Map<number, RankRange>();
@@ -95,12 +109,12 @@ export class JsonDocument implements ContainerStore {
     return this.rootCell.value;
   }
 
-  /** About the bytes that the document takes. */
+  /** The approximate size of the document in bytes. */
   get bytes(): number {
     return this.head.bytes + this.head.encoded.length;
   }
 
-  /** Another document takes its place. */
+  /** Replaces the entire document. */
   replace(value: Json): void {
     this.cells.clear();
     this.dirty.clear();
@@ -114,7 +128,7 @@ export class JsonDocument implements ContainerStore {
     this.rootCell = new Cell(this.dirty, undefined, undefined, encoded, this);
   }
 
-  /** Writes what has been changed. A value that was set to what it was counts as changed, too. */
+  /** Writes all changed cells. Setting a value to what it already was also counts as a change. */
   save(): void {
     if (this.dirty.size > 0) this.editable!.touch();
     const changes: Change[] = [];
@@ -135,7 +149,9 @@ export class JsonDocument implements ContainerStore {
     if (!head.equals(this.source.head!)) this.editable!.write([], head);
   }
 
-  /** Loads what is missing of these in memory, together, where all of them will be read. */
+  /**
+   * Loads the rows of the given values in batches. Call it when the values will be read in their entirety.
+   */
   load(values: readonly Json[]): void {
     if (this.source.isLoaded) return;
     const { rows } = this;
@@ -143,7 +159,7 @@ export class JsonDocument implements ContainerStore {
     else loadContainers(rows, values.filter(isLarge), referenceInRow);
   }
 
-  // --- for large arrays and objects ------------------------------------------------------------------------
+  // --- ContainerStore: used by large arrays and objects ---
 
   get rows(): Ordered {
     this.cachedRows ??= this.source.rows;
@@ -218,7 +234,7 @@ export class JsonDocument implements ContainerStore {
     });
   }
 
-  // --- inside ----------------------------------------------------------------------------------------------
+  // --- Internals ---
 
   private getCell({ key, value }: Pair, isMember: boolean): Cell {
     const cached = this.cells.get(toLatin1(key));
@@ -252,7 +268,7 @@ export class JsonDocument implements ContainerStore {
     this.removeElements([...elementsInRange(this.rows, this.elementRange(id))], kind === 'object');
   }
 
-  /** What is known of ranks and rows holds until the next change. */
+  /** Drops the cached rows and rank ranges, which are valid only until the next write. */
   private invalidateCaches(): void {
     this.cachedRows = undefined;
     this.ranges.clear();
@@ -263,7 +279,7 @@ export class JsonDocument implements ContainerStore {
     return encodeDocumentHeader(this.head);
   }
 
-  /** The value as it stands in a slot; rows that it needs are added to `rows`. */
+  /** Converts a value to its stored form, and appends any rows that it needs to `rows`. */
   private toStored(value: Json, rows: Change[]): StoredValue {
     if (!isContainer(value)) return scalarText(value);
     if (isLarge(value)) return value;
@@ -308,7 +324,7 @@ export class JsonDocument implements ContainerStore {
   }
 }
 
-/** Text, or a value with rows. */
+/** Inline JSON text, or a reference to a container with its own rows. */
 type StoredValue = string | ContainerRef;
 
 function encodeStored(stored: StoredValue): Buffer {
@@ -329,18 +345,21 @@ function referenceInRow({ value }: Pair, isMember: boolean): ContainerRef | unde
   return decodeReference(isMember ? decodeMember(value).slot : value);
 }
 
-/** The key holds a document. */
+/** Opens a document for reading. `key` must hold a document. */
 export function openDocument(view: View, key: Buffer): JsonDocument {
   return new JsonDocument(view.stream(key, 'ReJSON-RL'));
 }
 
-/** The key holds a document. */
+/** Opens a document for editing. `key` must not hold a value of another type. */
 export function editDocument(txn: Txn, key: Buffer): JsonDocument {
   const rows = txn.editStream(key, 'ReJSON-RL');
   return new JsonDocument(rows, rows);
 }
 
-/** Makes the key, or puts another document in its place; an expiry stays. The key holds nothing else. */
+/**
+ * Creates or replaces the document at `key`, preserving any expiry. `key` must not hold a value of another
+ * type.
+ */
 export function putDocument(txn: Txn, key: Buffer, value: Json): void {
   editDocument(txn, key).replace(value);
 }

@@ -1,16 +1,14 @@
-/**
- * Puts values into a document and takes them out, at the places that a path means.
- */
+/** Edits a JSON document: sets and removes values at the locations that a path matches. */
 import type { JsonDocument } from './document.js';
 import { DEPTH_MAX } from './parse.js';
 import { evaluatePath, type Node } from './path.js';
 import type { Path, Selector } from './path-parser.js';
 import { type Container, deepCopy, isArray, isObject, type Json, nestingDepth } from './values.js';
 
-/** `nx`: only what is new; `xx`: only what is there. */
+/** `nx` sets only values that don't exist yet, and `xx` only values that already exist. */
 export type SetCondition = 'nx' | 'xx' | undefined;
 
-/** Where a value may be put: the last step of the path need not exist. */
+/** A location at which a value can be set. Unlike a `Node`, it does not have to hold a value yet. */
 export interface JsonLocation {
   readonly parent: Node | undefined;
   readonly at: string | number;
@@ -29,7 +27,10 @@ export function replaceNode(document: JsonDocument, { parent, at }: JsonLocation
   else if (isObject(container)) container.set(at as string, value);
 }
 
-/** The name of a member that the path would make, where its holder is there; undefined: it can make none. */
+/**
+ * Returns the name of the object member that the path could create, or undefined if its last step is not a
+ * single plain name.
+ */
 export function creatableMemberName({ steps }: Path): string | undefined {
   const last = steps.at(-1);
   const [selector, ...otherSelectors] = last === undefined ? [] : last.selectors;
@@ -37,12 +38,12 @@ export function creatableMemberName({ steps }: Path): string | undefined {
   return isName ? (selector as Extract<Selector, { kind: 'name' }>).name : undefined;
 }
 
-/** Objects that could get the member that the path names. */
+/** Returns the objects in which the path's last step could create a member. */
 export function parentObjects(document: JsonDocument, { steps }: Path): readonly Node[] {
   return evaluatePath(document, { steps: steps.slice(0, -1) }).filter(({ value }) => isObject(value));
 }
 
-/** Without those that lie in others of them: each once, in the order of the document. */
+/** Removes duplicates and nodes that are nested inside other nodes of the list, preserving their order. */
 export function outermostNodes(nodes: readonly Node[]): readonly Node[] {
   const keysByContainer = new Map<Container, Set<string | number>>();
   const isSelected = ({ parent, at }: Node): boolean =>
@@ -61,7 +62,7 @@ export function outermostNodes(nodes: readonly Node[]): readonly Node[] {
   });
 }
 
-/** Answers how many were taken out; the document itself can't be. */
+/** Removes the nodes and returns how many were removed. The nodes must not include the document root. */
 export function removeNodes(nodes: readonly Node[]): number {
   const targets = outermostNodes(nodes);
   const keysByContainer = new Map<Container, (string | number)[]>();
@@ -78,7 +79,10 @@ export function removeNodes(nodes: readonly Node[]): number {
   return targets.length;
 }
 
-/** Puts a value at all places that the path means; false: there was none, `only` forbids it, or it would be too deep. */
+/**
+ * Sets `value` at every location that `path` matches. Returns false if there is no such location, `condition`
+ * forbids the write, or the document would be nested too deeply.
+ */
 export function setAtPath(document: JsonDocument, path: Path, value: Json, condition: SetCondition): boolean {
   const existing = outermostNodes(evaluatePath(document, path));
   const depth = nestingDepth(value);

@@ -1,14 +1,14 @@
 /**
- * Computes the expressions in filters and projections.
+ * Evaluates the expressions in JSONPath filters and projections.
  *
- * Integers stay integers as long as they fit 64 bits; a quotient is always a double. Arithmetic with what is no number, or a division by zero,
- * gives nothing.
+ * Integer arithmetic stays exact as long as the result fits in 64 bits, and division always produces a
+ * double. Arithmetic on a non-number and division by zero produce no result.
  */
 import { callFunction, type EvalResult, type Load, MultiValue } from './functions.js';
 import type { ArithmeticOperator, Expression, PathQuery } from './path-parser.js';
 import { isInt64, isNumeric, type Json } from './values.js';
 
-/** The document, as seen from the element that a filter looks at. */
+/** Gives an expression access to the document, relative to the element that the filter is testing. */
 export interface EvalScope {
   readonly find: (query: PathQuery) => readonly Json[];
   readonly load: Load;

@@ -1,8 +1,9 @@
 /**
- * Conditions in paths: which elements `[?(...)]` takes.
+ * Evaluates JSONPath filter conditions, which decide which elements `[?(...)]` selects.
  *
- * Where a side of a comparison has several values, one that fits is enough; where it has none, nothing equals it. Integers and fractions are
- * compared as numbers. Values of different types, arrays and objects have no order.
+ * If a side of a comparison has several values, the comparison holds if any of them satisfies it. If a side
+ * has no value, it equals nothing. Integers and floats are compared numerically. Arrays, objects and values
+ * of different types have no order.
  */
 import { type EvalScope, evaluate } from './expression.js';
 import {
@@ -35,7 +36,10 @@ export function evaluateCondition(condition: Condition, scope: EvalScope): boole
   }
 }
 
-/** A `false` in the document is a value that exists; one that is written in the path, or that a pattern gives, fails the test. */
+/**
+ * Evaluates a bare expression as a test. A `false` in the document passes, because the value exists. A
+ * literal `false` in the path, or one that `match` or `search` returns, fails.
+ */
 function passesExistenceTest(test: Expression, scope: EvalScope): boolean {
   const result = evaluate(test, scope);
   const isBooleanResult =
@@ -94,12 +98,18 @@ function sizeRelation(predicate: (size: number, expected: Json) => boolean): Rel
       );
 }
 
-/** Each value that a query found stands by itself, and a list that a function made stands as one array. */
+/**
+ * Splits a result into operands. Each value that a query matched is a separate operand, but a list built by a
+ * function is a single array.
+ */
 function operandValues(result: EvalResult): readonly EvalResult[] {
   return result instanceof MultiValue && !result.isList ? result.values : [result];
 }
 
-/** Scalars are looked up, so that two long arrays of them are compared in linear time. */
+/**
+ * Returns a membership test for `list`. Scalars are looked up in a set, so that comparing two long arrays of
+ * scalars takes linear time.
+ */
 function memberTest(list: EvalResult, load: Load): (value: Json) => boolean {
   const toSetKey = (value: Json): Json =>
     typeof value === 'number' && Number.isInteger(value) ? BigInt(value) : value;
@@ -109,7 +119,10 @@ function memberTest(list: EvalResult, load: Load): (value: Json) => boolean {
     isContainer(value) ? elements.some((item) => jsonEquals(item, value)) : keys.has(toSetKey(value));
 }
 
-/** As in Redis `false` is less than `true`, and `null` is as much as `null`. */
+/**
+ * Returns whether two values can be ordered. As in Redis, `false` is less than `true`, and `null` compares
+ * equal to `null`.
+ */
 function areComparable(left: Json, right: Json): boolean {
   if (isNumeric(left)) return isNumeric(right);
   return !isContainer(left) && !isContainer(right) && typeof left === typeof right;

@@ -1,8 +1,9 @@
 /**
- * Arrays of fractions in a narrower type than a double: `JSON.SET ... FPHA`, and typed arrays in Redis' files.
+ * Arrays of floats in a type narrower than a double, as created by `JSON.SET ... FPHA` or found as typed
+ * arrays in RDB files.
  *
- * Redis keeps such numbers in their type, and prints the fewest digits that tell them apart in it. Here they are the doubles of those digits,
- * so clients read the same text.
+ * Redis stores these numbers in the narrow type and prints the fewest digits that identify each number in
+ * that type. Talus stores the double that has those digits, so clients read the same text.
  */
 import { CommandError } from '../core/command-spec.js';
 import { binaryExponent } from './power.js';
@@ -10,7 +11,7 @@ import { childrenOf, isArray, isContainer, type Json } from './values.js';
 
 export interface FloatType {
   readonly name: string;
-  /** Significant bits, with the leading one. */
+  /** The number of significand bits, including the implicit leading bit. */
   readonly bits: number;
   readonly exponentMax: number;
 }
@@ -22,10 +23,10 @@ export const FLOAT_TYPES = {
   fp64: { name: 'fp64', bits: 53, exponentMax: 1023 },
 } as const satisfies Record<string, FloatType>;
 
-/** Enough for each number of 32 bits. */
+/** Nine significant digits identify any 32-bit float. */
 const DIGITS_MAX = 9;
 
-/** Rounds the arrays in a value that hold nothing but fractions, in place. */
+/** Rounds, in place, every array within `value` that contains only floats. */
 export function narrowArrays(value: Json, type: FloatType): void {
   if (!isContainer(value) || type === FLOAT_TYPES.fp64) return;
   const children = [...childrenOf(value)];
@@ -41,7 +42,9 @@ export function narrowArrays(value: Json, type: FloatType): void {
   }
 }
 
-/** The double with the fewest digits that is this number in its type: 0.1 stays 0.1. */
+/**
+ * Returns the double with the fewest digits that rounds to `narrow` in the given type, so that 0.1 stays 0.1.
+ */
 export function shortestDouble(narrow: number, type: FloatType): number {
   if (narrow === 0 || !Number.isFinite(narrow)) return narrow;
   for (let digits = 1; digits <= DIGITS_MAX; digits++) {
@@ -51,7 +54,7 @@ export function shortestDouble(narrow: number, type: FloatType): number {
   return narrow;
 }
 
-/** To the nearest number with the type's bits, and from the middle to the even one. */
+/** Rounds to the nearest number of the given type, with ties to even. */
 function roundToType(value: number, { bits, exponentMax }: FloatType): number {
   const ulp = 2 ** (Math.max(binaryExponent(value), 1 - exponentMax) - bits + 1);
   const ulps = value / ulp;

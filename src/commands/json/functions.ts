@@ -1,7 +1,8 @@
 /**
- * The functions of paths, as Redis 8.10 has them, and the results that expressions have.
+ * The built-in JSONPath functions of Redis 8.10, and the result type of path expressions.
  *
- * No function fails for its arguments: an unknown name, a wrong count or a wrong type gives nothing, and a filter passes over the element.
+ * Invalid calls are not errors. An unknown name, a wrong number of arguments or a wrong type produces no
+ * result, and a filter then skips the element.
  */
 import { RE2JS } from 're2js';
 import { checkValueLength } from '../strings/value.js';
@@ -16,7 +17,10 @@ import {
   PlainArray,
 } from './values.js';
 
-/** More than one value that a query found, or a list that `keys` or `append` made. Such a list also counts as an array. */
+/**
+ * Several values that a query matched, or a list built by `keys` or `append` (`isList`). Such a list also
+ * counts as an array.
+ */
 export class MultiValue {
   constructor(
     readonly values: readonly Json[],
@@ -24,10 +28,10 @@ export class MultiValue {
   ) {}
 }
 
-/** undefined: nothing. */
+/** The result of an expression. Undefined means that there is no result. */
 export type EvalResult = Json | MultiValue | undefined;
 
-/** Loads what lies in these values together, before it is read. */
+/** Loads the contents of the given values in batches before they are read. */
 export type Load = (values: readonly Json[]) => void;
 
 export function resultValues(result: EvalResult): readonly Json[] {
@@ -35,7 +39,7 @@ export function resultValues(result: EvalResult): readonly Json[] {
   return result instanceof MultiValue ? result.values : [result];
 }
 
-/** The elements of an array, or several values; undefined for all else. */
+/** Returns the elements of an array or a `MultiValue`, and undefined for any other result. */
 export function resultElements(result: EvalResult, load: Load): readonly Json[] | undefined {
   if (result instanceof MultiValue) return result.values;
   if (!isArray(result)) return undefined;
@@ -43,7 +47,7 @@ export function resultElements(result: EvalResult, load: Load): readonly Json[] 
   return [...childrenOf(result)];
 }
 
-/** Characters of a string, elements of an array, members of an object. */
+/** Returns the number of characters in a string, elements in an array or members in an object. */
 export function resultLength(result: EvalResult): number | undefined {
   if (result instanceof MultiValue) return result.isList ? result.values.length : undefined;
   if (isContainer(result)) return result.kind === 'array' ? result.length : result.size;
@@ -53,10 +57,13 @@ export function resultLength(result: EvalResult): number | undefined {
   return characters;
 }
 
-/** A filter asks for the same pattern at each element. */
+/** Caches the most recently compiled pattern, because a filter uses the same pattern for every element. */
 let lastPattern: { readonly text: string; readonly pattern: RE2JS | undefined } | undefined;
 
-/** Takes linear time, so that no pattern can hold up the replicas. What is no pattern matches nothing. */
+/**
+ * Matches a regular expression in linear time (RE2), so that no pattern can stall the replicas. An invalid
+ * pattern matches nothing.
+ */
 export function matchesRegex(text: EvalResult, pattern: EvalResult, extent: 'whole' | 'part'): boolean {
   if (typeof text !== 'string' || typeof pattern !== 'string') return false;
   if (lastPattern?.text !== pattern) lastPattern = { text: pattern, pattern: tryCompile(pattern) };
@@ -72,7 +79,7 @@ function tryCompile(text: string): RE2JS | undefined {
   }
 }
 
-/** `arity`: undefined for any count of arguments. */
+/** A built-in function. If `arity` is undefined, it accepts any number of arguments. */
 type PathFunction = readonly [
   arity: number | undefined,
   run: (args: readonly EvalResult[], load: Load) => EvalResult,
@@ -107,7 +114,10 @@ export function callFunction(name: string, args: readonly EvalResult[], load: Lo
   return arity === args.length ? run?.(args, load) : undefined;
 }
 
-/** undefined: it is no number, or beyond 64 bits. */
+/**
+ * Converts a number to an integer using `round`. Returns undefined for a non-number or a float that does not
+ * fit in 64 bits.
+ */
 export function toInt64(result: EvalResult, round: (value: number) => number): bigint | undefined {
   if (typeof result === 'bigint') return result;
   if (typeof result !== 'number' || !Number.isFinite(result)) return undefined;
@@ -127,7 +137,7 @@ function concatenate(args: readonly EvalResult[]): EvalResult {
   return args.join('');
 }
 
-/** Reduces one or more numbers to a double. */
+/** Builds a function that reduces a non-empty list of numbers to a double. */
 function aggregate(reduce: (numbers: readonly number[]) => number): PathFunction {
   return [
     1,
@@ -146,13 +156,16 @@ function meanOf(numbers: readonly number[]): number {
   return sumOf(numbers) / numbers.length;
 }
 
-/** The deviation of the whole population. IEEE 754 defines square roots to the last bit, so replicas agree. */
+/**
+ * Returns the population standard deviation. IEEE 754 defines square roots exactly, so all replicas get the
+ * same result.
+ */
 function standardDeviation(numbers: readonly number[]): number {
   const mean = meanOf(numbers);
   return Math.sqrt(meanOf(numbers.map((number) => (number - mean) * (number - mean))));
 }
 
-/** A negative index counts from the end. */
+/** Returns the element at `index`. A negative index counts from the end. */
 function elementAt(list: EvalResult, index: bigint | undefined): EvalResult {
   if (index === undefined) return undefined;
   if (list instanceof MultiValue) return list.values.at(Number(index));
@@ -169,7 +182,7 @@ function memberNames(result: EvalResult, load: Load): EvalResult {
   return new MultiValue(names, true);
 }
 
-/** Changes no document: it only lengthens the answer, by one element. */
+/** Returns the list with one more element. This affects only the result and never changes the document. */
 function appendElement(list: EvalResult, extra: EvalResult, load: Load): EvalResult {
   if (extra === undefined) return undefined;
   const element = extra instanceof MultiValue ? new PlainArray([...extra.values]) : extra;

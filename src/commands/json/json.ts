@@ -1,4 +1,4 @@
-/** The commands on JSON documents. */
+/** The list of all JSON commands (JSON.*), which are compatible with RedisJSON. */
 import type { CommandSpec } from '../core/command-spec.js';
 import { jsonArrayCommands } from './array-commands.js';
 import { jsonDocumentCommands } from './document-commands.js';

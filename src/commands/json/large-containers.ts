@@ -1,5 +1,6 @@
 /**
- * Arrays and objects that are too large for a cell: each of their elements lies in a row (storage-format.ts), found and changed by itself.
+ * JSON arrays and objects that are too large to store inline. Each element has its own row
+ * (`commands/json/storage-format.ts`), so it can be read and changed individually.
  */
 import type { Change, Ordered, Pair } from '../../slot/model/txn.js';
 import { elementsInRange, type RankRange } from '../collections/collection.js';
@@ -16,23 +17,29 @@ import {
 } from './storage-format.js';
 import { isContainer, type Json, type JsonArray, type JsonObject } from './values.js';
 
-/** The document that a large value is a part of. */
+/** The operations that a large array or object needs from the document that contains it. */
 export interface ContainerStore {
   readonly rows: Ordered;
-  /** The ranks of a container's elements. */
+  /** Returns the ranks of the rows that hold a container's elements. */
   elementRange(id: number): RankRange;
-  /** The value in an element's row. */
+  /** Returns the value in an element's row. */
   readElement(row: Pair, isMember: boolean): Json;
-  /** Another value for the element. */
+  /** Replaces the value of an element. */
   put(row: Pair, isMember: boolean, value: Json): void;
-  /** Stores a new value; what is too large for a cell gets rows. */
+  /**
+   * Returns the encoded form of a new value, and writes rows for any parts that are too large to store
+   * inline.
+   */
   storeValue(value: Json): Buffer;
   write(changes: readonly Change[]): void;
-  /** With all that lies below them. */
+  /** Removes elements, including everything nested in them. */
   removeElements(rows: readonly Pair[], isMember: boolean): void;
-  /** undefined: what is stored may not be true any more. */
+  /**
+   * Returns a container's stored JSON text, or undefined if the document is editable and the text may be
+   * stale.
+   */
   containerText(reference: ContainerRef): string | undefined;
-  /** Elements have other keys from now on. */
+  /** Records that elements have moved to new row keys. */
   rekey(moves: readonly KeyMove[]): void;
 }
 
@@ -98,12 +105,15 @@ export class LargeArray implements JsonArray, ContainerRef {
     return this.store.rows.at(this.store.elementRange(this.id).from + index)!;
   }
 
-  /** undefined: the array has no such element. */
+  /** Returns the label of an element, or undefined if `index` is out of range. */
   private labelAt(index: number): number | undefined {
     return index < 0 || index >= this.length ? undefined : decodeLabel(this.row(index).key);
   }
 
-  /** Moves elements apart around `left`, and answers labels for `count` new ones before the element `index`. */
+  /**
+   * Spreads out the elements around the label `left`. Returns labels for `count` new elements before the
+   * element at `index`.
+   */
   private relabel(left: number, index: number, count: number): readonly number[] {
     const { store, id } = this;
     const { rows } = store;
@@ -184,7 +194,7 @@ export function isLarge(value: Json): value is LargeArray | LargeObject {
   return isContainer(value) && (value instanceof LargeArray || value instanceof LargeObject);
 }
 
-/** Loads what reading these whole will need, a level of the document at a time. */
+/** Loads all rows of the given containers and their descendants, one nesting level at a time. */
 export function loadContainers(
   rows: Ordered,
   containers: readonly ContainerRef[],

@@ -1,6 +1,6 @@
 /**
- * JSON merge patches (RFC 7396): members of the patch take the place of those in the value, null takes them away, and objects on both sides
- * are merged in turn. Anything else replaces the value whole.
+ * JSON Merge Patch (RFC 7396). The members of the patch replace those of the target, null deletes a member,
+ * and nested objects are merged recursively. A patch that is not an object replaces the entire target.
  */
 
 import type { JsonDocument } from './document.js';
@@ -10,7 +10,10 @@ import { evaluatePath, type Node } from './path.js';
 import type { Path } from './path-parser.js';
 import { deepCopy, isObject, type Json, type JsonObject, nestingDepth, PlainObject } from './values.js';
 
-/** False where there was no place, or the result would be too deep. */
+/**
+ * Merges `patch` into every value that `path` matches. Returns false if there is nowhere to merge it or the
+ * result would be nested too deeply.
+ */
 export function mergeAtPath(document: JsonDocument, path: Path, patch: Json): boolean {
   const nodes = evaluatePath(document, path);
   if (nodes.length === 0)
@@ -18,7 +21,7 @@ export function mergeAtPath(document: JsonDocument, path: Path, patch: Json): bo
   if (patch === null && nodes[0]!.parent !== undefined) return removeNodes(nodes) > 0;
   const depth = nestingDepth(patch);
   const withinDepth = nodes.filter((node) => nodeDepth(node) + depth <= DEPTH_MAX);
-  // What lies deeper comes first: what is above may replace it.
+  // Merge deeper nodes first, because merging an ancestor may replace them.
   for (const node of withinDepth.toReversed()) mergeNode(document, node, patch);
   return withinDepth.length === nodes.length;
 }
@@ -40,7 +43,7 @@ function mergeObject(target: JsonObject, patch: JsonObject): void {
   }
 }
 
-/** As if merged into an empty object; a copy. Nulls in arrays are values like others. */
+/** Returns a copy of `patch` as if it were merged into an empty object. Nulls inside arrays are kept. */
 function withoutNulls(patch: Json): Json {
   if (!isObject(patch)) return deepCopy(patch);
   const result = new PlainObject(new Map());

@@ -1,23 +1,31 @@
 /**
- * Labels that keep the elements of a large array in order, so that one can be put between two others without touching the rest.
+ * Order maintenance (list labeling) for large JSON arrays. Each element has an integer label that determines
+ * its position, so an element can be inserted between two others without rewriting the rest.
  *
- * Elements that are appended leave gaps. Where a gap is full, the smallest aligned window around it that isn't crowded is labelled anew:
- * the larger the window, the fewer elements per label count as crowded. So an insertion moves few elements on average, wherever
- * they go. Elements often come one after the other at one place: then each is put close to the one before, which uses up a gap much later than
- * halving it each time.
+ * Appended elements leave gaps between their labels. When a gap is used up, the smallest aligned window
+ * around it that is sparse enough is relabeled. Larger windows must be sparser, so an insertion moves few
+ * elements on average, wherever it happens. Insertions are often consecutive at one position. In that case
+ * each label is placed close to the previous one, which uses up the gap much more slowly than halving it each
+ * time.
  */
 
 export const FIRST_LABEL = 2 ** 46;
 export const LABEL_GAP = 2 ** 16;
 const LABEL_BITS = 48;
 export const LABELS_END = 2 ** LABEL_BITS;
-/** A window of 2^n labels is crowded from `DENSITY_BASE`^n / `HEADROOM` elements on: so what is labelled anew has room for several insertions. */
+/**
+ * A window of 2^n labels is too dense if it would hold more than `DENSITY_BASE`^n / `HEADROOM` elements. A
+ * relabeled window therefore has space for several more insertions.
+ */
 const DENSITY_BASE = 5 / 3;
 const HEADROOM = 32;
-/** The least that is left between elements that are put close to each other, while there is room. */
+/** The minimum gap between consecutively inserted labels, as long as there is enough space. */
 const CLOSE_GAP_MIN = 16;
 
-/** Labels around a place: of the two elements before it, and of the two behind. Undefined where there is none. */
+/**
+ * The labels of the two elements before an insertion point and the two after it. Undefined if there is no
+ * such element.
+ */
 export interface NeighborLabels {
   readonly beforeLeft: number | undefined;
   readonly left: number | undefined;
@@ -25,7 +33,7 @@ export interface NeighborLabels {
   readonly afterRight: number | undefined;
 }
 
-/** For `count` elements at a place; undefined: there is no room. */
+/** Returns labels for `count` new elements at an insertion point, or undefined if the gap is too small. */
 export function labelsBetween(neighbors: NeighborLabels, count: number): readonly number[] | undefined {
   const { left, right } = neighbors;
   const appended = (left ?? FIRST_LABEL - LABEL_GAP) + LABEL_GAP * count;
@@ -36,7 +44,7 @@ export function labelsBetween(neighbors: NeighborLabels, count: number): readonl
   const [from, to] = [left ?? -1, right ?? LABELS_END];
   const step = Math.floor((to - from) / (count + 1));
   if (step < 1) return undefined;
-  // The smaller gap is where the last elements were put.
+  // The most recent insertions were on the side with the smaller gap.
   const gapBefore = from - (neighbors.beforeLeft ?? Number.NEGATIVE_INFINITY);
   const gapAfter = (neighbors.afterRight ?? Number.POSITIVE_INFINITY) - to;
   if (gapBefore === gapAfter) return evenlySpaced(from, step, count);
@@ -44,7 +52,7 @@ export function labelsBetween(neighbors: NeighborLabels, count: number): readonl
   return evenlySpaced(gapBefore < gapAfter ? from : to - closeStep * (count + 1), closeStep, count);
 }
 
-/** `count` labels behind `from`. */
+/** Returns `count` labels after `from`, `step` apart. */
 function evenlySpaced(from: number, step: number, count: number): readonly number[] {
   return Array.from({ length: count }, (_, i) => from + step * (i + 1));
 }
@@ -54,7 +62,10 @@ export interface Window {
   readonly to: number;
 }
 
-/** Around `label`, with room for `count` more. `countIn`: the elements that lie in a window. */
+/**
+ * Returns the smallest aligned window around `label` that has space for `count` more elements. `countIn`
+ * returns the number of elements in a window.
+ */
 export function findRelabelWindow(label: number, count: number, countIn: (window: Window) => number): Window {
   let capacity = 1 / HEADROOM;
   for (let bits = 1; bits <= LABEL_BITS; bits++) {
@@ -66,7 +77,7 @@ export function findRelabelWindow(label: number, count: number, countIn: (window
   throw new Error('JSON array has too many elements to relabel');
 }
 
-/** For all that lie in the window. */
+/** Returns `count` labels that are spread evenly over the window. */
 export function spreadLabels({ from, to }: Window, count: number): readonly number[] {
   return evenlySpaced(from - 1, Math.floor((to - from) / count), count);
 }

@@ -1,21 +1,22 @@
 /**
- * JSON text to values (values.ts), as strict as RFC 8259: one value and nothing behind it.
+ * A strict JSON parser (RFC 8259) that produces the values defined in `commands/json/values.ts`. The input
+ * must be exactly one value.
  *
- * Integers that fit 64 bits, with a sign or without, stay exact; larger ones, and whatever has a point or an exponent, become doubles. Of
- * two members with one name the last counts.
+ * Integers that fit in 64 bits, signed or unsigned, stay exact. Larger integers and numbers with a decimal
+ * point or an exponent become doubles. If an object has duplicate names, the last one wins.
  */
 import { CommandError } from '../core/command-spec.js';
 import { type ChangeListener, type Json, PlainArray, PlainObject } from './values.js';
 
-/** Arrays and objects that may lie in each other, counted over the whole document. */
+/** The maximum nesting depth of arrays and objects in a document. */
 export const DEPTH_MAX = 127;
 export const TOO_DEEP = `ERR recursion limit exceeded: a document has at most ${DEPTH_MAX} levels`;
 
 const NUMBER = /-?(?:0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?/y;
-/** Characters that end the plain part of a string. */
+/** Matches a run of string characters up to the next quote, backslash or control character. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: JSON forbids them in strings.
 const UNESCAPED = /[^"\\\u0000-\u001f]*/y;
-/** Integers with fewer digits are exact as numbers. */
+/** Integers with at most this many digits are exact as doubles. */
 const EXACT_DIGITS = 15;
 const UINT64_MAX = 2n ** 64n - 1n;
 const INT64_MIN = -(2n ** 63n);
@@ -31,20 +32,20 @@ const ESCAPES: Readonly<Record<string, string>> = {
   t: '\t',
 };
 
-/** What a client sent, or a CommandError. */
+/** Parses a command argument as JSON. Throws a `CommandError` if it is invalid. */
 export function parseJsonArgument(bytes: Buffer): Json {
   return parseJson(decodeUtf8(bytes));
 }
 
 export function decodeUtf8(bytes: Buffer): string {
   const text = bytes.toString();
-  // What is no UTF-8 becomes this character; but it may also have been sent.
+  // Invalid UTF-8 decodes to U+FFFD, but the client may also have sent that character.
   if (text.includes('\ufffd') && !Buffer.from(text).equals(bytes))
     throw new CommandError("ERR Couldn't parse as UTF-8 string");
   return text;
 }
 
-/** `owner`: what the value's arrays and objects are a part of. */
+/** Parses JSON text. `owner` is notified when any array or object in the result is changed. */
 export function parseJson(text: string, owner?: ChangeListener): Json {
   const parser = new Parser(text, owner);
   const value = parser.value(0);
@@ -52,7 +53,9 @@ export function parseJson(text: string, owner?: ChangeListener): Json {
   return value;
 }
 
-/** The value that begins at `at`, and where it ends; anything may follow. */
+/**
+ * Parses the value that starts at `at`, and returns it with its end position. Any text may follow the value.
+ */
 export function parseJsonAt(text: string, at: number): { readonly value: Json; readonly end: number } {
   const parser = new Parser(text, undefined, at);
   const value = parser.value(0);
@@ -200,7 +203,7 @@ class Parser {
   }
 }
 
-/** undefined where 64 bits don't hold it. */
+/** Parses an integer exactly. Returns undefined if it does not fit in 64 bits. */
 function parseExactInteger(digits: string): bigint | undefined {
   if (digits.length <= EXACT_DIGITS) return BigInt(Number(digits));
   const value = BigInt(digits);

@@ -1,17 +1,19 @@
 /**
- * Paths into documents: JSONPath (`$.a[?(@.b>1)]..c`), and the older form, which leaves out the `$`.
+ * Parses paths into JSON documents: JSONPath (`$.a[?(@.b>1)]..c`) and the legacy syntax, which omits the `$`.
  *
- * A path of the older form means one value: commands answer it alone, and its absence is an error. So each path remembers its form.
+ * A legacy path refers to a single value: commands return that value on its own, and fail if it does not
+ * exist. Each parsed path therefore records which syntax it used.
  *
- * Since Redis 8.10 filters hold expressions (`@.price * 2`, `length(@.tags)`), and an expression may stand in place of a path. It is then a
- * projection: it computes values and has no place in the document, so only commands that answer values take it.
+ * Since Redis 8.10, filters can contain expressions (`@.price * 2`, `length(@.tags)`), and an expression can
+ * be used instead of a path. This is called a projection. It computes values that have no location in the
+ * document, so only commands that return values accept it.
  */
 import { CommandError } from '../core/command-spec.js';
 import { parseJsonAt } from './parse.js';
 import { type Json, PlainArray, PlainObject } from './values.js';
 
 export interface Path {
-  /** As the client wrote it. */
+  /** The path as the client wrote it. */
   readonly text: string;
   readonly isLegacy: boolean;
   readonly steps: readonly PathStep[];
@@ -22,7 +24,7 @@ export interface Projection extends Omit<Path, 'steps'> {
 }
 
 export interface PathStep {
-  /** `..`: also of everything below. */
+  /** True for recursive descent (`..`), which also applies the selectors to all descendants. */
   readonly isRecursive: boolean;
   readonly selectors: readonly Selector[];
 }
@@ -34,7 +36,7 @@ export type Selector =
   | { readonly kind: 'all' }
   | { readonly kind: 'filter'; readonly condition: Condition };
 
-/** An expression by itself tests whether it has a value. */
+/** A filter condition. A bare expression tests whether it has a value. */
 export type Condition =
   | { readonly kind: 'or' | 'and'; readonly parts: readonly Condition[] }
   | { readonly kind: 'not'; readonly part: Condition }
@@ -60,16 +62,22 @@ export type Expression =
 export type ArithmeticOperator = '+' | '-' | '*' | '/' | '%';
 type Operation = readonly [sign: ArithmeticOperator, operand: Expression];
 
-/** From the element that is looked at, or from the document. */
+/** A path inside an expression. It starts at the current element (`@`) or at the document root (`$`). */
 export interface PathQuery {
   readonly kind: 'query';
   readonly isFromRoot: boolean;
   readonly steps: readonly PathStep[];
 }
 
-/** How a JSONPath or a projection begins. All else is of the older form, even `$name` and `-$name`. */
+/**
+ * Matches the start of a JSONPath or a projection. Anything else is a legacy path, including `$name` and
+ * `-$name`.
+ */
 const JSONPATH_START = /^(?:(?:[-+] *)?(?:\$(?:$|[.[~])|\()|[a-z_]\w* *\()/i;
-/** As in Redis a name may hold signs, so arithmetic needs blanks around them: `@.a+1` is the member `a+1`. */
+/**
+ * As in Redis, a name may contain operator characters, so arithmetic operators need spaces around them:
+ * `@.a+1` is the member `a+1`.
+ */
 const NAME = /[\w`+#%$^/:\u0080-\uffff-]+/y;
 const FUNCTION = /[a-z]\w*(?= *\()/iy;
 const METHOD = /\.[a-z]\w*(?= *\()/iy;
@@ -77,22 +85,22 @@ const INTEGER = /-?\d+/y;
 const OPERATOR = /==|!=|<=|>=|=~|<|>|(?:in|nin|subsetof|anyof|noneof|sizeof|size|empty)\b/y;
 const SUM_SIGN = /[-+]/y;
 const PRODUCT_SIGN = /[*/%]/y;
-/** A minus before a digit belongs to the number. */
+/** A minus sign directly before a digit is part of the number. */
 const UNARY_SIGN = /\+|-(?!\d)/y;
-/** Filters in filters, parentheses, negations and calls. */
+/** The maximum nesting depth of filters, parentheses, negations and function calls. */
 const NESTING_MAX = 64;
 const INDEX_MAX = 2 ** 48;
 const PROJECTION_NOT_ALLOWED =
   'ERR computed/projection expressions are only supported by JSON.GET/JSON.MGET/JSON.RESP';
 
-/** Refuses projections. */
+/** Parses a path. Rejects projections. */
 export function parsePath(text: string): Path {
   const path = parsePathOrProjection(text);
   if ('expression' in path) throw new CommandError(PROJECTION_NOT_ALLOWED);
   return path;
 }
 
-/** A path, or an expression that computes values. */
+/** Parses a path or a projection. */
 export function parsePathOrProjection(text: string): Path | Projection {
   if (text === '.') return { text, isLegacy: true, steps: [] };
   const isLegacy = !JSONPATH_START.test(text);
@@ -102,7 +110,7 @@ export function parsePathOrProjection(text: string): Path | Projection {
   return isPath ? { text, isLegacy, steps: expression.steps } : { text, isLegacy, expression };
 }
 
-/** The names and indexes of a path that can mean one value only; undefined for all others. */
+/** Returns whether a path consists only of single names and indexes, and so matches at most one value. */
 export function isStaticPath({ steps }: Path): boolean {
   return steps.every(
     ({ isRecursive, selectors }) =>
@@ -171,7 +179,7 @@ class PathParser {
     return digits === undefined ? undefined : Math.max(-INDEX_MAX, Math.min(INDEX_MAX, Number(digits)));
   }
 
-  /** In single quotes as in double ones, where the other quote needs no escape. */
+  /** Parses a string in single or double quotes. The other kind of quote does not need to be escaped. */
   private quoted(quote: '"' | "'"): string {
     const from = this.at + 1;
     let end = from;
@@ -184,7 +192,7 @@ class PathParser {
     return parseJsonAt(`"${asJson}"`, 0).value as string;
   }
 
-  // --- filters -------------------------------------------------------------------------------------------
+  // --- Filters ---
 
   private logicalExpression(): Condition {
     return this.joinedBy('or', '||', () => this.joinedBy('and', '&&', () => this.negatable()));
@@ -221,9 +229,12 @@ class PathParser {
     return part;
   }
 
-  // --- expressions ---------------------------------------------------------------------------------------
+  // --- Expressions ---
 
-  /** Parentheses may hold a condition or an expression. Both are read alike, and a condition is refused where it would be computed with. */
+  /**
+   * Rejects a condition where a value is required. Parentheses can contain either, so both are parsed the
+   * same way and checked here.
+   */
   private requireExpression(part: Condition): Expression {
     if ('parts' in part || part.kind === 'not' || part.kind === 'compare') this.fail('a value');
     return part;
@@ -258,7 +269,7 @@ class PathParser {
     return this.consume('~') ? { kind: 'call', name: 'keys', args: [term] } : this.withMethods(term);
   }
 
-  /** `a.f(b)` is `f(a, b)`. */
+  /** Parses method calls: `a.f(b)` means `f(a, b)`. */
   private withMethods(receiver: Expression): Expression {
     const name = this.take(METHOD)?.slice(1);
     if (name === undefined) return receiver;
@@ -281,7 +292,7 @@ class PathParser {
     return { kind: 'value', value: this.literal() };
   }
 
-  /** JSON, in which strings may also stand in single quotes. */
+  /** Parses a JSON literal, in which strings may also use single quotes. */
   private literal(): Json {
     if (this.consumeToken('[')) return new PlainArray(this.commaList(']', () => this.literal()));
     if (this.consume('{')) return new PlainObject(new Map(this.commaList('}', () => this.member())));
@@ -299,7 +310,7 @@ class PathParser {
     return [name, this.literal()];
   }
 
-  /** Items between commas, up to the closing bracket. */
+  /** Parses comma-separated items up to the closing bracket. */
   private commaList<Item>(close: string, read: () => Item): Item[] {
     const items: Item[] = [];
     if (this.consumeToken(close)) return items;
@@ -309,7 +320,7 @@ class PathParser {
     return items;
   }
 
-  // --- characters ----------------------------------------------------------------------------------------
+  // --- Tokens ---
 
   private peek(pattern: RegExp): string | undefined {
     pattern.lastIndex = this.at;

@@ -1,6 +1,6 @@
 /**
- * Finds the values that a path means, step by step, in the order in which they stand in the document: what a value holds comes before what
- * lies deeper.
+ * JSONPath evaluation: finds the values that a path matches, one step at a time. Matches are returned in
+ * document order, with a value's direct children before its deeper descendants.
  */
 import type { JsonDocument } from './document.js';
 import { type EvalScope, evaluate } from './expression.js';
@@ -9,26 +9,26 @@ import { resultValues } from './functions.js';
 import type { Path, PathStep, Projection, Selector } from './path-parser.js';
 import { isArray, isContainer, isObject, type Json } from './values.js';
 
-/** A value, and where it stands. */
+/** A matched value and its location in the document. */
 export interface Node {
   readonly value: Json;
-  /** undefined: it is the document. */
+  /** Undefined for the document root. */
   readonly parent: Node | undefined;
-  /** Its name or index in the parent. */
+  /** The value's name or index in its parent. */
   readonly at: string | number;
 }
 
-/** What evaluation needs of a document. */
+/** The parts of a document that path evaluation needs. */
 export type PathDocument = Pick<JsonDocument, 'root' | 'load'>;
 
 export function evaluatePath(document: PathDocument, { steps }: Pick<Path, 'steps'>): readonly Node[] {
   return followSteps(document, rootNode(document), steps);
 }
 
-/** The values that a projection computes. */
+/** Returns the values that a projection computes. */
 export function evaluateProjection(document: PathDocument, { expression }: Projection): readonly Json[] {
   const values = resultValues(evaluate(expression, scopeAt(document, rootNode(document))));
-  // A double may overflow on the way, and JSON has no word for the result.
+  // A computation can overflow to infinity, which JSON cannot represent.
   return values.filter((value) => typeof value !== 'number' || Number.isFinite(value));
 }
 

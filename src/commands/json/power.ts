@@ -1,13 +1,17 @@
 /**
- * Powers of doubles, the same to the last bit on every machine. Math.pow differs between versions of V8, and replicas must agree.
+ * A power function for doubles that is bit-for-bit identical on every host. `Math.pow` differs between V8
+ * versions, and replicas must agree on the result.
  *
- * The power is exp(exponent * ln(base)), computed with big integers in fixed point and rounded at the end.
+ * The power is exp(exponent * ln(base)), computed in fixed point with BigInt and rounded at the end.
  */
 const FIXED_POINT_BITS = 256n;
 const ONE = 1n << FIXED_POINT_BITS;
-/** The result is cut to so many bits first: what is exact, or exactly between two doubles, loses the error of the series. */
+/**
+ * The result is first rounded to this many bits. That removes the error of the series from results that are
+ * exact or exactly halfway between two doubles.
+ */
 const RESULT_BITS = 128;
-/** Beyond these powers of two there are no doubles. */
+/** Binary exponents beyond this limit overflow or underflow a double. */
 const EXPONENT_MAX = 1100n;
 const FRACTION_BITS = 52;
 const BIAS = 1023;
@@ -15,7 +19,9 @@ const LN2 = fixedPointLog(2n * ONE);
 
 const view = new DataView(new ArrayBuffer(8));
 
-/** Takes finite numbers. NaN: the power is no real number. */
+/**
+ * Raises `base` to `exponent`, both of which must be finite. Returns NaN if the result is not a real number.
+ */
 export function power(base: number, exponent: number): number {
   if (exponent === 0) return 1;
   if (base < 0 || Object.is(base, -0)) {
@@ -30,13 +36,16 @@ export function power(base: number, exponent: number): number {
   return exponential(((exponent < 0 ? -factor : factor) * logarithm) << shift);
 }
 
-/** The power of two at or below a number's magnitude; -1023 for what is less than all normal doubles. */
+/**
+ * Returns the binary exponent of a number, that is, floor(log2(|value|)). Returns -1023 for zero and
+ * subnormal numbers.
+ */
 export function binaryExponent(value: number): number {
   view.setFloat64(0, value);
   return ((view.getUint16(0) >> 4) & 0x7ff) - BIAS;
 }
 
-/** A positive number as `whole * 2 ** scale`. */
+/** Decomposes a positive number into `mantissa * 2 ** scale`. */
 function decompose(value: number): readonly [mantissa: bigint, scale: bigint] {
   const exponent = binaryExponent(value);
   view.setFloat64(0, value);
@@ -45,7 +54,10 @@ function decompose(value: number): readonly [mantissa: bigint, scale: bigint] {
   return [leading | fraction, BigInt(Math.max(exponent, 1 - BIAS) - FRACTION_BITS)];
 }
 
-/** For 1 to 2: ln x = 2 * (s + s^3 / 3 + s^5 / 5 + ...) with s = (x - 1) / (x + 1). */
+/**
+ * Returns the natural logarithm of a fixed-point value between 1 and 2: ln x = 2 * (s + s^3 / 3 + s^5 / 5 +
+ * ...) with s = (x - 1) / (x + 1).
+ */
 function fixedPointLog(value: bigint): bigint {
   const s = ((value - ONE) << FIXED_POINT_BITS) / (value + ONE);
   const square = (s * s) >> FIXED_POINT_BITS;
@@ -65,7 +77,7 @@ function exponential(value: bigint): number {
     sum += term;
   const dropped = FIXED_POINT_BITS - BigInt(RESULT_BITS);
   const fraction = Number((sum + (1n << (dropped - 1n))) >> dropped) / powerOfTwo(BigInt(RESULT_BITS));
-  // In two steps, because the power of two by itself may be no double.
+  // Scale in two steps, because the full power of two may be outside the range of a double.
   return fraction * powerOfTwo(binaryPower / 2n) * powerOfTwo(binaryPower - binaryPower / 2n);
 }
 

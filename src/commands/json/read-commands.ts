@@ -1,5 +1,6 @@
 /**
- * Documents and their parts, read.
+ * JSON read commands: JSON.GET, JSON.MGET, JSON.TYPE, JSON.OBJKEYS, JSON.OBJLEN, JSON.STRLEN, JSON.RESP and
+ * JSON.DEBUG.
  */
 import {
   array,
@@ -42,7 +43,7 @@ export type Format = 'string' | 'expand' | 'expand1';
 export const WRONG_FORMAT = 'ERR wrong reply format';
 export const NOT_IN_RESP2 = error('ERR FORMAT argument is not supported on RESP2');
 
-/** Commands that answer values take projections, too. */
+/** Commands that return values accept projections as well as paths. */
 type PathOrProjection = Path | Projection;
 
 interface GetOptions {
@@ -57,7 +58,8 @@ function parseGetOptions(args: Args): GetOptions {
   let at = 2;
   for (; at < args.length; at += 2) {
     const keyword = args[at]!;
-    // Accepted from older clients: nothing is escaped that needn't be.
+    // NOESCAPE is accepted for older clients. It has no effect, because only the necessary characters are
+    // ever escaped.
     if (isKeyword(keyword, 'noescape')) {
       at--;
       continue;
@@ -74,7 +76,7 @@ function parseGetOptions(args: Args): GetOptions {
   return { spacing, format, paths: args.slice(at).map((path) => parsePathOrProjection(decodeUtf8(path))) };
 }
 
-/** `word`: how this command calls plain text. */
+/** Parses the value of the FORMAT option. `textKeyword` is the command's name for the plain text format. */
 export function formatArgument(value: Buffer, textKeyword: 'string' | 'strings'): Format {
   if (isKeyword(value, textKeyword)) return 'string';
   if (isKeyword(value, 'expand')) return 'expand';
@@ -106,7 +108,7 @@ const get = {
   },
 } as const satisfies ReadCommand;
 
-/** All that will be read of them is loaded together. */
+/** Returns the values that a path matches or computes, and loads their contents in batches. */
 function loadValues(document: JsonDocument, path: PathOrProjection): readonly Json[] {
   const values =
     'steps' in path
@@ -116,7 +118,10 @@ function loadValues(document: JsonDocument, path: PathOrProjection): readonly Js
   return values;
 }
 
-/** Whether its first value is answered alone. A projection always gives an array. */
+/**
+ * Returns whether the reply for this path is its first value instead of an array. A projection always returns
+ * an array.
+ */
 function isSingleValuePath(path: PathOrProjection): boolean {
   return path.isLegacy && 'steps' in path;
 }
@@ -137,7 +142,7 @@ function formatPaths(document: JsonDocument, paths: readonly PathOrProjection[],
   return jsonText(new PlainObject(new Map(paths.map((path) => [path.text, valueForPath(path)]))), spacing);
 }
 
-/** As RESP3 has it; `expand1`: arrays and objects as text. */
+/** Converts a value to native RESP3 types. With `expand1`, arrays and objects are returned as JSON text. */
 export function expandedReply(value: Json, format: Format): Reply {
   if (!isContainer(value)) return scalarReply(value);
   if (format !== 'expand') return bulk(jsonText(value));
@@ -157,7 +162,7 @@ export function scalarReply(value: null | boolean | bigint | number | string): R
 
 export function numberReply(value: bigint | number): Reply {
   if (typeof value === 'number') return { kind: 'double', value, text: doubleText(value) };
-  // The protocol's integers have a sign and 64 bits.
+  // RESP integers are signed and 64-bit.
   if (value > INT64_MAX) return { kind: 'double', value: Number(value), text: String(value) };
   const asNumber = Number(value);
   return integer(Number.isSafeInteger(asNumber) ? asNumber : value);
@@ -181,7 +186,7 @@ const mget = {
   },
 } as const satisfies ReadCommand;
 
-/** A path that is none finds nothing, as in Redis. */
+/** Parses a path for JSON.MGET. As in Redis, an invalid path is not an error and matches nothing. */
 function tryParsePath(bytes: Buffer): PathOrProjection | undefined {
   try {
     return parsePathOrProjection(decodeUtf8(bytes));
@@ -229,7 +234,10 @@ const objkeys = {
   },
 } as const satisfies ReadCommand;
 
-/** Where nothing is: null for a path of the older form, else an error. */
+/**
+ * Opens the document at `key`. If the key does not exist, returns undefined for a legacy path and throws
+ * otherwise.
+ */
 function findDocumentForPath(view: View, key: Buffer, { isLegacy }: Path): JsonDocument | undefined {
   const document = findDocument(view, key);
   if (document === undefined && !isLegacy) throw new CommandError(NO_KEY);
@@ -291,7 +299,10 @@ function parseRespPath([, , path]: Args): PathOrProjection {
   return parsePathOrProjection(path === undefined ? ROOT_PATH : decodeUtf8(path));
 }
 
-/** Arrays and objects begin with their bracket, so that they are told from each other in any protocol. */
+/**
+ * Builds the reply of JSON.RESP. Arrays and objects start with their opening bracket, so that clients can
+ * distinguish them in any protocol version.
+ */
 function respReply(value: Json, floatReply: (value: number) => Reply): Reply {
   const nested = (inner: Json): Reply => respReply(inner, floatReply);
   if (isArray(value)) return array([simple('['), ...Array.from(value.slice(0, value.length), nested)]);

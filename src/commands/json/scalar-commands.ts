@@ -1,8 +1,9 @@
 /**
- * Numbers, strings and booleans in documents.
+ * JSON commands on numbers, strings and booleans: JSON.NUMINCRBY, JSON.NUMMULTBY, JSON.NUMPOWBY,
+ * JSON.STRAPPEND and JSON.TOGGLE.
  *
- * Integers stay exact as long as both sides are integers of 64 bits with a sign, and never wrap; everything else is a double's arithmetic,
- * which is the same on every machine.
+ * If both operands are signed 64-bit integers, the result is exact, and an overflow is an error. Otherwise
+ * the operation uses double arithmetic, which gives the same result on every host.
  */
 import { array, bulk, either, error, integer, NULL } from '../../resp/reply.js';
 import { flagsAndCategories } from '../core/command-flags.js';
@@ -104,7 +105,7 @@ const nummultby = arithmeticCommand(
 const numpowby = arithmeticCommand('json.numpowby', 'Raises the numbers at a path to the given power.', {
   onIntegers(base, exponent) {
     const isSmall = base >= -1n && base <= 1n;
-    // Refused before it is computed: such a power could fill the memory.
+    // Reject before computing, because such a power could exhaust memory.
     if (exponent < 0n || exponent >= (isSmall ? 2n ** 32n : 64n))
       throw new CommandError('ERR numeric overflow');
     return base ** exponent;

@@ -1,10 +1,9 @@
 /**
- * Documents in the serialization of Redis' module, by the version of its encoding:
- *
- *   0   nodes: a type, and what belongs to it; containers have a count, and their elements follow
- *   2   the text; then a number, and where it isn't 0 two strings that mean nothing here
- *   3   the text: this is written, because every version since reads it
- *   4   CBOR (cbor.ts)
+ * Serializes JSON documents in the RDB format of the RedisJSON module. The encoding versions are:
+ * - 0: a tree of nodes, each with a type and its data. A container has a count followed by its elements.
+ * - 2: JSON text and then a number. If the number is not 0, two more strings follow, which Talus ignores.
+ * - 3: JSON text. Talus writes this version, because all later RedisJSON releases can read it.
+ * - 4: CBOR (see `commands/json/cbor.ts`).
  */
 
 import { MalformedValue } from '../../rdb/input.js';

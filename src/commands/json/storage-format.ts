@@ -1,12 +1,16 @@
 /**
- * How a document stands in its key's head and rows (docs/key-layout.md). Stored, so never changed, only added to.
+ * The storage format of a JSON document in its key's header and rows (docs/key-layout.md). The format is
+ * persisted, so it may be extended but never changed.
  *
- *   head     varint next id | varint bytes of all rows | slot of the document itself
- *   slot     a value: its JSON text, or u8 kind (1 object, 2 array) | u48 id: it is large, and has rows of its own under this id
- *   element  u48 id | u8 1 | u48 label  ->  of an array slot; of an object varint length and bytes of the name, slot
- *   name     u48 id | u8 0 | name       ->  u48 label
+ * - header: varint next container ID | varint total bytes of all rows | encoded root value
+ * - encoded value: either JSON text, or a reference to a large container that has its own rows: u8 kind (1 =
+ *   object, 2 = array) | u48 ID
+ * - element row: u48 ID | u8 1 | u48 label -> encoded value, which for an object is preceded by the
+ *   length-prefixed member name
+ * - name row: u48 ID | u8 0 | name -> u48 label
  *
- * Labels give the order of the elements. JSON text never begins with a byte below 3.
+ * Labels determine the order of the elements. JSON text never starts with a byte below 3, so it cannot be
+ * mistaken for a reference.
  */
 import { ByteReader, ByteWriter } from '../../util/bytes.js';
 
@@ -35,7 +39,7 @@ export function decodeDocumentHeader(head: Buffer): DocumentHeader {
   return { nextId: input.varint(), bytes: input.varint(), encoded: input.raw(input.remaining) };
 }
 
-/** undefined: the slot holds the value's text. */
+/** Returns the reference in an encoded value, or undefined if the value is inline JSON text. */
 export function decodeReference(encoded: Buffer): ContainerRef | undefined {
   const kind = KINDS[encoded[0]!];
   return kind && { kind, id: encoded.readUIntBE(1, ID_BYTES) };
@@ -55,7 +59,7 @@ export function elementKey(id: number, label: number): Buffer {
   return key;
 }
 
-/** Id of the container that the row belongs to. */
+/** Returns the ID of the container that a row belongs to. */
 export function decodeContainerId(key: Buffer): number {
   return key.readUIntBE(0, ID_BYTES);
 }
@@ -77,7 +81,7 @@ export function nameKey(id: number, name: string): Buffer {
   return key;
 }
 
-/** Elements lie from the first key on, and before the second. */
+/** Returns the half-open range of row keys that holds a container's elements. */
 export function elementBounds(id: number): readonly [from: Buffer, to: Buffer] {
   return [prefix(id, ELEMENTS), prefix(id, END)];
 }
@@ -95,6 +99,7 @@ function writePrefix(key: Buffer, id: number, section: number): void {
 
 export interface Member {
   readonly name: string;
+  /** The member's encoded value: inline JSON text or a container reference. Unrelated to a table's slots. */
   readonly slot: Buffer;
 }
 

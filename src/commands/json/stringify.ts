@@ -1,12 +1,13 @@
 /**
- * Values to JSON text: the one text of a value, as it is stored and answered, and the one that a reader asks for with INDENT, NEWLINE and
- * SPACE.
+ * Formats JSON values as text: the compact form that is stored and returned by default, and the formatted one
+ * that the INDENT, NEWLINE and SPACE options request.
  *
- * Doubles have the fewest digits that tell them, always with a point or an exponent, so that they are read again as what they were.
+ * A double is written with the fewest digits that identify it. It always has a decimal point or an exponent,
+ * so that it is parsed as a double again.
  */
 import { isContainer, type Json } from './values.js';
 
-/** What stands between the parts of a value. */
+/** The whitespace to insert between the parts of a value. */
 export interface Spacing {
   readonly indent: string;
   readonly newline: string;
@@ -38,12 +39,15 @@ export function scalarText(value: null | boolean | bigint | number | string): st
   return typeof value === 'number' ? doubleText(value) : String(value);
 }
 
-/** JavaScript escapes what JSON wants escaped, and nothing more: half characters never get here (parse.ts). */
+/**
+ * Quotes a string. `JSON.stringify` escapes exactly what JSON requires, because the parser has already
+ * rejected unpaired surrogates (`commands/json/parse.ts`).
+ */
 export function stringText(text: string): string {
   return JSON.stringify(text);
 }
 
-/** Powers of ten between which a double is written without an exponent. */
+/** The range of decimal point positions for which a double is written without an exponent. */
 const PLAIN_FROM = -5;
 const PLAIN_TO = 16;
 
@@ -52,7 +56,7 @@ export function doubleText(value: number): string {
   const sign = value < 0 ? '-' : '';
   const [mantissa, exponent] = Math.abs(value).toExponential().split('e') as [string, string];
   const digits = mantissa.replace('.', '');
-  /** Where the point stands among the digits. */
+  /** The position of the decimal point relative to the digits. */
   const point = Number(exponent) + 1;
   if (point <= PLAIN_FROM || point > PLAIN_TO) return `${sign}${mantissa}e${Number(exponent)}`;
   if (point <= 0) return `${sign}0.${'0'.repeat(-point)}${digits}`;

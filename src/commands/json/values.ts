@@ -1,32 +1,33 @@
 /**
- * JSON values as commands see them, whatever they are made of.
+ * The JSON value model that commands work with, independent of how a value is stored.
  *
- * Integers are bigints and fractions are numbers, because clients see the difference: `1` is an integer, `1.0` isn't. Objects keep the
- * order in which their members came, whatever the names: a JavaScript object would not.
+ * Integers are bigints and floats are numbers, because clients can see the difference: `1` is an integer and
+ * `1.0` is not. Objects preserve insertion order for all member names, which a JavaScript object would not
+ * do.
  *
- * Arrays and objects are read and changed through two interfaces. Small ones are plain (this file); large ones lie in rows of their key
- * (document.ts).
+ * Arrays and objects are accessed through the interfaces `JsonArray` and `JsonObject`. Small ones are plain
+ * in-memory values (this file). Large ones are backed by the rows of their key (`commands/json/document.ts`).
  */
 import { INT64_MAX, INT64_MIN } from '../core/arguments.js';
 
 export type Json = null | boolean | bigint | number | string | JsonArray | JsonObject;
 
 interface StoredContainer {
-  /** Its text as it is stored, where that is still true: most of it is copied without a look at it. */
+  /** Returns the stored JSON text if it is still current, so that it can be copied without parsing. */
   storedText?(): string | undefined;
 }
 
 export interface JsonArray extends StoredContainer {
   readonly kind: 'array';
   readonly length: number;
-  /** The index exists. */
+  /** Returns an element. `index` must be in range. */
   at(index: number): Json;
-  /** The elements `from` to `to`, without the last. */
+  /** Returns the elements from `from` (inclusive) to `to` (exclusive). */
   slice(from: number, to: number): Iterable<Json>;
   set(index: number, value: Json): void;
-  /** Before the element that has this index; the array's length appends. */
+  /** Inserts values before the element at `index`. An index equal to the length appends. */
   insert(index: number, values: readonly Json[]): void;
-  /** In ascending order, each once. */
+  /** Removes elements. `indexes` must be ascending and unique. */
   remove(indexes: readonly number[]): void;
 }
 
@@ -35,14 +36,14 @@ export interface JsonObject extends StoredContainer {
   readonly size: number;
   get(name: string): Json | undefined;
   members(): Iterable<readonly [name: string, value: Json]>;
-  /** A new member comes last. */
+  /** Sets a member. A new member is added at the end. */
   set(name: string, value: Json): void;
   remove(names: readonly string[]): void;
 }
 
 export type Container = JsonArray | JsonObject;
 
-/** What a small value is a part of; it is told of every change. */
+/** The owner of a small array or object, which is notified of every change. */
 export interface ChangeListener {
   changed(): void;
 }
@@ -161,7 +162,7 @@ export function typeOfValue(value: Json): TypeName {
   }
 }
 
-/** `1` and `1.0` are different values; members may stand in any order. */
+/** Compares two values deeply. `1` and `1.0` are different, and the order of object members is ignored. */
 export function jsonEquals(a: Json, b: Json): boolean {
   if (!isContainer(a) || !isContainer(b)) return a === b;
   if (a.kind === 'array') return b.kind === 'array' && arraysEqual(a, b);
@@ -184,7 +185,7 @@ function objectsEqual(a: JsonObject, b: JsonObject): boolean {
   return true;
 }
 
-/** How many arrays and objects lie in each other; 0 for what is neither. */
+/** Returns the nesting depth of arrays and objects in a value, or 0 for a scalar. */
 export function nestingDepth(value: Json): number {
   if (!isContainer(value)) return 0;
   let deepest = 0;
@@ -197,7 +198,7 @@ export function* childrenOf(container: Container): Iterable<Json> {
   else for (const [, value] of container.members()) yield value;
 }
 
-/** A value that shares nothing with the one it is made from. */
+/** Returns a deep copy that shares nothing with the original. */
 export function deepCopy(value: Json): Json {
   if (!isContainer(value)) return value;
   if (value.kind === 'array') return new PlainArray([...value.slice(0, value.length)].map(deepCopy));

@@ -1,8 +1,9 @@
 /**
- * Commands over two databases: MOVE and SWAPDB, and what COPY shares with them.
+ * Commands that involve two databases: MOVE, SWAPDB, and the helpers that COPY shares with them.
  *
- * Databases are tables, with slots and logs of their own (docs/commands.md). Where the connection is known the number becomes the table's id
- * (node/clients/cross-database.ts), and the command runs as a unit over the slots of both.
+ * Each database is a table with its own slots and Raft logs (docs/commands.md). The client's node replaces
+ * the database number with the table ID (`node/clients/cross-database.ts`), and the command runs as a
+ * cross-slot transaction over both tables.
  */
 import { integer, OK } from '../../resp/reply.js';
 import type { CopyIntoOptions, Txn } from '../../slot/model/txn.js';
@@ -11,7 +12,10 @@ import { flagsAndCategories } from '../core/command-flags.js';
 import { type Args, CommandError, type WriteCommand } from '../core/command-spec.js';
 import { keyAt, keys } from '../core/key-specs.js';
 
-/** The place of COPY's argument that names another database; undefined: none does. */
+/**
+ * Returns the index of the argument of COPY that names the destination database, or undefined if there is
+ * none.
+ */
 export function copyDatabaseIndex(args: Args): number | undefined {
   const at = args.findLastIndex((arg, i) => i >= COPY_OPTIONS_INDEX && isKeyword(arg, 'db'));
   return at < 0 ? undefined : at + 1;
@@ -20,7 +24,10 @@ export function copyDatabaseIndex(args: Args): number | undefined {
 export const COPY_OPTIONS_INDEX = 3;
 const MOVE_DATABASE_INDEX = 2;
 
-/** The key that the command makes in another table, where `args` name that by its id. */
+/**
+ * Returns the key that a COPY or MOVE creates in another table, if any. In `args`, the database number has
+ * already been replaced with the table ID.
+ */
 export function keyInOtherDatabase(
   args: Args,
 ): { readonly tableId: number; readonly key: Buffer } | undefined {
@@ -30,7 +37,7 @@ export function keyInOtherDatabase(
   return at === undefined ? undefined : { tableId: Number(args[at]!), key: args[isCopy ? 2 : 1]! };
 }
 
-/** `database`: the id of its table. */
+/** Copies a key into another database. `database` is the ID of the destination table. */
 export function copyToDatabase(
   txn: Txn,
   database: Buffer,
@@ -42,7 +49,10 @@ export function copyToDatabase(
   return txn.copyInto(Number(integerArgument(database)), from, to, options);
 }
 
-/** To scripts: what they call runs where they do. */
+/**
+ * The error for a script that refers to another database. A script's commands always run in the script's own
+ * database.
+ */
 export const CROSS_DATABASE_SCRIPT = 'ERR a script stays in its own database';
 const SWAPDB_UNSUPPORTED = 'ERR SWAPDB is not supported: databases have logs of their own';
 
@@ -82,7 +92,7 @@ const swapdb = {
     const second = integerArgument(args[2]!, 'ERR invalid second DB index');
     if (first !== second) throw new CommandError(SWAPDB_UNSUPPORTED);
   },
-  // With itself.
+  // `validate` only allows swapping a database with itself, which does nothing.
   write: () => OK,
 } as const satisfies WriteCommand;
 

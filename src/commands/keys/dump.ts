@@ -1,7 +1,8 @@
 /**
- * DUMP and RESTORE: values in Redis' own serialization (src/rdb), so that they travel between Talus and Redis both ways.
+ * DUMP and RESTORE. Values use Redis' RDB serialization (src/rdb), so they can be moved between Talus and
+ * Redis in both directions.
  *
- * Nothing is evicted here, so IDLETIME and FREQ are checked and forgotten.
+ * Talus never evicts keys, so the IDLETIME and FREQ options are validated and then ignored.
  */
 import { NEW_DUMP_FORMATS_LEVEL } from '../../cluster/features.js';
 import { type DumpPayload, decodeDumpPayload, encodeDumpPayload } from '../../rdb/dump-payload.js';
@@ -27,7 +28,10 @@ import { storeStream, streamToRdbValue } from '../streams/serialization.js';
 import { checkValueLength, stringRecordBytes } from '../strings/value.js';
 import { MILLISECONDS, MILLISECONDS_AT, parseExpireAt } from './expire-time.js';
 
-/** What a restored value may take in memory: as much as one request. Packed bytes may unpack to eighty times their length. */
+/**
+ * Maximum size of a restored value in memory, which equals the maximum size of a request. A compressed
+ * payload can expand to 80 times its length.
+ */
 const RESTORED_BYTES_MAX = 128 * 1024 * 1024;
 
 const EMPTY = Buffer.alloc(0);
@@ -50,7 +54,10 @@ const dump = {
   },
 } as const satisfies ReadCommand;
 
-/** Field expiries are capped at `latestFieldMs`, because Redis rejects a whole value or file with a much later one. */
+/**
+ * Returns the value at `key` in the form that the RDB writer takes. Field expiries are capped at
+ * `latestFieldMs`, because Redis rejects the entire value or file if one is much later.
+ */
 function toRdbValue(view: View, key: Buffer, record: KeyRecord, latestFieldMs: number): Value {
   switch (record.kind) {
     case 'string':
@@ -167,7 +174,10 @@ function parseExpiry(ttl: Buffer, absolute: boolean, nowMs: number): number | un
   return parseExpireAt(ttl, absolute ? MILLISECONDS_AT : MILLISECONDS, nowMs, 'restore');
 }
 
-/** All of them: elements that go into a collection together cost a fraction of what they cost one after the other. */
+/**
+ * Decodes all parts of a payload up front, because inserting elements into a collection in bulk is much
+ * cheaper than inserting them one by one.
+ */
 function decodeParts({ value, isValkey }: DumpPayload, useLegacyRules: boolean): ValuePart[] {
   const input = new Input(value, { bytes: RESTORED_BYTES_MAX }, useLegacyRules);
   const parts: ValuePart[] = [];
@@ -225,7 +235,10 @@ function storeValue(
   if (first!.kind === 'hash') expireFields(txn.editFields(key, 'hash'), parts, nowMs);
 }
 
-/** Those whose time has come go at once, and the key with the last one. */
+/**
+ * Sets the expiry of restored hash fields. Fields that have already expired are deleted immediately, and the
+ * key is deleted if none remain.
+ */
 function expireFields(hash: EditableFields, parts: readonly ValuePart[], nowMs: number): void {
   const volatile = parts
     .flatMap((part) => (part.kind === 'hash' ? part.fields : []))
@@ -237,7 +250,10 @@ function expireFields(hash: EditableFields, parts: readonly ValuePart[], nowMs: 
   if (expired!.length > 0) hash.deleteAll(expired!.map(({ key }) => key));
 }
 
-/** How many elements are there afterwards: fewer than came where one came twice. */
+/**
+ * Inserts the elements and returns how many were added. The result is less than `pairs.length` if there were
+ * duplicates.
+ */
 function addAll(
   txn: Txn,
   key: Buffer,
@@ -273,7 +289,7 @@ function toPairs(part: ValuePart): readonly Pair[] {
   }
 }
 
-/** What MIGRATE of a Redis Cluster sends. */
+/** The variant of RESTORE that MIGRATE sends in a Redis Cluster. */
 const restoreAsking = {
   ...restore,
   name: 'restore-asking',

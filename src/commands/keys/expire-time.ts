@@ -1,14 +1,15 @@
 /**
- * Moments of death as users write them: in seconds or milliseconds, relative or absolute.
+ * Parses expiry times given in seconds or milliseconds, either relative or absolute.
  *
- * Redis computes in 64 bits. A record's expiry is a safe integer of milliseconds (up to the year 287,396); a moment beyond
- * it is refused as an invalid expire time rather than kept rounded. What lies far in the past needs no precision.
+ * Redis computes with 64-bit integers, but Talus stores an expiry as a safe integer of milliseconds (up to
+ * the year 287,396). A later time is rejected as an invalid expire time instead of being rounded. A time far
+ * in the past may be rounded, because the key expires either way.
  */
 import { INT64_MAX, INT64_MIN, type Integer, integerArgument } from '../core/arguments.js';
 import { invalidExpireTime } from '../core/errors.js';
 
 export interface TimeUnit {
-  /** Milliseconds in one of the user's units. */
+  /** Milliseconds per unit. */
   readonly scale: 1 | 1000;
   readonly from: 'now' | 'epoch';
 }
@@ -19,8 +20,9 @@ export const SECONDS_AT: TimeUnit = { scale: 1000, from: 'epoch' };
 export const MILLISECONDS_AT: TimeUnit = { scale: 1, from: 'epoch' };
 
 /**
- * The moment that `bytes` name, in milliseconds since the epoch; anything from long past to the bound.
- * With `nowMs` 0 it answers what is wrong at any time, which is what a gate without a clock can know.
+ * Parses an expiry argument and returns it in milliseconds since the epoch. The result may be in the past.
+ * Validation has no clock and passes 0 for `nowMs`, which detects only the values that are invalid at any
+ * time.
  */
 export function parseExpireAt(bytes: Buffer, unit: TimeUnit, nowMs: number, command: string): number {
   const expireAtMs = toEpochMs(integerArgument(bytes), unit, nowMs);
@@ -28,7 +30,7 @@ export function parseExpireAt(bytes: Buffer, unit: TimeUnit, nowMs: number, comm
   return expireAtMs;
 }
 
-/** As SET and GETEX want it: only a positive time is valid. */
+/** Like `parseExpireAt`, but accepts only positive values, as SET and GETEX require. */
 export function parsePositiveExpireAt(bytes: Buffer, unit: TimeUnit, nowMs: number, command: string): number {
   if (integerArgument(bytes) <= 0) throw invalidExpireTime(command);
   return parseExpireAt(bytes, unit, nowMs, command);

@@ -1,7 +1,8 @@
 /**
- * When keys die: EXPIRE and TTL with their relatives, PERSIST.
+ * Key expiry commands: EXPIRE, TTL, their millisecond and absolute variants, and PERSIST.
  *
- * A moment that has come already deletes the key and answers 1. The only clock is the run's slot time.
+ * Setting an expiry in the past deletes the key and returns 1. Handlers use only the slot time in their
+ * context, never the wall clock.
  */
 import { integer, type Reply } from '../../resp/reply.js';
 import type { ReadContext, Txn, WriteContext } from '../../slot/model/txn.js';
@@ -69,7 +70,10 @@ function parseConditions(args: Args): readonly Condition[] {
   return required;
 }
 
-/** No expiry counts as the latest of all. */
+/**
+ * Returns whether an NX, XX, GT or LT condition allows the new expiry. Having no expiry counts as an
+ * infinitely late one.
+ */
 export function conditionHolds(
   condition: Condition,
   currentMs: number | undefined,
@@ -112,7 +116,7 @@ function ttlCommand(name: string, since: string, summary: string, format: Expiry
 }
 
 const remainingMs: ExpiryFormat = (expireAtMs, ctx) => Math.max(0, expireAtMs - ctx.nowMs);
-/** Rounded to the nearest second, as Redis rounds. */
+/** Rounds to the nearest second, as Redis does. */
 const toSeconds = (ms: number): number => Math.floor((ms + 500) / 1000);
 
 const persist = {

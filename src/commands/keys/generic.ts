@@ -1,9 +1,10 @@
 /**
- * Keys whatever their type: DEL, UNLINK, EXISTS, TOUCH, TYPE, RENAME, RENAMENX, COPY, and the slot as a whole: DBSIZE,
- * FLUSHDB, FLUSHALL.
+ * Generic commands that work on keys of any type (DEL, UNLINK, EXISTS, TOUCH, TYPE, RENAME, RENAMENX, COPY),
+ * and commands on a whole table (DBSIZE, FLUSHDB, FLUSHALL).
  *
- * UNLINK is DEL: a record goes at once, whatever its size. FLUSHALL empties all numbered databases; in a table that an
- * operator named it is FLUSHDB, since that table is all that its clients may see. TOUCH only counts: there is no eviction for it to hold off.
+ * UNLINK is the same as DEL, because deleting a key's record is immediate regardless of the value's size.
+ * TOUCH only counts keys, because Talus never evicts. FLUSHALL empties all numbered databases. In a named
+ * table it acts like FLUSHDB, because that table's clients have no access to other tables.
  */
 import { integer, OK, type Reply, simple } from '../../resp/reply.js';
 import type { Txn, View } from '../../slot/model/txn.js';
@@ -68,7 +69,7 @@ const touch = {
   level: 1,
 } as const satisfies ReadCommand;
 
-/** A key named twice counts twice, as in Redis. */
+/** Counts the keys that exist. A key that is given twice counts twice, as in Redis. */
 function countKeys(view: View, args: Args): Reply {
   const keys = args.slice(1);
   view.prefetch(keys);
@@ -123,7 +124,7 @@ const renamenx = {
   write: (txn, args) => integer(moveKey(txn, args, false) ? 1 : 0),
 } as const satisfies WriteCommand;
 
-/** The expiry moves with the value. False where the destination is there and may not be replaced. */
+/** Renames a key and keeps its expiry. Returns false if the destination exists and `replace` is false. */
 function moveKey(txn: Txn, args: Args, replace: boolean): boolean {
   const from = args[1]!;
   const to = args[2]!;
@@ -163,7 +164,7 @@ const copy = {
   },
 } as const satisfies WriteCommand;
 
-/** COPY's options. */
+/** Validates the options of COPY and returns whether REPLACE was given. */
 function mayReplace(args: Args): boolean {
   let replace = false;
   let hasDatabase = false;

@@ -1,5 +1,6 @@
 /**
- * Intervals of key names, as commands tell them: for tables by range, where keys lie in the order of their names.
+ * Converts between command arguments and intervals of key names. SCAN, KEYS and TALUS.RANGE use these in
+ * range-partitioned tables, where keys are ordered by name.
  */
 
 import { ALL_NAMES, type Interval } from '../../slot/model/position.js';
@@ -9,22 +10,25 @@ import { literalPrefix } from '../util/glob.js';
 
 const [INCLUDED, EXCLUDED, LOWEST, HIGHEST] = ['[', '(', '-', '+'];
 
-/** Names that may match: those with the pattern's beginning, as far as that is no wildcard. */
+/** Returns the interval of names that can match a glob pattern: those that start with its literal prefix. */
 export function intervalForPattern(pattern: Buffer | undefined): Interval {
   return intervalForPrefix(pattern === undefined ? '' : toLatin1(literalPrefix(pattern)));
 }
 
-/** Those that begin so. */
+/** Returns the interval of names that start with `prefix`. */
 export function intervalForPrefix(prefix: string): Interval {
   return { from: prefix, to: prefixEnd(prefix) };
 }
 
-/** From one bound to another, both as for ZRANGE BYLEX: `[name` with it, `(name` without it, `-` and `+` for the ends. */
+/**
+ * Parses two bounds in the syntax of ZRANGE BYLEX: `[name` is inclusive, `(name` is exclusive, and `-` and
+ * `+` are unbounded.
+ */
 export function parseInterval(low: Buffer, high: Buffer): Interval {
   return { from: parseBound(low, EXCLUDED!), to: parseBound(high, INCLUDED!) };
 }
 
-/** As bounds that mean the same. */
+/** Converts an interval back to bounds that `parseInterval` accepts. */
 export function encodeBounds({ from, to }: Interval): readonly [low: Buffer, high: Buffer] {
   return [
     inclusiveBound(from as string),
@@ -32,7 +36,10 @@ export function encodeBounds({ from, to }: Interval): readonly [low: Buffer, hig
   ];
 }
 
-/** `behind`: how a bound begins that lies just behind its name. */
+/**
+ * Converts a bound to an endpoint of a half-open interval. If the bound starts with `afterMarker`, the
+ * endpoint is just after its name.
+ */
 function parseBound(bound: Buffer, afterMarker: string): string {
   const text = toLatin1(bound);
   if (text === LOWEST) return ALL_NAMES.from as string;
@@ -42,21 +49,22 @@ function parseBound(bound: Buffer, afterMarker: string): string {
   return text[0] === afterMarker ? successor(text.slice(1)) : text.slice(1);
 }
 
-/** The name that comes next in any case. */
+/** Returns the smallest name that is greater than `name`. */
 function successor(name: string): string {
   return `${name}\0`;
 }
 
-/** `[name`: from there on. */
+/** Returns the inclusive bound `[name`. */
 export function inclusiveBound(name: string): Buffer {
   return Buffer.from(INCLUDED + name, 'latin1');
 }
 
-/** `(name`: up to there. */
+/** Returns the exclusive bound `(name`. */
 export function exclusiveBound(name: string): Buffer {
   return Buffer.from(EXCLUDED + name, 'latin1');
 }
 
+/** Returns the smallest name that is greater than all names with the given prefix. */
 function prefixEnd(prefix: string): string {
   const last = prefix.length - 1;
   if (last < 0) return ALL_NAMES.to as string;

@@ -1,8 +1,10 @@
 /**
- * The keyspace events of each command, in the order in which Redis 8 sends them (see keyspace-events.ts).
+ * Rules for keyspace notifications: the events that each command generates, in the order in which Redis 8
+ * sends them. `commands/keys/keyspace-events.ts` applies the rules.
  *
- * A rule sees the arguments, the reply and the state of the key before and after the command. It may read only keys that the command
- * itself reads, because reading an expired key removes it, and followers do not run the rules.
+ * A rule sees the arguments, the reply, and the state of the key before and after the command. It may read
+ * only keys that the command itself reads, because reading an expired key removes it, and followers do not
+ * run the rules.
  */
 import type { Reply } from '../../resp/reply.js';
 import type { KeySummary, View } from '../../slot/model/txn.js';
@@ -21,7 +23,7 @@ interface KeyOutcome {
   readonly args: Args;
   readonly reply: Reply;
   readonly nowMs: number;
-  /** undefined if the key did not exist or had expired. */
+  /** Undefined if the key did not exist or had expired. */
   readonly before: KeySummary | undefined;
   readonly after: KeySummary | undefined;
   /** Whether the command wrote the key. Commands may skip a write that would store the same value. */
@@ -38,6 +40,7 @@ interface StreamCounts {
 
 type Events = (outcome: KeyOutcome) => readonly string[];
 
+/** A key to report, and the function that computes its events. */
 export interface KeyStep {
   readonly key: Buffer;
   readonly events: Events;
@@ -60,7 +63,10 @@ function isCreated({ before, after }: KeyOutcome): boolean {
   return before === undefined && after !== undefined;
 }
 
-/** Events of a write. If the write deleted the key, there is only `del`. */
+/**
+ * Wraps the events of a write, adding `new` if it created the key. If the write deleted the key, the only
+ * event is `del`.
+ */
 function writes(names: Events): Events {
   return (outcome) => {
     if (outcome.after === undefined) return outcome.before === undefined ? [] : ['del'];
@@ -68,7 +74,7 @@ function writes(names: Events): Events {
   };
 }
 
-/** Events of a command that removes elements. `del` follows if it removed the last one. */
+/** Wraps the events of a command that removes elements, adding `del` if it removed the last one. */
 function removes(names: Events): Events {
   return (outcome) => {
     if (outcome.before === undefined) return [];
@@ -76,7 +82,7 @@ function removes(names: Events): Events {
   };
 }
 
-/** Events of a command that replaces a key. Redis reports the key as new even if it existed. */
+/** Returns the events of a command that replaces a key. Redis reports the key as new even if it existed. */
 function replaces(event: string): Events {
   return (outcome) => (outcome.after === undefined ? writes(NONE)(outcome) : ['new', event]);
 }
@@ -85,12 +91,14 @@ const writing = (event: string): Events => writes(() => [event]);
 const removing = (event: string): Events => removes(() => [event]);
 const onChange = (events: Events): Rule => ({ events });
 
-/** A rule for a command that Redis reports even if it stores the same value again. */
+/** Returns a rule for a command that Redis reports even if it stores the same value again. */
 function onKey(events: Events, at = 1): Rule {
   return { events, steps: (args) => [{ key: args[at]!, events, evenUnchanged: true }] };
 }
 
-/** A rule for a command that does different things to the keys at these positions. */
+/**
+ * Returns a rule for a command that generates different events for the keys at the given argument positions.
+ */
 function inOrder(steps: (args: Args) => readonly (readonly [at: number, events: Events])[]): Rule {
   return {
     events: NONE,
@@ -98,7 +106,10 @@ function inOrder(steps: (args: Args) => readonly (readonly [at: number, events: 
   };
 }
 
-/** A rule for a command that writes every `stride`th argument. Redis reports a key as often as the command names it. */
+/**
+ * Returns a rule for a command in which every `stride`th argument is a key that it writes. Redis reports a
+ * key as often as the command names it.
+ */
 function onEachKey(stride: number, events: Events): Rule {
   const isKey = (_: Buffer, at: number): boolean => at % stride === 1;
   return { events, steps: (args) => args.filter(isKey).map((key) => ({ key, events })) };
@@ -111,7 +122,10 @@ function move(push: string, pop: string): readonly (readonly [number, Events])[]
   ];
 }
 
-/** LMPOP and related commands: the argument after the keys chooses the end. */
+/**
+ * Returns a rule for LMPOP and related commands, where the argument after the keys selects the end to pop
+ * from.
+ */
 function onMultiPop(countAt: number, keyword: string, eventIfKeyword: string, otherwise: string): Rule {
   return onChange(
     removes(({ args }) => [
@@ -150,13 +164,16 @@ const increx = writes(({ args, before }) => {
   return expiry === undefined || (onlyWithoutExpiry && hadExpiry) ? [increment] : [increment, 'expire'];
 });
 
-/** INCR is among the words between the key and the first score. */
+/** The INCR option, if present, is between the key and the first score. */
 const zadd = writes(({ args }) => {
   const scoreAt = args.findIndex((arg, at) => at > 1 && /[\d.]|inf/i.test(arg.toString('latin1')));
   return args.slice(2, scoreAt).some((arg) => isKeyword(arg, 'incr')) ? ['zincr'] : ['zadd'];
 });
 
-/** HEXPIRE replies 1 for a field that got the expiry, and 2 for one that was deleted because the time has passed. */
+/**
+ * HEXPIRE replies 1 for a field that got the expiry, and 2 for one that was deleted because the time has
+ * passed.
+ */
 const hexpire = removes(({ reply }) => {
   if (hasInteger(reply, 2)) return ['hdel'];
   return hasInteger(reply, 1) ? ['hexpire'] : [];
@@ -190,7 +207,10 @@ function streamCounts(view: View, args: Args): StreamCounts {
   return { added, removed: added - BigInt(entryCount(stream)) };
 }
 
-/** A rule for a command that may add an entry to a stream, remove entries, or change only the stream's groups. */
+/**
+ * Returns a rule for a command that may add an entry to a stream, remove entries, or change only the stream's
+ * consumer groups.
+ */
 function onEntries(removal: string): Rule {
   return {
     measure: streamCounts,
@@ -201,7 +221,10 @@ function onEntries(removal: string): Rule {
   };
 }
 
-/** RedisJSON reports a command if its path matched a value that the command applies to. */
+/**
+ * Returns a rule for a JSON command. RedisJSON reports a command if its path matched a value that the command
+ * applies to.
+ */
 function onMatch(name: string): Rule {
   return onKey(writes(({ reply }) => (hasValue(reply) ? [name] : [])));
 }

@@ -1,10 +1,13 @@
 /**
- * Keyspace notifications: the events that a command causes, each with a class (one letter) and a name as in Redis.
+ * Keyspace notifications: derives the events that a command generates. As in Redis, each event has a
+ * one-letter class and a name.
  *
- * Events are derived from the state of each key before and after the command. By default a changed key gets one event with the command's
- * name, so a new command needs no code here. keyspace-event-rules.ts describes the commands that differ.
+ * Events are derived from the state of each key before and after the command. By default a changed key gets
+ * one event with the command's name, so a new command needs no code here.
+ * `commands/keys/keyspace-event-rules.ts` describes the commands that differ.
  *
- * Only the leader derives events, so nothing here may change the transaction. There are no events for key misses.
+ * Only the leader derives events, so nothing here may change the transaction. There are no events for key
+ * misses.
  */
 
 import type { Reply } from '../../resp/reply.js';
@@ -23,7 +26,7 @@ const CLASSES: Readonly<Partial<Record<KeyRecord['kind'], string>>> = {
   zset: 'z',
   stream: 't',
 };
-/** The class of events on values of modules. */
+/** The event class for values of module types. */
 const MODULE_CLASS = 'd';
 /** Events whose class does not depend on the type of the value. */
 const FIXED_CLASSES: Readonly<Record<string, string>> = {
@@ -40,13 +43,14 @@ const FIXED_CLASSES: Readonly<Record<string, string>> = {
   // HSETEX may create and delete a hash at once, which leaves no value to take the class from.
   hset: 'h',
   hdel: 'h',
-  // No subscriber receives this class. It invalidates the caches of tracking clients after a change that has no event.
+  // No subscriber receives this class. It invalidates the caches of tracking clients after a change that has
+  // no event.
   changed: '-',
 };
 
 /**
- * Starts to record what a command changes. Call the returned function with the command's reply to publish its events. Returns undefined
- * if no client listens.
+ * Starts recording the changes that a command makes. Call the returned function with the command's reply to
+ * publish its events. Returns undefined if no client needs the events.
  */
 export function recordKeyspaceEvents(
   { name }: CommandSpec,
@@ -87,7 +91,10 @@ function unchanged(txn: Txn, key: Buffer): KeyChange {
   return { key, before: facts, after: facts };
 }
 
-/** If the key had expired but was still stored, publishes its expiry and returns the change as one to an absent key. */
+/**
+ * If the key had expired but was still stored, publishes its expiry and returns the change as if the key had
+ * not existed.
+ */
 function withoutExpired(txn: Txn, change: KeyChange, nowMs: number): KeyChange {
   const { key, before } = change;
   if (before === undefined || !hasExpired(before.expireAtMs, nowMs)) return change;

@@ -1,9 +1,10 @@
 /**
- * OBJECT and MEMORY: what Redis says of a value as it keeps it.
+ * The OBJECT and MEMORY commands, which describe a value as Redis would store it.
  *
- * Tools read these to judge a data set, so the words are Redis': the encoding that its default settings would choose for such a value, and
- * an estimate of bytes from a few elements. How this project keeps values is told in docs/key-layout.md. Nothing is evicted, so neither idle
- * times nor frequencies are counted.
+ * Tools use these commands to analyze a data set, so the replies follow Redis: the encoding that its default
+ * settings would choose, and a size estimated from a few sampled elements. See docs/key-layout.md for how
+ * Talus actually stores values. Talus never evicts keys, so it tracks neither idle times nor access
+ * frequencies.
  */
 import { bulk, error, integer, NULL, type Reply } from '../../resp/reply.js';
 import type { Pair, ReadContext, StringRecord, View } from '../../slot/model/txn.js';
@@ -17,7 +18,7 @@ import { moduleTypes } from '../core/module-types.js';
 import { helpReply } from '../core/text-replies.js';
 import { nodeMemoryCommands } from '../server/memory-node.js';
 
-/** Redis' default settings. */
+/** Redis' default thresholds for its compact encodings. */
 const EMBEDDED_BYTES_MAX = 44;
 const LISTPACK_VALUE_BYTES_MAX = 64;
 const LISTPACK_LIST_BYTES_MAX = 8192;
@@ -65,7 +66,10 @@ interface CountedPairs {
   all(): Iterable<Pair>;
 }
 
-/** Stops at the first that is too long: no more is read than the answer needs. */
+/**
+ * Returns whether Redis would store the elements in a listpack. Stops reading at the first element that is
+ * too long.
+ */
 function isCompact(elements: CountedPairs, entriesMax: number): boolean {
   const fits = ({ key, value }: Pair): boolean =>
     key.length <= LISTPACK_VALUE_BYTES_MAX && value.length <= LISTPACK_VALUE_BYTES_MAX;
@@ -81,7 +85,7 @@ function isCompactList(view: View, key: Buffer): boolean {
   return true;
 }
 
-/** What an item of a listpack takes beside its bytes. */
+/** The overhead of one listpack entry. */
 const LIST_ENTRY_BYTES = 2;
 
 const isInteger = ({ key }: Pair): boolean => parseInteger(key) !== undefined;
@@ -157,7 +161,7 @@ const object = {
   local: () => error(SYNTAX_ERROR),
 } as const satisfies LocalCommand;
 
-/** What a key, and an element, take beside their bytes; about what Redis needs on a 64-bit machine. */
+/** The approximate overhead of a key and of an element in a 64-bit Redis. */
 const KEY_OVERHEAD_BYTES = 56;
 const ELEMENT_OVERHEAD_BYTES = 16;
 const DEFAULT_SAMPLES = 5;
@@ -179,7 +183,7 @@ const usage = {
   },
 } as const satisfies ReadCommand;
 
-/** 0 stands for all. */
+/** Parses the SAMPLES option. A value of 0 means all elements and is returned as infinity. */
 function parseSamples(args: Args): number {
   let samples = DEFAULT_SAMPLES;
   for (let at = 3; at < args.length; at += 2) {

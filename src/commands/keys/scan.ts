@@ -1,12 +1,14 @@
 /**
- * Walking the keys of a slot: SCAN, KEYS, RANDOMKEY.
+ * Commands that iterate over the keys of a slot: SCAN, KEYS and RANDOMKEY.
  *
- * A SCAN cursor is a position in hash order plus one (0 begins and ends), so it means the same on every replica and
- * outlives restarts and failovers: a key that is there all the while is returned at least once. The handler knows one slot;
- * the router takes the cursor to the slot whose range holds it, and goes on to the next when a slot answers 0.
+ * A SCAN cursor is a position in hash order plus one; 0 starts and ends a scan. It means the same on every
+ * replica and survives restarts and failovers, so a key that exists throughout the scan is returned at least
+ * once. The handler reads a single slot. The router sends the cursor to the slot whose range contains it, and
+ * continues with the next slot when a slot returns 0.
  *
- * In a table by range keys come in the order of their names, and a cursor stands for a name that the replica remembers (slot/state/scan/cursors.ts).
- * Or it is the name, as `[name`: then the next one is, too.
+ * In a range-partitioned table, keys are returned in name order, and a numeric cursor refers to a name that
+ * the replica remembers (`slot/state/scan/cursors.ts`). A client may instead pass the name itself as `[name`,
+ * and then gets the next cursor in the same form.
  */
 
 import { array, bulk, NULL, type Reply } from '../../resp/reply.js';
@@ -21,7 +23,7 @@ import { syntaxError } from '../core/errors.js';
 import { globMatches } from '../util/glob.js';
 import { inclusiveBound, intervalForPattern, intervalForPrefix } from './key-intervals.js';
 
-/** COUNT is a hint; more than this in one reply would hold up everyone else. */
+/** Upper limit for the COUNT hint. A larger reply would delay all other clients. */
 export const scanCountMax = 10_000;
 const COUNT_DEFAULT = 10;
 const KEYS_PAGE = 1000;
@@ -54,7 +56,7 @@ export interface ScanOptions {
   readonly type: Buffer | undefined;
 }
 
-/** From the word at `first` on. */
+/** Parses the options that start at argument index `first`. */
 export function parseScanOptions(args: Args, first = 2): ScanOptions {
   let options: ScanOptions = { count: COUNT_DEFAULT, pattern: undefined, type: undefined };
   for (let at = first; at < args.length; at += 2) {
@@ -75,14 +77,17 @@ function parseScanCount(value: Buffer): number {
   return Math.min(Number(count), scanCountMax);
 }
 
-/** Where a cursor begins, or CommandError. The router reads cursors through this as well. */
+/**
+ * Returns the position at which a cursor starts, or throws a `CommandError`. The router also parses cursors
+ * with this function.
+ */
 export function parseScanCursor(bytes: Buffer): number {
   const text = bytes.toString('latin1');
   const cursor = CURSOR.test(text) ? BigInt(text) : undefined;
   if (cursor === undefined || cursor > CURSOR_MAX || cursor < -CURSOR_MAX) {
     throw new CommandError('ERR invalid cursor');
   }
-  // A negative one goes round, as in Redis: then it is behind all keys.
+  // A negative cursor wraps around as in Redis, which puts it after all keys.
   return Math.max(0, Number(BigInt.asUintN(64, cursor)) - 1);
 }
 
@@ -98,7 +103,7 @@ function runScan(view: View, args: Args): Reply {
 
 function scanByName(view: View, cursor: Buffer, options: ScanOptions): Reply {
   const { from, to } = intervalForPattern(options.pattern);
-  // Where the name is not known any more it begins anew.
+  // If the replica no longer remembers the cursor's name, the scan restarts from the beginning.
   const cursorName = nameInCursor(cursor) ?? view.nameForCursor(parseScanCursor(cursor) + 1);
   const request = {
     from: maxPosition(from, cursorName ?? from),
@@ -115,14 +120,17 @@ function scanByName(view: View, cursor: Buffer, options: ScanOptions): Reply {
   return array([bulk(nextCursor), array(matchingKeys(page, options))]);
 }
 
-/** The name in a cursor of a table by range. */
+/** Returns the name in a cursor of the form `[name`, or undefined for a numeric cursor. */
 export function nameInCursor(cursor: Buffer): string | undefined {
   return cursor[0] === OPEN_BRACKET ? toLatin1(cursor.subarray(1)) : undefined;
 }
 
 const OPEN_BRACKET = 0x5b;
 
-/** Most names of a walk don't match: they are left out before anything is made of them. */
+/**
+ * Returns a filter that the scan applies to raw names. Most names usually don't match, and the filter skips
+ * them without allocating anything.
+ */
 function patternFilter(pattern: Buffer | undefined): KeyFilter | undefined {
   return pattern && ((bytes, from, to) => globMatches(pattern, bytes, { from, to }));
 }
@@ -179,7 +187,10 @@ const EMPTY_PAGES_MAX = 256;
 
 class TooManyExpired extends Error {}
 
-/** Like `randomKey`, but may return null among many expired keys. The client's node then searches on in small steps (node/routing/keys-scan.ts). */
+/**
+ * Like `randomKey`, but may return null if there are many expired keys. The client's node then continues the
+ * search in small steps (`node/routing/keys-scan.ts`).
+ */
 function randomKeyWithinLimit(view: View, random: Random): Reply {
   let emptyPages = 0;
   const scan = (request: ScanRange): ScanPage => {
@@ -200,7 +211,8 @@ function randomKey(view: Scannable, random: Random): Reply {
   if (view.isByRange) return randomKeyByName(view, random);
   const first = firstKeyIn(view, ALL_HASHES);
   if (first === undefined) return NULL;
-  // Where the slot's last key stands isn't known: a position beyond it shows that it is lower.
+  // The position of the slot's last key is unknown. A position with no key after it becomes the new upper
+  // limit.
   let end = POSITIONS;
   for (;;) {
     const position = Math.floor(random.float() * end);
@@ -211,8 +223,9 @@ function randomKey(view: Scannable, random: Random): Reply {
 }
 
 /**
- * At each character one of those that go on from here, by chance: names lie where people put them, so that one that is made up would nearly
- * always find the same neighbours.
+ * Picks a random key in a range-partitioned table by extending a prefix one random character at a time, until
+ * few enough keys remain to choose from directly. Real key names are clustered, so seeking to a fully random
+ * name would nearly always find the same few keys.
  */
 function randomKeyByName(view: Scannable, random: Random): Reply {
   let prefix = '';
@@ -230,12 +243,12 @@ function randomKeyByName(view: Scannable, random: Random): Reply {
   }
 }
 
-/** Few enough to be looked at together. */
+/** Once a prefix has at most this many keys, they are read together and one is chosen. */
 const RANDOM_CANDIDATES_MAX = 100;
 
 const ALL_HASHES = { from: 0 } as const;
 
-/** The first live key of a part. */
+/** Returns the first live key in an interval. */
 function firstKeyIn(view: Scannable, interval: Pick<ScanRange, 'from' | 'to'>): Buffer | undefined {
   for (const { keys } of scanPages(view, { ...interval, count: 1 }))
     if (keys[0] !== undefined) return keys[0].key;

@@ -1,8 +1,9 @@
 /**
- * TALUS.RANGE: keys of a table by range in the order of their names, with what they hold.
+ * TALUS.RANGE, which returns the keys of a range-partitioned table in name order, together with their values.
  *
- * A page at a time: whoever wants more asks again with the bound that came with the page. The handler knows one slot; the router goes on to the next
- * while there is room in the page (node/routing/range-scan.ts).
+ * Results are paginated: the client requests the next page with the bound that the previous page returned.
+ * The handler reads a single slot. The router continues with the next slot until the page is full
+ * (`node/routing/range-scan.ts`).
  */
 
 import { encodedBytes } from '../../resp/byte-counter.js';
@@ -27,7 +28,9 @@ import { exclusiveBound, inclusiveBound, parseInterval } from './key-intervals.j
 
 const COUNT_DEFAULT = 100;
 const COUNT_MAX = 1000;
-/** A page that holds more ends, whatever was asked for: the next value may be as large. */
+/**
+ * A page ends once it reaches this size, regardless of COUNT, because the next value could be just as large.
+ */
 const PAGE_BYTES = 1_048_576;
 const NOT_RANGE_PARTITIONED =
   'ERR keys of this table lie in the order of their hashes: TALUS.RANGE reads tables that were made by range';
@@ -95,12 +98,15 @@ function runRange(view: View, args: Args, context: ReadContext, scripts: ScriptE
   );
 }
 
-/** `next`: the bound from which on there may be more; undefined: there is none. */
+/**
+ * Builds the reply for one page. `next` is the bound at which to continue, or undefined if there are no more
+ * keys.
+ */
 export function rangePageReply(entries: readonly Reply[], next: Buffer | undefined): Reply {
   return array([next === undefined ? NULL : bulk(next), array(entries)]);
 }
 
-/** What reads all of a value, by its type. */
+/** For each type, the command that reads an entire value. */
 const READERS: Readonly<Partial<Record<KeyRecord['kind'], Reader>>> = {
   string: reader(stringCommands, 'get'),
   hash: reader(hashCommands, 'hgetall'),

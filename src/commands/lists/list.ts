@@ -1,7 +1,7 @@
 /**
- * Lists: pushes, pops, and access by index.
+ * List commands: pushes, pops and access by index.
  *
- * Indexes count from the head; negative ones from the tail, -1 being the last item.
+ * Indexes count from the head. Negative indexes count from the tail, so -1 is the last element.
  */
 import { buildList } from '../../resp/packer.js';
 import { array, bulk, integer, NULL, NULL_ARRAY, OK, type Reply } from '../../resp/reply.js';
@@ -74,7 +74,7 @@ function pushCommand(
       if (requiresExisting && !exists) return integer(0);
       const list = txn.editItems(args[1]!);
       const items = args.slice(2);
-      // Each is pushed before the one before it.
+      // Each element is pushed in front of the previous one.
       if (end === 'head') list.insert(0, items.reverse());
       else list.insert(list.count, items);
       return integer(list.count);
@@ -259,14 +259,14 @@ const lrem = {
   write: runLrem,
 } as const satisfies WriteCommand;
 
-/** A negative count removes from the tail on; zero removes all. */
+/** Runs LREM. A negative count removes matches starting from the tail, and zero removes all matches. */
 function runLrem(txn: Txn, args: Args): Reply {
   const count = indexArgument(args[2]!);
   const list = editList(txn, args[1]!);
   if (list === undefined) return integer(0);
   const limit = count === 0 ? Infinity : Math.abs(count);
   const ranks = findRanks(list, args[3]!, limit, count < 0);
-  // From the tail on, so that the ranks of those that are left to remove stay what they were.
+  // Delete from the tail first, so that the remaining ranks stay valid.
   for (const rank of ranks.sort((a, b) => b - a)) list.deleteRange(rank, rank + 1);
   return integer(ranks.length);
 }

@@ -1,5 +1,5 @@
 /**
- * Lists: elements from one to another (LMOVE, RPOPLPUSH), and where an element stands (LPOS).
+ * List commands that move an element between lists (LMOVE, RPOPLPUSH) or find an element's position (LPOS).
  */
 import { array, bulk, EMPTY_ARRAY, integer, NULL, type Reply } from '../../resp/reply.js';
 import type { Txn, View } from '../../slot/model/txn.js';
@@ -52,7 +52,9 @@ export function parseListEnd(keyword: Buffer): End {
   throw syntaxError();
 }
 
-/** Within one list it turns it. */
+/**
+ * Pops an element from one list and pushes it to another. If both keys are the same, this rotates the list.
+ */
 export function moveItem(txn: Txn, from: Buffer, to: Buffer, fromEnd: End, toEnd: End): Reply {
   txn.prefetch([from, to]);
   if (!existsAs(txn, from, 'list')) return NULL;
@@ -81,11 +83,14 @@ const lpos = {
 } as const satisfies ReadCommand;
 
 interface LposOptions {
-  /** The first match that counts; from the tail on where it is negative. */
+  /** The number of the first match to return. A negative rank searches from the tail. */
   readonly rank: number;
-  /** undefined: one, and no array; 0: all. */
+  /**
+   * The number of matches to return, or 0 for all. If undefined, the reply is a single index instead of an
+   * array.
+   */
   readonly count: number | undefined;
-  /** Elements looked at; 0: all. */
+  /** The maximum number of elements to compare, or 0 for no limit. */
   readonly maxlen: number;
 }
 

@@ -1,4 +1,7 @@
-/** What commands on filters and sketches have in common: how they read numbers, and what they say of missing keys. */
+/**
+ * Argument parsing and key checks shared by the commands for probabilistic types (Bloom and cuckoo filters,
+ * count-min sketches, top-k lists and t-digests).
+ */
 import { PROBABILISTIC_TYPES_LEVEL } from '../../cluster/features.js';
 import type { View } from '../../slot/model/txn.js';
 import type { ModuleKind } from '../../util/module-kinds.js';
@@ -10,7 +13,7 @@ import { scoreArgument } from '../sorted-sets/score.js';
 
 export const NOT_FOUND = 'ERR not found';
 
-/** What the rows of a family have in common. */
+/** Returns the spec fields that the commands of one command group share. */
 export function commonSpecFields(
   group: SlotCommand['group'],
   since: string,
@@ -19,7 +22,7 @@ export function commonSpecFields(
   return { group, since, ...flagsAndCategories(group, flags), level: PROBABILISTIC_TYPES_LEVEL };
 }
 
-/** What stands at the key: `kind`, or nothing. */
+/** Returns whether `key` exists. Throws WRONGTYPE if it holds a value of a type other than `kind`. */
 export function existsAsKind(view: View, key: Buffer, kind: ModuleKind): boolean {
   const record = view.get(key);
   if (record !== undefined && record.kind !== kind) throw new CommandError(WRONG_TYPE);
@@ -30,7 +33,10 @@ export function requireKey(view: View, key: Buffer, kind: ModuleKind, message = 
   if (!existsAsKind(view, key, kind)) throw new CommandError(message);
 }
 
-/** A whole number; what lies beyond the safe ones is rounded, and beyond all bounds anyway. */
+/**
+ * Parses an integer argument as a `number`. Values beyond the safe range are rounded, but they exceed every
+ * limit anyway.
+ */
 export function numberArgument(bytes: Buffer | undefined, message: string): number {
   const value = bytes && parseInteger(bytes);
   if (value === undefined) throw new CommandError(message);
@@ -43,7 +49,10 @@ export function doubleArgument(bytes: Buffer, message: string): number {
   return value;
 }
 
-/** The value behind an option's word, which stands at `first` or later. undefined: the option isn't given. */
+/**
+ * Searches for `keyword` from argument index `first`, and returns the index of the value after it. Returns
+ * undefined if the option is not given.
+ */
 export function findOptionValue(args: Args, keyword: string, first: number): number | undefined {
   const at = args.findIndex((arg, i) => i >= first && isKeyword(arg, keyword));
   return at === -1 ? undefined : at + 1;

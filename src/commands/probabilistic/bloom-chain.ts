@@ -1,11 +1,14 @@
 /**
- * Bloom filters that grow, bit for bit as Redis has them: a chain of *links*, each a filter of its own for more elements than the one before,
- * and with half its share of errors. An element is in the chain if it is in any link, and is added to the last.
+ * Scalable Bloom filters, bit-for-bit compatible with RedisBloom. A filter is a chain of *links*. Each link
+ * is a plain Bloom filter with `expansion` times the capacity of the previous link and half its error rate. A
+ * lookup checks all links, and an insert goes into the last one.
  *
- * A value's head is what BF.SCANDUMP gives first; behind it lie the links' bits, one link after the other. All numbers have their lowest byte first.
+ * A value consists of a header, which is also the first chunk that BF.SCANDUMP returns, followed by the bit
+ * arrays of the links. All numbers are little-endian.
  *
- *   head  u64 elements | u32 links | u32 options | u32 growth | links
- *   link  u64 bytes | u64 bits | u64 elements | f64 error | f64 bits an element | u32 hashes | u64 capacity | u8 log2 of the bits, or 0
+ * - header: u64 elements | u32 link count | u32 options | u32 expansion | links
+ * - link: u64 bytes | u64 bits | u64 elements | f64 error rate | f64 bits per element | u32 hashes | u64
+ *   capacity | u8 log2(bits), or 0
  */
 import type { EditableSparseBytes, SparseBytes } from '../../slot/model/txn.js';
 import { murmur32, murmur64 } from '../util/murmur.js';
@@ -18,7 +21,7 @@ const OPTIONS = { exactBits: 1, isLog: 2, wideHash: 4, fixed: 8 } as const;
 const ALL_OPTIONS = 15;
 const HEADER_BYTES = 20;
 const LINK_BYTES = 53;
-/** Where a link has what. */
+/** The byte offset of each field within an encoded link. */
 const LINK_OFFSETS = {
   bytes: 0,
   bits: 8,
@@ -30,7 +33,7 @@ const LINK_OFFSETS = {
   log: 52,
 } as const;
 
-/** As Redis has them: not the nearest ones. */
+/** These constants must match Redis' values exactly, although they are not the closest doubles. */
 const LN2 = 693147180559945e-15;
 const LN2_SQUARED = 0.480453013918201;
 const TIGHTENING = 0.5;
@@ -52,7 +55,7 @@ export interface Link {
   readonly log: number;
 }
 
-/** What it takes to find an element's bits in a link. */
+/** The fields needed to locate an element's bits in a link. */
 type LinkShape = Pick<Link, 'bytes' | 'bits' | 'hashes' | 'log'>;
 
 export interface BloomOptions {
@@ -62,7 +65,7 @@ export interface BloomOptions {
   readonly isNonScaling: boolean;
 }
 
-/** undefined: it would be too large. */
+/** Returns an empty link, or undefined if it would exceed the size limit. */
 function createLink(capacity: number, error: number): Link | undefined {
   const bitsPerElement = Math.abs(logarithm(error) / LN2_SQUARED);
   const minBits = Math.max(1, Math.floor(capacity * bitsPerElement));
@@ -87,7 +90,10 @@ function readUint64(bytes: Buffer, at: number): number {
   return read32(bytes, at) + read32(bytes, at + 4) * 4294967296;
 }
 
-/** Without the checks of `readUInt32LE`, which took a tenth of the time of BF.ADD. `isValidBloomHeader` has checked the length. */
+/**
+ * Reads a little-endian u32 without the bounds checks of `readUInt32LE`, which took 10% of the time of
+ * BF.ADD. `isValidBloomHeader` has already checked the length.
+ */
 function read32(bytes: Buffer, at: number): number {
   return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0;
 }
@@ -97,7 +103,7 @@ function writeUint64(bytes: Buffer, at: number, value: number): void {
   bytes.writeUInt32LE(Math.floor(value / 4294967296), at + 4);
 }
 
-/** undefined: the first link would be too large. */
+/** Returns the header of a new filter, or undefined if its first link would exceed the size limit. */
 export function createBloomHeader({
   capacity,
   error,
@@ -125,7 +131,7 @@ export function encodeBloomHeader(
   return Buffer.concat([head, ...links.map(encodeLink)]);
 }
 
-/** What Redis' own checks say of a head that comes from elsewhere, and that the filter isn't too large. */
+/** Validates a header from an external source. Applies Redis' own checks and the size limit. */
 export function isValidBloomHeader(head: Buffer): boolean {
   if (head.length <= HEADER_BYTES || (head.length - HEADER_BYTES) % LINK_BYTES !== 0) return false;
   const chain = new BloomHeader(head);
@@ -183,7 +189,7 @@ export class BloomHeader {
     return Array.from({ length: this.linkCount }, (_, i) => this.linkAt(i));
   }
 
-  /** Bytes of all links' bits together. */
+  /** The total size of the bit arrays of all links. */
   get bytes(): number {
     let bytes = 0;
     for (let i = 0; i < this.linkCount; i++)
@@ -227,7 +233,7 @@ export class BloomHeader {
     return readUint64(this.head, at + LINK_OFFSETS.size) >= readUint64(this.head, at + LINK_OFFSETS.capacity);
   }
 
-  /** One element more in the last link. */
+  /** Returns a header that counts one more element in the last link. */
   withAddedElement(): BloomHeader {
     const head = Buffer.from(this.head);
     const at = linkOffset(this.linkCount - 1) + LINK_OFFSETS.size;
@@ -236,7 +242,7 @@ export class BloomHeader {
     return new BloomHeader(head);
   }
 
-  /** undefined: it would be too large. */
+  /** Returns a header with one more link, or undefined if the filter would exceed the size limit. */
   withAddedLink(): BloomHeader | undefined {
     const last = this.linkAt(this.linkCount - 1);
     const link = createLink(last.capacity * this.expansion, last.error * TIGHTENING);
@@ -269,8 +275,9 @@ function hashElement(element: Buffer, isWide: boolean): Hashes {
 }
 
 /**
- * The places of an element's bits, one after the other: `first + n * second` in 64 bits, and what is left of it when divided by the number of
- * bits. Most links don't have the element, and lack one of its first bits: the other places are never worked out.
+ * Iterates over the bit positions of an element: `first + n * second` modulo 2^64, and then modulo the number
+ * of bits. Positions are computed lazily, because most links don't contain the element and fail on one of the
+ * first bits.
  */
 class BitPositions {
   position: number;
@@ -278,7 +285,7 @@ class BitPositions {
   private high: number;
   private low: number;
   private step: number | undefined;
-  /** What is lost of a sum beyond 64 bits. */
+  /** 2^64 modulo `divisor`: the correction to apply when the sum overflows 64 bits. */
   private overflow: number | undefined;
 
   constructor(
@@ -312,7 +319,7 @@ class BitPositions {
   }
 }
 
-/** The bytes of the run that an element's bits in a link lie in. */
+/** Returns the offsets of the bytes that hold an element's bits, in a link that starts at offset `from`. */
 function byteOffsets(link: LinkShape, from: number, hashes: Hashes): number[] {
   const positions = new BitPositions(link, hashes);
   const offsets: number[] = [];
@@ -325,7 +332,7 @@ function byteOffset({ position }: BitPositions, from: number): number {
   return from + Math.floor(position / BYTE_BITS);
 }
 
-/** Whether an element is in a link that begins at `from`. */
+/** Returns whether all of an element's bits are set in a link that starts at offset `from`. */
 function linkContains(link: LinkShape, from: number, bytes: SparseBytes, hashes: Hashes): boolean {
   const positions = new BitPositions(link, hashes);
   for (let remaining = link.hashes; remaining > 0; remaining--, positions.next())
@@ -333,7 +340,7 @@ function linkContains(link: LinkShape, from: number, bytes: SparseBytes, hashes:
   return true;
 }
 
-/** Begins with the last link, as most elements are there. */
+/** Checks the links from last to first, because the last link holds the most elements. */
 function anyLinkContains(chain: BloomHeader, bytes: SparseBytes, hashes: Hashes): boolean {
   const { isLoaded } = bytes;
   let from = chain.bytes;
@@ -352,7 +359,7 @@ export function bloomContains(chain: BloomHeader, bytes: SparseBytes, element: B
 
 export type AddResult = { readonly chain: BloomHeader; readonly isNew: boolean } | 'full' | 'too large';
 
-/** Changes `bytes`, which is for the caller to save with the head that this answers. */
+/** Adds an element by modifying `bytes`. The caller must save the bytes together with the returned header. */
 export function addToBloom(chain: BloomHeader, bytes: EditableSparseBytes, element: Buffer): AddResult {
   const hashes = hashElement(element, chain.hasWideHash);
   if (anyLinkContains(chain, bytes, hashes)) return { chain, isNew: false };
@@ -364,7 +371,7 @@ export function addToBloom(chain: BloomHeader, bytes: EditableSparseBytes, eleme
   return { chain: expanded.withAddedElement(), isNew: true };
 }
 
-/** In the last link. */
+/** Sets an element's bits in the last link. */
 function setBits(chain: BloomHeader, bytes: EditableSparseBytes, hashes: Hashes): void {
   const link = chain.shapeAt(chain.linkCount - 1);
   const from = chain.bytes - link.bytes;
@@ -373,7 +380,7 @@ function setBits(chain: BloomHeader, bytes: EditableSparseBytes, hashes: Hashes)
     const at = byteOffset(positions, from);
     const byte = bytes.at(at);
     const bit = 1 << (positions.position & 7);
-    // Up to half of the bits are set already, and their pages need not be written.
+    // Up to half of the bits are already set. Skipping them avoids dirtying their pages.
     if ((byte & bit) === 0) bytes.set(at, byte | bit);
   }
 }

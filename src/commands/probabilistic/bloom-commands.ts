@@ -1,7 +1,8 @@
 /**
- * Bloom filters: BF.*, as Redis 8 has them.
+ * Bloom filter commands (BF.*), compatible with Redis 8.
  *
- * Whether an element was met before, with a known share of errors, in a few bits each.
+ * A Bloom filter tests whether an element has been added before. It uses a few bits per element and has a
+ * known false positive rate.
  */
 import {
   array,
@@ -48,7 +49,7 @@ const ERROR_MAX = 0.25;
 const CAPACITY_MAX = 2 ** 30;
 const EXPANSION_MAX = 32768;
 const DEFAULTS: BloomOptions = { capacity: 100, error: 0.01, expansion: 2, isNonScaling: false };
-/** What BF.SCANDUMP gives at once. */
+/** Maximum size of a chunk that BF.SCANDUMP returns. */
 const CHUNK_BYTES = 16 * 1024 * 1024;
 const BAD_DATA = 'ERR received bad data';
 
@@ -103,7 +104,10 @@ const reserve = {
   },
 } as const satisfies WriteCommand;
 
-/** Adds what there is room for, and answers for each; after an error nothing more is added. */
+/**
+ * Adds the elements and returns one reply for each. Stops at the first error. If `options` is undefined, the
+ * filter must already exist.
+ */
 function addAll(txn: Txn, key: Buffer, elements: Args, options: BloomOptions | undefined): readonly Reply[] {
   const keyExists = existsAsKind(txn, key, KIND);
   if (!keyExists && options === undefined) throw new CommandError(NOT_FOUND);
@@ -205,7 +209,7 @@ const insert = {
   },
 } as const satisfies WriteCommand;
 
-/** A key of another type holds nothing, as in Redis. */
+/** Tests each element for membership. As in Redis, a key of another type is treated as an empty filter. */
 function containsAll(view: View, key: Buffer, elements: Args): readonly Reply[] {
   if (view.get(key)?.kind !== KIND) return elements.map(() => boolean(false));
   const bytes = view.sparseBytes(key, KIND);
@@ -320,7 +324,10 @@ const scandump = {
   },
 } as const satisfies ReadCommand;
 
-/** From there to the end of the link that the place is in. */
+/**
+ * Returns the byte range from `from` to the end of the link that contains it, or undefined if `from` is out
+ * of range.
+ */
 function remainingLinkRange(
   chain: BloomHeader,
   from: number,

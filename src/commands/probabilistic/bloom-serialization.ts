@@ -1,4 +1,7 @@
-/** Bloom filters in the serialization of Redis: what the chain has, then each link with its bits. */
+/**
+ * Serializes Bloom filters in Redis' RDB module format: the fields of the chain, followed by each link and
+ * its bit array.
+ */
 
 import { MalformedValue } from '../../rdb/input.js';
 import {
@@ -12,10 +15,10 @@ import { BloomHeader, encodeBloomHeader, isValidBloomHeader, type Link } from '.
 import { checkDumpSize } from './size-limits.js';
 
 const VERSION = 4;
-/** The first encodings lack these; what they had instead is below. */
+/** The encoding version that introduced each field. Older encodings use defaults instead. */
 const SINCE_VERSION = { exactBits: 1, options: 2, expansion: 4 } as const;
 const LEGACY_EXPANSION = 2;
-/** What Redis needs for a chain, and for a link, beside the bits. */
+/** Redis' memory overhead per chain and per link, excluding the bit arrays. */
 const [CHAIN_BYTES, LINK_BYTES] = [32, 64];
 
 export function bloomMemoryUsage(chain: BloomHeader): number {

@@ -1,7 +1,9 @@
 /**
- * Count-min sketches: CMS.*, as Redis 8 has them.
+ * Count-min sketch commands (CMS.*), compatible with Redis 8.
  *
- * How often elements came, a little too high at most, in a table of counters: an element has one in each row, and its lowest counts.
+ * A count-min sketch estimates how often each element has occurred, and never underestimates. It is a table
+ * of counters in which each element maps to one counter per row. The estimate is the smallest of those
+ * counters.
  */
 import { array, error, integer, map, OK, type Reply, simple } from '../../resp/reply.js';
 import type { Txn, View } from '../../slot/model/txn.js';
@@ -68,7 +70,7 @@ function sizeFromTolerances(args: Args): Size {
   };
   const overestimation = parseFraction(args[2]!, 'CMS: invalid overestimation value');
   const probability = parseFraction(args[3]!, 'CMS: invalid prob value');
-  // Redis computes these logarithms in 32 bits.
+  // Redis computes these logarithms in single precision.
   const log10 = (value: number): number => Math.fround(logarithm(Math.fround(value)) / Math.LN10);
   const depth = Math.ceil(Math.fround(log10(probability) / log10(0.5)));
   if (depth < 1) throw new CommandError('CMS: invalid init arguments');
@@ -86,7 +88,7 @@ const initbyprob = {
   write: (txn, args) => create(txn, args[1]!, sizeFromTolerances(args)),
 } as const satisfies WriteCommand;
 
-/** Where the element's counters begin, one in each row. */
+/** Returns the byte offsets of an element's counters, one per row. */
 function counterOffsets({ width, depth }: Size, element: Buffer): number[] {
   return Array.from(
     { length: depth },
@@ -196,7 +198,10 @@ function readSketch(view: View, key: Buffer): { readonly head: CountMinHeader; r
   return { head: decodeCountMinHeader(bytes.head!), counters: bytes.slice(0, bytes.length) };
 }
 
-/** The sum of numbers with their weights; Redis' complaint where it, or a part of it, is beyond 64 bits, or the result out of range. */
+/**
+ * Returns the weighted sum of `values`. Throws Redis' overflow error if a product or partial sum exceeds 64
+ * bits, or if the result is not between 0 and `max`.
+ */
 function weightedSum(values: readonly bigint[], sources: readonly Source[], max: bigint): bigint {
   let sum = 0n;
   for (const [i, { weight }] of sources.entries()) {
@@ -214,7 +219,7 @@ function exceedsInt64(value: bigint): boolean {
   return value > INT64_MAX || value < INT64_MIN;
 }
 
-/** Weights beyond it leave the numbers that are exact without being big. */
+/** With weights below this limit, products are exact as doubles and BigInt is not needed. */
 const SMALL_WEIGHT = 2n ** 20n;
 
 function mergeCounters(sketches: readonly Buffer[], sources: readonly Source[]): Buffer {

@@ -1,7 +1,8 @@
 /**
- * A count-min sketch as a value: rows of counters of 32 bits, one row for each hash, one behind the other.
+ * The storage format of a count-min sketch, and its serialization in Redis' RDB module format. The value is a
+ * header followed by rows of 32-bit counters, one row per hash function.
  *
- *   head  varint width | varint depth | u64 count of all that was added
+ * - header: varint width | varint depth | u64 total of all increments
  */
 
 import { MalformedValue } from '../../rdb/input.js';
@@ -13,12 +14,12 @@ import { sketchBytesMax } from './size-limits.js';
 export interface CountMinHeader {
   readonly width: number;
   readonly depth: number;
-  /** A number of 64 bits. */
+  /** The total of all increments, as an unsigned 64-bit integer. */
   readonly count: bigint;
 }
 
 export const COUNTER_BYTES = 4;
-/** What Redis needs beside the counters. */
+/** Redis' memory overhead per sketch, excluding the counters. */
 const OVERHEAD_BYTES = 32;
 const VERSION = 0;
 

@@ -1,7 +1,8 @@
 /**
- * Cuckoo filters: CF.*, as Redis 8 has them.
+ * Cuckoo filter commands (CF.*), compatible with Redis 8.
  *
- * As Bloom filters, and elements can be counted and deleted.
+ * A cuckoo filter is an approximate set like a Bloom filter, but also supports counting and deleting
+ * elements.
  */
 import {
   array,
@@ -49,7 +50,7 @@ import { EXPANSION_TOO_LARGE } from './size-limits.js';
 const KIND = 'MBbloomCF';
 const DEFAULTS = { capacity: 1024, bucketSize: 2, maxIterations: 20, expansion: 1 } as const;
 const CAPACITY_MIN = 4;
-/** What CF.SCANDUMP gives at once. */
+/** Maximum size of a chunk that CF.SCANDUMP returns. */
 const CHUNK_BYTES = 16 * 1024 * 1024;
 
 const WRITE_SPEC = commonSpecFields('cuckoo', '1.0.0', ['write', 'denyoom']);
@@ -103,10 +104,10 @@ const reserve = {
 } as const satisfies WriteCommand;
 
 interface InsertOptions {
-  /** undefined: the filter has to be there. */
+  /** The capacity of a newly created filter. If undefined, the filter must already exist. */
   readonly capacity: number | undefined;
   readonly elements: Args;
-  /** Those that are there stay as they are. */
+  /** If true, elements that are already in the filter are not added again. */
   readonly onlyNew: boolean;
 }
 
@@ -207,7 +208,10 @@ const insertnx = {
   },
 } as const satisfies WriteCommand;
 
-/** undefined: there is none. A key of another type holds nothing, as in Redis. */
+/**
+ * Opens the filter at `key`, or returns undefined if there is none. As in Redis, a key of another type is
+ * treated as missing.
+ */
 function openFilter(view: View, key: Buffer): CuckooFilter | undefined {
   if (view.get(key)?.kind !== KIND) return undefined;
   const bytes = view.sparseBytes(key, KIND);
@@ -247,7 +251,7 @@ const count = {
   read: (view, args) => integer(openFilter(view, args[1]!)?.count(args[2]!) ?? 0),
 } as const satisfies ReadCommand;
 
-/** Runs `change` on the filter, and keeps what it did. */
+/** Runs `change` on the filter and saves the result. */
 function editFilter<Result>(
   txn: Txn,
   key: Buffer,
@@ -352,7 +356,7 @@ const scandump = {
   },
 } as const satisfies ReadCommand;
 
-/** Where the filter ends that the place is in. */
+/** Returns the end offset of the sub-filter that contains `offset`. */
 function subFilterEnd(head: CuckooHeader, offset: number): number {
   let filters = 1;
   while (totalBucketBytes({ ...head, filters }) <= offset) filters++;

@@ -1,12 +1,13 @@
 /**
- * Cuckoo filters, byte for byte as Redis has them: an element's *print* of one byte lies in one of two buckets, and moves to its other one when
- * somebody needs the room. When there is none left a larger filter is added, and elements are looked for in all of them.
+ * Cuckoo filters, byte-for-byte compatible with RedisBloom. An element's one-byte *fingerprint* is stored in
+ * one of two buckets, and is moved to its alternate bucket when another element needs the space. If no space
+ * can be freed, a larger sub-filter is added. Lookups check all sub-filters.
  *
- * A value's head is what CF.SCANDUMP gives first; behind it lie the filters, their buckets one after the other, 0 for a free place. All numbers
- * have their lowest byte first.
+ * A value consists of a header, which is also the first chunk that CF.SCANDUMP returns, followed by the
+ * buckets of all sub-filters. A zero byte is a free cell. All numbers are little-endian.
  *
- *   head  u64 elements | u64 buckets of the first filter | u64 elements deleted | u64 filters | u16 places in a bucket | u16 moves tried |
- *         u16 growth
+ * - header: u64 elements | u64 buckets in the first sub-filter | u64 deleted elements | u64 sub-filters | u16
+ *   bucket size | u16 max iterations | u16 expansion
  */
 import type { EditableSparseBytes, SparseBytes } from '../../slot/model/txn.js';
 import { murmur64 } from '../util/murmur.js';
@@ -24,7 +25,10 @@ export const OPTION_LIMITS = {
   expansion: 32768,
   capacity: 2 ** 30,
 } as const;
-/** From this share of deleted elements on the last filter is emptied into the others. */
+/**
+ * When the ratio of deleted to remaining elements exceeds this, the last sub-filter is compacted into the
+ * older ones.
+ */
 const COMPACTION_THRESHOLD = 0.1;
 const READ_BYTES = 65_536;
 
@@ -63,7 +67,7 @@ export function decodeCuckooHeader(head: Buffer): CuckooHeader {
   };
 }
 
-/** Whether a head that comes from elsewhere makes sense. */
+/** Validates a header from an external source. */
 export function isValidCuckooHeader(head: CuckooHeader): boolean {
   const { buckets, filters, bucketSize, maxIterations, expansion } = head;
   const isInRange =
@@ -82,7 +86,7 @@ export function nextPowerOfTwo(value: number): number {
   return value === 0 ? 0 : power;
 }
 
-/** Bytes of all filters together. */
+/** Returns the total size of all sub-filters. */
 export function totalBucketBytes(head: CuckooHeader): number {
   let bytes = 0;
   for (let i = 0; i < head.filters; i++) bytes += bucketCount(head, i) * head.bucketSize;
@@ -93,7 +97,7 @@ export function bucketCount({ buckets, expansion }: CuckooHeader, filter: number
   return filter === 0 ? buckets : buckets * expansion ** filter;
 }
 
-/** One of the filters: where its buckets begin, and how many there are. */
+/** A sub-filter: the byte offset of its first bucket, and its number of buckets. */
 interface SubFilter {
   readonly from: number;
   readonly buckets: number;
@@ -101,7 +105,10 @@ interface SubFilter {
 
 interface HashedElement {
   readonly fingerprint: number;
-  /** The place of its first bucket, before it is cut to a filter's size; buckets are powers of two, so the lower half of the hash is enough. */
+  /**
+   * The index of the element's first bucket, before it is reduced modulo a sub-filter's size. Bucket counts
+   * are powers of two, so the low 32 bits of the hash are sufficient.
+   */
   readonly hash: number;
 }
 
@@ -116,7 +123,10 @@ function alternateHash(hash: number, fingerprint: number): number {
 
 export type InsertOutcome = 'added' | 'there' | 'full' | 'too large';
 
-/** A filter as a run sees it. What is changed in `bytes` is for the caller to save with the head. */
+/**
+ * A cuckoo filter opened for one command. The caller must save any changes to `bytes` together with the
+ * header.
+ */
 export class CuckooFilter<Bytes extends SparseBytes = SparseBytes> {
   constructor(
     public head: CuckooHeader,
@@ -147,7 +157,7 @@ export class CuckooFilter<Bytes extends SparseBytes = SparseBytes> {
     return this.filters.some((filter) => this.find(filter, hashed, hashed.fingerprint) !== undefined);
   }
 
-  /** Where the two buckets begin. */
+  /** Returns the byte offsets of the element's two buckets. */
   protected bucketOffsets(
     { from, buckets }: SubFilter,
     { hash, fingerprint }: HashedElement,
@@ -160,7 +170,10 @@ export class CuckooFilter<Bytes extends SparseBytes = SparseBytes> {
     return starts;
   }
 
-  /** The first place in the two buckets that holds this: the element's print, or nothing. */
+  /**
+   * Returns the offset of the first cell in the element's two buckets that holds `wanted`, which is either a
+   * fingerprint or `FREE`.
+   */
   protected find(filter: SubFilter, hashed: HashedElement, wanted: number): number | undefined {
     for (const start of this.bucketOffsets(filter, hashed)) {
       const at = this.findInBucket(start, wanted);
@@ -204,7 +217,10 @@ export class EditableCuckooFilter extends CuckooFilter<EditableSparseBytes> {
     return false;
   }
 
-  /** Moves elements to older filters, and drops the last ones once they are empty. `continueIfNotEmpty`: also behind one that stays. */
+  /**
+   * Moves elements into older sub-filters and drops trailing sub-filters that become empty. Stops at the
+   * first sub-filter that cannot be emptied, unless `continueIfNotEmpty` is set.
+   */
   compact(continueIfNotEmpty: boolean): void {
     for (let i = this.head.filters - 1; i > 0; i--) {
       const isEmpty = this.moveToOlderFilters(i);
@@ -225,7 +241,10 @@ export class EditableCuckooFilter extends CuckooFilter<EditableSparseBytes> {
     return this.insertWithEviction(filters.at(-1)!, hashed);
   }
 
-  /** Takes the place of another element, which goes to its other bucket, where it may take another one's place. False: all is as it was. */
+  /**
+   * Inserts by evicting another fingerprint to its alternate bucket, which may evict a further one, up to
+   * `maxIterations` times. On failure, undoes all moves and returns false.
+   */
   private insertWithEviction({ from, buckets }: SubFilter, { hash, fingerprint }: HashedElement): boolean {
     const { bucketSize, maxIterations } = this.head;
     const undoLog: (readonly [at: number, fingerprint: number])[] = [];
@@ -247,7 +266,10 @@ export class EditableCuckooFilter extends CuckooFilter<EditableSparseBytes> {
     return false;
   }
 
-  /** Whether all elements of the filter have found a place in an older one. */
+  /**
+   * Moves the elements of sub-filter `i` into older sub-filters where they fit. Returns whether all of them
+   * were moved.
+   */
   private moveToOlderFilters(i: number): boolean {
     const { filters } = this;
     const { bucketSize } = this.head;

@@ -1,4 +1,4 @@
-/** Cuckoo filters in the serialization of Redis. */
+/** Serializes cuckoo filters in Redis' RDB module format. */
 
 import { MalformedValue } from '../../rdb/input.js';
 import { integerElement, stringElement } from '../../rdb/module-element-reader.js';
@@ -15,9 +15,9 @@ import {
 import { checkDumpSize } from './size-limits.js';
 
 const VERSION = 4;
-/** What the encodings before had instead of numbers of their own. */
+/** The values to use for fields that older encoding versions don't store. */
 const LEGACY_DEFAULTS = { deleted: 0, bucketSize: 2, maxIterations: 20, expansion: 1 } as const;
-/** What Redis needs for the chain, and for a filter, beside the buckets. */
+/** Redis' memory overhead per filter and per sub-filter, excluding the buckets. */
 const [CHAIN_BYTES, FILTER_BYTES] = [40, 16];
 
 export function cuckooMemoryUsage(head: CuckooHeader): number {

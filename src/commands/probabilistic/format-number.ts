@@ -1,4 +1,4 @@
-/** A number with six digits at most, as C's `%g` writes it. */
+/** Formats a number with at most six significant digits, like C's `%g`. */
 export function formatSixDigits(value: number): string {
   const [digits, power] = value.toExponential(5).split('e') as [string, string];
   const exponent = Number(power);

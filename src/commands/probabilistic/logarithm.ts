@@ -1,17 +1,19 @@
 /**
- * The natural logarithm, the same to the last bit on every machine: it decides how large a filter is, and what a digest merges.
+ * A natural logarithm that is bit-for-bit identical on every host. Filter sizes and t-digest merges depend on
+ * it, so replicas must agree on the result.
  *
- * Math.log may differ from one V8 to the next; what stands here uses sums, products and quotients, which IEEE 754 defines to the last bit.
+ * `Math.log` may differ between V8 versions. This implementation uses only addition, multiplication and
+ * division, whose results IEEE 754 defines exactly.
  */
 
 const LN2_HIGH = 0.6931471803691238;
-/** What is missing in the one above, whose last bits are zeros: so its multiples are exact. */
+/** The remainder of ln(2). The low bits of `LN2_HIGH` are zero, so that its multiples are exact. */
 const LN2_LOW = 1.9082149292705877e-10;
 const TERMS = 14;
 
 const view = new DataView(new ArrayBuffer(8));
 
-/** Takes positive numbers that are no smaller than 2^-1022. */
+/** Returns the natural logarithm of `value`, which must be at least 2^-1022. */
 export function logarithm(value: number): number {
   view.setFloat64(0, value);
   const high = view.getUint32(0);
@@ -22,7 +24,8 @@ export function logarithm(value: number): number {
     fraction /= 2;
     exponent++;
   }
-  // log(1 + x) = x - x^2 / 2 + s * (x^2 / 2 + 2 * (s^2 / 3 + s^4 / 5 + ...)) with s = x / (2 + x): the largest term is exact.
+  // log(1 + x) = x - x^2 / 2 + s * (x^2 / 2 + 2 * (s^2 / 3 + s^4 / 5 + ...)) with s = x / (2 + x): the
+  // largest term is exact.
   const x = fraction - 1;
   const s = x / (2 + x);
   const square = s * s;

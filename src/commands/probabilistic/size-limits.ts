@@ -1,15 +1,18 @@
 /**
- * How large filters and sketches may be. Constants of the build and no settings: an entry's outcome may not depend on a node's own
- * configuration.
+ * Size limits for filters and sketches. They are constants instead of settings, because the result of
+ * applying a log entry must not depend on a node's configuration.
  */
 import { CommandError } from '../core/command-spec.js';
 
-/** The largest Bloom or cuckoo filter: a command touches a few pages of it. */
+/** Maximum size of a Bloom or cuckoo filter. It can be large because a command accesses only a few pages. */
 export const filterBytesMax = 2 ** 31;
-/** The largest sketch: some commands read it whole. */
+/** Maximum size of a sketch. Some commands read a sketch in its entirety. */
 export const sketchBytesMax = 64 * 1024 * 1024;
 
-/** `what`: Redis' words for a value that it has no memory for. */
+/**
+ * Returns the error for a value that exceeds `bytesMax`. `redisMessage` is Redis' out-of-memory message for
+ * the same command.
+ */
 export function tooLarge(redisMessage: string, bytesMax: number): CommandError {
   return new CommandError(`${redisMessage}: it may take at most ${bytesMax / 1024 / 1024} MiB`);
 }
@@ -18,13 +21,13 @@ export function filterTooLarge(): CommandError {
   return tooLarge('ERR Insufficient memory to create filter', filterBytesMax);
 }
 
-/** Where an element would need one more filter. */
+/** The error for an insert that needs another sub-filter, when adding one would exceed the size limit. */
 export const EXPANSION_TOO_LARGE = tooLarge('ERR problem inserting into filter', filterBytesMax).message;
 
-/** As much as RESTORE takes. */
+/** The largest value that RESTORE accepts. */
 const dumpBytesMax = 128 * 1024 * 1024;
 
-/** Refuses filters that are too large for one serialized value. */
+/** Rejects a filter that is too large to serialize as a single value. */
 export function checkDumpSize(lengthBytes: number): void {
   if (lengthBytes > dumpBytesMax)
     throw new CommandError(

@@ -1,7 +1,7 @@
 /**
- * t-digests: TDIGEST.*, as Redis 8 has them.
+ * t-digest commands (TDIGEST.*), compatible with Redis 8.
  *
- * Quantiles and ranks of any number of observations, in a few kilobytes.
+ * A t-digest estimates quantiles and ranks over any number of observations, using a few kilobytes.
  */
 
 import { array, double, integer, map, OK, type Reply, simple } from '../../resp/reply.js';
@@ -121,7 +121,7 @@ const add = {
   },
 } as const satisfies WriteCommand;
 
-/** What Redis counts in 64 bits. */
+/** Redis counts the total weight in a signed 64-bit integer. */
 const WEIGHT_MAX = 2 ** 63;
 
 function checkOverflow(head: TDigestHeader): TDigestHeader {
@@ -212,7 +212,7 @@ interface Query {
   evaluate(digest: MergedTDigest, value: number): Reply;
 }
 
-/** One answer for each argument. */
+/** Builds a command that returns one result for each argument. */
 function queryCommand({ name, summary, parse, evaluate }: Query): ReadCommand {
   return {
     ...READ_SPEC,
@@ -243,7 +243,10 @@ function parseRank(bytes: Buffer): number {
 
 const parseValue = (bytes: Buffer): number => doubleArgument(bytes, 'ERR T-Digest: error parsing value');
 
-/** How many observations are lower (`isFromTop`: higher), half of those that are equal included; -1 before all, -2 where there are none. */
+/**
+ * Returns the number of observations below `value` (above it if `isFromTop`), counting half of those equal to
+ * it. Returns -1 if the value comes before all observations, and -2 if the t-digest is empty.
+ */
 function rankOfValue(digest: MergedTDigest, value: number, isFromTop: boolean): number {
   const size = totalWeight(digest.head);
   if (size === 0) return -2;

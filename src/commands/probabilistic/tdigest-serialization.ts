@@ -1,4 +1,7 @@
-/** t-digests in the serialization of Redis: merged, all means, then all weights. */
+/**
+ * Serializes t-digests in Redis' RDB module format. The centroids are merged first; then all means are
+ * written, followed by all weights.
+ */
 
 import { MalformedValue } from '../../rdb/input.js';
 import { doubleElement, integerElement } from '../../rdb/module-element-reader.js';
@@ -14,7 +17,7 @@ import {
 
 const VERSION = 0;
 const OVERHEAD_BYTES = 80;
-/** Redis takes nearly any; a thousand is said to be extremely large. */
+/** Redis accepts almost any compression, but a value of 1,000 is already considered extremely large. */
 export const compressionMax = 16_384;
 
 export function tdigestMemoryUsage(compression: number): number {

@@ -1,25 +1,30 @@
 /**
- * t-digests (Dunning's merging digest): a distribution as *centroids*, each a mean and how many observations it stands for; few of them at the
- * ends, so that high and low quantiles are nearly exact.
+ * The t-digest (Dunning's merging digest), which summarizes a distribution as *centroids*. Each centroid has
+ * a mean and a weight, which is the number of observations that it represents. Centroids near the tails are
+ * kept small, so extreme quantiles are nearly exact.
  *
- * What is added waits behind the merged centroids until there is no room left; then all are sorted, and neighbours merged that may be. Whoever
- * reads merges first: for itself alone, because a read changes nothing.
+ * New observations are appended after the merged centroids as unmerged (`waiting`) centroids. When the array
+ * is full, all centroids are sorted and neighbors are merged where the size limit allows. A read merges a
+ * private copy first, because it must not modify the value.
  *
- *   head   f64 compression | f64 lowest | f64 highest | u32 merged | u32 waiting | f64 weight of the merged | f64 of the waiting | f64 merges
- *   bytes  f64 mean | f64 weight     of each centroid
+ * - header: f64 compression | f64 lowest | f64 highest | f64 merged weight | f64 unmerged weight | f64 merges
+ *   | u32 merged count | u32 unmerged count
+ * - each centroid: f64 mean | f64 weight
  */
 import type { EditableSparseBytes, SparseBytes } from '../../slot/model/txn.js';
 import { logarithm } from './logarithm.js';
 
 export interface TDigestHeader {
   readonly compression: number;
-  /** The lowest and the highest observation; the other way round while there is none. */
+  /** The lowest and highest observations. In an empty t-digest, `lowest` is greater than `highest`. */
   readonly lowest: number;
   readonly highest: number;
   readonly merged: number;
+  /** The number of unmerged centroids, which are stored after the merged ones. */
   readonly waiting: number;
   readonly mergedWeight: number;
   readonly waitingWeight: number;
+  /** The number of merge passes so far. */
   readonly merges: number;
 }
 
@@ -44,7 +49,7 @@ export function emptyTDigest(compression: number): TDigestHeader {
   };
 }
 
-/** How many centroids there is room for. */
+/** Returns the maximum number of centroids for a compression. */
 export function centroidCapacity(compression: number): number {
   return 6 * Math.floor(compression) + 10;
 }
@@ -91,7 +96,7 @@ export function readCentroids({ merged, waiting }: TDigestHeader, bytes: SparseB
   }));
 }
 
-/** A digest without waiting centroids. */
+/** A t-digest in memory, normally with all of its centroids merged. */
 export interface MergedTDigest {
   readonly head: TDigestHeader;
   readonly centroids: readonly Centroid[];
@@ -110,7 +115,10 @@ export function mergeCentroids(head: TDigestHeader, centroids: readonly Centroid
   return { head: { ...head, ...counts, merges: head.merges + 1 }, centroids: result };
 }
 
-/** Two become one where what they stand for is a small part of all, the smaller the nearer it lies to an end. */
+/**
+ * Merges adjacent centroids if their combined weight is a small enough fraction of the total. The limit
+ * shrinks toward the tails.
+ */
 function mergeNeighbors(sorted: readonly Centroid[], weight: number, compression: number): Centroid[] {
   const scale = compression / (2 * Math.PI * weight * logarithm(weight));
   const merged: Centroid[] = [];
@@ -135,7 +143,7 @@ function mergeNeighbors(sorted: readonly Centroid[], weight: number, compression
   return merged;
 }
 
-/** Adds centroids to a digest that lies in `bytes`, and answers the head to save it with. */
+/** Adds centroids to the t-digest stored in `bytes`. Returns the header that the caller must save. */
 export function addCentroids(
   head: TDigestHeader,
   bytes: EditableSparseBytes,
@@ -175,7 +183,7 @@ export function totalWeight({ mergedWeight, waitingWeight }: TDigestHeader): num
   return mergedWeight + waitingWeight;
 }
 
-/** The share of observations below a value, half of those that are equal to it included. */
+/** Returns the fraction of observations below `value`, counting half of those equal to it. */
 export function cdf({ head, centroids }: MergedTDigest, value: number): number {
   const { lowest, highest, mergedWeight: total } = head;
   const first = centroids[0];
@@ -190,7 +198,10 @@ export function cdf({ head, centroids }: MergedTDigest, value: number): number {
   return weightBelow(centroids, value, total) / total;
 }
 
-/** Observations from the outermost one, which is known exactly, up to a value before the outermost centroid's mean. */
+/**
+ * Estimates the number of observations below a value that is between the minimum (`end`, known exactly) and
+ * the mean of the first centroid.
+ */
 function tailBelow(value: number, end: number, { mean, weight }: Centroid): number {
   return value === end ? 0.5 : 1 + ((value - end) / (mean - end)) * (weight / 2 - 1);
 }
@@ -206,7 +217,7 @@ function weightBelow(centroids: readonly Centroid[], value: number, total: numbe
   return total - 0.5;
 }
 
-/** The weight of all centroids from the i-th on that lie at this very value. */
+/** Returns the total weight of the centroids from index `i` on whose mean equals `value`. */
 function weightAt(centroids: readonly Centroid[], i: number, value: number): number {
   let weight = 0;
   for (let at = i; at < centroids.length && centroids[at]!.mean === value; at++)
@@ -214,7 +225,10 @@ function weightAt(centroids: readonly Centroid[], i: number, value: number): num
   return weight;
 }
 
-/** A single observation lies at its mean, and has no part in what lies between. */
+/**
+ * Interpolates the weight below `value` between two centroids. A centroid of weight 1 is exactly at its mean,
+ * so it is excluded from the interpolation.
+ */
 function interpolateWeight(current: Centroid, next: Centroid, value: number): number {
   const [isSingle, isNextSingle] = [current.weight === 1, next.weight === 1];
   if (isSingle && isNextSingle) return 1;
@@ -223,7 +237,7 @@ function interpolateWeight(current: Centroid, next: Centroid, value: number): nu
   return current.weight / 2 + left + (weight * (value - current.mean)) / (next.mean - current.mean);
 }
 
-/** The value below which this share of all observations lies. `share`: from 0 to 1. */
+/** Returns the value below which the given fraction (0 to 1) of observations falls. */
 export function quantile(digest: MergedTDigest, fraction: number): number {
   const { head, centroids } = digest;
   const [first] = centroids;
@@ -249,7 +263,10 @@ export function quantile(digest: MergedTDigest, fraction: number): number {
   return highest;
 }
 
-/** `after` and `ahead`: observations from the one centroid to the place, and from there to the next. */
+/**
+ * Interpolates a value between two centroids. `after` is the weight from `current` to the target, and `ahead`
+ * is the weight from the target to `next`.
+ */
 function interpolateValue(current: Centroid, next: Centroid, after: number, ahead: number): number {
   const [isSingle, isNextSingle] = [current.weight === 1, next.weight === 1];
   if (isSingle && after < 0.5) return current.mean;
@@ -259,7 +276,7 @@ function interpolateValue(current: Centroid, next: Centroid, after: number, ahea
   return Math.max(current.mean, Math.min(value, next.mean));
 }
 
-/** The mean of what lies between two shares of all observations. */
+/** Returns the mean of the observations between the quantiles `low` and `high`. */
 export function trimmedMeanOf({ head, centroids }: MergedTDigest, low: number, high: number): number {
   const [first] = centroids;
   if (first === undefined) return Number.NaN;
@@ -278,7 +295,7 @@ export function trimmedMeanOf({ head, centroids }: MergedTDigest, low: number, h
   return sum / count;
 }
 
-/** A new digest of all that these have. */
+/** Combines several t-digests into a new one. */
 export function mergeTDigests(digests: readonly MergedTDigest[], compression: number): MergedTDigest {
   const capacity = centroidCapacity(compression);
   let result: MergedTDigest = { head: emptyTDigest(compression), centroids: [] };

@@ -1,5 +1,8 @@
 /**
- * Lists of the elements that came most often: TOPK.*, as Redis 8 has them. Its dice are those of the log's entry, so all replicas have one list.
+ * Top-k commands (TOPK.*), compatible with Redis 8. A top-k list tracks the most frequent elements.
+ *
+ * The algorithm is randomized. The random generator is seeded from the log entry, so all replicas compute the
+ * same list.
  */
 import {
   array,
@@ -27,7 +30,7 @@ const KIND = 'TopK-TYPE';
 const NO_SUCH_KEY = 'TopK: key does not exist';
 const DEFAULTS = { width: 8, depth: 7, decay: 0.9 } as const;
 const INCREMENT_MAX = 100_000;
-/** So many dice take as long as an argument. */
+/** Drawing this many random numbers costs about as much as processing one argument. */
 const DRAWS_PER_ARGUMENT = 100;
 
 const WRITE_SPEC = commonSpecFields('topk', '2.0.0', ['write', 'denyoom']);
@@ -74,14 +77,14 @@ const reserve = {
 
 interface Increment {
   readonly element: Buffer;
-  /** undefined: none that may be. */
+  /** Undefined if the increment is invalid. */
   readonly amount: number | undefined;
 }
 
 const WRONG_INCREMENT =
   'TopK: increment must be an integer greater or equal to 0 and smaller or equal to 100,000';
 
-/** Answers for each; after an error nothing more is done. */
+/** Applies the increments and returns one reply for each. Stops at the first invalid increment. */
 function incrementAll(
   txn: Txn,
   key: Buffer,
@@ -173,7 +176,7 @@ const count = {
   },
 } as const satisfies ReadCommand;
 
-/** Redis takes any beginning of the word. */
+/** Returns whether `arg` is the WITHCOUNT option. Redis accepts any prefix of the keyword. */
 function isWithCount(arg: Buffer): boolean {
   const keyword = 'withcount';
   return arg.length <= keyword.length && arg.every((byte, at) => lowerByte(byte) === keyword.charCodeAt(at));

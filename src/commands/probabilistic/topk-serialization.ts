@@ -1,9 +1,10 @@
 /**
- * Top-k lists in the serialization of Redis: the table of cells, and the heap as it lies in memory there, then the elements.
+ * Serializes top-k lists in Redis' RDB module format: the table of cells, the heap in Redis' in-memory
+ * layout, and then the elements.
  *
- *   cell  u32 print | u32 count
- *   heap  u32 print | u32 length | u64 (an address) | u32 count | u32
- *   each element ends with a zero; of an empty place there is nothing else
+ * - cell: u32 fingerprint | u32 count
+ * - heap entry: u32 fingerprint | u32 length | u64 pointer (unused) | u32 count | u32 padding
+ * - element: its bytes followed by a zero byte. An empty heap entry has only the zero byte.
  */
 
 import { MalformedValue } from '../../rdb/input.js';
@@ -29,7 +30,7 @@ const VERSION = 0;
 const CELL_BYTES = 8;
 const HEAP_ENTRY_BYTES = 24;
 const [LENGTH_OFFSET, COUNT_OFFSET] = [4, 16];
-/** What Redis needs beside cells and heap, powers of the decay included. */
+/** Redis' memory overhead apart from the cells and the heap, including its table of powers of the decay. */
 const OVERHEAD_BYTES = 2088;
 const ZERO = Buffer.alloc(1);
 const UINT32_MAX = 0xffffffff;

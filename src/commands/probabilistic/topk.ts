@@ -1,13 +1,15 @@
 /**
- * The elements that came most often, as Redis finds them (HeavyKeeper): a table of *cells*, in which an element's count falls by chance when
- * others meet it there, and a heap of the k highest, the lowest first.
+ * Top-k lists, which track the most frequent elements with the HeavyKeeper algorithm, as Redis does. A list
+ * has a table of counter *cells* and a min-heap of the k elements with the highest counts. When another
+ * element hashes to an occupied cell, the cell's count decays with some probability.
  *
- *   head  u32 k | u32 width | u32 depth | f64 decay
- *   rows  0 u32 cell    ->  u32 print | u32 count     of cells that aren't empty
- *         1 u32 place   ->  u32 print | u32 count | element     in the heap, from 0 on
- *         2 element     ->  u32 place     where it stands there
+ * The value is a header plus three kinds of rows, distinguished by the first byte of the row key:
+ * - header: u32 k | u32 width | u32 depth | f64 decay
+ * - 0, u32 cell index -> u32 fingerprint | u32 count (only for non-empty cells)
+ * - 1, u32 heap index -> u32 fingerprint | u32 count | element
+ * - 2, element -> u32 heap index
  *
- * So a command touches the rows of a few elements, whatever k is.
+ * A command therefore accesses the rows of only a few elements, regardless of k.
  */
 import type { Random } from '../../runtime/random.js';
 import type { Change, EditableStream, Stream } from '../../slot/model/txn.js';
@@ -33,7 +35,7 @@ const HEADER_BYTES = 20;
 const [CELL, HEAP, ELEMENT] = [0, 1, 2];
 const FINGERPRINT_SEED = 1919;
 const COUNT_MAX = 0xffffffff;
-/** Redis has the powers of the decay up to here, and puts higher ones together. */
+/** The size of Redis' lookup table of powers of the decay. Higher powers are computed from its entries. */
 const DECAY_TABLE_SIZE = 256;
 
 export function encodeTopKHeader({ k, width, depth, decay }: TopKHeader): Buffer {
@@ -104,7 +106,7 @@ export class TopK {
     return maxCount;
   }
 
-  /** In the order of the heap. */
+  /** Returns the tracked elements in heap order. */
   heapEntries(): HeapEntry[] {
     const { rows } = this.value;
     const from = rows.countBelow(heapKey(0));
@@ -148,7 +150,7 @@ export class EditableTopK extends TopK {
     this.powers = powers;
   }
 
-  /** Answers the element that it drives out. */
+  /** Increments an element's count. Returns the element that this evicts from the heap, if any. */
   add(element: Buffer, increment: number): Buffer | undefined {
     const lowest = this.heapEntryAt(0)?.count ?? 0;
     const maxCount = this.incrementCells(element, increment);
@@ -185,7 +187,7 @@ export class EditableTopK extends TopK {
     this.change(elementKey(entry.element), encodeHeapIndex(heapIndex));
   }
 
-  /** In the element's cells; answers the highest count that is its own. */
+  /** Increments the element's cells. Returns the highest count among the cells that hold its fingerprint. */
   private incrementCells(element: Buffer, increment: number): number {
     const fingerprint = murmur32(element, FINGERPRINT_SEED);
     let maxCount = 0;
@@ -204,7 +206,11 @@ export class EditableTopK extends TopK {
     return maxCount;
   }
 
-  /** Each of so many takes one off another's count, by a chance that falls with it; who takes the last one has the cell, with what is left. */
+  /**
+   * Applies an increment to a cell that another element holds. Each unit decrements the count, with a
+   * probability that falls as the count grows. If the count reaches zero, the new element takes over the cell
+   * with the remaining increment.
+   */
   private applyDecay(before: Counter, fingerprint: number, increment: number): Counter {
     let { count } = before;
     for (let left = increment; left > 0; left--) {
@@ -222,7 +228,7 @@ export class EditableTopK extends TopK {
     return power(powers[last]!, Math.floor(count / last)) * powers[count % last]!;
   }
 
-  /** Puts the one at this place below those that are lower. */
+  /** Moves the entry at `heapIndex` down until the min-heap order is restored. */
   private siftDown(heapIndex: number): void {
     const { k } = this.head;
     const moving = this.heapEntryAt(heapIndex)!;
@@ -247,7 +253,7 @@ export class EditableTopK extends TopK {
   }
 }
 
-/** Uses products alone, which are the same on every machine. */
+/** Computes a power by repeated multiplication, which gives the same result on every host. */
 function power(base: number, exponent: number): number {
   let result = 1;
   let square = base;

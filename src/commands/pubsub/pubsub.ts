@@ -1,8 +1,9 @@
 /**
- * Channels: SUBSCRIBE and its kin, PUBLISH, PUBSUB.
+ * Pub/Sub commands: SUBSCRIBE and its variants, PUBLISH, SPUBLISH and PUBSUB.
  *
- * The client's own node answers them (node/pubsub/). PUBLISH has a second body for scripts, which run as an entry of a slot's log: there
- * the message is an effect like a write, sent once the entry is applied, so nobody can know how many will get it.
+ * The client's node runs these commands itself (node/pubsub/). PUBLISH and SPUBLISH also have a `write`
+ * handler for scripts and transactions, which run as an entry in a slot's Raft log. There the message is sent
+ * only after the entry is applied, so the number of receivers is unknown and the reply is 0.
  */
 import { array, bulk, error, integer, type Reply } from '../../resp/reply.js';
 import { flagsAndCategories } from '../core/command-flags.js';
@@ -18,7 +19,10 @@ const PUBLISH_FLAGS = flagsAndCategories('pubsub', ['pubsub', 'loading', 'stale'
 const INTROSPECTION_FLAGS = flagsAndCategories('pubsub', ['pubsub', 'loading', 'stale']);
 const SHARD_CHANNELS = keys(keysFrom(1, 'not_key'));
 
-/** A command that the client's node runs, or that is logged as a part of a transaction or script. */
+/**
+ * A command that normally runs on the client's node, but is logged when it is part of a transaction or
+ * script.
+ */
 type PublishCommand = LocalCommand & Pick<WriteCommand, 'write' | 'level'>;
 
 function subscribeCommand(name: string, kind: ChannelKind, since: string, description: string): LocalCommand {

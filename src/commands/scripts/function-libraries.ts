@@ -1,7 +1,9 @@
 /**
- * The libraries of functions that a slot knows: one internal record, which is what FUNCTION DUMP gives.
+ * Stores a slot's function libraries. They are kept in a single internal record, in the same format that
+ * FUNCTION DUMP returns.
  *
- * Every slot of a table has the same; the first is changed, and the others get its copy (node/clients/script-manager.ts).
+ * All slots of a table have the same libraries. A change is applied to the first slot and then copied to the
+ * others (`node/clients/script-manager.ts`).
  */
 
 import { decodeDumpPayload, encodeDumpPayload } from '../../rdb/dump-payload.js';
@@ -13,17 +15,20 @@ import { CommandError } from '../core/command-spec.js';
 import type { FunctionLibrary, ScriptEngine } from './script-engine.js';
 
 const RECORD = 'functions';
-/** Before each library's code. */
+/** The RDB opcode that precedes each library's code. */
 const LIBRARY_OPCODE = 245;
 const PRE_GA_LIBRARY_OPCODE = 246;
-/** Each slot has them in memory. */
+/** The maximum total size of all libraries. Every slot keeps them in memory. */
 const BYTES_MAX = 8_388_608;
 
 export interface LoadedLibrary extends FunctionLibrary {
   readonly code: Buffer;
 }
 
-/** Parsed libraries by their record, which stays the same object until it changes. What a library registers may depend on the version. */
+/**
+ * Caches parsed libraries by their record, which is the same Buffer until it changes. The engine version is
+ * part of the entry, because it can affect which functions a library registers.
+ */
 const libraryCache = new WeakMap<
   Buffer,
   { readonly version: string; readonly libraries: readonly LoadedLibrary[] }
@@ -45,7 +50,7 @@ export function compileLibrary(code: Buffer, engine: ScriptEngine): LoadedLibrar
   return { name, functions, code };
 }
 
-/** Functions are called by their name alone, in any case. */
+/** Finds a function by name in any library, ignoring case. */
 export function findFunction(
   libraries: readonly LoadedLibrary[],
   name: string,
@@ -58,7 +63,10 @@ export function findFunction(
   return undefined;
 }
 
-/** `added` takes the place of libraries of the same names, which are not in `others`. */
+/**
+ * Returns `others` plus `added`. Throws if a function name is already in use. The caller must first remove
+ * from `others` any libraries that `added` replaces.
+ */
 export function addLibraries(
   others: readonly LoadedLibrary[],
   added: readonly LoadedLibrary[],
@@ -89,7 +97,7 @@ export function encodeLibraries(libraries: readonly LoadedLibrary[]): Buffer {
   return encodeDumpPayload([out.finish()]);
 }
 
-/** The code of each library. */
+/** Decodes a FUNCTION DUMP payload and returns the code of each library. */
 export function decodeLibraries(payload: Buffer): readonly Buffer[] {
   const opened = decodeDumpPayload(payload);
   if (opened === undefined) throw new CommandError('ERR DUMP payload version or checksum are wrong');

@@ -1,4 +1,4 @@
-/** FCALL, and FUNCTION, which keeps the libraries of a table. */
+/** Redis Functions: FCALL and FCALL_RO call a function, and FUNCTION manages a table's function libraries. */
 import { array, bulk, error, integer, map, NULL, OK, type Reply } from '../../resp/reply.js';
 import type { View } from '../../slot/model/txn.js';
 import { isKeyword } from '../core/arguments.js';
@@ -69,7 +69,7 @@ const fcallRo = {
 } as const satisfies ReadCommand;
 
 const COMMON = { group: 'scripting', since: '7.0.0' } as const;
-/** Functions are changed in the table's first slot, from which the others copy them. */
+/** Libraries are changed in the table's first slot and then copied to the other slots. */
 const FIRST_SLOT_ROUTING = {
   policy: { request: 'special', response: 'special' },
   scripts: { kind: 'libraries' },
@@ -270,7 +270,9 @@ const stats = {
   read: (view, _args, _context, engine) => statsReply(view, engine),
 } as const satisfies ReadCommand;
 
-/** No function can be running when this is asked. */
+/**
+ * Builds the reply of FUNCTION STATS. A function blocks the event loop, so none can be running at this point.
+ */
 function statsReply(view: View, engine: ScriptEngine): Reply {
   const libraries = loadLibraries(view, engine);
   const functions = libraries.reduce((sum, library) => sum + library.functions.length, 0);

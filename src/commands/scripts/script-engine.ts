@@ -1,11 +1,12 @@
 /**
- * What the rows of scripts and functions are handed to run them with. `scripting/` has it; it imports commands, never the other way.
+ * The interface through which the script and function commands run Lua code. It is implemented in
+ * src/scripting and injected, because that directory imports the commands and not the other way around.
  */
 import type { Reply } from '../../resp/reply.js';
 import type { ReadContext, Txn, View, WriteContext } from '../../slot/model/txn.js';
 import type { Args } from '../core/key-specs.js';
 
-/** What a script or a function may say of itself. */
+/** The flags that a script or function can declare. */
 export const SCRIPT_FLAGS = [
   'no-writes',
   'allow-oom',
@@ -20,12 +21,15 @@ export interface ScriptInput {
   readonly args: readonly Buffer[];
 }
 
-/** Where a script runs: commands that write are refused where there is only a view. */
+/** The environment in which a script runs. In a `read` environment, write commands are rejected. */
 export type ScriptEnvironment = (
   | { readonly kind: 'read'; readonly view: View; readonly context: ReadContext }
   | { readonly kind: 'write'; readonly view: Txn; readonly context: WriteContext }
 ) & {
-  /** The error for a known command that the script's user may not run. Absent: it has no limits. */
+  /**
+   * Returns the error reply if the script's user is not allowed to run a known command. Absent if the user is
+   * unrestricted.
+   */
   readonly checkPermission?: (argv: Args) => Reply | undefined;
 };
 
@@ -33,7 +37,7 @@ export interface LibraryFunction {
   readonly name: string;
   readonly description: string | undefined;
   readonly flags: ReadonlySet<ScriptFlag>;
-  /** The engine's own. */
+  /** An opaque reference that only the engine interprets. */
   readonly ref: number;
 }
 
@@ -43,19 +47,23 @@ export interface FunctionLibrary {
 }
 
 export interface ScriptEngine {
-  /** The version of Redis that scripts see. */
+  /** The Redis version that is reported to scripts. */
   readonly version: string;
   /**
-   * A script's own errors are its reply, and what it wrote before stands, as in Redis. Throws CommandError where nothing may stand: it
-   * doesn't compile, or has used up its budget.
+   * Runs a script. As in Redis, an error raised by the script becomes its reply, and its earlier writes are
+   * kept. Throws a `CommandError`, which discards all writes, if the script does not compile or exceeds its
+   * budget.
    */
   run(text: Buffer, input: ScriptInput, environment: ScriptEnvironment): Reply;
-  /** Throws CommandError unless it compiles. */
+  /** Throws a `CommandError` if the script does not compile. */
   check(text: Buffer): void;
-  /** The digest by which a script is called: forty digits. */
+  /** Returns the SHA-1 digest that identifies a script, as 40 hex digits. */
   digest(text: Buffer): string;
-  /** What is in a library's code; throws CommandError where it can't be loaded. */
+  /**
+   * Loads a library's code and returns its name and functions. Throws a `CommandError` if it cannot be
+   * loaded.
+   */
   library(code: Buffer): FunctionLibrary;
-  /** As `run`, of a function that the library has. */
+  /** Like `run`, but calls a function of the given library. */
   call(code: Buffer, name: string, input: ScriptInput, environment: ScriptEnvironment): Reply;
 }

@@ -1,9 +1,10 @@
 /**
- * EVAL and its relatives, and SCRIPT.
+ * Lua scripting commands: EVAL, EVALSHA, their read-only variants, and SCRIPT.
  *
- * A script that is called by its digest has its text in the state of the slot that it runs in (an internal record), so a log never names
- * what a replica may lack. SCRIPT LOAD puts it into every slot of the table; a node does so by itself with scripts that clients call
- * by a digest after they have sent the text once (node/clients/script-texts.ts).
+ * The text of a script that is called by digest is stored as an internal record in the slot that runs it, so
+ * a log entry never refers to a script that a replica might lack. SCRIPT LOAD stores the script in every slot
+ * of the table. A node does the same automatically when a client calls a script by digest after sending its
+ * text once (`node/clients/script-texts.ts`).
  */
 import { array, bulk, error, integer, OK, type Reply } from '../../resp/reply.js';
 import type { View } from '../../slot/model/txn.js';
@@ -22,13 +23,15 @@ import { helpReply } from '../core/text-replies.js';
 import type { ScriptFlag, ScriptInput } from './script-engine.js';
 import { parseScriptHeader } from './shebang.js';
 
-/** Internal records of loaded scripts: their text under this and their digest. */
+/** A loaded script's text is stored in an internal record named with this prefix plus its digest. */
 const SCRIPT_RECORD_PREFIX = 'script/';
-/** Each slot has them in memory. */
+/** The maximum total size of loaded scripts. Every slot keeps them in memory. */
 const LOADED_BYTES_MAX = 8_388_608;
 const DIGEST_DIGITS = 40;
 
-/** What comes behind the name: a count of keys, the keys, and arguments. */
+/**
+ * Splits the arguments after the script or function name (`numkeys key ... arg ...`) into keys and arguments.
+ */
 export function parseScriptInput(args: Args): ScriptInput {
   const first = 3;
   const last = first + Number(integerArgument(args[2]!));
@@ -57,7 +60,10 @@ const RUN_SPEC = {
   arity: -3,
   validate: (args: Args) => checkKeyCount(args),
 } as const;
-/** How long a script takes can't be foreseen, so the clock is checked behind each. */
+/**
+ * A script's running time is unpredictable, so it gets enough weight that the clock is checked after each
+ * script.
+ */
 const RUN_WEIGHT = 32;
 const RUN_FLAGS = ['noscript', 'stale', 'skip_monitor', 'no_mandatory_keys'] as const;
 export const SCRIPT_KEYS = keys(countedKeys(2, ['RW', 'access', 'update']));
@@ -73,7 +79,7 @@ export const SCRIPT_READ_SPEC = {
   keys: READ_SCRIPT_KEYS,
 } as const;
 
-/** Whether the script says so of itself; one that can't be understood says nothing. */
+/** Returns whether a script declares `flag` in its shebang. Returns false if the shebang is invalid. */
 export function declaresFlag(text: Buffer, flag: ScriptFlag): boolean {
   try {
     return parseScriptHeader(text).flags?.has(flag) === true;
@@ -83,7 +89,9 @@ export function declaresFlag(text: Buffer, flag: ScriptFlag): boolean {
   }
 }
 
-/** A script that doesn't declare otherwise is taken for one that needs memory. */
+/**
+ * Returns whether a script may use more space. This is assumed unless it declares `no-writes` or `allow-oom`.
+ */
 function scriptMayNeedSpace(text: Buffer): boolean {
   return !declaresFlag(text, 'no-writes') && !declaresFlag(text, 'allow-oom');
 }
@@ -200,14 +208,17 @@ const flush = {
   },
 } as const satisfies WriteCommand;
 
-/** SYNC and ASYNC are the same here. */
+/** Validates the optional SYNC or ASYNC argument. Both behave the same in Talus. */
 export function checkFlushMode(args: Args, message: string): void {
   const [, , mode] = args;
   const isKnown = mode === undefined || isKeyword(mode, 'sync') || isKeyword(mode, 'async');
   if (!isKnown || args.length > 3) throw new CommandError(message);
 }
 
-/** A script has the event loop to itself until it ends: whoever can ask to have one killed finds none. */
+/**
+ * The reply of SCRIPT KILL and FUNCTION KILL. A script blocks the event loop until it ends, so none can be
+ * running when these commands execute.
+ */
 export const nothingToKill = (): Reply => error('NOTBUSY No scripts in execution right now.');
 
 const kill = {

@@ -1,17 +1,26 @@
-/** The first line of a script or a library that says what it is: `#!lua flags=no-writes,allow-stale`, `#!lua name=mylib`. */
+/**
+ * Parses the shebang line of a script or function library, such as `#!lua flags=no-writes,allow-stale` or
+ * `#!lua name=mylib`.
+ */
 import { CommandError } from '../core/command-spec.js';
 import { SCRIPT_FLAGS, type ScriptFlag } from './script-engine.js';
 
 export interface Shebang {
-  /** Its parts: `#!lua`, then options. */
+  /** The engine name (`#!lua`) followed by the options. */
   readonly tokens: readonly string[];
-  /** Where the line ends: the code begins with its line end, so that lines keep their numbers. */
+  /**
+   * The offset of the newline that ends the shebang. The code starts with that newline, so that line numbers
+   * are preserved.
+   */
   readonly end: number;
 }
 
 const LINE_END = 10;
 
-/** undefined where the text doesn't begin with one. `broken`: what to say of one that doesn't end. */
+/**
+ * Parses the shebang, or returns undefined if the text has none. Throws `unterminatedMessage` if no newline
+ * follows it.
+ */
 export function parseShebang(text: Buffer, unterminatedMessage: string): Shebang | undefined {
   if (text[0] !== 0x23 || text[1] !== 0x21) return undefined;
   const end = text.indexOf(LINE_END);
@@ -20,17 +29,17 @@ export function parseShebang(text: Buffer, unterminatedMessage: string): Shebang
   return { tokens: tokens.map((token) => token.replace(QUOTED, '$2')), end };
 }
 
-/** Blanks part words, but for those in quotes. */
+/** Tokens are separated by whitespace, except inside quotes. */
 const TOKEN = /(?:"[^"]*"|'[^']*'|\S)+/g;
 const QUOTED = /(["'])(.*?)\1/g;
 
 export interface ScriptHeader {
-  /** undefined: a script that says nothing may do what scripts always could. */
+  /** Undefined for a script without a shebang, which keeps Redis' legacy behavior. */
   readonly flags: ReadonlySet<ScriptFlag> | undefined;
   readonly codeOffset: number;
 }
 
-/** Throws CommandError on what Redis doesn't take. */
+/** Parses a script's optional shebang. Throws a `CommandError` if Redis would reject it. */
 export function parseScriptHeader(text: Buffer): ScriptHeader {
   const shebang = parseShebang(text, 'Invalid script shebang');
   if (shebang === undefined) return { flags: undefined, codeOffset: 0 };

@@ -1,6 +1,6 @@
 /**
- * CLIENT LIST, KILL, PAUSE and UNPAUSE: what a connection sees and does of the node's other ones. The owner of a single table sees those
- * of its own user only.
+ * CLIENT LIST, KILL, PAUSE and UNPAUSE, and MONITOR: the commands that inspect or control other connections
+ * to this node. The owner of a single table sees only the connections of its own user.
  */
 import { error, integer, OK, type Reply } from '../../resp/reply.js';
 import { integerArgument, isKeyword, parseInteger, timeoutArgument } from '../core/arguments.js';
@@ -39,18 +39,18 @@ const EMPTY = Buffer.alloc(0);
 
 interface Filter {
   readonly predicates: readonly ((client: ClientView) => boolean)[];
-  /** Undefined: the command's own default. */
+  /** The SKIPME option; undefined if the command's default applies. */
   readonly skipsCaller: boolean | undefined;
 }
 
-/** LIST takes several ids after one word. */
+/** Parses `CLIENT LIST ID`, which takes several ids. */
 function parseIdFilter(args: Args): Filter {
   if (args.length === 3) throw new CommandError(SYNTAX_ERROR);
   const ids = args.slice(3).map((id) => Number(integerArgument(id, 'ERR Invalid client ID')));
   return { predicates: [({ id }) => ids.includes(id)], skipsCaller: undefined };
 }
 
-/** Options and values by turns; a client has to fit all of them. */
+/** Parses pairs of an option and a value. A client must match all of them. */
 function parseFilter(session: Session, args: Args): Filter {
   if (args.length % 2 === 1) throw new CommandError(SYNTAX_ERROR);
   let skipsCaller: boolean | undefined;
@@ -96,7 +96,7 @@ function parsePositive(value: Buffer, optionName: string): number {
   return number;
 }
 
-/** Types that no client ever has: nodes don't reach each other as Redis' replicas do. */
+/** Client types that never match, because Talus nodes do not connect to each other as Redis replicas do. */
 const REPLICATION_CLIENT_TYPES = ['master', 'replica', 'slave'];
 
 function parseTypePredicate(value: Buffer): (client: ClientView) => boolean {
@@ -177,7 +177,7 @@ const unpause = {
   }),
 } as const satisfies LocalCommand;
 
-/** A command of its own, and no part of CLIENT. */
+/** MONITOR, which is a top-level command rather than a subcommand of CLIENT. */
 export const monitorCommand: LocalCommand = {
   name: 'monitor',
   summary: 'Listens for all requests that clients send to this node, in real time.',

@@ -1,5 +1,6 @@
 /**
- * CLIENT TRACKING and what belongs to it: clients that keep copies of what they read are told when those are old.
+ * CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO: the commands for client-side caching, in which the
+ * server notifies clients when keys that they have cached change.
  */
 import { array, bulk, error, integer, map, OK, type Reply } from '../../resp/reply.js';
 import { integerArgument, isKeyword } from '../core/arguments.js';
@@ -79,7 +80,10 @@ function validateOptions(requested: TrackingOptions, state: TrackingState | unde
   rejectIf(true, `Prefix '${quoteArg(prefix)}' overlaps with ${kind} '${quoteArg(conflicting)}'. ${rule}`);
 }
 
-/** Those that another one begins with, or that begin with another one. In order, what begins alike stands together. */
+/**
+ * Returns the prefixes that overlap with another one, meaning that one starts with the other. Sorting makes
+ * overlapping prefixes adjacent.
+ */
 function findOverlapping(prefixes: readonly Buffer[]): ReadonlySet<Buffer> {
   const overlapping = new Set<Buffer>();
   let shorter: Buffer | undefined;

@@ -1,4 +1,4 @@
-/** CLIENT UNBLOCK: ends the wait of another client, as if its time were over or with an error. */
+/** CLIENT UNBLOCK: ends another client's blocking command, either as if it had timed out or with an error. */
 import { error, integer, type Reply } from '../../resp/reply.js';
 import { integerArgument, isKeyword } from '../core/arguments.js';
 import { CONNECTION_FLAGS, flagsAndCategories } from '../core/command-flags.js';

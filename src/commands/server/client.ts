@@ -1,6 +1,9 @@
 /**
- * CLIENT: what the connection says of itself; of others see client-admin.ts. NO-EVICT and NO-TOUCH are accepted because their promise
- * holds anyway: nothing is evicted, and reads leave no mark on keys.
+ * CLIENT and its subcommands for the current connection. The subcommands that act on other connections are in
+ * commands/server/client-admin.ts.
+ *
+ * NO-EVICT and NO-TOUCH are accepted but have no effect, because Talus never evicts clients and does not
+ * record key access times.
  */
 import { bulk, error, integer, NULL, OK, type Reply } from '../../resp/reply.js';
 import { isKeyword } from '../core/arguments.js';
@@ -52,7 +55,7 @@ const setname = {
   },
 } as const satisfies LocalCommand;
 
-/** CLIENT LIST separates fields by spaces: a name must not hold any. */
+/** Validates a client name. It must not contain spaces, because CLIENT LIST uses them to separate fields. */
 export function parseClientName(bytes: Buffer): string {
   if (!isPrintable(bytes)) {
     throw new CommandError('ERR Client names cannot contain spaces, newlines or special characters.');

@@ -1,14 +1,19 @@
 /**
- * CLUSTER: the connection's table as a Redis Cluster client expects to see it, on the cluster port.
+ * CLUSTER, READONLY and READWRITE. On the cluster port, CLUSTER presents the connection's table as Redis
+ * Cluster clients expect.
  *
- * There every node is a master with the ranges that it leads now. Where one node leads all of the table, the nodes that follow it in
- * all are its replicas, and clients with READONLY spread their reads over them. Else followers aren't shown: a node leads some ranges
- * and follows others, and clients take a node for a master or for a replica, not for both.
- * While a range has no leader one of its members stands in: it takes the command on. Epochs are Raft terms.
+ * Every node appears as a master of the hash slot ranges that it currently leads. If one node leads the
+ * entire table, the nodes that follow it in all ranges appear as its replicas, and clients that use READONLY
+ * spread their reads across them. Otherwise followers are not shown, because a node may lead some ranges and
+ * follow others, whereas clients treat a node as either a master or a replica. While a range has no leader,
+ * one of its members is listed instead and forwards the commands. Epochs are Raft terms.
  *
- * On the plain port the cluster is one Redis, and CLUSTER answers as a Redis without cluster does: some clients take any other
- * answer for a sign of one. SLOTS answers there, too, for those who know that it is a cluster and come in by that port.
- * Left out: what changes a cluster (placement does that) and READONLY's effect (the session's).
+ * On the standalone port, CLUSTER fails as it does on a Redis with cluster support disabled, because some
+ * clients take any other reply as a sign of a cluster. The exception is CLUSTER SLOTS, so that cluster
+ * clients can bootstrap from that port.
+ *
+ * Subcommands that change the cluster are not supported, because PM manages placement. The effect of READONLY
+ * is implemented in the session.
  */
 
 import { array, bulk, error, integer, map, OK, type Reply } from '../../resp/reply.js';
@@ -39,14 +44,14 @@ function subcommand(
   };
 }
 
-/** Hash slots in a row, and the node that clients are sent to for them. */
+/** A contiguous range of hash slots, and the node that clients are directed to for it. */
 interface ServedRange {
   readonly first: number;
   readonly last: number;
   readonly nodeId: number;
 }
 
-/** What one node serves lies together where it can. */
+/** Assigns a node to each range, and merges adjacent ranges of the same node. */
 function servedRanges(ranges: readonly ClusterRangeView[], nodes: readonly ClusterNodeView[]): ServedRange[] {
   const reachable = new Set(nodes.filter((node) => node.reachable).map((node) => node.nodeId));
   const served: ServedRange[] = [];
@@ -67,7 +72,10 @@ interface Master {
   readonly replicas: readonly ClusterNodeView[];
 }
 
-/** Every node once, also those that serve nothing. */
+/**
+ * Lists every node exactly once, as a master or as a master's replica. This includes nodes that serve no hash
+ * slots.
+ */
 function listMasters(table: TableView, ranges: readonly ClusterRangeView[]): Master[] {
   const nodes = table.nodes();
   const served = servedRanges(ranges, nodes);
@@ -82,7 +90,7 @@ function listMasters(table: TableView, ranges: readonly ClusterRangeView[]): Mas
     }));
 }
 
-/** Nodes with a copy of all that the one master serves. */
+/** Returns the nodes that have a replica of every range of the only master. */
 function fullReplicas(
   nodes: readonly ClusterNodeView[],
   ranges: readonly ClusterRangeView[],
@@ -101,7 +109,7 @@ const slots = subcommand({
   async local({ table }) {
     const masters = listMasters(table, await table.ranges());
     const entries = masters.flatMap(({ node, served, replicas }) => {
-      // As in Redis: clients are to read from replicas that are there.
+      // As in Redis, list only reachable replicas, because clients will read from them.
       const endpoints = [node, ...replicas.filter(({ reachable }) => reachable)].map(endpointReply);
       return served.map(({ first, last }) => ({ first, last, endpoints }));
     });
@@ -176,7 +184,10 @@ function nodeLines(
   ];
 }
 
-/** `state`: its master, when it was last pinged and heard of, and its epoch. */
+/**
+ * Formats one line of CLUSTER NODES. `state` holds the node's master, the times of the last ping and pong,
+ * and its epoch.
+ */
 function nodeLine(
   node: ClusterNodeView,
   role: 'master' | 'slave',

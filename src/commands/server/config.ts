@@ -1,8 +1,9 @@
 /**
- * CONFIG: the settings of the node that the client is connected to.
+ * CONFIG: reads and changes the settings of the node that the client is connected to.
  *
- * They come from the configuration file, flags and environment at its start. Some can be changed while it runs, until it stops: the file is
- * the operator's, and isn't written to. RESETSTAT lets INFO's counters begin anew; metrics never go backwards.
+ * Settings are loaded at startup from the configuration file, flags and environment. Some can be changed at
+ * runtime. Such changes last until the node stops, because Talus never writes to the configuration file.
+ * RESETSTAT resets the INFO counters, but not the Prometheus metrics.
  */
 import { bulk, error, map, OK, type Reply } from '../../resp/reply.js';
 import { CONNECTION_FLAGS, flagsAndCategories } from '../core/command-flags.js';

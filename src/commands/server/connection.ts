@@ -1,8 +1,9 @@
 /**
- * The connection itself: HELLO, AUTH, SELECT, PING, ECHO, QUIT, RESET.
+ * The connection commands: HELLO, AUTH, SELECT, PING, ECHO, QUIT and RESET.
  *
- * HELLO chooses the protocol of its own reply and of all later ones; RESET goes back to RESP2.
- * The user of AUTH names a table (`default` is table 0); what a password opens is the session's to know.
+ * HELLO sets the protocol for its own reply and all later ones, and RESET switches back to RESP2. The user
+ * name in AUTH is an ACL user or a table (`default` is table 0). The session decides which tables a password
+ * unlocks.
  */
 import { array, bulk, error, integer, map, OK, type Reply, simple } from '../../resp/reply.js';
 import { integerArgument, isKeyword } from '../core/arguments.js';
@@ -13,7 +14,7 @@ import { parseClientName } from './client.js';
 import { moduleList } from './module.js';
 import type { Session } from './session.js';
 
-/** The version of Redis whose behaviour the commands follow. Clients choose features by it. */
+/** The Redis version whose behavior the commands follow. Clients use it to detect features. */
 export const redisVersion = '7.4.1';
 
 const UNAUTHENTICATED = [...CONNECTION_FLAGS, 'fast', 'no_auth', 'allow_busy'] as const;
@@ -35,7 +36,7 @@ const hello = {
 } as const satisfies LocalCommand;
 
 interface HelloOptions {
-  /** undefined: as it is. */
+  /** Undefined if the protocol stays unchanged. */
   readonly protocol: 2 | 3 | undefined;
   readonly credentials: { readonly table: string; readonly password: Buffer } | undefined;
   readonly name: string | undefined;
@@ -89,7 +90,7 @@ function helloReply(session: Session): Reply {
   ]);
 }
 
-/** A refused login is written to ACL LOG. */
+/** Authenticates the connection, and records a failed login in ACL LOG. */
 async function authenticate(
   session: Session,
   args: Args,

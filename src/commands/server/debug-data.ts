@@ -1,4 +1,7 @@
-/** What DEBUG asks of keys, and fills a database with: reads and writes as any client could send them, through the slots' leaders. */
+/**
+ * The DEBUG subcommands that inspect or generate data: DIGEST, DIGEST-VALUE, OBJECT and POPULATE. They use
+ * ordinary reads and writes, which are routed to the slot leaders like those of any client.
+ */
 
 import { bulk, error, OK, type Reply, simple } from '../../resp/reply.js';
 import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
@@ -10,9 +13,9 @@ import { NOT_AN_INTEGER } from '../core/errors.js';
 import type { DebugCommand, Session, TableView } from './session.js';
 import { DataDigest, encodeUint32 } from './value-digest.js';
 
-/** Requests under way at once. */
+/** Maximum number of requests in flight. */
 const CONCURRENT_REQUESTS_MAX = 100;
-/** What a DUMP has beside the value: its type, its version and its checksum. */
+/** Size of the type, version and checksum that DUMP adds to a value. */
 const DUMP_FRAME_BYTES = 11;
 
 export const debugDataCommands: Readonly<Record<string, DebugCommand>> = {
@@ -80,7 +83,7 @@ async function digestOfDatabase({ node, table }: Session): Promise<Reply> {
   return simple(databaseDigest.hex);
 }
 
-/** Nothing is added for a key that is gone. */
+/** Adds a key's value to `digest`. A key that no longer exists adds nothing. */
 async function digestOfValue(table: TableView, key: Buffer, digest: DataDigest): Promise<DataDigest> {
   const dump = await table.execute(toArgs('dump', key));
   const ttl = await table.execute(toArgs('pttl', key));
@@ -111,7 +114,7 @@ async function populate({ table }: Session, args: Args): Promise<Reply> {
   return OK;
 }
 
-/** So many at a time; in their order. */
+/** Maps the items with limited concurrency, and returns the results in order. */
 async function mapInBatches<Item, Result>(
   items: readonly Item[],
   work: (item: Item) => Promise<Result>,

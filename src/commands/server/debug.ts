@@ -1,9 +1,10 @@
 /**
- * DEBUG: what tests and operators do to a node or ask of its data, and nobody else should. Refused unless the node is started with
- * `enable-debug-command`, in Redis' words.
+ * DEBUG: subcommands that let tests and operators manipulate a node and inspect its data. Unless the node is
+ * started with `enable-debug-command`, DEBUG is rejected with the same error as in Redis.
  *
- * SLEEP blocks the whole process, as in Redis, so that its clients, its leases and its elections meet a leader whose event loop stood still.
- * What Redis has for its own internals, its replication and its crashes is answered as a subcommand that isn't known.
+ * As in Redis, SLEEP blocks the entire process, which tests how clients, leases and elections cope with a
+ * leader whose event loop has stalled. The subcommands for Redis' internals, replication and crash testing
+ * are reported as unknown.
  */
 import { array, bulk, error, integer, map, NULL, OK, type Reply } from '../../resp/reply.js';
 import { parseInteger } from '../core/arguments.js';
@@ -123,7 +124,10 @@ async function reload({ node: { debug } }: Session, args: Args): Promise<Reply> 
   return OK;
 }
 
-/** Redis takes anything here, and takes words for 0; a test that misspells its pause had better hear of it. */
+/**
+ * Parses the duration of SLEEP. Redis treats an invalid number as 0, but Talus rejects it, so that a typo in
+ * a test is noticed.
+ */
 function parseSleepSeconds(bytes: Buffer): number {
   const text = bytes.toString('latin1');
   const seconds = /^\d+(\.\d+)?$/.test(text) ? Number(text) : Number.NaN;
@@ -131,7 +135,7 @@ function parseSleepSeconds(bytes: Buffer): number {
   return Math.min(seconds, SLEEP_SECONDS_MAX);
 }
 
-/** Redis' own, but for the types that no command here answers with. */
+/** Returns the same example values as Redis. Types that no Talus command returns are omitted. */
 function exampleReply(type: string): Reply {
   const numbers = [0, 1, 2].map(integer);
   switch (type) {

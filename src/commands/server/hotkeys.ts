@@ -1,6 +1,7 @@
 /**
- * HOTKEYS, as Redis 8.6 has it: which keys take the most time and the most bytes. Each node tells of the slots that it leads, so a cluster is
- * asked node by node; the answer is a list of one map, that the nodes' answers can be put together.
+ * HOTKEYS, as in Redis 8.6: finds the keys that use the most CPU time or network bytes. Each node reports
+ * only on the slots that it leads, so a cluster has to be queried node by node. The reply is a list with one
+ * map, so that the replies of several nodes can be concatenated.
  */
 import { array, bulk, error, integer, map, NULL, OK, type Reply } from '../../resp/reply.js';
 import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
@@ -34,7 +35,7 @@ const start = {
     const options = parseOptions(args, session.port);
     const slotNotLed = options.slots && (await firstSlotNotLed(session, options.slots));
     if (slotNotLed !== undefined) return error(`ERR slot ${slotNotLed} not handled by this node`);
-    // Another client may have started while the slots' leaders were asked.
+    // Another client may have started a measurement while the slot leaders were being looked up.
     if (hotKeys.isOn) return error(IN_PROGRESS);
     hotKeys.start(options);
     return OK;
@@ -49,7 +50,7 @@ function parseOptions(args: Args, port: Session['port']): HotKeysOptions {
   if (metricArgs.length < metrics)
     throw new CommandError('ERR METRICS count does not match number of metric types provided');
   const [isCpu, isNet] = [hasMetric(metricArgs, 'cpu'), hasMetric(metricArgs, 'net')];
-  // Names that aren't known are passed over: later versions have more.
+  // Unknown metric names are ignored, because later Redis versions have more.
   if (!isCpu && !isNet) throw new CommandError('ERR METRICS no valid metrics passed. Supported: CPU|NET');
   let options: HotKeysOptions = {
     ...{ isCpu, isNet, count: COUNT_DEFAULT, seconds: 0, sample: 1, slots: undefined },
@@ -108,13 +109,16 @@ async function firstSlotNotLed(session: Session, slots: readonly number[]): Prom
 
 type Range = readonly [first: number, last?: number];
 
-/** Hash slots that this node leads: keys of others are counted elsewhere, on either port. */
+/**
+ * Returns the hash slots that this node leads. On either port, keys in other hash slots are counted by other
+ * nodes.
+ */
 async function ledRanges({ node, table }: Session): Promise<readonly Range[]> {
   const led = (await table.ranges()).filter(({ leaderNodeId }) => leaderNodeId === node.nodeId);
   return mergeRanges(led.map(({ first, last }) => [first, last]));
 }
 
-/** Those that touch become one; one slot stands alone. */
+/** Merges adjacent ranges. A range of a single hash slot is returned as one number. */
 function mergeRanges(ranges: readonly Range[]): readonly Range[] {
   const merged: [number, number][] = [];
   for (const [first, last = first] of ranges) {
@@ -167,7 +171,10 @@ const get = {
   }),
 } as const satisfies LocalCommand;
 
-/** In Redis' order. Sums of the chosen slots are told where some were chosen, those of a sample where there is one. */
+/**
+ * Returns the fields of HOTKEYS GET in Redis' order. Totals for selected slots are included only with SLOTS,
+ * and totals for the sample only if SAMPLE was also given.
+ */
 function reportFields(
   report: HotKeysReport,
   selectedRanges: readonly Range[],

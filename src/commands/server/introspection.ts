@@ -1,8 +1,8 @@
 /**
- * COMMAND: the table, told to clients in Redis' layout.
+ * COMMAND and its subcommands, which describe the command registry to clients in Redis' format.
  *
- * Rows are made by a function because the table that they tell of holds them, too. Left out: arguments in COMMAND DOCS
- * (rows don't describe their syntax).
+ * The specs are created by functions that take the registry lazily, because the registry also contains these
+ * specs. COMMAND DOCS omits arguments, because command specs do not describe their syntax.
  */
 import { array, bulk, integer, map, NULL, type Reply, simple } from '../../resp/reply.js';
 import { isKeyword } from '../core/arguments.js';
@@ -86,7 +86,7 @@ function infoReply(spec: CommandSpec | undefined): Reply {
     simpleSet(spec.categories.map((category) => `@${category}`)),
     { kind: 'set', items: tips(spec).map((tip) => bulk(tip)) },
     { kind: 'set', items: keySpecs(spec) },
-    // Redis' own way: a set where there are none.
+    // Redis replies with an empty set, rather than an array, if there are no subcommands.
     spec.subcommands === undefined ? EMPTY_SET : array(spec.subcommands.map(infoReply)),
   ]);
 }
@@ -95,7 +95,7 @@ function simpleSet(names: readonly string[]): Reply {
   return { kind: 'set', items: names.map(simple) };
 }
 
-/** `concat` is Redis' unspoken default. */
+/** Returns the command tips. The response policy `concat` is Redis' implicit default, and is omitted. */
 function tips({ policy }: CommandBase): string[] {
   if (policy === undefined) return [];
   const response = policy.response === 'concat' ? [] : [`response_policy:${policy.response}`];
@@ -112,7 +112,7 @@ function keySpecs({ keys }: CommandSpec): Reply[] {
   );
 }
 
-/** What there is to say beside the type stands in a map of its own. */
+/** Formats one part of a key spec as its type and a nested map of the remaining fields. */
 function keySpecPartReply({ type, ...fields }: KeySpec['begin'] | KeySpec['find']): Reply {
   const entries = Object.entries(fields).map(([name, value]) => {
     return [bulk(name), typeof value === 'number' ? integer(value) : bulk(String(value))] as const;
@@ -170,7 +170,7 @@ function listCommand(registry: () => CommandRegistry): LocalCommand {
   };
 }
 
-/** FILTERBY MODULE finds nothing: there are no modules. */
+/** Parses the filter of COMMAND LIST. FILTERBY MODULE matches nothing, because all commands are built in. */
 function parseListFilter(args: Args): (spec: CommandSpec) => boolean {
   if (args.length === 2) return () => true;
   if (args.length !== 5 || !isKeyword(args[2]!, 'filterby')) throw syntaxError();
@@ -220,7 +220,7 @@ function findKeyPositions(registry: CommandRegistry, argv: Args): readonly KeyPo
   if (spec.arity >= 0 ? argv.length !== spec.arity : argv.length < -spec.arity) {
     throw new CommandError('ERR Invalid number of arguments specified for command');
   }
-  // An invalid count of keys invalidates the whole call, even if it has other keys.
+  // An invalid key count invalidates the entire call, even if it has other keys.
   const hasInvalidKeyCount = spec.keys.specs.some(
     (keySpec) => keySpec.find.type === 'keynum' && positionsFromSpecs([keySpec], argv).length === 0,
   );

@@ -1,12 +1,16 @@
 /**
- * Latency spikes drawn in characters: a column a spike, as high as it was long, and below it how long ago that was, read downwards.
+ * Draws the ASCII chart of LATENCY GRAPH. Each spike is one column whose height shows its duration. The
+ * spike's age is written vertically below the column.
  */
 import { maxOf, minOf } from '../../util/lists.js';
 import type { SpikeSeries } from './node-admin.js';
 
 const COLUMNS_MAX = 80;
 const ROWS = 4;
-/** The top of a column, by how much of its row it fills; what is below is full. */
+/**
+ * The characters for the top of a column, by how much of the top row it fills. The rows below it are drawn
+ * with `FULL`.
+ */
 const TOP_CHARACTERS = '_o#';
 const FULL = '|';
 
@@ -41,7 +45,7 @@ function cell(height: number, row: number): string {
   return row < topRow ? FULL : ' ';
 }
 
-/** In the largest unit that it is one of. */
+/** Formats an age in the largest unit of which it has at least one. */
 function ageLabel(seconds: number): string {
   const [unit, size] = UNITS.find(([, unitSeconds]) => seconds >= unitSeconds) ?? UNITS.at(-1)!;
   return `${Math.floor(Math.max(0, seconds) / size)}${unit}`;

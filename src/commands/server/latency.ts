@@ -1,7 +1,8 @@
 /**
- * LATENCY: when commands took long on this node, and how long calls take as a rule.
+ * LATENCY: reports latency spikes and per-command latency histograms for this node.
  *
- * Spikes are those beyond `latency-monitor-threshold`, in classes: `command`, and `fast-command` for those that Redis calls fast.
+ * A spike is a call that reached `latency-monitor-threshold`. There are two event classes: `fast-command` for
+ * commands with the Redis flag `fast`, and `command` for all others.
  */
 import { array, bulk, error, integer, map, type Reply } from '../../resp/reply.js';
 import { plural } from '../../util/plural.js';

@@ -1,4 +1,7 @@
-/** Runs a row that the client's own node answers; the user's mistake becomes a reply, thrown or rejected alike. */
+/**
+ * Runs a local command, which the client's node handles without a slot. A `CommandError` becomes an error
+ * reply, whether it is thrown or a promise rejects with it.
+ */
 import { error, type Reply } from '../../resp/reply.js';
 import { type Args, CommandError, type LocalCommand } from '../core/command-spec.js';
 import type { Session } from './session.js';

@@ -1,5 +1,6 @@
 /**
- * MEMORY DOCTOR, STATS and PURGE: what the node's process has, by the figures of its INFO.
+ * MEMORY DOCTOR, STATS and PURGE: the MEMORY subcommands that apply to the node rather than to a key. Their
+ * values come from INFO.
  */
 import { bulk, integer, map, OK, type Reply } from '../../resp/reply.js';
 import { flagsAndCategories } from '../core/command-flags.js';
@@ -14,10 +15,10 @@ const SHARED = {
   arity: 2,
   ...flagsAndCategories([], []),
 } as const;
-/** Share of the pool in use beyond which reads often go to the disk. */
+/** Buffer pool utilization above which reads often go to disk. */
 const FULL_SHARE = 0.95;
 
-/** INFO's numbers, by name. */
+/** Returns a function that looks up a numeric INFO field by name. */
 async function readInfoNumbers(session: Session): Promise<(name: string) => number> {
   const fields = new Map((await session.node.info(session)).flatMap(([, section]) => section));
   return (name) => Number(fields.get(name) ?? 0);

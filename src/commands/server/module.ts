@@ -1,6 +1,7 @@
 /**
- * MODULE and ROLE. Tools offer JSON documents and filters only if the server lists the modules that provide them in Redis, so Talus lists
- * these as built in. No other module can be loaded. Clients see no replicas.
+ * MODULE and ROLE. Client tools offer JSON and probabilistic data types only if the server lists the Redis
+ * modules that provide them, so Talus lists those modules as built in. No other module can be loaded. ROLE
+ * always reports a master without replicas.
  */
 import { array, bulk, error, integer, map, type Reply } from '../../resp/reply.js';
 import { flagsAndCategories } from '../core/command-flags.js';
@@ -8,7 +9,7 @@ import type { LocalCommand } from '../core/command-spec.js';
 import { wrongSubcommandUse } from '../core/errors.js';
 import { helpReply } from '../core/text-replies.js';
 
-/** What Redis answers while `enable-module-command` is off, as it is by default. */
+/** The error that Redis returns while `enable-module-command` is off, which is its default. */
 const NOT_ALLOWED = error(
   'ERR MODULE command not allowed. If the enable-module-command option is set to "local", you can run it from a local connection, otherwise you need to set this option in the configuration file, and then restart the server.',
 );
@@ -19,7 +20,7 @@ export const MODULES = [
   { name: 'bf', version: 80800 },
 ] as const;
 
-/** The reply of MODULE LIST, which HELLO contains too. */
+/** Returns the reply of MODULE LIST, which is also part of the reply of HELLO. */
 export function moduleList(): Reply {
   return array(
     MODULES.map(({ name, version }) =>

@@ -1,6 +1,7 @@
 /**
- * What a node lets its operators see and change while it runs: slow commands, latencies, settings, the other clients. The rows that ask for
- * it are in slowlog.ts, latency.ts, config.ts and client-admin.ts; node/admin/ and node/clients/ hold it.
+ * The interfaces through which admin commands (SLOWLOG, LATENCY, CONFIG, CLIENT, ACL, HOTKEYS) inspect and
+ * control a running node. They are implemented in node/admin/, node/stats/ and node/clients/, so that
+ * commands/ does not depend on the node.
  */
 import type { TableInfo, UserInfo } from '../../cluster/topology.js';
 import type { Reply } from '../../resp/reply.js';
@@ -8,12 +9,12 @@ import type { Args } from '../core/key-specs.js';
 
 /** A command that took longer than `slowlog-log-slower-than`. */
 export interface SlowCall {
-  /** Grows by one with each, also over SLOWLOG RESET. */
+  /** Increases by one for each entry, and is not reset by SLOWLOG RESET. */
   readonly id: number;
-  /** When it was answered. */
+  /** Wall-clock time at which the command completed. */
   readonly atMs: number;
   readonly micros: number;
-  /** Cut short, and without secrets. */
+  /** The arguments, truncated and with secrets redacted. */
   readonly args: Args;
   readonly address: string;
   readonly clientName: string;
@@ -21,12 +22,12 @@ export interface SlowCall {
 
 export interface SlowCalls {
   readonly length: number;
-  /** The newest first. */
+  /** Returns up to `count` entries, newest first. */
   newest(count: number): readonly SlowCall[];
   reset(): void;
 }
 
-/** The longest of its kind in one second. */
+/** The longest call of an event class within one second. */
 export interface LatencySpike {
   readonly atSeconds: number;
   readonly ms: number;
@@ -34,29 +35,35 @@ export interface LatencySpike {
 
 export interface SpikeSeries {
   readonly event: string;
-  /** The longest spike ever, though it may be forgotten. */
+  /** The longest spike ever recorded, even if it is no longer in `spikes`. */
   readonly maxMs: number;
-  /** The oldest first; at least one. */
+  /** The spikes, oldest first. Never empty. */
   readonly spikes: readonly LatencySpike[];
 }
 
 export interface LatencyMonitorView {
-  /** Shorter ones are none; 0: nothing is watched. */
+  /** Calls shorter than this are not recorded; 0 disables the monitor. */
   readonly thresholdMs: number;
   series(): readonly SpikeSeries[];
-  /** Undefined: all events. Answers how many there were. */
+  /**
+   * Clears the given events, or all events if `events` is undefined. Returns the number of events that were
+   * cleared.
+   */
   reset(events: readonly string[] | undefined): number;
 }
 
 export interface CallTimes {
-  /** As in COMMAND: `client|id`. */
+  /** The name as COMMAND reports it, such as `client|id`. */
   readonly command: string;
   readonly calls: number;
-  /** How many calls took less than so many microseconds, where that is more than a line before. */
+  /**
+   * A cumulative histogram of the number of calls that took less than `micros`. Boundaries that add no calls
+   * are omitted.
+   */
   readonly cumulativeCalls: readonly (readonly [micros: number, calls: number])[];
 }
 
-/** A connection, to those who may see it. */
+/** A connection, as CLIENT LIST and CLIENT KILL see it. */
 export interface ClientView {
   readonly id: number;
   readonly user: string;
@@ -64,60 +71,69 @@ export interface ClientView {
   readonly localAddress: string;
   readonly type: 'normal' | 'pubsub';
   readonly ageSeconds: number;
-  /** As CLIENT LIST shows it. */
+  /** Returns the connection's line in CLIENT LIST. */
   describe(): string;
-  /** Closes it; the one that asks hears the answer first. */
+  /** Closes the connection. If it is the caller's own, the reply is sent first. */
   kill(): void;
 }
 
-/** The client that asks. */
+/** The client that sent the current command. */
 export interface CallingClient {
   readonly id: number;
   readonly context: ClientContextView;
 }
 
-/** A connection's user, and the table that it is in. */
+/** A connection's authenticated user and selected table. */
 export interface ClientContextView {
-  /** `default`, or the owner of the table that it is in. */
+  /** The name of the ACL user, the name of the selected table for its owner, or `default`. */
   readonly user: string;
-  /** May see and change what concerns all clients of the node: not the owner of a single table. */
+  /**
+   * Whether the user may run commands that affect all clients of the node. False for the owner of a single
+   * table.
+   */
   readonly isOperator: boolean;
-  /** Could somebody show a password for this name? */
+  /** Returns whether a client could authenticate under this name. */
   userExists(name: string): boolean;
   readonly users: UsersView;
-  /** The number under which INFO lists the table as a database; undefined if the connection should not select it by a number. */
+  /**
+   * Returns the database number under which INFO lists the table, or undefined if the connection should not
+   * select it by number.
+   */
   listedDatabaseNumber(table: TableInfo): number | undefined;
-  /** May it let others into the table? */
+  /** Returns whether this connection may grant other users access to the table. */
   mayGrant(table: string): boolean;
-  /** Checks a password; on success the connection may use the user's table and has it selected. */
+  /** Checks a password. On success, the connection may use the user's table and has it selected. */
   authenticate(user: string | undefined, password: Buffer): Promise<Reply>;
-  /** Moves to a table by id or name, if this connection may. */
+  /** Selects a table by id or name, if this connection may use it. */
   select(table: string): Reply | Promise<Reply>;
 }
 
 export interface ClientsView {
-  /** An operator sees all of the node's, the owner of a table those of its own user. */
+  /**
+   * Returns the connections that the caller may see. An operator sees all connections of the node, and a
+   * table's owner sees only those of the same user.
+   */
   visibleTo(caller: CallingClient): readonly ClientView[];
-  /** Requests that come from now on wait: all, or those that may write. */
+  /** Pauses new requests for `ms` milliseconds: either all of them, or only those that may write. */
   pauseFor(ms: number, mode: 'all' | 'write'): void;
   unpause(): void;
-  /** Shows the asker from now on what all clients of the node ask for, or no more. */
+  /** Turns MONITOR mode on or off for the caller. */
   monitor(caller: CallingClient, isOn: boolean): void;
 }
 
-/** A refused login or command. What is repeated within a minute is one entry. */
+/** A failed login or denied command. Repetitions within a minute are counted in one entry. */
 export interface DeniedAccess {
   readonly reason: 'auth' | 'command' | 'key' | 'channel';
   readonly context: 'toplevel' | 'multi' | 'lua';
-  /** What was denied: a command's name, a key, a channel. One character a byte. */
+  /** The command name, key or channel that was denied, as a latin1 string. */
   readonly object: string;
   readonly user: string;
-  /** As CLIENT LIST shows who tried. */
+  /** The client's line in CLIENT LIST. */
   readonly client: string;
 }
 
 export interface DeniedAccesses {
-  /** The newest first. */
+  /** Returns up to `count` entries, newest first. */
   newest(count: number): readonly (DeniedAccess & {
     readonly id: number;
     readonly count: number;
@@ -130,16 +146,17 @@ export interface DeniedAccesses {
 
 export interface UsersView {
   readonly all: ReadonlyMap<string, UserInfo>;
-  /** The default user has to show a password. */
+  /** Whether the default user requires a password. */
   readonly defaultUserHasPassword: boolean;
   /**
-   * `edit` goes from what there is to what shall be, undefined where there is none; it runs again when somebody else was faster. Resolves
-   * when this node goes by it.
+   * Creates, updates or deletes a user. `edit` maps the current value to the new one, where undefined means
+   * that the user does not exist. It is called again if a concurrent change wins. Resolves once the change is
+   * in effect on this node.
    */
   change(name: string, edit: (before: UserInfo | undefined) => UserInfo | undefined): Promise<void>;
 }
 
-/** What a hash slot has cost the node that leads it. */
+/** The resources that a hash slot has used on the node that leads it. */
 export interface HashSlotCost {
   readonly micros: number;
   readonly bytesIn: number;
@@ -147,7 +164,7 @@ export interface HashSlotCost {
 }
 
 export interface HashSlotCosts {
-  /** False: nothing is counted. */
+  /** Whether costs are being counted. */
   readonly isOn: boolean;
   get(tableId: number, hashSlot: number): HashSlotCost;
 }
@@ -155,13 +172,13 @@ export interface HashSlotCosts {
 export interface HotKeysOptions {
   readonly isCpu: boolean;
   readonly isNet: boolean;
-  /** Keys to be told. */
+  /** Number of keys to report. */
   readonly count: number;
-  /** 0: until it is stopped. */
+  /** Duration of the measurement; 0 means until it is stopped. */
   readonly seconds: number;
-  /** One of so many commands is looked at. */
+  /** One in this many commands is measured. */
   readonly sample: number;
-  /** Hash slots, in order; undefined: all. */
+  /** The hash slots to measure, in ascending order; undefined means all. */
   readonly slots: readonly number[] | undefined;
 }
 
@@ -175,20 +192,23 @@ export interface HotKeysReport {
   readonly isOn: boolean;
   readonly startedAtMs: number;
   readonly durationMs: number;
-  /** Processor time of the whole process. */
+  /** CPU time of the entire process. */
   readonly cpu: { readonly userMs: number; readonly systemMs: number };
-  /** Costs of all commands with keys, of those in the chosen slots, and of the sampled ones among these. */
+  /**
+   * Costs of all commands with keys, of those in the selected hash slots, and of the sampled subset of the
+   * latter.
+   */
   readonly all: CostSum;
   readonly selected: CostSum;
   readonly sampled: CostSum;
-  /** The hottest first. */
+  /** The hottest keys, in descending order. */
   readonly byMicros: readonly (readonly [key: Buffer, micros: number])[];
   readonly byBytes: readonly (readonly [key: Buffer, bytes: number])[];
 }
 
 export interface HotKeysView {
   readonly isOn: boolean;
-  /** undefined: nobody has asked for it. */
+  /** Undefined if no measurement has been started since startup or the last reset. */
   readonly report: HotKeysReport | undefined;
   start(options: HotKeysOptions): void;
   stop(): void;
@@ -205,10 +225,13 @@ export interface NodeAdmin {
   readonly slowCalls: SlowCalls;
   readonly spikes: LatencyMonitorView;
   readonly clients: ClientsView;
-  /** Times of these commands, where a container's name stands for all its subcommands; undefined: of all that were called. */
+  /**
+   * Returns the latencies of the given commands, or of all commands that were called if `commands` is
+   * undefined. A container's name includes all its subcommands.
+   */
   callTimes(commands: readonly string[] | undefined): readonly CallTimes[];
-  /** Counters of INFO begin anew. Metrics go on. */
+  /** Resets the INFO counters. Prometheus metrics are not affected. */
   resetStats(): void;
-  /** All of them or none; throws a CommandError that says why. */
+  /** Applies all changes or none. Throws a `CommandError` if a change is invalid. */
   changeSettings(changes: readonly (readonly [name: string, value: string])[]): void;
 }

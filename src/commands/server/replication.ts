@@ -1,6 +1,7 @@
 /**
- * SYNC, as `redis-cli --rdb` asks for it: the selected table as an RDB, and then the connection ends. Replicas of Redis' own kind are refused:
- * there is no one history of a table that they could follow.
+ * SYNC, PSYNC and REPLCONF. SYNC supports `redis-cli --rdb`: it sends the selected table as an RDB file and
+ * then closes the connection. Redis replicas are rejected, because a table has no single replication stream
+ * that they could follow.
  */
 import { error, OK } from '../../resp/reply.js';
 import { isKeyword } from '../core/arguments.js';
@@ -50,7 +51,7 @@ const replconf = {
     if (args.length % 2 === 0) return error(SYNTAX_ERROR);
     for (let at = 1; at < args.length; at += 2) {
       const [name, value] = [args[at]!, args[at + 1]!];
-      // Only who wants to be followed has a port.
+      // Only a real replica announces a listening port.
       if (isKeyword(name, 'listening-port')) sync.isReplica = true;
       else if (isKeyword(name, 'rdb-filter-only')) sync.onlyFunctions = isKeyword(value, 'functions');
     }

@@ -1,15 +1,19 @@
 /**
- * A command as others may see it: passwords are left out wherever it is kept or shown (SLOWLOG, MONITOR).
+ * Redacts passwords from a command's arguments before they are stored or shown to other clients (SLOWLOG,
+ * MONITOR).
  */
 import { isKeyword } from '../core/arguments.js';
 import type { Args } from '../core/command-spec.js';
 
 const REDACTED = Buffer.from('(redacted)');
 
-/** Settings of Redis that are secrets: none of them can be set here, and people type them all the same. */
+/** Redis settings that hold secrets. Talus supports none of them, but users may still try to set them. */
 const SECRET_SETTINGS = ['requirepass', 'masterauth', 'masteruser', 'tls-key-file-pass'] as const;
 
-/** `name`: of the command's row. The argv itself where nothing has to be hidden. */
+/**
+ * Returns the arguments with secrets redacted, or `argv` itself if the command has none. `name` is the name
+ * in the command's spec.
+ */
 export function redactSecrets(name: string, argv: Args): Args {
   switch (name) {
     case 'auth':

@@ -1,7 +1,8 @@
 /**
- * What the node says of itself: INFO, TIME.
+ * INFO and TIME.
  *
- * The figures come from the node; here is only Redis' layout and its way of choosing sections.
+ * The node supplies the INFO fields. This file only selects the requested sections and formats them as Redis
+ * does.
  */
 import { array, bulk, type Reply } from '../../resp/reply.js';
 import { flagsAndCategories } from '../core/command-flags.js';
@@ -10,7 +11,7 @@ import { textReply } from '../core/text-replies.js';
 import type { Session } from './session.js';
 
 const ALL_SECTIONS = ['all', 'everything'];
-/** Long, and shown only to who asks for them or for everything. */
+/** Long sections, which are included only if they are requested by name or with `all` or `everything`. */
 const NON_DEFAULT_SECTIONS = ['Commandstats', 'Latencystats'];
 
 const info = {
@@ -24,7 +25,10 @@ const info = {
   local: runInfo,
 } as const satisfies LocalCommand;
 
-/** Sections come in the node's order, however the user asked; unknown names add nothing. */
+/**
+ * Returns the requested sections in the node's order, regardless of the order of the arguments. Unknown
+ * section names are ignored.
+ */
 async function runInfo(session: Session, args: Args): Promise<Reply> {
   const wanted = new Set(args.slice(1).map((name) => name.toString().toLowerCase()));
   const wantsAll = ALL_SECTIONS.some((name) => wanted.has(name));

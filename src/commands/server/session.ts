@@ -1,18 +1,20 @@
 /**
- * What a local command may see of the connection and the node it came in on. Implemented in `node/clients/session.ts`;
- * here so that `commands/` needs to know neither sockets nor the cluster.
+ * The interfaces through which local commands access their connection and node. They are implemented in
+ * node/clients/session.ts, and declared here so that commands/ does not depend on sockets or on the cluster.
  */
 import type { Reply } from '../../resp/reply.js';
 import type { Args } from '../core/key-specs.js';
 import type { ClientContextView, NodeAdmin } from './node-admin.js';
 
-/** Namespaces of their own, each the same for all databases. */
-/** `prefix`: of keys whose changes are listened to. */
+/**
+ * The kinds of Pub/Sub topics. Each is a separate namespace that all databases share. A `prefix` topic
+ * carries the changes to keys with that prefix, for client tracking.
+ */
 export type ChannelKind = 'channel' | 'pattern' | 'shard' | 'prefix';
 
-/** What client tracking was asked to do. */
+/** The options of CLIENT TRACKING. */
 export interface TrackingOptions {
-  /** The client that is told instead; 0: this one. */
+  /** Id of the client that receives the invalidations instead of this one, or 0 for no redirection. */
   readonly redirect: number;
   readonly isBroadcast: boolean;
   readonly isOptIn: boolean;
@@ -22,13 +24,13 @@ export interface TrackingOptions {
 }
 
 export interface TrackingState extends TrackingOptions {
-  /** CLIENT CACHING: the next request is the other way round. */
+  /** Set by CLIENT CACHING. The next request is tracked in OPTIN mode, and not tracked in OPTOUT mode. */
   readonly overridesNextRequest: boolean;
   readonly isRedirectBroken: boolean;
 }
 
 export interface TrackingView {
-  /** undefined: off. */
+  /** Undefined if tracking is off. */
   readonly state: TrackingState | undefined;
   enable(options: TrackingOptions): Reply | Promise<Reply>;
   disable(): void;
@@ -37,28 +39,28 @@ export interface TrackingView {
 
 export interface PubSubView {
   readonly tracking: TrackingView;
-  /** The connection listens to something. */
+  /** Whether the connection has any subscription. */
   readonly isSubscribed: boolean;
   subscribe(kind: ChannelKind, names: readonly Buffer[]): Reply | Promise<Reply>;
-  /** Without names: from all of the kind. */
+  /** Unsubscribes from the given names, or from all topics of this kind if `names` is empty. */
   unsubscribe(kind: ChannelKind, names: readonly Buffer[]): Reply;
   publish(kind: ChannelKind, name: Buffer, payload: Buffer): Reply | Promise<Reply>;
-  /** That any client of the cluster listens to. */
+  /** Returns the names that any client in the cluster is subscribed to. */
   activeChannels(kind: ChannelKind): readonly Buffer[];
-  /** How many clients of the cluster listen to each. */
+  /** Returns the number of subscribers in the cluster for each name. */
   subscriberCounts(
     kind: ChannelKind,
     names: readonly Buffer[],
   ): readonly number[] | Promise<readonly number[]>;
 }
 
-/** SYNC. */
+/** A connection's state for SYNC. */
 export interface SyncView {
-  /** It has said that it wants to follow. */
+  /** Whether the client has announced itself as a Redis replica. */
   isReplica: boolean;
-  /** It wants no keys. */
+  /** Whether the client has requested only function libraries, without keys. */
   onlyFunctions: boolean;
-  /** The selected table as an RDB; answers the end of it. */
+  /** Streams the selected table as an RDB file, and returns its end marker as the reply. */
   send(): Promise<Reply>;
 }
 
@@ -69,70 +71,80 @@ export interface Session {
   libVersion: string;
   /** Protocol of this request's reply and of later ones. */
   protocol: 2 | 3;
-  /** On the plain port the cluster looks like one Redis, on the cluster port like a Redis Cluster. */
+  /**
+   * On the standalone (`plain`) port, the cluster looks like a single Redis server. On the `cluster` port, it
+   * looks like a Redis Cluster.
+   */
   readonly port: 'plain' | 'cluster';
-  /** READONLY: reads are served by this node's own replica where it has one. */
+  /** Set by READONLY. Reads are then served by this node's own replica, if it has one. */
   allowFollowerRead: boolean;
-  /** The connection answers what came before and closes. */
+  /** Closes the connection after the pending replies have been sent. */
   quit(): void;
-  /** Back to the state of a fresh connection (RESET). */
+  /** Restores the state of a new connection (RESET). */
   reset(): void;
   readonly context: ClientContextView;
-  /** CLIENT REPLY. */
+  /** The reply mode (CLIENT REPLY). */
   readonly replies: { setMode(mode: 'on' | 'off' | 'skip'): void };
-  /** May this connection use the selected table now? */
+  /** Whether this connection may currently use the selected table. */
   readonly authenticated: boolean;
-  /** Does the client connect from this machine? */
+  /** Whether the client is connected over the loopback interface. */
   readonly fromLoopback: boolean;
   readonly node: NodeView;
   /** The table that the connection has selected. */
   readonly table: TableView;
   /**
-   * How many other replicas have the last write of this connection on disk, of each slot that it wrote to; the least. Resolves when
-   * that is `needed` or more, when it can't become so, or after `timeoutMs`.
+   * Implements WAIT. For each slot that this connection has written to, counts the other replicas that have
+   * its last write on disk, and returns the minimum. Resolves when that reaches `needed`, when it no longer
+   * can, or after `timeoutMs`.
    */
   waitForReplicas(needed: number, timeoutMs: number): Promise<number>;
-  /** Its table answers writes before they are on synced disks. */
+  /** Whether the selected table acknowledges writes before they are synced to disk. */
   readonly isAsync: boolean;
   readonly pubsub: PubSubView;
   readonly sync: SyncView;
-  /** CLIENT UNBLOCK: whether that client was waiting, in a table that this one may use. */
+  /**
+   * Implements CLIENT UNBLOCK. Resolves to true if that client was blocked in a table that this connection
+   * may use.
+   */
   readonly blocked: { unblock(clientId: number, by: 'timeout' | 'error'): Promise<boolean> };
-  /** What MULTI began. */
+  /** Implements MULTI, DISCARD and UNWATCH. */
   readonly transaction: { begin(): Reply; discard(): Reply; unwatch(): Reply };
-  /** EXEC. */
+  /** Implements EXEC. */
   runTransaction(): Promise<Reply>;
-  /** One line as CLIENT LIST and CLIENT INFO print it, without the line end. `asking`: the request that wants to know. */
+  /**
+   * Returns the connection's line for CLIENT LIST and CLIENT INFO, without a line break. `currentArgs` is the
+   * request that asks for it.
+   */
   describe(currentArgs: Args): string;
 }
 
 /** A subcommand of DEBUG. */
 export interface DebugCommand {
-  /** Counts DEBUG and the subcommand; a negative one is a minimum. */
+  /** Number of arguments, including DEBUG and the subcommand. A negative value is a minimum. */
   readonly arity: number;
-  /** What HELP answers. */
+  /** The subcommand's lines in DEBUG HELP. */
   readonly help: readonly string[];
   run(session: Session, args: Args): Reply | Promise<Reply>;
 }
 
 export interface NodeView extends NodeAdmin {
   readonly nodeId: number;
-  /** Forty hex digits, as Redis Cluster clients expect a node's name. */
+  /** The node id for Redis Cluster clients, which expect 40 hex digits. */
   readonly clusterNodeName: string;
   wallMs(): number;
   /** Which clients may use DEBUG. */
   readonly debugCommand: 'no' | 'local' | 'yes';
-  /** Stops the whole process for a while (DEBUG SLEEP). */
+  /** Blocks the entire process for `ms` milliseconds (DEBUG SLEEP). */
   block(ms: number): void;
   readonly debug: {
     log(message: string): void;
-    /** Checkpoints what is new, and lets go of all that is in memory and on disk. */
+    /** Checkpoints all changes, and then evicts everything from memory that is also on disk. */
     reload(): Promise<void>;
     setActiveExpiry(isOn: boolean): void;
   };
-  /** name, value, in the order of definition; secrets left out. */
+  /** Returns the settings as pairs of name and value, in order of definition. Secrets are omitted. */
   config(): readonly (readonly [string, string])[];
-  /** INFO's sections in order: title, then `field:value` pairs; as seen by this client. */
+  /** Returns the INFO sections for this client, in order. Each has a title and pairs of field and value. */
   info(
     client: Pick<Session, 'port' | 'context'>,
   ): Promise<readonly (readonly [string, readonly (readonly [string, string])[]])[]>;
@@ -141,17 +153,23 @@ export interface NodeView extends NodeAdmin {
 export interface TableView {
   readonly id: number;
   readonly name: string;
-  /** 1..16384 */
+  /** Number of slots, from 1 to 16,384. */
   readonly slots: number;
-  /** The nodes of the cluster with the Redis Cluster address that each advertises. */
+  /** Returns the nodes of the cluster, with the Redis Cluster address that each advertises. */
   nodes(): readonly ClusterNodeView[];
-  /** Contiguous ranges of the 16,384 hash slots with the replicas that serve them, in order. Members are asked who leads, for a moment. */
+  /**
+   * Returns contiguous ranges of the 16,384 hash slots, in order, with the replicas that serve them. Waits
+   * briefly for unknown leaders to be looked up.
+   */
   ranges(): Promise<readonly ClusterRangeView[]>;
-  /** Keys of each hash slot from `first` to `last`, from the slots' leaders. Rejects with a CommandError where one can't be asked. */
+  /**
+   * Returns the number of keys in each hash slot from `first` to `last`, as reported by the slot leaders.
+   * Rejects with a `CommandError` if a leader cannot be queried.
+   */
   countKeys(first: number, last: number): Promise<readonly number[]>;
-  /** Keys of these hash slots, in pages, some of them empty. */
+  /** Yields the keys of these hash slots in batches, some of which may be empty. */
   keysIn(first: number, last: number): AsyncIterable<readonly Buffer[]>;
-  /** A command on one key, as if the client had sent it. */
+  /** Runs a single-key command as if the client had sent it. */
   execute(argv: Args): Promise<Reply>;
 }
 
@@ -167,7 +185,7 @@ export interface ClusterNodeView {
 export interface ClusterRangeView {
   readonly first: number;
   readonly last: number;
-  /** undefined while no leader is known here. */
+  /** Undefined while this node does not know the leader. */
   readonly leaderNodeId: number | undefined;
   readonly followerNodeIds: readonly number[];
   readonly term: number;

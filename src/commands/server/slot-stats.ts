@@ -1,6 +1,7 @@
 /**
- * CLUSTER SLOT-STATS: what each hash slot that this node leads holds, and has cost it. All but the number of keys is counted only while
- * `cluster-slot-stats-enabled` is on, and left out otherwise, as in Redis and Valkey.
+ * CLUSTER SLOT-STATS: reports the key count, CPU time and network traffic of each hash slot that this node
+ * leads. As in Redis and Valkey, everything except the key count is measured and reported only while
+ * `cluster-slot-stats-enabled` is on.
  */
 import { array, bulk, integer, map, type Reply } from '../../resp/reply.js';
 import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
@@ -86,7 +87,10 @@ function limitArgument(bytes: Buffer): number {
   throw new CommandError(`ERR Limit has to lie in between 1 and ${HASH_SLOTS} (maximum number of slots).`);
 }
 
-/** Slots that are equal stand in the order of their numbers, either way. */
+/**
+ * Sorts hash slots by the metric and applies the limit. Ties are ordered by ascending number in both
+ * directions.
+ */
 async function sortSlots(
   { node, table }: Session,
   slots: readonly number[],
@@ -100,7 +104,7 @@ async function sortSlots(
   return [...slots].sort((a, b) => direction * (values.get(a)! - values.get(b)!) || a - b).slice(0, limit);
 }
 
-/** Slots in a row are counted in one walk. */
+/** Counts the keys of each hash slot. Consecutive hash slots are counted in one scan. */
 async function countKeys(table: TableView, slots: readonly number[]): Promise<ReadonlyMap<number, number>> {
   const sorted = [...slots].sort((a, b) => a - b);
   const counted = new Map<number, number>();

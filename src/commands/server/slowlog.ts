@@ -1,4 +1,4 @@
-/** SLOWLOG: the commands that took long on their way through this node. Each node has its own. */
+/** SLOWLOG: lists the slow commands that clients sent to this node. Each node has its own slow log. */
 import { array, bulk, error, integer, OK, type Reply } from '../../resp/reply.js';
 import { parseInteger } from '../core/arguments.js';
 import { flagsAndCategories } from '../core/command-flags.js';

@@ -1,8 +1,9 @@
 /**
- * DEBUG DIGEST and DIGEST-VALUE: the digests that Redis makes of the same data, so that a data set can be compared with the Redis that it
- * came from.
+ * Computes the digests for DEBUG DIGEST and DEBUG DIGEST-VALUE. They match the digests that Redis computes
+ * for the same data, so an imported data set can be compared with its source.
  *
- * Sums by exclusive or where order means nothing, a chain where it does. What is hashed here are the parts of a value as DUMP gives them.
+ * Unordered elements are combined with XOR, and ordered elements are chained. The input is the parts of a
+ * value as DUMP serializes them.
  */
 
 import { decodeDumpPayload } from '../../rdb/dump-payload.js';
@@ -14,7 +15,7 @@ import { formatDouble } from '../../resp/number.js';
 export type Sha1 = (bytes: Buffer) => Buffer;
 
 const DIGEST_BYTES = 20;
-/** Redis' numbers of its types. */
+/** Redis' numeric object types. */
 const TYPES = { string: 0, list: 1, set: 2, zset: 3, hash: 4, module: 5, stream: 6 } as const;
 const SEQUENCE_BITS = 64n;
 
@@ -23,25 +24,25 @@ export class DataDigest {
 
   constructor(private readonly sha1: Sha1) {}
 
-  /** In any order. */
+  /** XORs the hash of `bytes` into the digest. The order of calls does not matter. */
   add(bytes: Buffer): this {
     const hash = this.sha1(bytes);
     for (let at = 0; at < DIGEST_BYTES; at++) this.bytes[at]! ^= hash[at]!;
     return this;
   }
 
-  /** In this order. */
+  /** Mixes values into the digest so that their order matters. */
   chain(values: readonly Buffer[]): this {
     for (const value of values) this.sha1(this.add(value).bytes).copy(this.bytes);
     return this;
   }
 
-  /** What belongs together, and stands in no order among others. */
+  /** Adds an ordered tuple, such as a field and its value, as one unordered element. */
   addTuple(...values: readonly Buffer[]): void {
     this.add(new DataDigest(this.sha1).chain(values).bytes);
   }
 
-  /** A value as DUMP gives it. */
+  /** Adds a value from its DUMP payload. */
   addValue(dump: Buffer, expires: boolean): this {
     const { value, isValkey } = decodeDumpPayload(dump)!;
     const next = readValue(new Input(value), isValkey);
@@ -54,7 +55,7 @@ export class DataDigest {
   private addPart(part: ValuePart): void {
     switch (part.kind) {
       case 'module':
-        // Redis' own modules tell it nothing of their values.
+        // Redis' bundled modules do not contribute their values to the digest.
         return;
       case 'string':
         return void this.chain([part.bytes]);
@@ -81,7 +82,7 @@ export class DataDigest {
   }
 }
 
-/** As the network writes it. */
+/** Encodes a 32-bit integer in network byte order. */
 export function encodeUint32(value: number): Buffer {
   const bytes = Buffer.alloc(4);
   bytes.writeUInt32BE(value);

@@ -1,7 +1,8 @@
 /**
- * WAIT and WAITAOF: until enough other replicas have this connection's last writes on their disks.
+ * WAIT and WAITAOF, which block until enough other replicas have this connection's latest writes on disk.
  *
- * What counts is known to the leaders (node/routing/wait-command.ts); here are only Redis' words for arguments that make no sense.
+ * The slot leaders track replication progress (`node/routing/wait-command.ts`). This file only validates the
+ * arguments, using Redis' error messages.
  */
 import { array, integer } from '../../resp/reply.js';
 import { integerArgument, timeoutArgument } from '../core/arguments.js';
@@ -23,7 +24,7 @@ const wait = {
   },
 } as const satisfies LocalCommand;
 
-/** A write of a table in quorum mode is on synced disks before it is answered. */
+/** In a quorum-mode table, a write is already synced to disk when it is acknowledged. */
 const waitAof = {
   name: 'waitaof',
   summary:
@@ -49,7 +50,7 @@ const INVALID_NUMLOCAL = 'ERR value is out of range, must be between 0 and 1';
 const NUMLOCAL_IN_ASYNC_TABLE =
   'ERR WAITAOF cannot be used when numlocal is set in an async table: its leaders do not report when a write is synced';
 
-/** More than any group has. */
+/** More replicas than any Raft group has. */
 const REPLICAS_MAX = 1000;
 
 export const waitCommands = [wait, waitAof] as const;

@@ -1,8 +1,10 @@
 /**
- * Several sets at once: SINTER, SUNION, SDIFF, their STORE forms, SINTERCARD, SMOVE.
+ * Commands on several sets: SINTER, SUNION, SDIFF, their STORE variants, SINTERCARD and SMOVE.
  *
- * An intersection walks the smallest set and looks its members up in the others, all of them together; a difference does the cheaper of
- * the two for each set that is taken away. Names are strings of one character a byte, which a Set can hold.
+ * An intersection iterates over the smallest set and looks its members up in the others in batches. For each
+ * set that it subtracts, a difference either iterates over that set or does lookups in it, whichever is
+ * cheaper. Members are held as strings with one character per byte, so that they can be kept in a JavaScript
+ * `Set`.
  */
 
 import { integer, latin1, type Reply } from '../../resp/reply.js';
@@ -20,13 +22,15 @@ import { countedKeys, keyAt, keys, keysFrom } from '../core/key-specs.js';
 
 interface Operation {
   compute(sets: readonly (Fields | undefined)[]): readonly string[];
-  /** It reads all members of all sets. */
+  /** True if the operation reads every member of every set. */
   readonly readsAll: boolean;
 }
 
 const EMPTY = Buffer.alloc(0);
 
-/** All of them are looked at before the first is read: a key of another type is an error wherever it stands. */
+/**
+ * Opens all sets before any is read, so that a key of the wrong type is an error regardless of its position.
+ */
 function openSets(view: View, names: readonly Buffer[]): (Fields | undefined)[] {
   view.prefetch(names);
   return names.map((key) => (existsAs(view, key, 'set') ? view.fields(key) : undefined));
@@ -38,16 +42,19 @@ function memberNames(set: Fields): string[] {
   return names;
 }
 
-/** The names that are in the set, or those that aren't. */
+/** Returns the names that are in `set` if `isMember` is true, and those that are not otherwise. */
 function filterByMembership(names: readonly string[], set: Fields, isMember: boolean): string[] {
   const found = set.getAll(names.map(fromKeyName));
   return names.filter((_, at) => (found[at] !== undefined) === isMember);
 }
 
-/** Members looked up together when only some are wanted; each further time twice as many. */
+/**
+ * The size of the first batch of lookups for an intersection with a limit. Each later batch is twice as
+ * large.
+ */
 const INITIAL_BATCH_SIZE = 1024;
 
-/** At least `most` where there are as many. */
+/** Returns members of the intersection. May stop early once it has found at least `limit`. */
 function commonMembers(sets: readonly (Fields | undefined)[], limit: number): readonly string[] {
   const existing = sets.filter((set) => set !== undefined);
   if (existing.length < sets.length) return [];
@@ -154,7 +161,7 @@ const INTER_COMPLEXITY =
   'O(N*M*log(K)) with N the size of the smallest set, M the number of sets, K the size of the largest.';
 const LINEAR_COMPLEXITY = 'O(N) where N is the number of members in all given sets.';
 
-/** What a union needs of its members is how they are kept: names would have to be made, looked up and hashed for nothing. */
+/** Copies members in their stored form, which avoids decoding, looking up and rehashing each name. */
 const sunionstore = {
   ...storeCommand(
     'sunionstore',
@@ -193,7 +200,7 @@ const sintercard = {
   },
 } as const satisfies ReadCommand;
 
-/** Infinity where none is given; 0 says the same. */
+/** Parses the LIMIT option of SINTERCARD. Returns infinity if it is absent or 0. */
 function parseLimit(args: Args): number {
   const count = parseNumKeys(args, 1);
   if (count > args.length - 2) {

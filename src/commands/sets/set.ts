@@ -1,7 +1,8 @@
 /**
- * Sets: SADD with its relatives.
+ * Set commands: SADD, SREM and related commands.
  *
- * Members lie in the order of their hashes. What SPOP takes is decided by the entry's dice, so that every replica takes the same.
+ * Members are stored in hash order. SPOP uses a random generator that is seeded from the log entry, so every
+ * replica removes the same members.
  */
 import { buildList } from '../../resp/packer.js';
 import { array, bulk, integer, NULL, type Reply } from '../../resp/reply.js';

@@ -1,7 +1,9 @@
 /**
- * Sorted sets in the order of scores: ZRANGE and its older names, ranks and counts.
+ * Sorted set commands that read in score order: ZRANGE and its older variants, ZRANGESTORE, ZRANK, ZREVRANK,
+ * ZCOUNT and ZLEXCOUNT.
  *
- * Every range becomes a range of ranks first, so that a range in the middle of a large set costs no more than one at its beginning.
+ * Every range is first converted to a range of ranks, so a range in the middle of a large set costs no more
+ * than one at its start.
  */
 import { buildEntries, buildList } from '../../resp/packer.js';
 import { array, bulk, EMPTY_ARRAY, integer, NULL, NULL_ARRAY, type Reply } from '../../resp/reply.js';
@@ -37,7 +39,7 @@ const FAST_READ = {
 
 type RangeType = 'index' | 'score' | 'lex';
 
-/** What the command's name says already; what it leaves open may be said by an option, once. */
+/** The options that a command's name implies. Any other option can be given as an argument, but only once. */
 interface ImpliedOptions {
   readonly by?: RangeType;
   readonly reverse?: boolean;
@@ -82,7 +84,7 @@ function parseRangeOptions(args: Args, { by, reverse }: ImpliedOptions): Options
     else throw syntaxError();
   }
   checkOptions(options);
-  // Redis lets LIMIT x -1 pass with indexes, and takes no notice of it.
+  // For an index range, Redis accepts `LIMIT x -1` and ignores it.
   if (isByIndex(options)) options.limit = undefined;
   return options;
 }
@@ -103,7 +105,10 @@ function checkOptions(options: Options): void {
   }
 }
 
-/** Where the range begins and ends. Backwards, Redis wants the upper end first. */
+/**
+ * Parses the bounds of the range. For a reversed score or lexicographical range, Redis expects the upper
+ * bound first.
+ */
 function parseBounds(args: Args, { by, reverse }: Options): Bounds {
   const [low, high] = reverse ? [args[3]!, args[2]!] : [args[2]!, args[3]!];
   if (by === 'score') return scoreBounds(low, high);
@@ -199,7 +204,10 @@ const zrangestore = {
   },
 } as const satisfies WriteCommand;
 
-/** What follows the target is a ZRANGE, but for WITHSCORES. */
+/**
+ * Parses ZRANGESTORE. The arguments after the destination are those of ZRANGE, except that WITHSCORES is not
+ * allowed.
+ */
 function parseRangeStore(args: Args) {
   const range = args.slice(1);
   if (range.slice(4).some((keyword) => isKeyword(keyword, 'withscores'))) throw syntaxError();

@@ -1,8 +1,9 @@
 /**
- * Scores and their bounds, as Redis reads them.
+ * Parses sorted set scores and range bounds the way Redis does.
  *
- * A score is a double: decimal, hexadecimal or infinite, never NaN. A bound may be exclusive, `(1.5`; a bound between members is
- * `[m`, `(m`, `-` or `+`. A bound is turned into the key from which on the pairs of a sorted set are beyond it.
+ * A score is a double in decimal or hexadecimal notation, or an infinity, but never NaN. A score bound can be
+ * exclusive, as in `(1.5`. A lexicographical bound is `[member`, `(member`, `-` or `+`. Each bound is
+ * converted to the key at which it divides the sorted set's score index.
  */
 import { decodeSortableScore, encodeSortableScore } from '../../slot/model/key-encoding.js';
 import type { Ordered } from '../../slot/model/txn.js';
@@ -17,7 +18,7 @@ const ZERO_DIGITS = /^[+-]?(?:0x)?[0.]*(?:[ep].*)?$/i;
 const EXCLUSIVE = 40;
 const INCLUSIVE = 91;
 
-/** As strtod reads it, whole; undefined where it is no number. */
+/** Parses the entire text like `strtod`. Returns undefined if it is not a number. */
 function parseScore(text: string): number | undefined {
   if (DECIMAL.test(text)) return Number(text);
   const infinite = INFINITE.exec(text);
@@ -28,7 +29,7 @@ function parseScore(text: string): number | undefined {
   return sign === '-' ? -value : value;
 }
 
-/** A member's score. Digits that a double can't hold, too large or too small, are no number. */
+/** Parses a member's score. A value that overflows or underflows a double is rejected. */
 export function scoreArgument(bytes: Buffer, message = NOT_A_FLOAT): number {
   const text = bytes.toString('latin1');
   const score = parseScore(text);
@@ -38,14 +39,14 @@ export function scoreArgument(bytes: Buffer, message = NOT_A_FLOAT): number {
   return score;
 }
 
-/** The sum; Redis' complaint where infinities meet. */
+/** Adds two scores. Throws Redis' error if the result is NaN, which happens for opposite infinities. */
 export function addScores(left: number, right: number): number {
   const sum = left + right;
   if (Number.isNaN(sum)) throw new CommandError('ERR resulting score is not a number (NaN)');
   return sum;
 }
 
-/** Two ends of a range over a sorted set. */
+/** The bounds of a range, which can be resolved to ranks in a given sorted set. */
 export interface Bounds {
   ranks(scores: Ordered): RankRange;
 }
@@ -56,10 +57,14 @@ export function scoreBounds(low: Buffer, high: Buffer): Bounds {
   return { ranks: (scores) => ({ from: scores.countBelow(from), to: scores.countBelow(to) }) };
 }
 
-/** Where pairs with the score begin, or end. */
+/**
+ * Converts a score bound to a key in the score index, either just before or just after all members with that
+ * score.
+ */
 function scoreBound(bytes: Buffer, isLow: boolean): Buffer {
   const exclusive = bytes[0] === EXCLUSIVE;
-  // A bound ends at its first zero byte, because Redis reads it as a C string; members' scores are read whole.
+  // Redis reads a bound as a C string, so it ends at the first zero byte. This does not apply to members'
+  // scores.
   const [text = ''] = bytes.toString('latin1', exclusive ? 1 : 0).split('\0', 1);
   const score = text === '' ? 0 : parseScore(text);
   if (score === undefined) throw new CommandError('ERR min or max is not a float');
@@ -67,7 +72,10 @@ function scoreBound(bytes: Buffer, isLow: boolean): Buffer {
   return exclusive === isLow ? successor(key) : key;
 }
 
-/** The least key above all that begin with this one. A score's key is never all ones. */
+/**
+ * Returns the smallest key that is greater than all keys with this prefix. A score's key never consists only
+ * of 0xff bytes.
+ */
 function successor(key: Buffer): Buffer {
   const out = Buffer.from(key);
   for (let at = out.length - 1; at >= 0; at--) {
@@ -82,7 +90,7 @@ type LexBound =
   | { readonly kind: 'last' }
   | { readonly kind: 'member'; readonly member: Buffer; readonly exclusive: boolean };
 
-/** Meant for sets whose members share one score. */
+/** Parses lexicographical bounds. They are intended for sets in which all members have the same score. */
 export function lexBounds(low: Buffer, high: Buffer): Bounds {
   const from = lexBound(low);
   const to = lexBound(high);
@@ -115,11 +123,14 @@ function lexRank(scores: Ordered, bound: LexBound, isLow: boolean): number {
     return binarySearchRank(scores, member, exclusive === isLow);
   }
   const key = Buffer.concat([score, member]);
-  // The least key above a member's own is that with a zero after it.
+  // The smallest key after a member's key is that key followed by a zero byte.
   return scores.countBelow(exclusive === isLow ? Buffer.concat([key, ZERO]) : key);
 }
 
-/** Finds a name by halving, whatever the scores: right where names rise with them, as in Redis. `after`: the rank behind the name itself. */
+/**
+ * Finds the rank of a name by binary search, ignoring scores. As in Redis, the result is meaningful only if
+ * the names ascend with the scores. If `after` is true, returns the rank just after the name.
+ */
 function binarySearchRank(scores: Ordered, name: Buffer, after: boolean): number {
   let low = 0;
   let high = scores.count;
@@ -140,7 +151,7 @@ export interface ScoredMember {
   readonly score: number;
 }
 
-/** What a key in the order of scores says. */
+/** Decodes a key of the score index into its member and score. */
 export function decodeScoredMember(key: Buffer): ScoredMember {
   return { member: key.subarray(8), score: decodeSortableScore(key) };
 }

@@ -1,8 +1,8 @@
 /**
- * Several sorted sets at once: ZINTER, ZUNION, ZDIFF, their STORE forms, ZINTERCARD.
+ * Commands on several sorted sets: ZINTER, ZUNION, ZDIFF, their STORE variants, and ZINTERCARD.
  *
- * Plain sets may take part: their members score 1. Scores are added up from the smallest operand to the largest, those of one size in the
- * order given, so that every replica rounds alike.
+ * An operand can also be a plain set, whose members have a score of 1. Scores are summed from the smallest
+ * operand to the largest, with ties in argument order, so that every replica rounds identically.
  */
 import { array, bulk, integer, pairs, type Reply } from '../../resp/reply.js';
 import {
@@ -26,7 +26,7 @@ type Operation = 'inter' | 'union' | 'diff';
 
 interface Operand {
   readonly members: Fields;
-  /** False if every member scores 1. */
+  /** False if every member has a score of 1. */
   readonly isSorted: boolean;
 }
 
@@ -41,7 +41,7 @@ const AGGREGATES = {
   sum: (left, right) => nanToZero(left + right),
   min: (left, right) => (right < left ? right : left),
   max: (left, right) => (right > left ? right : left),
-  // Every member scores 1, so the sum counts the sets that hold it.
+  // Every member has a score of 1, so the sum is the number of sets that contain it.
   count: (left, right) => nanToZero(left + right),
 } as const satisfies Readonly<Record<string, Aggregate>>;
 
@@ -52,16 +52,19 @@ interface Options {
   readonly limit: number;
 }
 
-/** What the infinities leave of each other, and of a weight of zero. */
+/**
+ * Replaces NaN with 0. NaN results from adding opposite infinities, or from an infinite score with a weight
+ * of zero.
+ */
 function nanToZero(score: number): number {
   return Number.isNaN(score) ? 0 : score;
 }
 
-/** Where a row's arguments begin, and which options it takes. */
+/** Describes a command's syntax: where its keys start and which options it accepts. */
 interface CommandForm {
   readonly name: string;
   readonly operation: Operation;
-  /** Place of the argument that counts the keys. */
+  /** The index of the `numkeys` argument. */
   readonly numKeysIndex: 1 | 2;
   readonly form: 'read' | 'store' | 'count';
 }
@@ -73,7 +76,7 @@ function parseKeyCount(args: Args, { name, numKeysIndex }: CommandForm): number 
   return count;
 }
 
-/** Redis looks at the keys' types before it reads the options. */
+/** Opens the source keys. Redis checks their types before it parses the options. */
 function openOperands(view: View, args: Args, form: CommandForm): (Operand | undefined)[] {
   const first = form.numKeysIndex + 1;
   const names = args.slice(first, first + parseKeyCount(args, form));
@@ -117,7 +120,10 @@ function parseOptions(args: Args, form: CommandForm): Options {
   return options;
 }
 
-/** The options are validated only when the command runs, after the keys' types, so this must not throw. */
+/**
+ * Returns the feature level that the options require. Must not throw on invalid options, because they are
+ * validated only when the command runs, after the keys' types.
+ */
 function optionsLevel(args: Args, form: CommandForm): number {
   const options = args.slice(form.numKeysIndex + 1 + parseKeyCount(args, form));
   const usesCountAggregate = options.some(
@@ -148,7 +154,7 @@ function weightedScores(operand: Operand, weight: number): Scores {
   return scores;
 }
 
-/** Those that are there, the smallest first. */
+/** Returns the existing operands with their weights, smallest first. */
 function applyWeights(
   inputs: readonly (Operand | undefined)[],
   { weights, aggregate }: Options,
@@ -174,7 +180,10 @@ function compute(operation: Operation, inputs: readonly (Operand | undefined)[],
   return weighted.length < inputs.length ? new Map() : intersection(weighted, options.aggregate);
 }
 
-/** All members of all operands, with their scores, as sorted sets keep them: names would have to be made, looked up and hashed for nothing. */
+/**
+ * Yields the members of all operands with their weighted scores, in stored form. This avoids decoding,
+ * looking up and rehashing each name.
+ */
 function* storedMembers(weighted: readonly WeightedOperand[]): Iterable<Pair> {
   for (const operand of weighted) {
     const isUnchanged = operand.isSorted && operand.weight === 1;
@@ -214,7 +223,7 @@ function intersection([smallest, ...others]: readonly WeightedOperand[], aggrega
   return scores;
 }
 
-/** Scores are those of the first. */
+/** Computes the difference. Members keep their scores from the first operand. */
 function difference([first, ...others]: readonly (Operand | undefined)[]): Scores {
   const scores: Scores = first === undefined ? new Map() : weightedScores(first, 1);
   for (const operand of others) {
@@ -235,7 +244,7 @@ function lookupMembers({ members }: Operand, scores: Scores): (readonly [string,
   return names.map((name, at) => [name, values[at]] as const);
 }
 
-/** Members sorted by score, then by name. */
+/** Returns the members sorted by score and then by name. */
 function sortByScore(scores: Scores): ScoredMember[] {
   const order = [...scores].sort(([name, score], [otherName, otherScore]) =>
     score === otherScore ? (name < otherName ? -1 : 1) : score - otherScore,
@@ -290,7 +299,7 @@ function storeCommand(operation: Operation, since: string, summary: string): Wri
       if (operation === 'union')
         return integer(storeUnion(txn, args[1]!, applyWeights(inputs, options), options));
       const scores = compute(operation, inputs, options);
-      // In whatever order: the sorted set has its own.
+      // The order does not matter, because the destination sorts its members.
       const scored = [...scores].map(([name, score]) => ({ member: fromKeyName(name), score }));
       return integer(storeSortedSet(txn, args[1]!, scored));
     },
@@ -303,7 +312,7 @@ function storeUnion(
   weighted: readonly WeightedOperand[],
   { aggregate }: Pick<Options, 'aggregate'>,
 ): number {
-  // Whole before it is stored: the key may be one of the operands.
+  // Read all members before writing, because the destination may be one of the operands.
   const members = [...storedMembers(weighted)];
   txn.delete(key);
   if (members.length === 0) return 0;

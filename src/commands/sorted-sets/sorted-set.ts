@@ -1,7 +1,9 @@
 /**
- * Sorted sets by member, and what takes members out: ZSCORE, ZREM, ZPOPMIN, ZREMRANGEBYSCORE and their relatives.
+ * Sorted set commands that look up or remove members: ZSCORE, ZREM, ZPOPMIN, ZREMRANGEBYSCORE and related
+ * commands.
  *
- * A sorted set is kept in two orders, by member and by score; the handle edits both at once. Minus zero is kept as zero.
+ * A sorted set has two indexes, one by member and one by score, and its handle updates both together.
+ * Negative zero is stored as zero.
  */
 import { formatDouble } from '../../resp/number.js';
 import { array, bulk, EMPTY_ARRAY, integer, pairs, type Reply } from '../../resp/reply.js';
@@ -48,6 +50,10 @@ const FAST_WRITE = {
   keys: READ_DELETE_KEY,
 } as const;
 
+/**
+ * Returns the sorted set at `key`, or undefined if the key does not exist. Throws WRONGTYPE if it holds
+ * another type.
+ */
 export function openSortedSet(view: View, key: Buffer): Sorted | undefined {
   return existsAs(view, key, 'zset') ? view.sorted(key) : undefined;
 }
@@ -137,11 +143,11 @@ function pop(txn: Txn, args: Args, lowest: boolean): Reply {
     ...mapIterable(elementsInRange(set.scores, range, lowest ? 'up' : 'down'), memberAndScore),
   ]);
   set.deleteRange(range.from, range.to);
-  // The one that is popped without a count isn't nested, whatever the protocol.
+  // Without a count, the member and score are returned as a flat array in both RESP2 and RESP3.
   return args[2] === undefined ? array(popped.entries.flat()) : popped;
 }
 
-/** As a key in the order of scores tells them. */
+/** Converts an entry of the score index to replies for its member and score. */
 export function memberAndScore({ key }: { readonly key: Buffer }): [Reply, Reply] {
   const { member, score } = decodeScoredMember(key);
   return [bulk(member), scoreReply(score)];

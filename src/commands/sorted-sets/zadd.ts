@@ -1,6 +1,4 @@
-/**
- * ZADD and ZINCRBY: options, and what becomes of each member's score.
- */
+/** ZADD and ZINCRBY: parses their options and computes each member's new score. */
 import { integer, NULL, type Reply } from '../../resp/reply.js';
 import { decodeSortableScore, encodeSortableScore } from '../../slot/model/key-encoding.js';
 import type { EditableSorted, Pair, Txn } from '../../slot/model/txn.js';
@@ -87,11 +85,11 @@ function toPair({ member, score }: ScoredMember): Pair {
 
 interface AddResult {
   readonly count: number;
-  /** The last member's score; undefined where the options refused it. */
+  /** The last member's new score, or undefined if the options prevented its update. */
   readonly last: number | undefined;
 }
 
-/** Each member meets what the ones before it have left. */
+/** Adds members in order, so a repeated member sees the score that its earlier occurrence set. */
 function addWithOptions(
   set: EditableSorted,
   scored: readonly ScoredMember[],
@@ -114,7 +112,7 @@ function addWithOptions(
   return { count, last };
 }
 
-/** What the member's score becomes; undefined where the options refuse. */
+/** Returns a member's new score, or undefined if the options prevent the update. */
 function resolveScore(
   old: number | undefined,
   score: number,
@@ -139,7 +137,7 @@ const zincrby = {
   ...COMMON,
   keys: READ_UPDATE_KEY,
   validate(args: Args) {
-    // Redis takes it for one of ZADD, and misses the score.
+    // Redis would parse this argument as a ZADD option and then find the score missing.
     if (parseOption(args[2]) !== undefined) throw syntaxError();
     scoreArgument(args[2]!);
   },

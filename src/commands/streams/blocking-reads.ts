@@ -1,8 +1,8 @@
 /**
- * XREAD and XREADGROUP with BLOCK: what they wait for.
+ * The blocking behavior of XREAD and XREADGROUP with the BLOCK option.
  *
- * All who read a stream by themselves get what comes; the consumers of a group share it. A group that is gone, with its stream or without,
- * is told to its consumers, who would wait for ever.
+ * Every XREAD client receives each new entry, whereas the consumers of a group compete for entries. If a
+ * group or its stream is deleted, its blocked consumers are woken, because they would otherwise wait forever.
  */
 import type { Reply } from '../../resp/reply.js';
 import type { Stream, View } from '../../slot/model/txn.js';
@@ -14,10 +14,13 @@ import { ID_MAX, idArgument, type StreamId } from './id.js';
 import { parseReadOptions, type ReadOptions } from './read-options.js';
 import { entriesBetween, idBeforeLastEntry } from './storage-format.js';
 
-/** A reader without COUNT takes all that there is. */
+/** A reader without COUNT consumes all available entries. */
 const UNLIMITED_COUNT = 2 ** 40;
 
-/** `$`: what comes from now on. */
+/**
+ * Resolves the ID `$` to the stream's current last ID, so that the client receives exactly the entries added
+ * from now on.
+ */
 const lastIdArgs: RelativeArgs = {
   keys(args) {
     const { keys, after } = parseReadOptions(args, 'xread');
@@ -34,7 +37,10 @@ const lastIdArgs: RelativeArgs = {
   },
 };
 
-/** An error is that of a missing stream, or one that the command will meet itself. */
+/**
+ * Extracts the last ID from an XINFO STREAM reply. An error reply yields 0-0: either the stream does not
+ * exist, or the command itself will hit the same error.
+ */
 function lastIdFromReply(reply: Reply): Buffer {
   const field = reply.kind === 'map' ? reply.entries.find(([name]) => isLastIdField(name)) : undefined;
   return field?.[1].kind === 'bulk' ? field[1].bytes : Buffer.from('0-0');
@@ -73,7 +79,10 @@ export const readBlockingSpec: BlockingSpec = {
   forKeys: forKeys('xread'),
 };
 
-/** A consumer that asks for entries it already has is answered at once, even if there are none. */
+/**
+ * Returns whether all IDs are `>`. A consumer that reads its pending entries gets a reply immediately, even
+ * if there are none.
+ */
 function readsOnlyNew({ after }: ReadOptions): boolean {
   return after.every((id) => isKeyword(id, '>'));
 }
@@ -90,7 +99,7 @@ export const groupReadBlockingSpec: BlockingSpec = {
     const group = stream && findGroup(stream, parseReadOptions(args, 'xreadgroup').group!.name);
     return group === undefined ? Number.POSITIVE_INFINITY : countAfter(stream!, group.lastId);
   },
-  // Also for nothing: it tells the group that its consumer is there.
+  // The command always runs, even without new entries, because it registers the consumer with its group.
   isReady: () => true,
   forKeys: forKeys('xreadgroup'),
 };

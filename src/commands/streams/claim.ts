@@ -1,7 +1,9 @@
 /**
- * XCLAIM and XAUTOCLAIM: entries that one consumer was given and never acknowledged go to another.
+ * XCLAIM and XAUTOCLAIM, which transfer pending entries (delivered but not acknowledged) from one consumer to
+ * another.
  *
- * An entry that is no longer in the stream can't be handed over; it stops being pending instead.
+ * An entry that has been deleted from the stream cannot be claimed. It is removed from the pending entries
+ * list instead.
  */
 import { CLUSTER_CLOCK_LEVEL } from '../../cluster/features.js';
 import { array, bulk, type Reply } from '../../resp/reply.js';
@@ -33,18 +35,18 @@ export function noGroupError(key: Buffer, group: Buffer): CommandError {
 }
 
 interface ClaimTerms {
-  /** Only what was delivered so long ago. */
+  /** Only entries that have been idle for at least this long are claimed. */
   readonly minIdleMs: number;
   readonly deliveredMs: number;
-  /** undefined: one more. */
+  /** The delivery count to set. If undefined, the count is incremented. */
   readonly deliveries: bigint | undefined;
-  /** Also what is in the stream and not pending. */
+  /** If true, also claims entries that are in the stream but not pending. */
   readonly force: boolean;
-  /** Ids without entries, which then don't count as delivered. */
+  /** If true, returns only IDs and does not increment delivery counts. */
   readonly justIds: boolean;
 }
 
-/** One consumer taking over entries of its group. */
+/** The state of one command in which a consumer claims entries of its group. */
 class Claim {
   readonly group: ConsumerGroup;
   private readonly edits: PendingEdits;
@@ -62,7 +64,10 @@ class Claim {
     this.edits = new PendingEdits(stream.rows, group.name);
   }
 
-  /** One answer an id: undefined where it stays with whom it was; `gone` where the entry is no longer there. */
+  /**
+   * Claims the given entries and returns one result per ID: a reply if the entry was claimed, `'gone'` if it
+   * has been deleted from the stream, and undefined if it was left unchanged.
+   */
   claimEntries(ids: readonly StreamId[], terms: ClaimTerms): readonly (Reply | 'gone' | undefined)[] {
     this.edits.load(ids);
     const entries = this.stream.rows.getAll(ids.map(entryKey));
@@ -77,7 +82,7 @@ class Claim {
     this.stream.write([...this.edits.changes(), groupRow(group), consumer]);
   }
 
-  /** A delivery may lie in the future after slot time was set back. */
+  /** The delivery time can be in the future if slot time has been set back. */
   private hasIdled(pending: PendingState, minIdleMs: number): boolean {
     const { nowMs, featureLevel } = this;
     return hasIdled(
@@ -186,7 +191,7 @@ function isExplicitId(arg: Buffer): boolean {
   return id !== undefined && id.sequence !== 'next';
 }
 
-/** Clients reckon by clocks of their own: a time before 1970 or after now counts as now. */
+/** Clients compute times with their own clocks, so a time before 1970 or in the future is treated as now. */
 function clampDeliveryTime(atMs: number, nowMs: number): number {
   return atMs < 0 || atMs > nowMs ? nowMs : atMs;
 }
@@ -222,7 +227,7 @@ interface AutoclaimOptions {
 }
 
 const COUNT_DEFAULT = 100;
-/** Pending entries looked at for each that is asked for. */
+/** XAUTOCLAIM scans at most this many pending entries for each entry requested. */
 const SCAN_FACTOR = 10;
 const COUNT_MAX = 2 ** 59;
 const COUNT_ERROR = 'ERR COUNT must be > 0';
@@ -244,11 +249,14 @@ function parseAutoclaimOptions(args: Args): AutoclaimOptions {
 interface AutoclaimResult {
   readonly claimed: readonly Reply[];
   readonly deleted: readonly StreamId[];
-  /** Where to go on; 0 at the end. */
+  /** The ID at which to continue, or 0 if the scan is complete. */
   readonly next: StreamId;
 }
 
-/** As many at a time as are still wanted: mostly all of them can be had, and then they are loaded together. */
+/**
+ * Claims up to `count` entries, starting at `from`. Each batch has as many entries as are still needed, so
+ * usually a single batch is loaded.
+ */
 function autoclaim(claim: Claim, from: StreamId, count: number, terms: ClaimTerms): AutoclaimResult {
   const { rows } = claim.stream;
   const claimed: Reply[] = [];

@@ -1,9 +1,9 @@
 /**
- * XDELEX and XACKDEL, as Redis 8.2 has them: entries removed with regard to the groups that still have them pending.
- *
- *   KEEPREF  entries go, groups keep what they had pending of them
- *   DELREF   entries go, and out of every group, too
- *   ACKED    entries go only where every group has read and acknowledged them
+ * XDELEX and XACKDEL (Redis 8.2), which delete stream entries with control over the consumer groups that
+ * still have them pending:
+ * - KEEPREF deletes the entries and leaves them in the groups' pending entries lists.
+ * - DELREF deletes the entries and also removes them from every pending entries list.
+ * - ACKED deletes only the entries that every group has read and acknowledged.
  */
 
 import { array, integer, type Reply } from '../../resp/reply.js';
@@ -29,7 +29,10 @@ interface Options {
   readonly mode: ReferenceMode;
 }
 
-/** [KEEPREF | DELREF | ACKED] IDS COUNT ID ..., in any order. */
+/**
+ * Parses `[KEEPREF | DELREF | ACKED] IDS numids id ...`, starting at index `first`. The options can be in any
+ * order.
+ */
 function parseOptions(first: number, args: Args): Options {
   let ids: readonly StreamId[] | undefined;
   let mode: ReferenceMode | undefined;
@@ -61,7 +64,10 @@ interface GroupEdits extends ConsumerGroup {
   readonly pending: PendingEdits;
 }
 
-/** `ackGroupName`: the group that is done with them; an entry that it doesn't have pending is left alone. */
+/**
+ * Deletes entries according to `mode`. For XACKDEL, `ackGroupName` is the group that acknowledges them, and
+ * entries that are not pending in that group are skipped.
+ */
 function deleteWithMode(txn: Txn, key: Buffer, { ids, mode }: Options, ackGroupName?: Buffer): Reply {
   const notFoundReply = array(ids.map(() => NO_ENTRY));
   if (!existsAs(txn, key, 'stream')) return notFoundReply;
@@ -91,7 +97,7 @@ function deleteWithMode(txn: Txn, key: Buffer, { ids, mode }: Options, ackGroupN
   return array(replies);
 }
 
-/** Not read yet, or not acknowledged. */
+/** Returns whether the group has not yet read the entry, or has read it without acknowledging it. */
 function isUnacknowledged({ lastId, pending }: GroupEdits, id: StreamId): boolean {
   return lastId < id || pending.get(id) !== undefined;
 }

@@ -1,8 +1,9 @@
 /**
- * How far a group has read, counted in entries: its lag.
+ * Consumer group lag: tracks how many entries a group has read and how many remain.
  *
- * Ids don't count, so a group keeps a count of its own, which holds as long as nothing was deleted ahead of it. Where it doesn't hold, the
- * count can still be told at the stream's two ends; elsewhere it is unknown until the group gets to the end.
+ * IDs are not consecutive, so each group keeps its own `entriesRead` counter. The counter is accurate as long
+ * as no entry ahead of the group has been deleted. Otherwise the count can still be derived at either end of
+ * the stream, and is unknown in between until the group reaches the end.
  */
 import { STREAMS_8_LEVEL } from '../../cluster/features.js';
 import type { Stream } from '../../slot/model/txn.js';
@@ -12,7 +13,7 @@ import { entryCount, firstId, readStreamHeader, type StreamHeader } from './stor
 
 export interface StreamExtent extends StreamHeader {
   readonly count: bigint;
-  /** 0 where there is no entry. */
+  /** The ID of the first entry, or 0 if the stream is empty. */
   readonly firstId: StreamId;
 }
 
@@ -20,7 +21,7 @@ export function readExtent(stream: Stream): StreamExtent {
   return { ...readStreamHeader(stream), count: BigInt(entryCount(stream)), firstId: firstId(stream) };
 }
 
-/** The number of entries that the group has yet to read; undefined if it cannot be computed. */
+/** Returns the number of entries that the group has yet to read, or undefined if it cannot be computed. */
 export function computeLag(extent: StreamExtent, { lastId, entriesRead }: ConsumerGroup): bigint | undefined {
   const { count, entriesAdded, firstId, maxDeletedId } = extent;
   if (entriesAdded === 0n || count === 0n) return 0n;
@@ -33,7 +34,7 @@ export function computeLag(extent: StreamExtent, { lastId, entriesRead }: Consum
   return lag < 0n ? 0n : lag > count ? count : lag;
 }
 
-/** The group's counter after it has read the entries with these ids, which follow its last one. */
+/** Returns the group's `entriesRead` counter after it has read `ids`, which follow its last delivered ID. */
 export function advanceEntriesRead(
   extent: StreamExtent,
   group: ConsumerGroup,
@@ -55,7 +56,9 @@ export function advanceEntriesRead(
   return entriesRead;
 }
 
-/** The counter for ENTRIESREAD: a group cannot have read more entries than were added. */
+/**
+ * Limits the value of the ENTRIESREAD option, because a group cannot have read more entries than were added.
+ */
 export function clampEntriesRead(
   { entriesAdded }: StreamHeader,
   entriesRead: bigint,
@@ -72,7 +75,10 @@ function estimateEntriesRead(extent: StreamExtent, id: StreamId): bigint {
   return id !== 0n && id < extent.maxDeletedId ? UNKNOWN_ENTRIES_READ : entriesAddedUpTo(extent, id);
 }
 
-/** The rule for log entries below STREAMS_8_LEVEL. Whether a count that was right at `id` remains right: nothing was deleted from there on. */
+/**
+ * Returns whether the counter is still exact at `id`, which it is if no entry from `id` on has been deleted.
+ * Used for log entries below `STREAMS_8_LEVEL`.
+ */
 function isLegacyCountExact(
   { count, firstId, maxDeletedId }: StreamExtent,
   entriesRead: bigint,
@@ -82,7 +88,10 @@ function isLegacyCountExact(
   return entriesRead !== UNKNOWN_ENTRIES_READ && !hasGap;
 }
 
-/** Entries ever added up to this id, where that follows from the stream's ends. */
+/**
+ * Returns the number of entries ever added up to `id` if it can be derived from the ends of the stream, and
+ * `UNKNOWN_ENTRIES_READ` otherwise.
+ */
 export function entriesAddedUpTo(
   { entriesAdded, count, firstId, lastId, maxDeletedId }: StreamExtent,
   id: StreamId,

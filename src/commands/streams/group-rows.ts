@@ -1,14 +1,18 @@
 /**
- * The rows of a stream that are about its groups. Stored, so never changed, only added to.
+ * The storage format of a stream's consumer groups, consumers and pending entries lists (PELs). The format is
+ * persisted, so it may be extended but never changed.
  *
- *   group     u8 1 | name                                            ->  u128 last delivered id | i64 entries read (-1: unknown)
- *   consumer  u8 2 | u32 length, group | name                        ->  i64 seen at ms | i64 active at ms (-1: never)
- *   pending   u8 3 | u32 length, group | u128 id                     ->  i64 delivered at ms (-1: released) | i64 deliveries | consumer
- *   owned     u8 4 | u32 length, group | u32 length, consumer | u128 id  ->  nothing
+ * - group: u8 1 | name -> u128 last delivered ID | i64 entries read (-1 if unknown)
+ * - consumer: u8 2 | u32 length, group | name -> i64 seen time in ms | i64 active time in ms (-1 if never)
+ * - pending: u8 3 | u32 length, group | u128 ID -> i64 delivery time in ms (-1 if released) | i64 delivery
+ *   count | consumer
+ * - owned: u8 4 | u32 length, group | u32 length, consumer | u128 ID -> empty
  *
- * Invariant: each pending row has its owned row, and each owned row its pending row; the consumer of both exists. By the one an id is
- * found, by the other what a consumer holds; how many there are, ranks tell. The exception is an entry that XNACK has released: it has no
- * consumer and no owned row.
+ * Pending rows index a group's entries by ID, and owned rows index them by consumer. Counts are computed from
+ * row ranks.
+ *
+ * Invariant: each pending row has a matching owned row and vice versa, and their consumer exists. The
+ * exception is an entry that XNACK has released, which has no consumer and no owned row.
  */
 import { STREAMS_8_LEVEL } from '../../cluster/features.js';
 import type { Change, Ordered, Pair, Stream, Txn } from '../../slot/model/txn.js';
@@ -25,9 +29,12 @@ const EMPTY = Buffer.alloc(0);
 
 export interface ConsumerGroup {
   readonly name: Buffer;
-  /** The last id that was handed out. */
+  /** The ID of the last entry delivered to the group. */
   readonly lastId: StreamId;
-  /** How many entries up to there were ever added; `UNKNOWN_ENTRIES_READ` where nobody can tell. */
+  /**
+   * The number of entries ever added to the stream up to `lastId`, or `UNKNOWN_ENTRIES_READ` if it cannot be
+   * determined.
+   */
   readonly entriesRead: bigint;
 }
 
@@ -35,13 +42,13 @@ export const UNKNOWN_ENTRIES_READ = -1n;
 
 export interface Consumer {
   readonly name: Buffer;
-  /** When it last asked for something. */
+  /** The time of the consumer's last attempt to read or claim entries. */
   readonly seenMs: number;
-  /** When it last got something; undefined: never. */
+  /** The time when the consumer last received an entry, or undefined if it never has. */
   readonly activeMs: number | undefined;
 }
 
-/** An entry that was delivered and not acknowledged. */
+/** The state of an entry that was delivered but not yet acknowledged. */
 export interface PendingState {
   readonly consumer: Buffer;
   readonly deliveredMs: number;
@@ -58,12 +65,18 @@ export function isReleased({ deliveredMs }: PendingState): boolean {
   return deliveredMs === RELEASED_MS;
 }
 
-/** A released entry counts as idle for ever. */
+/**
+ * Returns whether an entry has been idle for at least `minIdleMs`. A released entry counts as infinitely
+ * idle.
+ */
 export function hasIdled(pending: PendingState, minIdleMs: number, nowMs: number): boolean {
   return isReleased(pending) || nowMs - pending.deliveredMs >= minIdleMs;
 }
 
-/** The delivery count after one more delivery. It stays at the maximum, which is how XNACK FATAL marks an entry. */
+/**
+ * Returns the delivery count after one more delivery. The count saturates at the maximum, which XNACK FATAL
+ * uses to mark an entry.
+ */
 export function countDelivery(deliveries: bigint, featureLevel: number): bigint {
   return deliveries === INT64_MAX && featureLevel >= STREAMS_8_LEVEL ? deliveries : deliveries + 1n;
 }
@@ -76,7 +89,7 @@ export function findGroup({ rows }: Stream, name: Buffer): ConsumerGroup | undef
 export function groupRow({ name, lastId, entriesRead }: ConsumerGroup): Change {
   const value = Buffer.allocUnsafe(ID_BYTES + 8);
   writeId(value, lastId, 0);
-  // A stream's own count may be set beyond 63 bits, where Redis' goes round, too.
+  // A stream's counter can be set to more than 63 bits, in which case it wraps around as in Redis.
   value.writeBigInt64BE(BigInt.asIntN(64, entriesRead), ID_BYTES);
   return { key: groupKey(name), value };
 }
@@ -102,7 +115,10 @@ export function findConsumer({ rows }: Stream, group: Buffer, name: Buffer): Con
   return value && decodeConsumer(name, value);
 }
 
-/** To be called before a command makes consumer `name` in passing: subscribers hear of it. */
+/**
+ * Publishes the `xgroup-createconsumer` keyspace event if the consumer does not exist yet. Call it before a
+ * command creates a consumer implicitly.
+ */
 export function notifyIfNewConsumer(
   txn: Txn,
   key: Buffer,
@@ -137,12 +153,12 @@ function decodeConsumer(name: Buffer, value: Buffer): Consumer {
   return { name, seenMs: Number(value.readBigInt64BE(0)), activeMs: activeMs < 0 ? undefined : activeMs };
 }
 
-/** In the order of ids. */
+/** Returns the ranks of a group's pending rows within `ids`, in ID order. */
 export function pendingRange({ rows }: Stream, group: Buffer, ids = ALL_IDS): RowRange {
   return rangeOfIds(rows, encodeRowKey(PENDING, [group]), ids);
 }
 
-/** The same of one consumer. */
+/** Like `pendingRange`, but for the entries that one consumer owns. */
 export function ownedRange({ rows }: Stream, group: Buffer, consumer: Buffer, ids = ALL_IDS): RowRange {
   return rangeOfIds(rows, encodeRowKey(OWNED, [group, consumer]), ids);
 }
@@ -151,7 +167,10 @@ export interface PendingEntry extends PendingState {
   readonly id: StreamId;
 }
 
-/** Pending entries of one consumer, or of all. As many are loaded together as are probably wanted. */
+/**
+ * Yields the pending entries of one consumer, or of all consumers if `consumer` is undefined. Entries are
+ * loaded in batches of `batchSize`.
+ */
 export function* pendingEntries(
   stream: Stream,
   group: Buffer,
@@ -194,7 +213,10 @@ function encodePending({ consumer, deliveredMs, deliveries }: PendingState): Buf
   return value;
 }
 
-/** All rows of a group, or of its consumer, that aren't named by an id: what goes with them. */
+/**
+ * Returns the ranges of a group's consumer, pending and owned rows, which are deleted together with the
+ * group.
+ */
 export function groupRowRanges({ rows }: Stream, group: Buffer): readonly RowRange[] {
   return [CONSUMER, PENDING, OWNED].map((rowKind) => prefixRange(rows, encodeRowKey(rowKind, [group])));
 }
@@ -207,7 +229,7 @@ export function consumerKey(group: Buffer, name: Buffer): Buffer {
   return Buffer.concat([encodeRowKey(CONSUMER, [group]), name]);
 }
 
-/** Names with their lengths before them: so none is the beginning of another. */
+/** Builds a row key. Each name is prefixed with its length, so that no name is a prefix of another. */
 export function encodeRowKey(rowKind: number, names: readonly Buffer[], id?: StreamId): Buffer {
   const nameBytes = names.reduce((sum, name) => sum + 4 + name.length, 0);
   const key = Buffer.allocUnsafe(1 + nameBytes + (id === undefined ? 0 : ID_BYTES));
@@ -242,7 +264,10 @@ function rangeOfIds(rows: Ordered, prefix: Buffer, { from, to }: IdRange): RowRa
   };
 }
 
-/** The lowest key above all that begin so. The first byte, a part's number, is never the highest. */
+/**
+ * Returns the smallest key that is greater than all keys with this prefix. The first byte is a row kind and
+ * is never 0xff.
+ */
 function prefixEnd(prefix: Buffer): Buffer {
   let last = prefix.length - 1;
   while (prefix[last] === 0xff) last--;
@@ -251,7 +276,10 @@ function prefixEnd(prefix: Buffer): Buffer {
   return end;
 }
 
-/** What becomes of a group's pending entries in one command, written at its end in one pass. */
+/**
+ * Collects one command's changes to a group's pending entries, so that they can be written in one batch at
+ * the end.
+ */
 export class PendingEdits {
   private readonly before = new Map<StreamId, PendingState | undefined>();
   private readonly after = new Map<StreamId, PendingState | undefined>();
@@ -261,7 +289,7 @@ export class PendingEdits {
     private readonly group: Buffer,
   ) {}
 
-  /** To be told of all ids before they are asked for. */
+  /** Loads the current state of the given entries. Must be called for an ID before `get` or `set`. */
   load(ids: readonly StreamId[]): void {
     const unloaded = [...new Set(ids)].filter((id) => !this.before.has(id));
     const values = this.rows.getAll(unloaded.map((id) => encodeRowKey(PENDING, [this.group], id)));

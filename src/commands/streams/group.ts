@@ -1,5 +1,6 @@
 /**
- * XGROUP and XACK: groups of consumers, who share a stream's entries among them, and what they say is done.
+ * XGROUP and XACK. XGROUP manages consumer groups, whose consumers divide a stream's entries among
+ * themselves. XACK acknowledges entries that have been processed.
  */
 
 import { error, integer, OK } from '../../resp/reply.js';
@@ -28,7 +29,7 @@ import {
 import { boundArgument, idArgument } from './id.js';
 import { EMPTY_STREAM_HEADER, encodeStreamHeader, readStreamHeader, rowEntryId } from './storage-format.js';
 
-/** What Redis says to a subcommand whose arguments make no sense. */
+/** Returns Redis' error for a subcommand with invalid arguments. */
 export function subcommandError(args: Args): CommandError {
   const [container, name] = [args[0]!.toString('latin1').toUpperCase(), quoteArg(args[1]!)];
   return new CommandError(
@@ -50,7 +51,7 @@ function editExistingStream(txn: Txn, key: Buffer): EditableStream {
   return txn.editStream(key);
 }
 
-/** The stream of a group, which must exist. */
+/** Opens a stream for editing. Throws unless both the stream and the group exist. */
 function editStreamWithGroup(txn: Txn, key: Buffer, group: Buffer): EditableStream {
   const stream = editExistingStream(txn, key);
   if (findGroup(stream, group) === undefined) throw noGroupForKeyError(group, key);
@@ -144,7 +145,7 @@ const destroy = {
   write(txn, args) {
     const stream = editExistingStream(txn, args[2]!);
     if (findGroup(stream, args[3]!) === undefined) return integer(0);
-    // From the last on, so that the ranks of the others stay what they are.
+    // Delete the ranges from last to first, so that the ranks of the remaining ranges stay valid.
     for (const { from, to } of groupRowRanges(stream, args[3]!).toReversed()) stream.deleteRange(from, to);
     stream.write([{ key: groupKey(args[3]!), value: undefined }]);
     return integer(1);

@@ -1,5 +1,6 @@
 /**
- * Ids of stream entries: `milliseconds-sequence`, two numbers of 64 bits, here one of 128, so that they count and compare as numbers do.
+ * Stream entry IDs. An ID has the form `milliseconds-sequence`, where each part has 64 bits. It is
+ * represented as one 128-bit integer, so IDs can be compared and incremented as numbers.
  */
 import { CommandError } from '../core/command-spec.js';
 
@@ -37,16 +38,18 @@ export function readId(bytes: Buffer, at: number): StreamId {
 
 const INVALID_ID = 'ERR Invalid stream ID specified as stream command argument';
 const ID_TEXT_BYTES_MAX = 127;
-/** Redis reads each half by strtoull, so a plus and leading zeros are welcome. */
+/** Redis parses each part with `strtoull`, so a plus sign and leading zeros are allowed. */
 const ID_TEXT = /^(\+?\d+)(?:-(\+?\d+|\*))?$/;
 
 export interface PartialId {
   readonly ms: bigint;
-  /** undefined: only milliseconds were given; `next`: the sequence is to be found (`ms-*`). */
+  /**
+   * Undefined if only milliseconds were given. `next` means that the sequence number is generated (`ms-*`).
+   */
   readonly sequence: bigint | 'next' | undefined;
 }
 
-/** undefined where it is none. */
+/** Parses an ID. Returns undefined if it is invalid. */
 export function parseId(bytes: Buffer): PartialId | undefined {
   if (bytes.length > ID_TEXT_BYTES_MAX) return undefined;
   const match = ID_TEXT.exec(bytes.toString('latin1'));
@@ -63,21 +66,21 @@ function parseUnsigned(digits: string): bigint {
   return BigInt(digits.startsWith('+') ? digits.slice(1) : digits);
 }
 
-/** A whole id; without a sequence it is the first of its millisecond. */
+/** Parses an explicit ID. If it has no sequence number, `missingSequence` is used. */
 export function idArgument(bytes: Buffer, missingSequence = 0n): StreamId {
   const id = parseId(bytes);
   if (id === undefined || id.sequence === 'next') throw new CommandError(INVALID_ID);
   return createId(id.ms, id.sequence ?? missingSequence);
 }
 
-/** As `idArgument`; also `ms-*`. */
+/** Parses the ID of a new entry, which may also have the form `ms-*`. */
 export function newIdArgument(bytes: Buffer): PartialId {
   const id = parseId(bytes);
   if (id === undefined) throw new CommandError(INVALID_ID);
   return id;
 }
 
-/** Both ends included; nothing where `from` is above `to`. */
+/** An inclusive range of IDs. It is empty if `from` is greater than `to`. */
 export interface IdRange {
   readonly from: StreamId;
   readonly to: StreamId;
@@ -89,7 +92,7 @@ export function rangeArguments(start: Buffer, end: Buffer): IdRange {
 
 export const ALL_IDS: IdRange = { from: 0n, to: ID_MAX };
 
-/** `-`, `+`, an id, or an id that is left out itself: `(id`. */
+/** Parses the start of a range: `-`, `+`, an ID, or an exclusive ID written as `(id`. */
 export function startArgument(bytes: Buffer): StreamId {
   if (!isExclusive(bytes)) return boundArgument(bytes, 0n);
   const id = idArgument(bytes.subarray(1));

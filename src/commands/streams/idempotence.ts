@@ -1,5 +1,6 @@
 /**
- * Idempotent producers, as in Redis 8.6: the options IDMP and IDMPAUTO of XADD, and the commands XCFGSET and XIDMPRECORD.
+ * Idempotent producers, as in Redis 8.6: the options IDMP and IDMPAUTO of XADD, and the commands XCFGSET and
+ * XIDMPRECORD.
  */
 import { OK } from '../../resp/reply.js';
 import type { EditableStream, Txn } from '../../slot/model/txn.js';
@@ -24,11 +25,14 @@ import { encodeEntryFields, entryKey } from './storage-format.js';
 
 export interface Idempotence {
   readonly producer: Buffer;
-  /** Undefined for IDMPAUTO, which derives the name from the entry's content. */
+  /** The message's idempotent ID. Undefined for IDMPAUTO, which derives it from the entry's content. */
   readonly name: Buffer | undefined;
 }
 
-/** Parses `IDMP producer name` or `IDMPAUTO producer` at this position; undefined if another word is there. */
+/**
+ * Parses `IDMP producer name` or `IDMPAUTO producer` at index `at`. Returns undefined if neither option is
+ * there.
+ */
 export function parseIdempotence(args: Args, at: number, isRepeated: boolean): Idempotence | undefined {
   const isNamed = at + 2 < args.length && isKeyword(args[at]!, 'idmp');
   if (!isNamed && !(at + 1 < args.length && isKeyword(args[at]!, 'idmpauto'))) return undefined;
@@ -40,12 +44,15 @@ export function parseIdempotence(args: Args, at: number, isRepeated: boolean): I
   return option;
 }
 
-/** `words` are the entry's fields and values. */
+/** Returns the producer and idempotent ID that identify a message. */
 export function identifyMessage({ producer, name }: Idempotence, fieldsAndValues: Args): IdempotentMessage {
   return { producer, name: name ?? hashContent(fieldsAndValues) };
 }
 
-/** A 128-bit hash that ignores the order of the fields. It is stored, so it must never change. */
+/**
+ * Computes a 128-bit hash that ignores the order of the fields. Hashes are stored, so this function must
+ * never change.
+ */
 function hashContent(fieldsAndValues: Args): Buffer {
   const pairs: Buffer[] = [];
   for (let at = 0; at < fieldsAndValues.length; at += 2)

@@ -1,7 +1,8 @@
 /**
- * XINFO: what a stream, its groups and their consumers look like.
+ * XINFO, which describes a stream, its consumer groups and their consumers.
  *
- * There is no radix tree here; its figures are those that Redis would have of as many small entries.
+ * Talus does not store streams in a radix tree. The radix tree statistics are those that Redis would report
+ * for the same number of small entries.
  */
 
 import { array, bulk, error, integer, map, NULL, type Reply } from '../../resp/reply.js';
@@ -55,7 +56,7 @@ function fieldsReply(fields: readonly Field[]): Reply {
 }
 
 const idReply = (id: StreamId): Reply => bulk(formatId(id));
-/** Counters are 64 bits with a sign. */
+/** Counters are reported as signed 64-bit integers. */
 const counterReply = (value: bigint | undefined): Reply =>
   value === undefined ? NULL : integer(narrowInt64(BigInt.asIntN(64, value))!);
 
@@ -79,7 +80,10 @@ const stream = {
 
 const FULL_COUNT_DEFAULT = 10;
 
-/** `FULL [COUNT n]`: how many of everything are shown; undefined without FULL. */
+/**
+ * Parses `FULL [COUNT n]`. Returns the maximum length of each list in the reply, or undefined if FULL was not
+ * given.
+ */
 function parseFullCount(args: Args): number | undefined {
   if (args.length === 3) return undefined;
   const isFull = isKeyword(args[3]!, 'full') && (args.length === 4 || args.length === 6);
@@ -89,7 +93,7 @@ function parseFullCount(args: Args): number | undefined {
   return count < 0 ? FULL_COUNT_DEFAULT : count;
 }
 
-/** Entries in one node of Redis' radix tree by default. */
+/** The default number of entries per node in Redis' radix tree. */
 const NODE_ENTRIES = 100;
 
 function extentFields({
@@ -111,7 +115,10 @@ function extentFields({
   ];
 }
 
-/** Only a stream that uses idempotent messages has these fields, because older clients parse the reply by position. */
+/**
+ * Returns the idempotency fields. They are included only for a stream that uses idempotent messages, because
+ * older clients parse the reply by position.
+ */
 function producerFields(target: Stream, nowMs: number): readonly Field[] {
   const summary = summarizeProducers(target, nowMs);
   if (summary === undefined) return [];

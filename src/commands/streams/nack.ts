@@ -1,6 +1,6 @@
 /**
- * XNACK, as in Redis 8.8: a consumer releases entries that it cannot process. They stay pending without an owner, and any consumer can claim them
- * at once.
+ * XNACK (Redis 8.8), with which a consumer releases entries that it cannot process. The entries stay pending
+ * without an owner, and any consumer can claim them immediately.
  */
 import { integer } from '../../resp/reply.js';
 import { INT64_MAX, integerArgument, isKeyword } from '../core/arguments.js';
@@ -25,7 +25,7 @@ const MODES: readonly (readonly [name: string, recount: Recount])[] = [
 interface NackOptions {
   readonly ids: readonly StreamId[];
   readonly recount: Recount;
-  /** Also releases entries of the stream that are not pending. */
+  /** If true, also releases entries that are in the stream but not pending. */
   readonly force: boolean;
 }
 

@@ -1,4 +1,7 @@
-/** XPENDING: what a group was given and has not acknowledged, in short or entry by entry. */
+/**
+ * XPENDING, which reports the entries that were delivered to a consumer group but not yet acknowledged,
+ * either as a summary or entry by entry.
+ */
 import { array, bulk, integer, NULL, NULL_ARRAY, type Reply } from '../../resp/reply.js';
 import type { Stream } from '../../slot/model/txn.js';
 import { integerArgument, isKeyword, narrowInt64 } from '../core/arguments.js';
@@ -45,11 +48,14 @@ interface PendingOptions {
   readonly minIdleMs: number;
   readonly ids: IdRange;
   readonly count: number;
-  /** undefined: all. */
+  /** The consumer to filter by, or undefined for all consumers. */
   readonly consumer: Buffer | undefined;
 }
 
-/** `[[IDLE ms] start end count [consumer]]`; undefined where there is none of it. */
+/**
+ * Parses `[[IDLE ms] start end count [consumer]]`. Returns undefined if no options are given, which selects
+ * the summary form.
+ */
 function parsePendingOptions(args: Args): PendingOptions | undefined {
   if (args.length === 3) return undefined;
   if (args.length < 6 || args.length > 9) throw syntaxError();

@@ -1,13 +1,15 @@
 /**
- * The rows of a stream that make XADD idempotent. A producer names each message, and the stream remembers that name for a limited time and for a
- * limited number of messages. The layout is stored, so it may only be extended.
+ * The storage format of the rows that make XADD idempotent. A producer gives each message a name (its
+ * idempotent ID), and the stream remembers that name for a limited time and for a limited number of messages.
+ * The format is persisted, so it may be extended but never changed.
  *
- *   limits       u8 5                                               ->  u32 seconds | u32 messages per producer
- *   by name      u8 6 | u32 length, producer | name                 ->  u128 entry id
- *   by producer  u8 7 | u32 length, producer | u128 entry id | name ->  nothing
- *   by age       u8 8 | u128 entry id | u32 length, producer | name ->  nothing
+ * - limits: u8 5 -> u32 seconds | u32 messages per producer
+ * - by name: u8 6 | u32 length, producer | name -> u128 entry ID
+ * - by producer: u8 7 | u32 length, producer | u128 entry ID | name -> empty
+ * - by age: u8 8 | u128 entry ID | u32 length, producer | name -> empty
  *
- * Invariant: every remembered message has all three rows. Its age is the time in its entry id, as in Redis.
+ * Invariant: every remembered message has all three rows. As in Redis, its age is determined by the time in
+ * its entry ID.
  */
 import type { Change, EditableStream, Stream } from '../../slot/model/txn.js';
 import { elementsInRange } from '../collections/collection.js';
@@ -20,7 +22,9 @@ const BY_NAME = 6;
 const BY_PRODUCER = 7;
 const BY_AGE = 8;
 const EMPTY = Buffer.alloc(0);
-/** A write deletes at most this many expired messages. It adds only one, so expired messages do not pile up. */
+/**
+ * A write deletes at most this many expired messages. It adds only one, so expired messages do not pile up.
+ */
 const PURGED_PER_WRITE = 16;
 
 export interface ProducerLimits {
@@ -45,7 +49,7 @@ export function producerLimits({ rows }: Stream): ProducerLimits {
   return value ? { seconds: value.readUInt32BE(0), messages: value.readUInt32BE(4) } : DEFAULT_LIMITS;
 }
 
-/** A change of the limits makes the stream forget all messages. */
+/** Sets the limits. Changing them discards all remembered messages. */
 export function setProducerLimits(stream: EditableStream, { seconds, messages }: ProducerLimits): void {
   const old = producerLimits(stream);
   if (old.seconds === seconds && old.messages === messages) return;
@@ -57,13 +61,13 @@ export function setProducerLimits(stream: EditableStream, { seconds, messages }:
   stream.write([{ key: LIMITS, value }]);
 }
 
-/** The id of the entry that the message created, if the stream still remembers it. */
+/** Returns the ID of the entry that the message created, if the stream still remembers the message. */
 export function findMessage(stream: Stream, message: IdempotentMessage, nowMs: number): StreamId | undefined {
   const id = storedId(stream, message);
   return id !== undefined && id >= oldestLiveId(stream, nowMs) ? id : undefined;
 }
 
-/** Remembers the message, and forgets those that have expired or that exceed the producer's limit. */
+/** Records a message, and deletes messages that have expired or exceed the producer's limit. */
 export function rememberMessage(stream: EditableStream, message: RememberedMessage, nowMs: number): void {
   const { rows } = stream;
   const expired = { from: rangeOfKinds(stream, BY_AGE, BY_AGE).from, to: liveRange(stream, nowMs).from };
@@ -86,7 +90,9 @@ export interface ProducerSummary extends ProducerLimits {
   readonly remembered: number;
 }
 
-/** Undefined for a stream that does not use idempotent messages. */
+/**
+ * Returns the idempotency statistics for XINFO, or undefined if the stream does not use idempotent messages.
+ */
 export function summarizeProducers(stream: Stream, nowMs: number): ProducerSummary | undefined {
   if (rangeLength(rangeOfKinds(stream, LIMITS[0]!, BY_AGE)) === 0) return undefined;
   const oldestId = oldestLiveId(stream, nowMs);
@@ -111,7 +117,7 @@ function oldestLiveId(stream: Stream, nowMs: number): StreamId {
   return createId(BigInt(Math.max(0, nowMs - producerLimits(stream).seconds * 1000 + 1)), 0n);
 }
 
-/** The rows by age of the messages that have not expired. */
+/** Returns the range of by-age rows for the messages that have not expired. */
 function liveRange(stream: Stream, nowMs: number): RowRange {
   const from = stream.rows.countBelow(encodeRowKey(BY_AGE, [], oldestLiveId(stream, nowMs)));
   return { from, to: rangeOfKinds(stream, BY_AGE, BY_AGE).to };

@@ -1,5 +1,6 @@
 /**
- * XREADGROUP: new entries of streams for one consumer of a group, or those that it was given before and has not acknowledged.
+ * XREADGROUP, which delivers a stream's new entries to one consumer of a group, or redelivers the entries
+ * that the consumer has received but not acknowledged.
  */
 import { STREAMS_8_LEVEL } from '../../cluster/features.js';
 import { array, bulk, keyed, NULL_ARRAY, type Reply } from '../../resp/reply.js';
@@ -28,7 +29,9 @@ import { formatId, ID_MAX, idArgument, type StreamId } from './id.js';
 import { parseReadOptions, type ReadOptions } from './read-options.js';
 import { entriesBetween, entryKey, entryReply, openStream, rowEntryId } from './storage-format.js';
 
-/** `>`, as an id that no entry can follow. */
+/**
+ * Represents the special ID `>`. No entry can follow the maximum ID, so that value is free for this purpose.
+ */
 const NEW_ENTRIES = ID_MAX;
 
 function meaninglessIdError(sign: '$' | '+'): CommandError {
@@ -77,7 +80,7 @@ function parseStartId(txn: Txn, key: Buffer, group: Buffer, after: Buffer, featu
   return isKeyword(after, '>') ? NEW_ENTRIES : idArgument(after);
 }
 
-/** One stream's part of the command. */
+/** Runs XREADGROUP on one of its streams. */
 class GroupRead {
   private readonly group: ConsumerGroup;
   private readonly consumer: Consumer;
@@ -96,7 +99,10 @@ class GroupRead {
     this.edits = new PendingEdits(stream.rows, name);
   }
 
-  /** undefined: there is nothing new, so the stream isn't named in the reply. */
+  /**
+   * Returns the entries to deliver, or undefined if there are no new entries and the stream is omitted from
+   * the reply.
+   */
   read(after: StreamId): readonly Reply[] | undefined {
     return after === NEW_ENTRIES ? this.readNew() : this.readPending(after);
   }
@@ -114,7 +120,7 @@ class GroupRead {
     if (this.options.noAck) {
       this.finish(consumer, [advancedGroup]);
     } else {
-      // After XGROUP SETID some may be pending already: they change hands.
+      // After XGROUP SETID, some entries may already be pending. They are transferred to this consumer.
       this.edits.load(ids);
       for (const id of ids) {
         this.edits.set(id, { consumer: consumer.name, deliveredMs: nowMs, deliveries: 1n });
@@ -139,7 +145,7 @@ class GroupRead {
     const values = stream.rows.getAll(ids.map(entryKey));
     const replies = ids.map((id, i) => {
       const value = values[i];
-      // Deleted or trimmed, but still to be acknowledged.
+      // The entry was deleted or trimmed, but still has to be acknowledged.
       if (value === undefined) return array([bulk(formatId(id)), NULL_ARRAY]);
       const pending = edits.get(id)!;
       edits.set(id, {

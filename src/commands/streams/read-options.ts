@@ -1,17 +1,17 @@
-/** What XREAD and XREADGROUP are asked for. */
+/** Parses the arguments of XREAD and XREADGROUP. */
 import { integerArgument, isKeyword, timeoutArgument } from '../core/arguments.js';
 import { type Args, CommandError } from '../core/command-spec.js';
 import { syntaxError } from '../core/errors.js';
 
 export interface ReadOptions {
-  /** How long to wait for entries where there are none; undefined: not at all. */
+  /** How long to block if there are no entries. Undefined if the call does not block. */
   readonly blockMs: number | undefined;
-  /** Where the keys begin among the arguments. */
+  /** The index of the first key among the arguments. */
   readonly keysIndex: number;
-  /** Entries wanted of each stream. */
+  /** The maximum number of entries to return per stream. */
   readonly count: number;
   readonly keys: readonly Buffer[];
-  /** After which to read; one a key. */
+  /** For each key, the ID after which to read. */
   readonly after: readonly Buffer[];
   readonly group: { readonly name: Buffer; readonly consumer: Buffer } | undefined;
   readonly noAck: boolean;
@@ -20,7 +20,7 @@ export interface ReadOptions {
 const groupOnlyMessage = (option: string): string =>
   `ERR The ${option} option is only supported by XREADGROUP. You called XREAD instead.`;
 
-/** The options of XREAD and XREADGROUP. */
+/** Parses the options of XREAD or XREADGROUP. */
 export function parseReadOptions(args: Args, name: 'xread' | 'xreadgroup'): ReadOptions {
   const isGroup = name === 'xreadgroup';
   let count = 0;

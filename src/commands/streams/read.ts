@@ -1,6 +1,4 @@
-/**
- * XREAD: what came after given ids, of several streams at once.
- */
+/** XREAD, which returns the entries after a given ID from one or more streams. */
 import { array, bulk, keyed, NULL_ARRAY, type Reply } from '../../resp/reply.js';
 import type { Stream, View } from '../../slot/model/txn.js';
 import { elementsInRange } from '../collections/collection.js';

@@ -1,5 +1,5 @@
 /**
- * Streams between their rows here and Redis' own serialization (src/rdb), for DUMP and RESTORE.
+ * Converts streams between their stored rows and Redis' RDB serialization (src/rdb), for DUMP and RESTORE.
  */
 
 import { STREAMS_8_LEVEL } from '../../cluster/features.js';
@@ -81,7 +81,10 @@ function readDeliveries(stream: Stream, group: Buffer): Pick<StreamGroup, 'pendi
   };
 }
 
-/** False where the parts contradict each other; then what was written must go. */
+/**
+ * Stores a deserialized stream. Returns false if the data is inconsistent, in which case the caller must
+ * discard the writes.
+ */
 export function storeStream(
   txn: Txn,
   key: Buffer,
@@ -130,7 +133,10 @@ function isInOrder(entries: readonly StreamEntry[], { count, lastId }: StreamMet
   return entries.every(({ id }, at) => id <= lastId && (at === 0 || entries[at - 1]!.id < id));
 }
 
-/** undefined where not each pending entry has one consumer. */
+/**
+ * Returns the rows of a consumer group, or undefined unless every pending entry belongs to exactly one
+ * consumer.
+ */
 function encodeGroupRows(
   stream: EditableStream,
   { name, lastId, entriesRead, pending, consumers }: StreamGroup,

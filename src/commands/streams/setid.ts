@@ -1,4 +1,7 @@
-/** XSETID: a stream's counters set by hand, as tools do that copy streams from elsewhere. */
+/**
+ * XSETID, which sets a stream's last ID and counters directly. It is used by tools that copy streams from
+ * another server.
+ */
 import { OK } from '../../resp/reply.js';
 import { existsAs } from '../collections/collection.js';
 import { integerArgument, isKeyword } from '../core/arguments.js';
@@ -12,7 +15,7 @@ import { allEntries, encodeStreamHeader, readStreamHeader, rowEntryId } from './
 interface SetIdOptions {
   readonly lastId: StreamId;
   readonly entriesAdded: bigint | undefined;
-  /** 0 changes nothing. */
+  /** A value of 0 leaves the current value unchanged. */
   readonly maxDeletedId: StreamId;
 }
 

@@ -1,11 +1,12 @@
 /**
- * What a stream is made of: its head, and rows in one order, each kind by its first byte. Stored, so never changed, only added to.
+ * The storage format of a stream: a header, and one ordered set of rows in which the first byte of a row's
+ * key gives its kind. The format is persisted, so it may be extended but never changed.
  *
- *   head   u128 last id | u128 highest id ever deleted | u64 entries ever added
- *   entry  u8 9 | u128 id  ->  its words, each with its length as a varint
+ * - header: u128 last ID | u128 highest ID ever deleted | u64 entries ever added
+ * - entry: u8 9 | u128 ID -> the entry's fields and values, each prefixed with its length as a varint
  *
- * Entries are the last rows, so that those added leave full pages behind. Before them come groups (group-rows.ts) and producers
- * (producer-rows.ts).
+ * Entries sort last, so appending leaves full pages behind. They are preceded by the rows of consumer groups
+ * (`group-rows.ts`) and idempotent producers (`producer-rows.ts`).
  */
 
 import { array, bulk, type Reply } from '../../resp/reply.js';
@@ -18,7 +19,7 @@ const ENTRY = 9;
 
 export interface StreamHeader {
   readonly lastId: StreamId;
-  /** Largest id that XDEL has removed; trimming doesn't count. */
+  /** The largest ID that XDEL has removed. Trimming does not affect it. */
   readonly maxDeletedId: StreamId;
   readonly entriesAdded: bigint;
 }
@@ -42,7 +43,10 @@ export function readStreamHeader({ head }: Stream): StreamHeader {
   };
 }
 
-/** undefined where nothing is; WRONGTYPE where there is something else. */
+/**
+ * Returns the stream at `key`, or undefined if the key does not exist. Throws WRONGTYPE if it holds another
+ * type.
+ */
 export function openStream(view: View, key: Buffer): Stream | undefined {
   return existsAs(view, key, 'stream') ? view.stream(key) : undefined;
 }
@@ -54,7 +58,7 @@ export function entryKey(id: StreamId): Buffer {
   return key;
 }
 
-/** Every row that is about an entry ends with its id. */
+/** Returns the entry ID at the end of a row's key. Entry, pending and owned rows all end with one. */
 export function rowEntryId({ key }: Pair): StreamId {
   return readId(key, key.length - ID_BYTES);
 }
@@ -72,18 +76,18 @@ export function decodeEntryFields(value: Buffer): Buffer[] {
   return fieldsAndValues;
 }
 
-/** An id and its words, as all commands show entries. */
+/** Builds the reply for an entry: its ID followed by its fields and values. */
 export function entryReply(row: Pair): Reply {
   return array([bulk(formatId(rowEntryId(row))), array(decodeEntryFields(row.value).map(bulk))]);
 }
 
-/** Ranks of rows, without the last. */
+/** A half-open range of row ranks. */
 export interface RowRange {
   readonly from: number;
   readonly to: number;
 }
 
-/** The range of the entries, which are the last rows. */
+/** Returns the range of all entries, which are the last rows. */
 export function allEntries({ rows }: Stream): RowRange {
   return { from: rows.countBelow(FIRST_ENTRY), to: rows.count };
 }
@@ -103,13 +107,13 @@ export function entriesBetween({ rows }: Stream, { from, to }: IdRange): RowRang
   };
 }
 
-/** The id of the first entry; 0 where there is none. */
+/** Returns the ID of the first entry, or 0 if the stream is empty. */
 export function firstId({ rows }: Stream): StreamId {
   const first = rows.at(rows.countBelow(FIRST_ENTRY));
   return first === undefined ? 0n : rowEntryId(first);
 }
 
-/** The id after which only the last entry follows, which is what `+` means to XREAD. */
+/** Returns the ID just before the last entry's ID. XREAD reads after this ID when it is given `+`. */
 export function idBeforeLastEntry(stream: Stream): StreamId {
   const { from, to } = allEntries(stream);
   return from < to ? rowEntryId(stream.rows.at(to - 1)!) - 1n : 0n;

@@ -1,8 +1,9 @@
 /**
- * Streams by themselves: adding entries, reading and removing them. Who reads in groups is in stream-group.ts.
+ * Basic stream commands: XADD, XLEN, XRANGE, XREVRANGE, XDEL and XTRIM. Consumer groups are in
+ * `commands/streams/group.ts`.
  *
- * An id that the server chooses is made of the entry's slot time, so all replicas choose the same. Where the key's type is looked at before
- * the ids are, as in Redis, ids are not checked at the gate.
+ * A generated ID is based on the slot time of the log entry, so all replicas generate the same ID. Where
+ * Redis checks the key's type before the IDs, the IDs are not validated before dispatch.
  */
 
 import { array, bulk, EMPTY_ARRAY, integer, NULL, NULL_ARRAY, type Reply } from '../../resp/reply.js';
@@ -72,7 +73,7 @@ const xadd = {
 } as const satisfies WriteCommand;
 
 interface AddOptions {
-  /** undefined: `*`. */
+  /** Undefined if the ID is `*`. */
   readonly requestedId: PartialId | undefined;
   readonly firstFieldIndex: number;
   readonly onlyExisting: boolean;
@@ -194,7 +195,7 @@ function readRange(view: View, args: Args, direction: 'up' | 'down'): Reply {
   return array([...elementsInRange(stream.rows, ranks, direction)].map(entryReply));
 }
 
-/** The first ones in this direction. */
+/** Limits a range to its first `count` rows in the given direction. */
 function limitRange({ from, to }: RowRange, count: number, direction: 'up' | 'down'): RowRange {
   return direction === 'up'
     ? { from, to: Math.min(to, from + count) }
@@ -223,7 +224,7 @@ const xdel = {
   },
 } as const satisfies WriteCommand;
 
-/** Answers how many were there. */
+/** Deletes entries by ID. Returns the number of entries that existed. */
 export function deleteEntries(txn: Txn, key: Buffer, ids: readonly StreamId[]): number {
   const stream = txn.editStream(key);
   const keys = [...new Set(ids)].map(entryKey);

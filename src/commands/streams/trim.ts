@@ -1,8 +1,9 @@
 /**
- * Trimming a stream from its front: the options that XADD and XTRIM share, and what they do.
+ * Stream trimming: parses and applies the MAXLEN and MINID options that XADD and XTRIM share.
  *
- * About (`~`) means by whole nodes in Redis, which hold a hundred entries by default, as they were added. Here are no nodes; the entries that
- * would make one up go together, so that both keep as many where entries are small.
+ * In Redis, approximate trimming (`~`) removes only whole radix tree nodes, which hold 100 entries by
+ * default. Talus has no such nodes, but removes entries in the same groups of 100, so both keep the same
+ * number of entries as long as entries are small.
  */
 
 import type { Change, EditableStream } from '../../slot/model/txn.js';
@@ -22,18 +23,18 @@ import {
 } from './storage-format.js';
 
 /**
- * How a deletion treats the groups that have an entry pending: KEEPREF leaves it pending, DELREF removes it from all groups, and ACKED deletes
- * only entries that every group has read and acknowledged.
+ * How a deletion treats the consumer groups that have an entry pending. KEEPREF leaves it pending, DELREF
+ * removes it from all groups, and ACKED deletes only entries that every group has read and acknowledged.
  */
 export const REFERENCE_MODES = ['keepref', 'delref', 'acked'] as const;
 export type ReferenceMode = (typeof REFERENCE_MODES)[number];
 
 export interface TrimSpec {
   readonly references: ReferenceMode;
-  /** Entries to keep, or the first id to keep. */
+  /** The number of entries to keep (MAXLEN), or the first ID to keep (MINID). */
   readonly keep: { readonly maxLength: number } | { readonly from: StreamId };
   readonly isApproximate: boolean;
-  /** Entries removed at most. */
+  /** The maximum number of entries to remove. */
   readonly limit: number;
 }
 
@@ -45,15 +46,15 @@ const LIMIT_WITHOUT_STRATEGY =
   'ERR syntax error, LIMIT cannot be used without specifying a trimming strategy';
 const LIMIT_WITHOUT_TILDE = 'ERR syntax error, LIMIT cannot be used without the special ~ option';
 
-/** Takes in options one by one, since XADD's id may follow any of them. */
+/** Parses trim options one at a time, because XADD's ID can follow any of them. */
 export class TrimOptionsParser {
   private keep: TrimSpec['keep'] | undefined;
   private isApproximate = false;
   private limit: number | undefined;
-  /** Undefined unless the command names a mode. */
+  /** Undefined unless the command specifies a mode. */
   references: ReferenceMode | undefined;
 
-  /** Where the next option stands; `at` where there is none of these. */
+  /** Parses the trim option at index `at`. Returns the index after it, or `at` if it is not a trim option. */
   parseOption(args: Args, at: number): number {
     const keyword = args[at];
     if (keyword === undefined) return at;
@@ -119,7 +120,7 @@ export function parseTrimOptions(args: Args): TrimSpec & { readonly level: numbe
   return { ...trim, level: options.references === undefined ? 2 : 7 };
 }
 
-/** Answers how many entries went. */
+/** Trims a stream and returns the number of entries removed. */
 export function trimStream(
   stream: EditableStream,
   { keep, isApproximate, limit, references }: TrimSpec,
@@ -130,7 +131,7 @@ export function trimStream(
   const surplus =
     'maxLength' in keep ? Math.max(0, count - keep.maxLength) : rows.countBelow(entryKey(keep.from)) - from;
   if (surplus === 0) return 0;
-  // With DELREF and ACKED, Redis trims exactly even after `~`, and counts only the limit in whole nodes.
+  // With DELREF and ACKED, Redis trims exactly even with `~`, and rounds only the limit to whole nodes.
   const candidates = references === 'keepref' ? Math.min(surplus, limit) : Math.min(count, limit);
   const trimCount = isApproximate
     ? Math.min(surplus, roundDownToNodes(candidates, count, firstNodeSize(stream, count)))
@@ -160,7 +161,10 @@ function dereference(stream: EditableStream, { from, to }: RowRange): readonly C
   });
 }
 
-/** Deletes at most `most` of these entries, the oldest first, and skips those that a group has not read or not acknowledged. */
+/**
+ * Deletes up to `limit` entries in the range, oldest first. Skips entries that any group has not yet read or
+ * acknowledged.
+ */
 function trimAcknowledged(stream: EditableStream, { from, to }: RowRange, limit: number): number {
   const { rows } = stream;
   const groups = listGroups(stream);
@@ -186,13 +190,19 @@ function trimAcknowledged(stream: EditableStream, { from, to }: RowRange, limit:
   return deletions.length;
 }
 
-/** The last node may hold less than the others, but goes only with all of them. `first`: what is left of the first. */
+/**
+ * Rounds `surplus` down to whole nodes. `first` is the number of entries left in the first node. The last
+ * node may be partial, and is removed only if the entire stream is.
+ */
 function roundDownToNodes(surplus: number, count: number, first: number): number {
   if (surplus === count) return count;
   return surplus < first ? 0 : surplus - ((surplus - first) % NODE_ENTRIES);
 }
 
-/** Where entries went from the front only, those ever added tell how much of the first node has gone. */
+/**
+ * Returns the number of entries left in the first node. If entries were only ever removed from the front,
+ * this follows from the number of entries ever added.
+ */
 function firstNodeSize(stream: EditableStream, count: number): number {
   const { entriesAdded, maxDeletedId } = readStreamHeader(stream);
   const trimmedCount = maxDeletedId < firstId(stream) ? Number(entriesAdded) - count : 0;

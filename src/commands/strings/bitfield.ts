@@ -1,8 +1,8 @@
 /**
- * BITFIELD and BITFIELD_RO: integers of any width at any bit of a string.
+ * BITFIELD and BITFIELD_RO, which access integers of arbitrary width at arbitrary bit offsets in a string.
  *
- * A field lies in at most nine bytes; these are read and written, whatever the length of the string. Values are computed as big integers,
- * which hold 64 bits exactly.
+ * A field spans at most nine bytes, and only those bytes are read and written, regardless of the string's
+ * length. Values are computed with BigInt, so 64-bit fields are exact.
  */
 
 import { array, integer, NULL, type Reply } from '../../resp/reply.js';
@@ -68,7 +68,10 @@ function parseOverflow(keyword: Buffer): Overflow {
   return named;
 }
 
-/** `i5` or `u8`, then a bit, or `#3`: the third field of this width. */
+/**
+ * Parses a type such as `i5` or `u8`, and an offset. The offset is in bits, or in multiples of the field's
+ * width if it starts with `#`.
+ */
 function parseField(type: Buffer, offsetArg: Buffer): Field {
   const isSigned = type[0] === 105;
   const bits = type[0] === 105 || type[0] === 117 ? parseInteger(type.subarray(1)) : undefined;
@@ -80,12 +83,12 @@ function parseField(type: Buffer, offsetArg: Buffer): Field {
   return { isSigned, bits, offset };
 }
 
-/** The bytes that a field touches, as one number. */
+/** The bytes that a field spans, read as one number. */
 interface Window {
   readonly firstByte: number;
   readonly bytes: number;
   readonly value: bigint;
-  /** Bits behind the field. */
+  /** The number of bits in the window after the field. */
   readonly shift: bigint;
 }
 
@@ -104,12 +107,12 @@ function fieldValue({ value, shift }: Window, field: Field): bigint {
   return wrapToField(value >> shift, field);
 }
 
-/** The lowest bits of a number, as the field's type reads them. */
+/** Interprets the low bits of `value` as the field's type. */
 function wrapToField(value: bigint, { isSigned, bits }: Field): bigint {
   return isSigned ? BigInt.asIntN(bits, value) : BigInt.asUintN(bits, value);
 }
 
-/** undefined where the field can't hold it and must not change. */
+/** Returns the value to store under an OVERFLOW mode, or undefined if it overflows and the mode is FAIL. */
 function applyOverflow(newValue: bigint, field: Field, overflow: Overflow): bigint | undefined {
   const wrapped = wrapToField(newValue, field);
   if (wrapped === newValue || overflow === 'wrap') return wrapped;
@@ -140,7 +143,7 @@ function runOp(text: EditableText, op: BitfieldOp): Reply {
   const window = readWindow(text, field);
   const old = fieldValue(window, field);
   if (op.kind === 'get') return int64Reply(old);
-  // An unsigned field takes a negative value for what its 64 bits say.
+  // For an unsigned field, a negative value is reinterpreted as an unsigned 64-bit integer.
   const given = field.isSigned ? op.value : BigInt.asUintN(64, op.value);
   const next = applyOverflow(op.kind === 'set' ? given : old + op.value, field, op.overflow);
   if (next === undefined) return NULL;
@@ -155,7 +158,7 @@ function runReadOps(view: View, args: Args, ops: readonly BitfieldOp[]): Reply {
 
 const isGet = ({ kind }: BitfieldOp): boolean => kind === 'get';
 
-/** GET alone only reads. */
+/** Returns the key's flags. A call without SET or INCRBY only reads. */
 function keyFlags(args: Args): KeyFlags {
   const writes = args.some((keyword) => isKeyword(keyword, 'set') || isKeyword(keyword, 'incrby'));
   return writes ? ['RW', 'access', 'update'] : ['RO', 'access'];
@@ -179,7 +182,8 @@ const bitfield = {
     const ops = parseOps(args);
     if (ops.every(isGet)) return runReadOps(txn, args, ops);
     const text = editString(txn, args[1]!);
-    // Room for the furthest that is written, also where it then overflows.
+    // Extend the string to cover the furthest field to be written, even if that write then fails with an
+    // overflow.
     const ends = ops.filter((op) => !isGet(op)).map(({ field }) => field.offset + field.bits);
     const lengthBytes = Math.ceil(maxOf(ends) / 8);
     if (text.length < lengthBytes) text.write(lengthBytes - 1, Buffer.alloc(1));

@@ -1,8 +1,10 @@
 /**
- * Strings as rows of bits: GETBIT, SETBIT, BITCOUNT, BITPOS, BITOP. Bit 0 is the highest of the first byte.
+ * Bitmap commands on strings: GETBIT, SETBIT, BITCOUNT, BITPOS and BITOP. Bit 0 is the most significant bit
+ * of the first byte.
  *
- * A long string costs what is read or changed of it: one bit is one page. BITPOS reads further and further pieces, so that a bit that is
- * near is found without the rest. Whole strings are counted and combined in words of 32 bits.
+ * Only the accessed pages of a long string are loaded, so one bit costs one page. BITPOS reads increasingly
+ * large chunks, so it finds a nearby bit without loading the rest. Strings are counted and combined in 32-bit
+ * words.
  */
 
 import { integer, type Reply } from '../../resp/reply.js';
@@ -22,7 +24,10 @@ const READ_SPEC = { group: 'bitmap', ...flagsAndCategories('bitmap', ['readonly'
 const BAD_OFFSET = 'ERR bit offset is not an integer or out of range';
 const BAD_BIT = 'ERR bit is not an integer or out of range';
 
-/** Where `bits` bits at this offset are still within the longest string. */
+/**
+ * Parses a bit offset and multiplies it by `scale`. Throws unless `bits` bits at that offset fit within the
+ * maximum string length.
+ */
 export function parseBitOffset(bytes: Buffer, scale = 1, bits = 1): number {
   const offset = Number(integerArgument(bytes, BAD_OFFSET)) * scale;
   if (offset < 0 || offset + bits > valueBytesMax * 8) throw new CommandError(BAD_OFFSET);
@@ -87,13 +92,16 @@ function bitArgument(bytes: Buffer): number {
   return bit;
 }
 
-/** Bits, both ends included; `to` below `from` where there are none. */
+/** An inclusive range of bit offsets. It is empty if `to` is less than `from`. */
 interface BitRange {
   readonly from: number;
   readonly to: number;
 }
 
-/** `start` and `end` in the unit given, BYTE unless BIT; negative ones count from the end. */
+/**
+ * Converts `start` and `end` to a range of bits. They are in bytes unless `unit` is BIT, and negative values
+ * count from the end.
+ */
 function bitRange(lengthBytes: number, start: number, end: number, unit: Buffer | undefined): BitRange {
   const isBits = unit !== undefined && isKeyword(unit, 'bit');
   if (!isBits && unit !== undefined && !isKeyword(unit, 'byte')) throw syntaxError();
@@ -114,7 +122,7 @@ const bitcount = {
   read: runBitcount,
 } as const satisfies ReadCommand;
 
-/** Entries below `REDIS_74_LEVEL` check the arguments only if the key exists. */
+/** Runs BITCOUNT. Log entries below `REDIS_74_LEVEL` check the arguments only if the key exists. */
 function runBitcount(view: View, args: Args, ctx: ReadContext): Reply {
   if (args.length > 2 && usesRedis74Behavior(ctx)) {
     if (args.length < 4 || args.length > 5) throw syntaxError();
@@ -130,7 +138,7 @@ function runBitcount(view: View, args: Args, ctx: ReadContext): Reply {
   return integer(from > to ? 0 : countBits(maskedBytes(text, { from, to }, 0)));
 }
 
-/** The bytes of a range that is not empty; bits beside it are as `filler`. */
+/** Returns the bytes that a non-empty bit range spans, with the bits outside the range set to `filler`. */
 function maskedBytes(text: Text, { from, to }: BitRange, filler: 0 | 1): Buffer {
   const bytes = Buffer.from(text.slice(Math.floor(from / 8), Math.floor(to / 8) + 1));
   const before = (0xff00 >> (from % 8)) & 0xff;
@@ -146,7 +154,7 @@ function maskedBytes(text: Text, { from, to }: BitRange, filler: 0 | 1): Buffer 
   return bytes;
 }
 
-/** The bytes in whole words, zeros at the end. */
+/** Copies bytes into an array of 32-bit words, padded with zeros. */
 function toInt32Array(bytes: Buffer, lengthBytes = bytes.length): Int32Array {
   const words = new Int32Array(Math.ceil(lengthBytes / 4));
   Buffer.from(words.buffer).set(bytes);
@@ -156,7 +164,7 @@ function toInt32Array(bytes: Buffer, lengthBytes = bytes.length): Int32Array {
 function countBits(bytes: Buffer): number {
   let count = 0;
   for (const word of toInt32Array(bytes)) {
-    // Sums of neighbours: two bits, four, eight, then all bytes by one product.
+    // Parallel popcount: sum groups of two, four and eight bits, then add all bytes with one multiplication.
     let sums = word - ((word >>> 1) & 0x55555555);
     sums = (sums & 0x33333333) + ((sums >>> 2) & 0x33333333);
     sums = (sums + (sums >>> 4)) & 0x0f0f0f0f;
@@ -183,7 +191,7 @@ function parseSearchBit(bytes: Buffer): 0 | 1 {
   return bit;
 }
 
-/** Beyond the string there are zeros, unless the range ends by itself. */
+/** Runs BITPOS. Unless an explicit end is given, the string is treated as if it were followed by zeros. */
 function runBitpos(view: View, args: Args, ctx: ReadContext): Reply {
   const bit = parseSearchBit(args[2]!);
   if (args.length > 3 && usesRedis74Behavior(ctx)) {
@@ -229,12 +237,12 @@ interface Operation {
   combine(first: Int32Array, others: Iterable<Int32Array>): void;
 }
 
-/** Folds each source into the first. */
+/** Returns an operation that folds each source into the first. */
 function foldOperation(fold: Combine): Operation {
   return { level: 2, sourcesMin: 1, combine: (first, others) => foldInto(first, others, fold) };
 }
 
-/** Combines the first source with the union of the others. */
+/** Returns an operation that combines the first source with the union of the others. */
 function unionOperation(finish: Combine): Operation {
   return {
     level: 7,

@@ -1,7 +1,8 @@
 /**
- * Conditions on the value that is there: IFEQ, IFNE, and IFDEQ, IFDNE, which compare digests so that a long value need not be sent.
+ * Conditions on the current value of a string, for compare-and-set commands: IFEQ, IFNE, IFDEQ and IFDNE. The
+ * last two compare digests, so that the client does not have to send a long value.
  *
- * A key that isn't there equals nothing, so only the two NE conditions hold for it.
+ * A missing key is not equal to any value, so only IFNE and IFDNE hold for it.
  */
 import type { View } from '../../slot/model/txn.js';
 import { isKeyword } from '../core/arguments.js';
@@ -18,7 +19,7 @@ export interface Comparison {
 
 const DIGEST = /^[\da-f]{16}$/i;
 
-/** undefined where the word is no such condition, or nothing follows it. */
+/** Parses a condition. Returns undefined if `keyword` is not a condition or has no value after it. */
 export function parseComparison(keyword: Buffer, value: Buffer | undefined): Comparison | undefined {
   const matched = KEYWORDS.find((candidate) => isKeyword(keyword, candidate));
   if (matched === undefined || value === undefined) return undefined;
@@ -28,7 +29,7 @@ export function parseComparison(keyword: Buffer, value: Buffer | undefined): Com
   return { keyword: matched, value };
 }
 
-/** WRONGTYPE where there is something else than a string. */
+/** Evaluates a condition against the value at `key`. Throws WRONGTYPE if the value is not a string. */
 export function comparisonHolds(view: View, key: Buffer, { keyword, value }: Comparison): boolean {
   const text = openString(view, key);
   const wantsEqual = keyword === 'ifeq' || keyword === 'ifdeq';

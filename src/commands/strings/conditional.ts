@@ -1,7 +1,8 @@
 /**
- * What Redis 8 and Valkey 9 added to strings: DELIFEQ, DELEX, DIGEST, MSETEX. Where the two differ both ways are taken.
+ * Conditional string commands from Redis 8 and Valkey 9: DELIFEQ, DELEX, DIGEST and MSETEX. Where the two
+ * products differ, Talus accepts both forms.
  *
- * They release locks and guard updates in one command where a script was needed.
+ * These commands release a lock or guard an update in a single step, which previously required a script.
  */
 import { bulk, integer, NULL } from '../../resp/reply.js';
 import type { Txn } from '../../slot/model/txn.js';
@@ -111,7 +112,10 @@ interface MsetexArguments {
   readonly options: SetOptions;
 }
 
-/** `numkeys key value ...`, then SET's options but those that concern one old value. */
+/**
+ * Parses `numkeys key value ...` followed by the options of SET, except those that refer to a single old
+ * value.
+ */
 export function parseMsetexArguments(args: Args): MsetexArguments {
   const count = Number(integerArgument(args[1]!, 'ERR invalid numkeys value'));
   if (count < 1) throw new CommandError('ERR invalid numkeys value');

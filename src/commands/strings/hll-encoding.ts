@@ -1,13 +1,18 @@
 /**
- * HyperLogLogs in the bytes of Redis, so that GET and SET carry them between the two.
+ * The HyperLogLog encoding. It is byte-compatible with Redis, so values can be copied between the two with
+ * GET and SET.
  *
- *   "HYLL" | u8 encoding (0 dense, 1 sparse) | 3 zeros | u64 cardinality, little-endian, its highest bit set where it is out of date | registers
+ * A value is: "HYLL" | u8 encoding (0 = dense, 1 = sparse) | 3 zero bytes | u64 cached cardinality |
+ * registers. The cardinality is little-endian, and its highest bit is set when it is stale.
  *
- * There are 16,384 registers of 0 to 51. Dense, each takes six bits, the lowest first. Sparse, they are runs:
- *   00nnnnnn            n + 1 zeros
- *   01nnnnnn nnnnnnnn   n + 1 zeros
- *   1vvvvvnn            n + 1 times the value v + 1
- * Sparse ones become dense where a value is above 32 or the string grows beyond `SPARSE_BYTES_MAX`, and stay so.
+ * There are 16,384 registers with values from 0 to 51. The dense encoding packs them into six bits each,
+ * least significant bit first. The sparse encoding is a sequence of runs:
+ * - 00nnnnnn: n + 1 zeros
+ * - 01nnnnnn nnnnnnnn: n + 1 zeros
+ * - 1vvvvvnn: n + 1 registers with the value v + 1
+ *
+ * A sparse value is permanently converted to dense when a register exceeds 32 or the string grows beyond
+ * `SPARSE_BYTES_MAX`.
  */
 
 import { murmur64 } from '../util/murmur.js';
@@ -17,14 +22,17 @@ const MAGIC = Buffer.from('HYLL');
 const HEADER_BYTES = 16;
 const REGISTERS = 16_384;
 const INDEX_BITS = 14;
-/** What is left of a hash once its index is taken. */
+/** The number of hash bits that remain after the register index. */
 const RANK_BITS = 64 - INDEX_BITS;
 const DENSE_BYTES = HEADER_BYTES + (REGISTERS * 6) / 8;
 const SPARSE_BYTES_MAX = 3000;
 const SPARSE_VALUE_MAX = 32;
 const LONG_RUN_MIN = 65;
 const STALE = 0x80;
-/** With more elements than this all registers are unpacked once. */
+/**
+ * Up to this many elements are added to a sparse sketch by editing its runs. For more, all registers are
+ * decoded once.
+ */
 const IN_PLACE_ELEMENTS_MAX = 8;
 
 export type Registers = Uint8Array;
@@ -33,7 +41,7 @@ export function emptyRegisters(): Registers {
   return new Uint8Array(REGISTERS);
 }
 
-/** Whether the string may be a HyperLogLog; a sparse one may still turn out damaged. */
+/** Returns whether a string looks like a HyperLogLog. A sparse one may still turn out to be corrupt. */
 export function isSketch(bytes: Buffer): boolean {
   if (bytes.length < HEADER_BYTES || !bytes.subarray(0, 4).equals(MAGIC)) return false;
   return isDense(bytes) ? bytes.length === DENSE_BYTES : bytes[4] === 1;
@@ -43,13 +51,16 @@ export function isDense(bytes: Buffer): boolean {
   return bytes[4] === 0;
 }
 
-/** undefined where the runs don't make up all registers. */
+/** Decodes a sketch's registers. Returns undefined if its runs do not cover exactly all registers. */
 export function decodeRegisters(bytes: Buffer): Registers | undefined {
   const registers = emptyRegisters();
   return mergeRegisters(registers, bytes) ? registers : undefined;
 }
 
-/** Raises each register to that of the sketch; false where it is damaged. */
+/**
+ * Merges a sketch into `registers` by taking the maximum of each register. Returns false if the sketch is
+ * corrupt.
+ */
 export function mergeRegisters(registers: Registers, bytes: Buffer): boolean {
   if (!isDense(bytes)) return mergeSparseRegisters(registers, bytes);
   // Three bytes hold four registers.
@@ -63,19 +74,19 @@ export function mergeRegisters(registers: Registers, bytes: Buffer): boolean {
   return true;
 }
 
-/** Goes over the runs of a sparse one. */
+/** Iterates over the runs of a sparse sketch. */
 export class RunIterator {
-  /** The run's bytes, ... */
+  /** `at` and `end` are the byte range of the current run. */
   at = HEADER_BYTES;
   end = HEADER_BYTES;
-  /** ... the registers that it stands for, and what they hold. */
+  /** `from` and `to` are the registers that the current run covers, and `value` is their value. */
   from = 0;
   to = 0;
   value = -1;
 
   constructor(private readonly bytes: Buffer) {}
 
-  /** False behind the last one, where `end` and `to` stay as they are. */
+  /** Advances to the next run. Returns false after the last run, leaving `end` and `to` unchanged. */
   next(): boolean {
     if (this.end >= this.bytes.length) return false;
     this.at = this.end;
@@ -88,7 +99,10 @@ export class RunIterator {
     return true;
   }
 
-  /** To the first run of another value, or behind the last one; tells where that is. */
+  /**
+   * Advances to the first run with a different value, or past the last run. Returns the byte offset and
+   * register index of that position.
+   */
   skip(value: number): { readonly at: number; readonly register: number } {
     while (this.next()) if (this.value !== value) return { at: this.at, register: this.from };
     return { at: this.end, register: this.to };
@@ -121,7 +135,7 @@ function setDenseRegister(bytes: Buffer, index: number, value: number): void {
   if (shift > 2) bytes[at + 1] = (bytes[at + 1]! & ~(63 >> (8 - shift))) | (value >> (8 - shift));
 }
 
-/** Dense where it has to be, or already was. */
+/** Encodes registers. Uses the dense encoding if `wasDense` is set or they don't fit the sparse encoding. */
 export function encodeSketch(registers: Registers, wasDense: boolean): Buffer {
   const runs = wasDense ? undefined : encodeRuns(registers);
   if (runs !== undefined) return Buffer.concat([createHeader(1), Buffer.from(runs)]);
@@ -133,7 +147,7 @@ export function encodeSketch(registers: Registers, wasDense: boolean): Buffer {
   return bytes;
 }
 
-/** Without a cardinality: nobody has asked yet. */
+/** Returns a header whose cached cardinality is marked as stale. */
 function createHeader(encoding: 0 | 1): Buffer {
   const bytes = Buffer.alloc(HEADER_BYTES);
   MAGIC.copy(bytes);
@@ -142,7 +156,7 @@ function createHeader(encoding: 0 | 1): Buffer {
   return bytes;
 }
 
-/** undefined where they are too many, or a value is too large. */
+/** Encodes registers as sparse runs. Returns undefined if the result is too long or a value is too large. */
 function encodeRuns(registers: Registers): number[] | undefined {
   const runs: number[] = [];
   for (let from = 0, to = 1; from < REGISTERS; from = to++) {
@@ -154,7 +168,7 @@ function encodeRuns(registers: Registers): number[] | undefined {
   return runs.length > SPARSE_BYTES_MAX - HEADER_BYTES ? undefined : runs;
 }
 
-/** So many registers of one value; maybe none. */
+/** Appends the runs for `count` registers of the same value. `count` may be 0. */
 function pushRuns(runs: number[], value: number, count: number): void {
   if (value > 0) {
     for (let remaining = count; remaining > 0; remaining -= 4)
@@ -168,13 +182,16 @@ function pushRuns(runs: number[], value: number, count: number): void {
 
 export const EMPTY_SKETCH = encodeSketch(emptyRegisters(), false);
 
-/** What an element does: raises one register. */
+/** The effect of adding an element: register `index` is raised to at least `rank`. */
 export interface Observation {
   readonly index: number;
   readonly rank: number;
 }
 
-/** The sketch with these elements seen; the very same bytes where nothing is new, undefined where it is damaged. */
+/**
+ * Returns the sketch with the elements added. Returns the same Buffer if no register changed, and undefined
+ * if the sketch is corrupt.
+ */
 export function addElements(bytes: Buffer, elements: readonly Buffer[]): Buffer | undefined {
   const observations = elements.map(observe);
   if (isDense(bytes)) return updateDense(bytes, observations);
@@ -191,7 +208,7 @@ export function addElements(bytes: Buffer, elements: readonly Buffer[]): Buffer 
   return changed ? encodeSketch(registers, false) : bytes;
 }
 
-/** undefined where it can't stay sparse, or is damaged. */
+/** Applies observations to a sparse sketch. Returns undefined if it cannot stay sparse or is corrupt. */
 function updateSparse(bytes: Buffer, observations: readonly Observation[]): Buffer | undefined {
   let changed: Buffer | undefined = bytes;
   for (const observation of observations) {
@@ -202,8 +219,8 @@ function updateSparse(bytes: Buffer, observations: readonly Observation[]): Buff
 }
 
 /**
- * Only the runs around the register are written anew: those of its old value, and of its new one where that stands before or behind them, so
- * that the bytes are the same as if all had been.
+ * Raises one register of a sparse sketch. Only the runs around the register are rewritten: those with its old
+ * value, and adjacent runs with its new value. The result is identical to re-encoding all registers.
  */
 function updateSparseRegister(bytes: Buffer, { index, rank }: Observation): Buffer | undefined {
   const runs = new RunIterator(bytes);
@@ -233,7 +250,7 @@ function updateSparseRegister(bytes: Buffer, { index, rank }: Observation): Buff
   return Buffer.concat([createHeader(1), first, Buffer.from(written), bytes.subarray(end.at)]);
 }
 
-/** Only the registers that are raised are touched. */
+/** Applies observations to a dense sketch. Only the raised registers are written. */
 function updateDense(bytes: Buffer, observations: readonly Observation[]): Buffer {
   let changed = bytes;
   for (const { index, rank } of observations) {
@@ -245,7 +262,10 @@ function updateDense(bytes: Buffer, observations: readonly Observation[]): Buffe
   return changed;
 }
 
-/** The register that the lowest bits of the hash name, and how many zeros follow them, plus one. */
+/**
+ * Hashes an element. The lowest bits select the register, and the rank is the number of zero bits that follow
+ * them, plus one.
+ */
 function observe(element: Buffer): Observation {
   const hash = murmur64(element, SEED_HIGH, SEED_LOW);
   const index = hash.low & (REGISTERS - 1);
@@ -258,20 +278,20 @@ function trailingZeros(bits: number): number {
   return 31 - Math.clz32(bits & -bits);
 }
 
-/** Redis' own. */
+/** The seed that Redis uses. */
 const [SEED_HIGH, SEED_LOW] = [0, 0xadc83b19];
 
-/** What Redis has computed already, where nothing was added since. */
+/** Returns the cardinality that Redis cached in the header, or undefined if it is stale. */
 export function cachedCardinality(bytes: Buffer): number | undefined {
   return bytes[HEADER_BYTES - 1]! >= STALE ? undefined : Number(bytes.readBigUInt64LE(HEADER_BYTES - 8));
 }
 
-/** What six bits hold. */
+/** The number of values that a six-bit register can hold. */
 const REGISTER_VALUES = 64;
 
 export function cardinality(registers: Registers): number {
   const counts = new Uint32Array(REGISTER_VALUES);
-  // With few elements nearly all registers are zeros: they are looked at four at a time.
+  // With few elements nearly all registers are zero, so they are checked four at a time.
   const packedWords = new Uint32Array(registers.buffer, registers.byteOffset, REGISTERS / 4);
   for (let at = 0; at < packedWords.length; at++) {
     const packedRegisters = packedWords[at]!;
@@ -281,7 +301,10 @@ export function cardinality(registers: Registers): number {
   return estimateCardinality(counts, REGISTERS, RANK_BITS);
 }
 
-/** The cardinality of one sketch, whose runs say how many registers have a value; undefined where it is damaged. */
+/**
+ * Returns the cardinality of one sketch, or undefined if it is corrupt. A sparse sketch is counted directly
+ * from its runs.
+ */
 export function sketchCardinality(bytes: Buffer): number | undefined {
   if (isDense(bytes)) return cardinality(decodeRegisters(bytes)!);
   const counts = new Uint32Array(REGISTER_VALUES);

@@ -1,14 +1,14 @@
 /**
- * How many elements a HyperLogLog has seen, from how many of its registers have each value.
+ * Estimates the cardinality of a HyperLogLog from the histogram of its register values.
  *
- * The estimate is Otmar Ertl's ("New cardinality estimation algorithms for HyperLogLog sketches", 2017). It needs products, sums and square
- * roots only, which every machine rounds alike.
+ * This is Otmar Ertl's estimator ("New cardinality estimation algorithms for HyperLogLog sketches", 2017). It
+ * needs only basic arithmetic and square roots, which every host rounds identically.
  */
 
 /** 1 / (2 ln 2) */
 const ALPHA = 0.7213475204444817;
 
-/** `highest`: the largest value that a register can have, less one. */
+/** `counts[v]` is the number of registers with value v. `highest` is the maximum register value minus one. */
 export function estimateCardinality(counts: Uint32Array, registers: number, highest: number): number {
   let z = registers * tau((registers - counts[highest + 1]!) / registers);
   for (let value = highest; value >= 1; value--) z = (z + counts[value]!) * 0.5;
@@ -16,7 +16,7 @@ export function estimateCardinality(counts: Uint32Array, registers: number, high
   return Math.round((ALPHA * registers * registers) / z);
 }
 
-/** For registers that are full. */
+/** The correction term for saturated registers. */
 function tau(fraction: number): number {
   if (fraction === 0 || fraction === 1) return 0;
   let x = fraction;
@@ -31,7 +31,7 @@ function tau(fraction: number): number {
   return sum / 3;
 }
 
-/** For registers that are empty. */
+/** The correction term for empty registers. */
 function sigma(fraction: number): number {
   if (fraction === 1) return Number.POSITIVE_INFINITY;
   let x = fraction;

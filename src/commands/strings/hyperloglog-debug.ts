@@ -1,5 +1,6 @@
 /**
- * PFDEBUG and PFSELFTEST: what a HyperLogLog is made of, for those who compare it with Redis' own, and whether this build counts well.
+ * PFDEBUG, which exposes the internals of a HyperLogLog for comparison with Redis, and PFSELFTEST, which
+ * checks the accuracy of this implementation.
  */
 import { array, bulk, error, integer, OK, type Reply, simple } from '../../resp/reply.js';
 import { isKeyword } from '../core/arguments.js';
@@ -52,7 +53,7 @@ const pfdebug = {
   },
 } as const satisfies WriteCommand;
 
-/** Redis' own notation: a long run of zeros takes two bytes. */
+/** Formats the runs in Redis' notation, in which `Z` is a two-byte run of zeros. */
 function formatRuns(sketch: Buffer): readonly string[] {
   const formatted: string[] = [];
   for (const runs = new RunIterator(sketch); runs.next(); ) {
@@ -74,10 +75,13 @@ const pfselftest = {
 } as const satisfies LocalCommand;
 
 const SELF_TEST_ELEMENTS = [10, 100, 1000, 10_000];
-/** Largest error of the estimate, whose standard error is 0.81 %. */
+/** The maximum tolerated relative error. The standard error of the estimate is 0.81%. */
 const ERROR_MAX = 0.04;
 
-/** Both encodings must hold the same, and count about as many as there are. */
+/**
+ * Checks that both encodings produce the same registers and that the estimate is accurate. Returns an error
+ * reply on failure.
+ */
 function runSelfTest(counts: readonly number[]): Reply | undefined {
   for (const count of counts) {
     const elements: Args = Array.from({ length: count }, (_, i) => Buffer.from(`element ${i}`));

@@ -1,7 +1,7 @@
 /**
- * HyperLogLogs: PFADD, PFCOUNT, PFMERGE.
+ * HyperLogLog commands: PFADD, PFCOUNT and PFMERGE.
  *
- * PFCOUNT only reads: unlike Redis it doesn't keep what it has counted in the value, so it costs no write.
+ * Unlike in Redis, PFCOUNT does not cache its result in the value, so it is a pure read.
  */
 import { integer, OK, type Reply } from '../../resp/reply.js';
 import type { StringRecord, Txn, View } from '../../slot/model/txn.js';
@@ -34,7 +34,7 @@ export function readSketch(view: View, key: Buffer): Buffer | undefined {
   return bytes;
 }
 
-/** An expiry stays. */
+/** Stores a sketch and preserves the key's expiry. */
 export function putSketch(txn: Txn, key: Buffer, value: Buffer): void {
   const old: StringRecord | undefined = getStringRecord(txn, key);
   txn.put(key, old === undefined ? plainString(value) : { ...old, value });
@@ -81,7 +81,7 @@ const pfcount = {
   },
 } as const satisfies ReadCommand;
 
-/** The largest of each register. */
+/** Merges the sketches at the given keys by taking the maximum of each register. */
 function mergeSketches(
   view: View,
   sources: Args,

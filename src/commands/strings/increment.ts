@@ -1,9 +1,10 @@
 /**
- * Strings as numbers: INCR, DECR, INCRBY, DECRBY, INCRBYFLOAT.
+ * Counter commands on strings: INCR, DECR, INCRBY, DECRBY and INCRBYFLOAT.
  *
- * Integers are 64-bit, signed and exact: doubles while the sum stays in the safe range, BigInt beyond.
- * INCRBYFLOAT computes in the 80-bit format of Redis' `long double` (see commands/util/long-double.ts), so that its answers are
- * Redis' own to the last digit, and the same on every machine.
+ * Integers are signed, 64-bit and exact. They are added as doubles while the sum is in the safe range, and as
+ * BigInt otherwise. INCRBYFLOAT uses the 80-bit format of Redis' `long double` (see
+ * `commands/util/long-double.ts`), so its results match Redis to the last digit and are the same on every
+ * host.
  */
 import { bulk, integer, type Reply } from '../../resp/reply.js';
 import type { StringRecord, Txn } from '../../slot/model/txn.js';
@@ -78,7 +79,7 @@ const decrby = {
   write: (txn, args) => increment(txn, args[1]!, negatedDecrement(args)),
 } as const satisfies WriteCommand;
 
-/** The smallest 64-bit integer has no opposite. */
+/** Returns the negated argument of DECRBY. The smallest 64-bit integer cannot be negated. */
 function negatedDecrement(args: Args): Integer {
   const delta = integerArgument(args[2]!);
   if (delta === INT64_MIN) throw new CommandError('ERR decrement would overflow');
@@ -110,7 +111,7 @@ const incrbyfloat = {
   complexity: 'O(1)',
   arity: 3,
   ...COMMON,
-  // No check at the gate: Redis looks at the key's type first.
+  // There is no `validate`, because Redis checks the key's type before it parses the increment.
   write: runIncrbyfloat,
 } as const satisfies WriteCommand;
 
@@ -121,7 +122,10 @@ function runIncrbyfloat(txn: Txn, args: Args): Reply {
   return bulk(sum);
 }
 
-/** What a value, 0 where there is none, becomes; `message` where it is no number. */
+/**
+ * Adds `delta` to a stored value (0 if it is missing) and returns the formatted sum. Throws `message` if the
+ * stored value is not a number.
+ */
 export function addFloats(old: Buffer | undefined, delta: LongDouble, message: string): Buffer {
   const value = old === undefined ? ZERO : floatArgument(old, message);
   const sum = addLongDoubles(value, delta);

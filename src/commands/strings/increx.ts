@@ -1,7 +1,9 @@
 /**
- * INCREX: an increment that keeps within bounds and may set the key's expiration, for counters that limit a rate.
+ * INCREX, which increments a number within bounds and can set the key's expiry. It is intended for
+ * rate-limiting counters.
  *
- * It answers the value and what was added to it. A result out of bounds changes nothing, unless SATURATE takes the bound instead.
+ * The reply is the new value and the increment that was applied. A result outside the bounds changes nothing,
+ * unless SATURATE is given, which clamps it to the bound.
  */
 import { array, integer, NULL, type Reply } from '../../resp/reply.js';
 import type { StringRecord, Txn, WriteContext } from '../../slot/model/txn.js';
@@ -33,7 +35,7 @@ interface IncrexOptions {
   readonly saturate: boolean;
   readonly expiry: ExpiryOption | undefined;
   readonly persist: boolean;
-  /** Only where the key has no expiration yet. */
+  /** If true, sets the expiry only if the key has none (ENX). */
   readonly onlyWithoutExpiry: boolean;
 }
 
@@ -91,15 +93,15 @@ function applyFlag(keyword: Buffer, options: IncrexOptions): IncrexOptions {
   throw syntaxError();
 }
 
-/** Integers of 64 bits, or numbers of 80 as INCRBYFLOAT has them. */
+/** The operations on a number type: 64-bit integers, or the 80-bit floats that INCRBYFLOAT uses. */
 interface Arithmetic<Value> {
   read(bytes: Buffer): Value;
-  /** undefined beyond what the type holds. */
+  /** Returns the sum, or undefined on overflow. */
   add(a: Value, b: Value): Value | undefined;
-  /** The increment that was applied. Throws CommandError if the type cannot hold it. */
+  /** Returns the difference, which is the increment that was applied. Throws a `CommandError` on overflow. */
   subtract(a: Value, b: Value): Value;
   isLess(a: Value, b: Value): boolean;
-  /** The type's own bound, in the direction of the increment. */
+  /** Returns the type's limit in the direction of the increment. */
   limit(by: Value): Value | undefined;
   text(value: Value): string;
   reply(value: Value): Reply;
@@ -143,13 +145,19 @@ const FLOATS: Arithmetic<LongDouble> = {
   },
 };
 
-/** Entries below `REDIS_74_LEVEL` apply an increment that exceeds 64 bits, and reply with the nearest one that fits. */
+/**
+ * Log entries below `REDIS_74_LEVEL` apply an increment that exceeds 64 bits, and reply with the nearest one
+ * that fits.
+ */
 const LEGACY_INTEGERS: Arithmetic<bigint> = {
   ...INTEGERS,
   subtract: (a, b) => BigInt(narrowInt64(a - b) ?? (a > b ? INT64_MAX : INT64_MIN)),
 };
 
-/** Entries below `REDIS_74_LEVEL` never saturate at the type's limit, and fail with an internal error if a difference overflows. */
+/**
+ * Log entries below `REDIS_74_LEVEL` never saturate at the type's limit, and fail with an internal error if a
+ * difference overflows.
+ */
 const LEGACY_FLOATS: Arithmetic<LongDouble> = {
   ...FLOATS,
   subtract: (a, b) => addLongDoubles(a, negative(b))!,
@@ -178,7 +186,8 @@ const increx = {
   write(txn, args, ctx) {
     const options = parseIncrexOptions(args);
     const isCurrent = usesRedis74Behavior(ctx);
-    // The check in `validate` passes bounds whose difference overflows; entries of lower levels failed on them.
+    // `validate` accepts bounds whose difference overflows, but log entries with a lower feature level must
+    // still fail on them.
     if (options.byFloat && !isCurrent) checkBounds(LEGACY_FLOATS, options);
     const old = getStringRecord(txn, args[1]!);
     if (options.condition !== 'none' && (old !== undefined) !== (options.condition === 'present'))
@@ -220,7 +229,7 @@ function increment<Value>(
   return array([arithmetic.reply(next), arithmetic.reply(applied)]);
 }
 
-/** undefined where the result is out of bounds and must not be brought back. */
+/** Returns the incremented value, or undefined if it is out of bounds and cannot be saturated. */
 function boundedSum<Value>(
   arithmetic: Arithmetic<Value>,
   before: Value,

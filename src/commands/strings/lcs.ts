@@ -1,8 +1,9 @@
 /**
- * LCS: the longest common subsequence of two strings.
+ * LCS, which finds the longest common subsequence of two strings by dynamic programming.
  *
- * The table of lengths has a row a byte of the first string and a column a byte of the second, so its size is bounded as a value's is.
- * Which of several equally long subsequences is told follows Redis: from the end, and where both ways are as good, back in the second.
+ * The table has one row per byte of the first string and one column per byte of the second, so its size is
+ * limited to the maximum size of a value. Ties between equally long subsequences are broken as in Redis: the
+ * table is traced from the end, preferring to step back in the second string.
  */
 import { array, bulk, integer, map, type Reply } from '../../resp/reply.js';
 import type { View } from '../../slot/model/txn.js';
@@ -74,7 +75,7 @@ function parseOptions(args: Args): Options {
   return options;
 }
 
-/** A run of equal bytes: where it ends in each string, and how long it is. */
+/** A run of matching bytes: the index of its last byte in each string, and its length. */
 interface Match {
   readonly firstEnd: number;
   readonly secondEnd: number;
@@ -121,7 +122,7 @@ class LcsTable {
     );
   }
 
-  /** From the last to the first. */
+  /** Returns the matching runs from last to first. */
   matches(): Match[] {
     const matches: Match[] = [];
     let i = this.first.length;

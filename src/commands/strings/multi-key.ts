@@ -1,8 +1,9 @@
 /**
- * Several strings at once: MGET, MSET, MSETNX.
+ * Multi-key string commands: MGET, MSET and MSETNX.
  *
- * The router splits MGET and MSET over slots, so that a part holds only its own keys; atomic is what shares a slot.
- * MSETNX is never split: whether any key exists can't be known slot by slot.
+ * The router splits MGET and MSET by slot, so each handler call sees only its own slot's keys, and the
+ * commands are atomic only within a slot. MSETNX is never split, because no single slot can tell whether any
+ * of the keys exists.
  */
 import { array, bulk, integer, NULL, OK, type Reply } from '../../resp/reply.js';
 import type { Txn, View } from '../../slot/model/txn.js';
@@ -35,7 +36,7 @@ const mget = {
   },
 } as const satisfies ReadCommand;
 
-/** What is no string counts as nothing. */
+/** Returns the string at `key`, or null if the key is missing or holds another type. */
 function stringReply(view: View, key: Buffer): Reply {
   const record = view.get(key);
   return record?.kind === 'string' ? bulk(stringRecordBytes(view, key, record)) : NULL;

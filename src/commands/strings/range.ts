@@ -1,7 +1,8 @@
 /**
- * Parts of strings: APPEND, GETRANGE, SUBSTR, SETRANGE.
+ * Commands on parts of a string: APPEND, GETRANGE, SUBSTR and SETRANGE.
  *
- * A long string costs what is read or changed of it, whatever its length (slot/state/values/string-handles.ts). An expiry stays as it was.
+ * The cost depends only on the part that is read or changed, not on the length of the string
+ * (`slot/state/values/string-handles.ts`). These commands preserve the key's expiry.
  */
 import { bulk, integer, type Reply } from '../../resp/reply.js';
 import type { Txn, View } from '../../slot/model/txn.js';
@@ -71,7 +72,10 @@ function runGetrange(view: View, args: Args): Reply {
   return bulk(text.slice(from, to));
 }
 
-/** Both ends included, negative counts from the end; an end before the beginning means the first byte, as in Redis. */
+/**
+ * Converts inclusive indexes to a half-open byte range. Negative indexes count from the end. As in Redis, an
+ * end before the start of the string refers to the first byte.
+ */
 function resolveByteRange(
   length: number,
   start: number,

@@ -1,8 +1,8 @@
 /**
- * Strings as whole values: GET and SET with their relatives.
+ * Commands on entire string values: GET, SET and their variants.
  *
- * SET and GETSET drop an expiry unless told otherwise; a moment of death that has already come removes the key, and the
- * reply is that of the write all the same.
+ * SET and GETSET remove the key's expiry by default. If a command sets an expiry that has already passed, the
+ * key is deleted, but the reply is the same as for a normal write.
  */
 
 import { bulk, integer, latin1, NULL, OK, type Reply } from '../../resp/reply.js';
@@ -94,7 +94,10 @@ function requestedExpiry(
   return expiry && parsePositiveExpireAt(expiry.time, expiry.unit, nowMs, name);
 }
 
-/** A plain SET is a blind write: it must not wait for a cold record that it is about to replace. */
+/**
+ * Returns whether SET has to read the old record. A plain SET is a blind write, and must not wait for a
+ * record to be loaded from disk only to replace it.
+ */
 function needsOldRecord(options: SetOptions): boolean {
   return options.returnOld || options.keepExpiry || options.condition !== 'none';
 }
@@ -212,7 +215,7 @@ const getex = {
   write: runGetex,
 } as const satisfies WriteCommand;
 
-/** As in Redis the time is looked at only once the key is known to be there. */
+/** Runs GETEX. As in Redis, the expiry time is validated only if the key exists. */
 function runGetex(txn: Txn, args: Args, ctx: WriteContext): Reply {
   const options = parseGetexOptions(args);
   const key = args[1]!;
@@ -239,7 +242,10 @@ const strlen = {
   read: (view: View, args: Args) => integer(openString(view, args[1]!)?.length ?? 0),
 } as const satisfies ReadCommand;
 
-/** The reply for a short string that memory holds, without a copy; undefined: look it up in the usual way. */
+/**
+ * The fast path for a short string that is in memory: returns its reply without copying. Returns undefined if
+ * the key needs a normal lookup.
+ */
 export function cachedStringReply(view: View, key: Buffer): Reply | undefined {
   const text = view.shortText(key);
   return text === undefined ? undefined : latin1(text);
@@ -255,13 +261,15 @@ export function plainString(value: Buffer): StringRecord {
 
 export const stringCommands = [get, set, setnx, setex, psetex, getset, getdel, getex, strlen] as const;
 
-// The options of SET and GETEX, parsed once for the gate and again in each run (a run knows only its arguments).
+// The options of SET and GETEX. They are parsed once for validation, and again each time the command runs,
+// because a handler receives only its arguments.
 //
-// As in Redis an option may be repeated (the last time wins) but two that exclude each other are a syntax error.
+// As in Redis, an option may be repeated (the last occurrence wins), but mutually exclusive options are a
+// syntax error.
 
 export interface ExpiryOption {
   readonly unit: TimeUnit;
-  /** As the user wrote it; read against the clock of the run. */
+  /** The time as the client wrote it. It is resolved against the slot time when the command runs. */
   readonly time: Buffer;
 }
 
@@ -270,7 +278,7 @@ export interface SetOptions {
   readonly keepExpiry: boolean;
   readonly returnOld: boolean;
   readonly expiry: ExpiryOption | undefined;
-  /** A condition on the current value; excludes the other conditions. */
+  /** A condition on the current value. Cannot be combined with NX or XX. */
   readonly comparison?: Comparison;
 }
 
@@ -281,7 +289,10 @@ const PLAIN_SET: SetOptions = {
   expiry: undefined,
 };
 
-/** From the fourth argument on. Of `many` keys there is no old value to compare with or to return. */
+/**
+ * Parses SET's options, which start at the fourth argument. With `'many'` (MSETEX), options that compare or
+ * return the old value are rejected.
+ */
 export function parseSetOptions(args: Args, keyCount: 'one' | 'many' = 'one'): SetOptions {
   if (args.length === 3) return PLAIN_SET;
   let options = PLAIN_SET;
@@ -336,7 +347,10 @@ function parseGetexOptions(args: Args): GetexOptions {
   return { persist, expiry };
 }
 
-/** The expiry given at `at`, unless there is none, its time is missing, or it contradicts what came before. */
+/**
+ * Parses the EX, PX, EXAT or PXAT option at index `at`. Returns undefined if there is none, its time is
+ * missing, or it conflicts with an earlier option.
+ */
 export function parseExpiryOption(
   args: Args,
   at: number,

@@ -1,4 +1,7 @@
-/** MULTI, EXEC, DISCARD: the connection queues the commands in between (node/clients/transaction.ts). */
+/**
+ * Transaction commands: MULTI, EXEC, DISCARD, WATCH and UNWATCH. The connection queues the commands between
+ * MULTI and EXEC (`node/clients/transaction.ts`).
+ */
 import { bulk } from '../../resp/reply.js';
 import { CONNECTION_FLAGS, flagsAndCategories } from '../core/command-flags.js';
 import type { LocalCommand, ReadCommand } from '../core/command-spec.js';
@@ -54,7 +57,7 @@ const watch = {
   keys: keys(keysFrom(1, 'RO')),
   policy: { request: 'special', response: 'special' },
   transactionRole: 'guards',
-  // Asked of each slot; the connection keeps the answers for its EXEC.
+  // Runs on each slot that holds a watched key. The connection keeps the replies for its EXEC.
   read: (view, args) => bulk(view.watch(args.slice(1))),
 } as const satisfies ReadCommand;
 

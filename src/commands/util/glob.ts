@@ -1,8 +1,8 @@
 /**
- * Redis' glob patterns over bytes: `*`, `?`, `[a-z]`, `[^a]`, `\x`.
+ * Redis-style glob matching on byte strings: `*`, `?`, `[a-z]`, `[^a]` and `\x`.
  *
- * The matcher goes back to the last star only, which is enough for globs and keeps the worst case at O(pattern * text):
- * a pattern from a client can't stall the node.
+ * The matcher backtracks only to the most recent star. That is sufficient for globs and limits the worst case
+ * to O(pattern * text), so a client's pattern cannot stall the node.
  */
 import { lowerByte } from '../core/arguments.js';
 
@@ -16,7 +16,7 @@ const BACKSLASH = 92;
 
 export interface GlobOptions {
   readonly ignoreCase?: boolean;
-  /** The part of the text that is meant; by default all. */
+  /** `from` and `to` select the part of the text to match. The default is the entire text. */
   readonly from?: number;
   readonly to?: number;
 }
@@ -49,7 +49,7 @@ export function globMatches(pattern: Buffer, text: Buffer, options: GlobOptions 
   return patternAt >= pattern.length;
 }
 
-/** What every text that matches begins with. */
+/** Returns the literal prefix that every matching text starts with. */
 export function literalPrefix(pattern: Buffer): Buffer {
   const prefix: number[] = [];
   for (let at = 0; at < pattern.length && !isWildcard(pattern[at]!); at++) {
@@ -69,7 +69,10 @@ function sameByte(byte: number): number {
   return byte;
 }
 
-/** Where the pattern goes on after one byte matched; 0 where it did not. */
+/**
+ * Matches one byte against the pattern element at `at`. Returns the index of the next element, or 0 on a
+ * mismatch.
+ */
 function matchOne(pattern: Buffer, at: number, byte: number, fold: Fold): number {
   switch (pattern[at]) {
     case QUESTION:
@@ -85,7 +88,10 @@ function matchOne(pattern: Buffer, at: number, byte: number, fold: Fold): number
   }
 }
 
-/** A class that is never closed ends with the pattern, as in Redis. */
+/**
+ * Matches one byte against a character class. An unclosed class extends to the end of the pattern, as in
+ * Redis.
+ */
 function matchClass(pattern: Buffer, first: number, byte: number, fold: Fold): number {
   const negated = pattern[first] === CARET;
   let at = negated ? first + 1 : first;

@@ -1,12 +1,15 @@
 /**
- * The 80-bit floating point format of x86, in exact integer arithmetic: read, add, print.
+ * Emulates the x86 80-bit `long double` format with exact integer arithmetic: parsing, addition and
+ * formatting.
  *
- * Redis computes INCRBYFLOAT in C's `long double` and prints `%.17Lf` without trailing zeros. On x86-64 that is a
- * mantissa of 64 bits and an exponent of 15. Doubles show other digits (0.1 + 0.2), and exact decimals show fewer than Redis
- * does for large values; so the format itself is computed here: every operation is exact on BigInt and then rounded once, to
- * nearest, ties to even, as the processor and the C library do. Nothing depends on the machine that runs it.
+ * Redis computes INCRBYFLOAT with C's `long double` and prints the result as `%.17Lf` without trailing zeros.
+ * On x86-64 that type has a 64-bit mantissa and a 15-bit exponent. Doubles would print different digits (0.1
+ * + 0.2), and exact decimals would print fewer digits than Redis does for large values. Each operation here
+ * is therefore computed exactly with BigInt and then rounded once (to nearest, ties to even), as the CPU and
+ * the C library do. The results do not depend on the host.
  *
- * A finite value is `mantissa * 2^exponent` with |mantissa| < 2^64. Left out: NaN, which neither road can keep.
+ * A finite value is `mantissa * 2^exponent` with |mantissa| < 2^64. NaN is not represented, because it can
+ * never be stored.
  */
 export type LongDouble =
   | { readonly kind: 'finite'; readonly mantissa: bigint; readonly exponent: number }
@@ -17,13 +20,18 @@ type Finite = Extract<LongDouble, { kind: 'finite' }>;
 export const ZERO: Finite = { kind: 'finite', mantissa: 0n, exponent: 0 };
 
 const MANTISSA_BITS = 64;
-/** Exponents of a mantissa's last bit: that of the smallest denormal, and one above that of the largest number. */
+/**
+ * The range of `exponent`, which applies to the mantissa's lowest bit: from the smallest denormal to the
+ * largest finite number.
+ */
 const EXPONENT_MIN = -16445;
 const EXPONENT_MAX = 16384 - MANTISSA_BITS;
 export const LARGEST: Finite = { kind: 'finite', mantissa: 2n ** 64n - 1n, exponent: EXPONENT_MAX };
-/** Decimal magnitudes that are beyond the format for certain, so that no giant power is computed for them. */
+/**
+ * Decimal magnitudes above this are certainly out of range. The limit avoids computing huge powers for them.
+ */
 const MAGNITUDE_MAX = 5000;
-/** Redis copies the text into a buffer of this size first. */
+/** The size of the buffer into which Redis copies the text before parsing it. */
 const TEXT_BYTES_MAX = 5 * 1024;
 const FRACTION_DIGITS = 17;
 const FRACTION_SCALE = 10n ** BigInt(FRACTION_DIGITS);
@@ -32,7 +40,10 @@ const DECIMAL = /^([+-]?)(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i;
 const HEXADECIMAL = /^([+-]?)0x([0-9a-f]*)(?:\.([0-9a-f]*))?(?:p([+-]?\d+))?$/i;
 const INFINITE = /^[+-]?inf(?:inity)?$/i;
 
-/** What Redis' string2ld accepts (strtold, whole text, no leading space, no overflow or underflow); else undefined. */
+/**
+ * Parses a number like Redis' `string2ld`: `strtold` must consume the entire text, with no leading space and
+ * no overflow or underflow. Returns undefined otherwise.
+ */
 export function parseLongDouble(bytes: Buffer): LongDouble | undefined {
   if (bytes.length === 0 || bytes.length >= TEXT_BYTES_MAX) return undefined;
   const text = bytes.toString('latin1');
@@ -61,7 +72,7 @@ function scaleByTen(units: bigint, power: number): Finite | undefined {
   return power >= 0 ? round(units * 10n ** BigInt(power), 1n, 0) : round(units, 10n ** BigInt(-power), 0);
 }
 
-/** The sum; undefined where C would have an infinity or no number. */
+/** Returns the sum, or undefined if C would produce an infinity or NaN. */
 export function addLongDoubles(left: LongDouble, right: LongDouble): LongDouble | undefined {
   if (left.kind === 'infinite' || right.kind === 'infinite') return undefined;
   const exponent = Math.min(left.exponent, right.exponent);
@@ -75,7 +86,7 @@ export function negative(value: LongDouble): LongDouble {
   return value.kind === 'infinite' ? value : { ...value, mantissa: -value.mantissa };
 }
 
-/** Below zero, zero, or above. */
+/** Returns -1, 0 or 1. An infinity counts as positive. */
 export function longDoubleSign(value: LongDouble): number {
   return value.kind === 'infinite' || value.mantissa > 0n ? 1 : value.mantissa === 0n ? 0 : -1;
 }
@@ -84,7 +95,7 @@ function alignMantissa(value: Finite, exponent: number): bigint {
   return value.mantissa << BigInt(value.exponent - exponent);
 }
 
-/** `%.17Lf` without the zeros at its end. */
+/** Formats a value like `%.17Lf`, without trailing zeros. */
 export function formatLongDouble(value: LongDouble): string {
   if (value.kind === 'infinite') return 'inf';
   const negative = value.mantissa < 0n;
@@ -95,13 +106,13 @@ export function formatLongDouble(value: LongDouble): string {
   return negative && text !== '0' ? `-${text}` : text;
 }
 
-/** The value in units of the last decimal digit that is printed. */
+/** Returns the value in units of the last printed decimal digit. */
 function scaledUnits(mantissa: bigint, exponent: number): bigint {
   const scaled = mantissa * FRACTION_SCALE;
   return exponent >= 0 ? scaled << BigInt(exponent) : divideToEven(scaled, 1n << BigInt(-exponent));
 }
 
-/** `numerator / denominator * 2^exponent` in the format; undefined beyond its largest number. */
+/** Rounds `numerator / denominator * 2^exponent` to a long double. Returns undefined on overflow. */
 function round(numerator: bigint, denominator: bigint, exponent: number): Finite | undefined {
   const bits = bitLength(numerator) - bitLength(denominator);
   let shift = Math.max(bits - MANTISSA_BITS, EXPONENT_MIN - exponent);
@@ -119,7 +130,7 @@ function round(numerator: bigint, denominator: bigint, exponent: number): Finite
     : { kind: 'finite', mantissa, exponent: shift + exponent };
 }
 
-/** `numerator / denominator / 2^shift`, rounded. */
+/** Returns `numerator / denominator / 2^shift`, rounded to nearest with ties to even. */
 function quotient(numerator: bigint, denominator: bigint, shift: number): bigint {
   return shift >= 0
     ? divideToEven(numerator, denominator << BigInt(shift))

@@ -1,12 +1,13 @@
 /**
- * Hash functions by Austin Appleby that values of Redis are made with: whoever reads such a value has to come to the same bits.
+ * Austin Appleby's MurmurHash functions. Redis uses them in HyperLogLogs and probabilistic filters, so the
+ * results must match bit for bit for those values to be interchangeable.
  */
 import { Word64 } from './word64.js';
 
 const HIGH = 0xc6a4a793;
 const LOW = 0x5bd1e995;
 
-/** MurmurHash64A. */
+/** Computes MurmurHash64A. */
 export function murmur64(bytes: Buffer, seedHigh: number, seedLow: number): Word64 {
   const { length } = bytes;
   const hash = new Word64(0, length).multiply(HIGH, LOW);
@@ -32,7 +33,7 @@ export function murmur64(bytes: Buffer, seedHigh: number, seedLow: number): Word
   return hash;
 }
 
-/** MurmurHash2. */
+/** Computes the 32-bit MurmurHash2. */
 export function murmur32(bytes: Buffer, seed: number): number {
   const { length } = bytes;
   const tailStart = length - (length % 4);
@@ -47,7 +48,7 @@ export function murmur32(bytes: Buffer, seed: number): number {
   return (hash ^ (hash >>> 15)) >>> 0;
 }
 
-/** Four bytes, the lowest first; behind the end there are zeros. */
+/** Reads four bytes in little-endian order. Bytes past the end are read as zero. */
 function readWord32(bytes: Buffer, at: number): number {
   return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
 }

@@ -1,7 +1,8 @@
 /**
- * Numbers of 64 bits for hash functions, as two halves: big integers would make a new object of every step.
+ * A mutable 64-bit integer for hash functions, stored as two 32-bit halves. BigInt would allocate an object
+ * for every operation.
  *
- * Halves are 32-bit integers with or without their sign: only their bits count.
+ * Each half may be signed or unsigned; only its bits matter.
  */
 export class Word64 {
   constructor(
@@ -9,7 +10,7 @@ export class Word64 {
     public low: number,
   ) {}
 
-  /** Multiplies by another number; what is beyond 64 bits is lost. */
+  /** Multiplies in place, modulo 2^64. */
   multiply(high: number, low: number): this {
     this.high = (mulHigh(this.low, low) + Math.imul(this.high, low) + Math.imul(this.low, high)) | 0;
     this.low = Math.imul(this.low, low);
@@ -30,7 +31,7 @@ export class Word64 {
   }
 }
 
-/** The upper 32 bits of a product of two 32-bit numbers, without their signs. */
+/** Returns the upper 32 bits of the unsigned product of two 32-bit integers. */
 export function mulHigh(a: number, b: number): number {
   const aLow = a & 0xffff;
   const aHigh = a >>> 16;

@@ -1,8 +1,9 @@
 /**
- * XXH3, 64 bits, without a seed: the digest that Redis 8.4 tells of a string (github.com/Cyan4973/xxHash, doc/xxhash_spec.md).
+ * The 64-bit XXH3 hash without a seed, which Redis 8.4 uses as the digest of a string (see
+ * github.com/Cyan4973/xxHash, doc/xxhash_spec.md).
  *
- * Up to 240 bytes a few products do, and big integers hold them. Longer texts run through eight lanes of 64 bits, each kept as two halves,
- * because they may be megabytes.
+ * Inputs of up to 240 bytes need only a few multiplications and use BigInt. Longer inputs can be megabytes,
+ * so their eight 64-bit accumulator lanes are each stored as two 32-bit halves.
  */
 import { mulHigh } from './word64.js';
 
@@ -36,7 +37,7 @@ const xorShift = (value: bigint, bits: bigint): bigint => value ^ (value >> bits
 const rotateLeft = (value: bigint, bits: bigint): bigint => wrap(value << bits) | (value >> (64n - bits));
 const secretAt = (at: number): bigint => SECRET.readBigUInt64LE(at);
 
-/** Both halves of a product of 128 bits, one over the other. */
+/** Returns the XOR of the two halves of a 128-bit product. */
 function multiplyFold(a: bigint, b: bigint): bigint {
   const product = a * b;
   return wrap(product) ^ (product >> 64n);
@@ -74,7 +75,7 @@ function hashUpTo16(bytes: Buffer): bigint {
   return xxh64Avalanche(BigInt((combined ^ SECRET.readUInt32LE(0) ^ SECRET.readUInt32LE(4)) >>> 0));
 }
 
-/** XXH64's own last step. */
+/** Applies the final avalanche step of XXH64. */
 function xxh64Avalanche(value: bigint): bigint {
   const once = xorShift(wrap(xorShift(value, 33n) * PRIME64[1]), 29n);
   return xorShift(wrap(once * PRIME64[2]), 32n);
@@ -91,7 +92,7 @@ function mix16(bytes: Buffer, at: number, secret: number): bigint {
   return multiplyFold(low, bytes.readBigUInt64LE(at + 8) ^ secretAt(secret + 8));
 }
 
-/** Pairs of 16 bytes from both ends inwards. */
+/** Hashes 17 to 128 bytes by mixing pairs of 16-byte blocks from both ends inward. */
 function hashUpTo128(bytes: Buffer): bigint {
   const { length } = bytes;
   let sum = BigInt(length) * PRIME64[0];
@@ -113,10 +114,10 @@ function hashUpTo240(bytes: Buffer): bigint {
   return avalanche(wrap(sum + mix16(bytes, length - 16, 119)));
 }
 
-/** Where the secret's last stripe begins. */
+/** The offset of the secret's last stripe. */
 const SECRET_END = SECRET.length - STRIPE_BYTES;
 const SECRET_WORDS = toInt32Array(SECRET);
-/** The last stripe of a text is laid over the secret seven bytes before its end. */
+/** The last stripe of the input uses the secret from seven bytes before `SECRET_END`. */
 const LAST_SECRET_WORDS = toInt32Array(SECRET.subarray(SECRET_END - 7));
 
 function toInt32Array(bytes: Buffer): Int32Array {
@@ -127,7 +128,7 @@ function hashLong(bytes: Buffer): bigint {
   const lanes = new Lanes();
   const { length } = bytes;
   const stripes = Math.floor((length - 1) / STRIPE_BYTES);
-  // Words are read from memory of our own: a Buffer may begin anywhere.
+  // Copy each block into an aligned array, because a Buffer may start at any byte offset.
   const block = new Int32Array((BLOCK_STRIPES * STRIPE_BYTES) / 4);
   const blockBytes = Buffer.from(block.buffer);
   for (let stripe = 0; stripe < stripes; stripe++) {
@@ -153,7 +154,10 @@ class Lanes {
     });
   }
 
-  /** A stripe: each lane gets the product of its halves under the secret, and its neighbour the plain value. */
+  /**
+   * Accumulates one stripe. Each lane adds the product of its input halves XORed with the secret, and the
+   * adjacent lane adds the raw input.
+   */
   add(words: Int32Array, at: number, secret: Int32Array, secretAt: number): void {
     for (let lane = 0; lane < LANES; lane++) {
       const low = words[at + lane * 2]!;
@@ -165,7 +169,7 @@ class Lanes {
     }
   }
 
-  /** After each block. */
+  /** Scrambles the accumulators. Called after each block. */
   scramble(): void {
     for (let lane = 0; lane < LANES; lane++) {
       const secretAt = SECRET_END / 4 + lane * 2;

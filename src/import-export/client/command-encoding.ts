@@ -1,15 +1,21 @@
-/** Commands for a server, and their encoding. */
+/**
+ * The representation of commands in import and export, their RESP encoding, and helpers for inspecting their
+ * arguments.
+ */
 import { ByteWriter } from '../../util/bytes.js';
 
 export type Arg = string | Buffer | number;
 export type Argv = readonly Arg[];
 
-/** Larger words are sent without being copied. */
+/** Arguments larger than this are sent without being copied. */
 const COPIED_BYTES_MAX = 65_536;
 const STAR = 42;
 const DOLLAR = 36;
 
-/** Encodes the commands into as few buffers as large words allow. */
+/**
+ * Encodes the commands as RESP. Small arguments are combined into shared buffers, and each large argument is
+ * a buffer of its own.
+ */
 export function encodeCommands(commands: readonly Argv[]): readonly Buffer[] {
   const chunks: Buffer[] = [];
   let out = new ByteWriter(COPIED_BYTES_MAX);
@@ -32,7 +38,7 @@ export function argToBuffer(arg: Arg): Buffer {
   return Buffer.isBuffer(arg) ? arg : Buffer.from(String(arg));
 }
 
-/** Memory that a command takes, about. */
+/** Returns the approximate memory size of a command. */
 export function estimateCommandBytes(argv: Argv): number {
   let size = 0;
   for (const arg of argv) size += ARG_OVERHEAD_BYTES + (typeof arg === 'number' ? 8 : arg.length);
@@ -41,12 +47,13 @@ export function estimateCommandBytes(argv: Argv): number {
 
 const ARG_OVERHEAD_BYTES = 64;
 
-/** Options of SET and related commands whose argument may be any word. */
+/** Options of SET and related commands whose operand is arbitrary user data. */
 const COMPARISON_OPTIONS: ReadonlySet<string> = new Set(['ifeq', 'ifne', 'ifdeq', 'ifdne']);
 
 /**
- * Finds the first of the `wanted` options, in lower case, from position `from` on. It skips user data that may look like an option: the operand of
- * a comparison, and the list after FIELDS, in which a field takes `argsPerField` words. Returns -1 if there is none.
+ * Returns the index of the first of the `wanted` options (given in lowercase) at or after index `from`, or -1
+ * if there is none. Skips user data that may look like an option: the operand of a comparison, and the list
+ * after FIELDS, which has `argsPerField` arguments per field.
  */
 export function findOption(argv: Argv, from: number, wanted: readonly string[], argsPerField = 1): number {
   for (let at = from; at < argv.length; at++) {

@@ -1,17 +1,23 @@
-/** Something that answers commands: a server behind a connection, or a node that is its own client. */
+/**
+ * `CommandRunner`, the interface through which import and export execute Redis commands, and a retry helper
+ * for it. A runner is either a connection to a server or a node that executes the commands locally.
+ */
 
 import type { Reply } from '../../resp/reply.js';
 import { type Env, pause } from '../../runtime/env.js';
 import type { Argv } from './command-encoding.js';
 
 export interface CommandRunner {
-  /** Resolves with the replies in the order of the commands, errors among them. Rejects when the connection is lost. */
+  /**
+   * Sends the commands as a pipeline. Resolves with their replies in order, including error replies. Rejects
+   * if the connection is lost.
+   */
   sendAll(commands: readonly Argv[]): Promise<readonly Reply[]>;
-  /** Number of connections so far: a WATCH holds only for the connection that it was sent on. */
+  /** The number of connections opened so far. Callers use it to detect a reconnect, which cancels WATCH. */
   readonly connections: number;
 }
 
-/** Temporary errors: the command may work later. */
+/** Matches errors after which the command may succeed if it is retried. */
 const TRANSIENT_ERROR =
   /^(?:UNCERTAIN|TRYAGAIN|CLUSTERDOWN|LOADING|MISCONF|BUSY|EXECABORT) |is not there yet/;
 const RETRY_DELAY_MS = 250;
@@ -21,7 +27,7 @@ export function isTransientError(errorText: string): boolean {
   return TRANSIENT_ERROR.test(errorText);
 }
 
-/** Runs commands that may be repeated: all of them again after a temporary error, for a minute at least. */
+/** Runs idempotent commands. After a transient error, retries all of them, for at least a minute. */
 export async function sendWithRetries(
   runner: CommandRunner,
   env: Pick<Env, 'after'>,
@@ -41,7 +47,7 @@ export async function sendWithRetries(
   }
 }
 
-/** An error of the server that will not pass. */
+/** A permanent error reply from the server. */
 export class CommandRejected extends Error {
   override readonly name = 'CommandRejected';
 }

@@ -1,4 +1,6 @@
-/** A client that connects again when its connection is lost: for callers that only read, or may do things twice. */
+/**
+ * A RESP client that reconnects after losing its connection. Use it only for reads and idempotent commands.
+ */
 
 import type { Reply } from '../../resp/reply.js';
 import type { Argv } from './command-encoding.js';
@@ -12,7 +14,7 @@ export class ReconnectingClient implements CommandRunner {
 
   private constructor(private readonly address: ServerAddress) {}
 
-  /** Rejects when the first connection fails. */
+  /** Opens the client. Rejects if the initial connection fails. */
   static async open(address: ServerAddress): Promise<ReconnectingClient> {
     const client = new ReconnectingClient(address);
     await client.ensureConnected();

@@ -1,4 +1,7 @@
-/** Reads replies whose shape is known. What isn't there is empty or undefined. */
+/**
+ * Accessors for RESP replies of a known shape. A missing reply, or one of another type, yields undefined or
+ * an empty array.
+ */
 import type { Reply } from '../../resp/reply.js';
 
 type OptionalReply = Reply | undefined;
@@ -20,12 +23,15 @@ export function replyNumber(reply: OptionalReply): number | undefined {
   return reply?.kind === 'integer' ? Number(reply.value) : undefined;
 }
 
-/** The strings of an array. */
+/** Returns the strings in an array reply. */
 export function replyStrings(reply: OptionalReply): readonly Buffer[] {
   return replyItems(reply).flatMap((item) => replyBytes(item) ?? []);
 }
 
-/** Reads the reply of a command like SCAN: the next cursor, undefined at the end, and what it found. */
+/**
+ * Parses the reply of SCAN or a related command. `next` is the next cursor, or undefined when the scan is
+ * complete.
+ */
 export function parseScanReply(reply: OptionalReply): {
   readonly next: string | undefined;
   readonly elements: readonly Buffer[];

@@ -1,5 +1,6 @@
 /**
- * A client of one server: commands out, replies in, in order. It repeats nothing: the caller decides what a broken connection means.
+ * A minimal pipelining RESP client for one server, used by import and export. It never retries: the caller
+ * decides how to handle a lost connection.
  */
 import type { Socket } from 'node:net';
 import { ReplyDecoder } from '../../resp/decoder.js';
@@ -9,7 +10,10 @@ import { CommandRejected, isTransientError } from './command-runner.js';
 import { formatAddress, type ServerAddress, withCurrentCredentials } from './server-address.js';
 import { describeSocketError, openSocket } from './socket.js';
 
-/** The outcome of commands that were sent and not answered is unknown; or the server isn't ready for any. */
+/**
+ * The connection was lost, or the server is temporarily unavailable. The outcome of unanswered commands is
+ * unknown.
+ */
 export class Disconnected extends Error {
   override readonly name = 'Disconnected';
 }
@@ -21,7 +25,7 @@ interface PendingPipeline {
   readonly reject: (error: Error) => void;
 }
 
-/** Longer than any node waits for a majority, and than it takes to read a large value. */
+/** Longer than a node waits for a quorum, and longer than it takes to read a large value. */
 const REPLY_TIMEOUT_MS = 60_000;
 
 export class RespClient {
@@ -29,7 +33,7 @@ export class RespClient {
   private readonly pending: PendingPipeline[] = [];
   private closeError: Error | undefined;
 
-  /** Connects, shows the password, and selects the address's database. */
+  /** Connects, authenticates, and selects the database given in the address. */
   static async open(server: ServerAddress): Promise<RespClient> {
     const address = withCurrentCredentials(server);
     const client = new RespClient(await openSocket(address), formatAddress(address));
@@ -60,7 +64,7 @@ export class RespClient {
     return this.closeError === undefined;
   }
 
-  /** Sends all commands in one write. Resolves with the replies in their order, errors among them. */
+  /** Sends all commands in one write. Resolves with their replies in order, including error replies. */
   sendAll(commands: readonly Argv[]): Promise<readonly Reply[]> {
     if (this.closeError !== undefined) return Promise.reject(this.closeError);
     if (commands.length === 0) return Promise.resolve([]);
@@ -72,7 +76,10 @@ export class RespClient {
     });
   }
 
-  /** Sends one command. Throws Refused for an error that will not pass. */
+  /**
+   * Sends one command. Throws `Disconnected` on a transient error reply and `CommandRejected` on a permanent
+   * one.
+   */
   async send(...argv: Argv): Promise<Reply> {
     const [reply] = await this.sendAll([argv]);
     if (reply!.kind !== 'error') return reply!;

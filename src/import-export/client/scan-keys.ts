@@ -1,11 +1,11 @@
-/** Reads the names of all keys of a table. */
+/** Iterates over all keys of a table with SCAN. */
 import type { Env } from '../../runtime/env.js';
 import { type CommandRunner, sendWithRetries } from './command-runner.js';
 import { parseScanReply } from './reply-accessors.js';
 
 const SCAN_COUNT = 1000;
 
-/** Answers pages of names, some of them empty. */
+/** Yields the keys one page at a time. A page may be empty. */
 export async function* scanKeys(
   runner: CommandRunner,
   env: Pick<Env, 'after'>,

@@ -1,22 +1,31 @@
 /**
- * A server's address and the login for it, as redis-cli takes them: `redis://user:password@host:port/database`, `rediss://` for TLS, or
- * `host:port`. Messages show it without the password.
+ * Parses a server address and its credentials in the forms that redis-cli accepts:
+ * `redis://user:password@host:port/database`, `rediss://` for TLS, or `host:port`. Error messages never
+ * include the password.
  */
 export interface ServerAddress {
   readonly host: string;
   readonly port: number;
   readonly isTls: boolean;
-  /** PEM files: the authority that signed the server's certificate, where the system doesn't know it, and the client's certificate and key. */
+  /**
+   * PEM contents: the CA that signed the server's certificate, if the system does not trust it, and the
+   * client's certificate and key.
+   */
   readonly tls?: { readonly ca?: Buffer; readonly cert?: Buffer; readonly key?: Buffer };
   readonly user: string | undefined;
   readonly password: string | undefined;
-  /** A number, or a table's name. */
+  /** A database number or a table name. */
   readonly database: string | undefined;
-  /** Reads the credentials from their files again. It is called for each connection: a live import may outlast a password or a certificate. */
+  /**
+   * Rereads the credentials from their files. Called for every connection, because a password or certificate
+   * may be rotated during a live import.
+   */
   readonly reload?: () => Pick<ServerAddress, 'tls' | 'password'>;
 }
 
-/** Returns the address with the current content of its credential files, or unchanged while these are unusable. */
+/**
+ * Returns the address with freshly loaded credentials, or unchanged if the credential files cannot be loaded.
+ */
 export function withCurrentCredentials(address: ServerAddress): ServerAddress {
   try {
     return { ...address, ...address.reload?.() };
@@ -65,7 +74,7 @@ function decodeComponent(part: string): string | undefined {
   }
 }
 
-/** The text without what stands before the last @, which may be a secret. */
+/** Quotes the text for an error message, without the part before the last @, which may contain a password. */
 function redactCredentials(text: string): string {
   return JSON.stringify(text.replace(/^(rediss?:\/\/)?.*@/i, '$1'));
 }

@@ -1,13 +1,11 @@
-/**
- * A connection to a server, plain or TLS, and the reason in words when there is none.
- */
+/** Opens a TCP or TLS connection to a server, and translates socket errors into readable messages. */
 import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { formatAddress, type ServerAddress } from './server-address.js';
 
 const CONNECT_TIMEOUT_MS = 10_000;
 
-/** The server doesn't answer, or no longer: it may be tried again. */
+/** The server is unreachable or the connection was lost. The operation can be retried. */
 export class LinkBroken extends Error {
   override readonly name = 'LinkBroken';
 }

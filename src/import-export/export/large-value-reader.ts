@@ -1,6 +1,6 @@
 /**
- * Reads one large value piece by piece, so that it is never in memory whole, and all of it as it was at one moment: if it was changed meanwhile,
- * it is read again.
+ * Reads a large value in chunks for export, so that it is never entirely in memory. The read is atomic: WATCH
+ * detects a concurrent modification, and the value is then read again.
  */
 
 import { writeLength } from '../../rdb/strings.js';
@@ -25,16 +25,19 @@ const CHUNK_ELEMENTS = 1000;
 const CHUNK_BYTES = 1024 * 1024;
 const ATTEMPTS = 5;
 const STRING_TYPE = 0;
-/** Fields' times count from 1 ms before this. */
+/**
+ * The minimum expiry written in a hash's header. RDB stores each field's expiry relative to 1 ms before this
+ * time.
+ */
 const FIELD_EXPIRY_BASE_MS = 1;
 
 export interface LargeValue {
-  /** The bytes before the elements; the elements are in the spool. */
+  /** The RDB encoding that precedes the elements. The elements themselves are in the spool. */
   readonly head: Buffer;
   readonly expireAtMs: number | undefined;
 }
 
-/** A part of a value, and where the next one begins; undefined after the last. */
+/** One chunk of a value, and the cursor of the next chunk. `next` is undefined for the last chunk. */
 interface Chunk {
   readonly value: Value;
   readonly next: string | undefined;
@@ -49,7 +52,10 @@ export class LargeValueReader {
     private readonly spool: Spool,
   ) {}
 
-  /** Undefined when the value has to be read whole: its kind has no pieces, it changes too often, or it is gone. */
+  /**
+   * Returns undefined if the caller must read the value in a single command instead: its type cannot be read
+   * in chunks, it changes too often, or it no longer exists.
+   */
   async read(key: Buffer, type: string): Promise<LargeValue | undefined> {
     for (let attemptsLeft = ATTEMPTS; attemptsLeft > 0; attemptsLeft--) {
       await this.send(['WATCH', key]);
@@ -117,7 +123,10 @@ export class LargeValueReader {
     return out.finish();
   }
 
-  /** Hashes whose fields expire have a layout of their own. If a field that expires turns up, the hash is read once more in that layout. */
+  /**
+   * Hashes with field expiries have a different RDB encoding. If the first pass finds a field with an expiry,
+   * the hash is read again in that encoding.
+   */
   private async readHash(key: Buffer): Promise<Buffer> {
     let expires = false;
     const read = (times?: { firstExpiryMs: number }): Promise<Buffer> =>

@@ -1,7 +1,8 @@
 /**
- * A place on disk for the elements of one large value until their count is known, which the RDB format wants first.
+ * A temporary file that buffers the elements of one large value during an export. The RDB format stores the
+ * element count first, and the count is only known after all elements have been read.
  *
- * The file has no name once it is open, so that nothing is left of it however the process ends.
+ * The file is unlinked as soon as it is opened, so nothing is left behind even if the process crashes.
  */
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 
@@ -26,7 +27,7 @@ export class Spool {
     }
   }
 
-  /** Forgets what was written. */
+  /** Discards the buffered data. */
   clear(): void {
     this.length = 0;
   }

@@ -1,5 +1,6 @@
 /**
- * Exports a table as an RDB file. Each key is consistent in itself, but keys are read at different moments.
+ * Exports a table as a stream of RDB bytes, for `talus export` and for the SYNC command. Each key is read
+ * atomically, but different keys are read at different times, so the result is not a point-in-time snapshot.
  */
 
 import { decodeDumpPayload } from '../../rdb/dump-payload.js';
@@ -21,20 +22,20 @@ import type { Spool } from './spool.js';
 export interface ExportDeps {
   readonly runner: CommandRunner;
   readonly env: Pick<Env, 'after' | 'wallMs'>;
-  /** Holds one large value at a time. */
+  /** Temporary storage for one large value at a time. */
   readonly spool: Spool;
-  /** Exports no keys. */
+  /** If true, exports only the function libraries and no keys. */
   readonly onlyFunctions?: boolean;
-  /** Called after each key. */
+  /** Called after each key is exported. */
   readonly onKeyExported?: () => void;
 }
 
 const SCAN_COUNT = 1000;
-/** Values that are larger, by MEMORY USAGE, are read in pieces. */
+/** Values whose MEMORY USAGE exceeds this size are read in chunks. */
 const LARGE_BYTES = 1024 * 1024;
-/** Small values are requested together, up to this many bytes. */
+/** Small values are fetched in batches of about this many bytes. */
 const BATCH_BYTES = 4 * 1024 * 1024;
-/** The version of Redis that the file names as its writer. */
+/** The Redis version recorded in the file's header. */
 const REPORTED_REDIS_VERSION = '7.0.0';
 
 type ScanPage = ReturnType<typeof parseScanReply>;
@@ -108,7 +109,7 @@ class TableExport {
       if (dump?.kind === 'error')
         throw new CommandRejected(`cannot export key ${JSON.stringify(key.toString())}: ${dump.text}`);
       const payload = replyBytes(dump);
-      // The key has gone meanwhile.
+      // The key was deleted after it was scanned.
       if (payload === undefined) continue;
       yield* encodeKey(key, parseExpiryReply(expiry), decodeDumpPayload(payload)!.value);
       this.deps.onKeyExported?.();

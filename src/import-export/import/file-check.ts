@@ -1,5 +1,6 @@
 /**
- * Finds everything in an RDB file that would stop its copy, before the first write: so a file is loaded as a whole or not at all.
+ * Preflight check for importing an RDB file. It finds everything that would make the import fail before the
+ * first write, so that an unsuitable file is not partially loaded.
  */
 import { formatKey, type RdbItem } from '../../rdb/file-reader.js';
 import { supportsLoadChunk } from '../../rdb/filter-chunks.js';
@@ -11,26 +12,26 @@ import { describeUnsupportedKey } from './rdb-loader.js';
 export interface FileCheckDeps {
   readonly tableOf: DatabaseToTable;
   readonly skipsModules: boolean;
-  /** The largest word of a command that the target takes. */
+  /** The maximum size of a command argument that the target accepts. */
   readonly argBytesMax: number;
 }
 
 type ModulePart = Extract<ValuePart, { kind: 'module' }>;
 
-/** A module's element without a string's bytes. */
+/** The maximum encoded size of a module value's element, excluding the contents of a string. */
 const ELEMENT_OVERHEAD_BYTES_MAX = 10;
 const LISTED_PROBLEMS_MAX = 10;
 
 export class FileCheck {
   keys = 0;
-  /** Tables that will get keys. */
+  /** The tables that will receive keys. */
   readonly tables = new Set<string>();
   private table: string | undefined;
   private readonly problems: string[] = [];
   private unlistedProblems = 0;
   private key: Buffer = Buffer.alloc(0);
   private isTooLarge = false;
-  /** Size of a module's value, which is sent as one word. */
+  /** The size of the current module value, which is sent as a single argument. */
   private moduleBytes = 0;
 
   constructor(private readonly deps: FileCheckDeps) {
@@ -66,7 +67,7 @@ export class FileCheck {
     }
   }
 
-  /** Throws if anything would stop the copy. */
+  /** Throws if the check found any problem. */
   throwIfFailed(path: string): void {
     if (this.problems.length === 0) return;
     const more =

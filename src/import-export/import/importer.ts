@@ -1,5 +1,6 @@
 /**
- * `talus import` without its command line: from one Redis, from all masters of a cluster, or from a file, into the tables of a Talus.
+ * The core of `talus import`: imports a Redis server, all masters of a Redis Cluster, or an RDB file into
+ * Talus tables. The command-line handling is in `cli/data-transfer/import.ts`.
  */
 import { randomBytes } from 'node:crypto';
 import { createReadStream } from 'node:fs';
@@ -25,11 +26,11 @@ import { RdbLoader } from './rdb-loader.js';
 export interface ImportOptions {
   readonly to: ServerAddress;
   readonly tableOf: DatabaseToTable;
-  /** The table for functions, where the source has no keys. */
+  /** The table that receives the function libraries if the source has no keys. */
   readonly firstTable: string;
   readonly mayMerge: boolean;
   readonly skipsModules: boolean;
-  /** The source goes on changing during the copy. */
+  /** True if the source is a running server that keeps changing during the import. */
   readonly isLive: boolean;
 }
 
@@ -40,12 +41,15 @@ export interface ImportDeps {
 
 const FILE_CHUNK_BYTES = 1024 * 1024;
 const RUN_ID_BYTES = 8;
-/** Nothing, or the mark that old versions of redis-cli leave there. */
+/**
+ * The data allowed after the end of an RDB file: nothing, or the EOF marker that old versions of redis-cli
+ * leave there.
+ */
 const ALLOWED_TRAILER = /^([0-9a-f]{40})?$/;
 const TRAILING_DATA_ERROR =
   'has data after the end of the RDB contents; it may be an append-only file with newer changes. Create an RDB file with BGSAVE and import that instead';
 
-/** What all imports need: a way into the target. */
+/** Holds the connections to the target, which file imports and live imports both use. */
 export class Importer {
   private constructor(
     readonly deps: Omit<ReplicatorDeps, 'hasSiblings' | 'lag' | 'owns'>,
@@ -77,7 +81,7 @@ export class Importer {
     return new Replicator(address, { ...this.deps, owns, lag, hasSiblings });
   }
 
-  /** Loads a file. Nothing is written before the whole file has been read once and found sound. */
+  /** Imports an RDB file. Reads and validates the entire file before writing anything. */
   async loadFile(path: string, progress: (message: string) => void): Promise<RdbLoader> {
     const { keys, tables } = await this.checkFile(path, progress);
     const loader = new RdbLoader(this.deps);
@@ -94,13 +98,16 @@ export class Importer {
     return loader;
   }
 
-  /** Adds to the error what the import has left in the target. No more commands may be added. */
+  /**
+   * Waits for pending writes, and returns the error extended with a description of the data left in the
+   * target. No commands may be added afterwards.
+   */
   async explainFailure(error: Error): Promise<Error> {
     await this.deps.target.drained().catch(() => {});
     return new Error(`${error.message}; ${this.describeLeftovers()}`);
   }
 
-  /** Describes the state of the target after an import that ended before it had all data. */
+  /** Describes the state of the target after an incomplete import. */
   describeLeftovers(): string {
     const { target, mayMerge } = this.deps;
     const tables = [...target.writtenTables].sort();
@@ -111,7 +118,7 @@ export class Importer {
     return `partial data remains in ${tables.length === 1 ? 'table' : 'tables'} ${tables.join(', ')}: ${advice}`;
   }
 
-  /** Finishes the copy: writes what is left, and gives keys their real expiries. */
+  /** Completes the import: flushes the remaining writes and restores the real expiries. */
   async finish(): Promise<void> {
     const { target, tables, env } = this.deps;
     await tables.prepareForFunctions(this.options.firstTable);
@@ -124,7 +131,8 @@ export class Importer {
 
   private async checkFile(path: string, progress: (message: string) => void): Promise<FileCheck> {
     const { tableOf, skipsModules } = this.deps;
-    // Without the right to CONFIG there is no limit here, and the target refuses what is too large.
+    // If the user may not run CONFIG, no limit is checked here, and the target rejects oversized values
+    // later.
     const [reply] = await this.client.sendAll([['CONFIG', 'GET', 'proto-max-bulk-len']]);
     const argBytesMax = Number(replyText(itemsOfReply(reply)[1]) ?? Number.POSITIVE_INFINITY);
     const check = new FileCheck({ tableOf, skipsModules, argBytesMax });

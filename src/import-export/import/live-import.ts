@@ -1,5 +1,6 @@
 /**
- * The copies of one or several masters side by side, from their first byte to the moment at which clients may move over.
+ * Runs a live import from one or more Redis masters in parallel, from the initial full sync until clients can
+ * cut over to Talus.
  */
 
 import type { Env, Timer } from '../../runtime/env.js';
@@ -19,7 +20,7 @@ export interface LiveProgress {
 }
 
 const TICK_MS = 1000;
-/** Clients have left the source when none has changed anything for this long, and the copy has everything. */
+/** The source counts as idle once no client has written to it for this long and the import has caught up. */
 const IDLE_MS = 3000;
 
 interface MasterImport {
@@ -36,7 +37,7 @@ export class LiveImport {
   constructor(
     private readonly importer: Importer,
     masters: readonly Master[],
-    /** Ends the copy once the sources are quiet. */
+    /** If true, the import stops automatically once all masters are idle. */
     private readonly stopsWhenIdle: boolean,
     private readonly onProgress: (progress: LiveProgress) => void,
   ) {
@@ -46,7 +47,10 @@ export class LiveImport {
     });
   }
 
-  /** Resolves when the copy was stopped and everything up to there is in the target. Answers how far that was, for each master. */
+  /**
+   * Runs the import until it is stopped and all changes up to that point are in the target. Returns a summary
+   * line for each master.
+   */
   async run(): Promise<readonly string[]> {
     this.timer = this.env.after(TICK_MS, () => void this.tick());
     try {
@@ -66,7 +70,9 @@ export class LiveImport {
     }
   }
 
-  /** Enters all tables before the first write: one that is refused later would leave half a copy. */
+  /**
+   * Checks all target tables before the first write. Rejecting a table later would leave a partial import.
+   */
   private async prepareTables(): Promise<void> {
     const { tableOf, tables } = this.importer.deps;
     const databases = await Promise.all(this.imports.map(({ monitor }) => monitor.databases()));
@@ -76,7 +82,10 @@ export class LiveImport {
     }
   }
 
-  /** Follows all masters. When one is lost after its data had arrived whole, the copy is finished, as it is still useful. */
+  /**
+   * Replicates from all masters. If a master is lost after the full sync has completed, the import is still
+   * finalized, because its data is usable.
+   */
   private async replicateAll(): Promise<void> {
     try {
       const all = Promise.all(this.imports.map(({ replicator }) => replicator.run()));
@@ -96,7 +105,10 @@ export class LiveImport {
     }
   }
 
-  /** Stops once everything has arrived that the masters have done until now. False: their data isn't here yet, and there is nothing to move to. */
+  /**
+   * Stops the import once it has received everything that the masters have executed so far. Returns false,
+   * and does not stop, if the full sync has not completed yet.
+   */
   async stop(): Promise<boolean> {
     if (!this.progress.isStreaming) return false;
     this.isStopping = true;
@@ -143,7 +155,7 @@ export class LiveImport {
   }
 }
 
-/** Size of the PING that a master sends its replicas every ten seconds, in its stream of changes. */
+/** The size of the PING that a master adds to its replication stream every ten seconds. */
 const KEEP_ALIVE_BYTES = '*1\r\n$4\r\nPING\r\n'.length;
 
 async function summarize({ replicator, monitor }: MasterImport): Promise<string> {

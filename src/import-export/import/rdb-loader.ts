@@ -1,5 +1,6 @@
 /**
- * Loads the items of an RDB into the target's tables.
+ * Loads the items of an RDB file or full sync into the target tables, by converting each value to ordinary
+ * write commands.
  */
 import { formatKey, type RdbItem } from '../../rdb/file-reader.js';
 import { type Argv, argToBuffer } from '../client/command-encoding.js';
@@ -12,20 +13,20 @@ export interface RdbLoaderDeps {
   readonly target: ImportTarget;
   readonly tables: TargetTables;
   readonly tableOf: DatabaseToTable;
-  /** The tables may have keys already. */
+  /** If true, the tables may already contain keys (`--merge`). */
   readonly mayMerge: boolean;
   readonly skipsModules: boolean;
   report(text: string): void;
 }
 
-/** How many skipped keys are named. */
+/** Maximum number of skipped keys that are reported individually. */
 const REPORTED_SKIPS_MAX = 100;
 
 export class RdbLoader {
   keys = 0;
-  /** Keys of databases that aren't copied. */
+  /** The number of keys in databases that are not being imported. */
   keysInOtherDatabases = 0;
-  /** Keys of kinds that Talus doesn't have. */
+  /** The number of keys whose type Talus does not support. */
   keysSkipped = 0;
   private skipCount = 0;
   private table: string | undefined;
@@ -67,7 +68,7 @@ export class RdbLoader {
     for (const argv of commands) await this.deps.target.add({ database, argv });
   }
 
-  /** Skips a command that the source ran and the target doesn't have. */
+  /** Skips a replicated command that the target does not support. Throws unless `--skip-modules` is set. */
   skipCommand(argv: Argv): void {
     const key = argv[1] === undefined ? '' : ` ${formatKey(argToBuffer(argv[1]))}`;
     const description = `${String(argv[0]).toUpperCase()}${key}`;
@@ -98,7 +99,7 @@ export class RdbLoader {
 
 type UnsupportedItem = RdbItem & { kind: 'array' | 'module' };
 
-/** Says of which kind a skipped key is. */
+/** Describes a key whose type is not supported. */
 export function describeUnsupportedKey(item: UnsupportedItem): string {
   const description = item.kind === 'array' ? 'an array' : `a value of module ${item.module}`;
   return `key ${formatKey(item.key!)} is ${description}, which Talus does not support`;

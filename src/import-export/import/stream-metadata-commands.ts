@@ -1,5 +1,6 @@
 /**
- * The commands for everything of a stream except its entries: counters, groups, consumers, and the pending entries of each.
+ * Generates the commands that recreate a stream's metadata during an import: its counters, consumer groups,
+ * consumers and pending entries.
  */
 import {
   isReleasePlaceholder,
@@ -64,7 +65,7 @@ function* consumerGroupCommands(key: Buffer, group: StreamGroup): Generator<Argv
   }
 }
 
-/** The limits that a new stream has in Talus and, by default, in Redis. */
+/** The default of both IDMP-DURATION and IDMP-MAXSIZE for a new stream, in Talus and in Redis. */
 const DEFAULT_PRODUCER_LIMIT = 100;
 
 export function* producerCommands(

@@ -1,9 +1,12 @@
 /**
- * Turns values of an RDB file into the commands that make them. Pure.
+ * Converts the values of an RDB file into the commands that recreate them.
  *
- * No command is larger than a piece, so a collection of any size takes little memory. All commands of a key go to its slot, in order. Small
- * streams go by RESTORE, which alone keeps everything about their groups. Large ones go by the commands that Redis writes into its append-only
- * file, which lose when each consumer was last seen. Values of modules go by RESTORE, too, but for large filters, which go in chunks.
+ * Collections are written in chunks of limited size, so a collection of any size needs little memory. All
+ * commands for a key go to the same slot, in order.
+ *
+ * Small streams are written with RESTORE, which is the only way to preserve all consumer group state. Large
+ * streams use the commands that Redis writes to its append-only file, which lose each consumer's last-seen
+ * time. Module values also use RESTORE, except for large filters, which are loaded in chunks.
  */
 
 import { encodeDumpPayload } from '../../rdb/dump-payload.js';
@@ -30,9 +33,9 @@ import { formatStreamId, producerCommands, streamMetadataCommands } from './stre
 const CHUNK_BYTES = 262_144;
 const CHUNK_ELEMENTS = 512;
 const STRING_CHUNK_BYTES = 4 * 1024 * 1024;
-/** Largest filter that goes by RESTORE. */
+/** The largest Bloom or cuckoo filter that is written with RESTORE. */
 const FILTER_BYTES_MAX = 16 * 1024 * 1024;
-/** Largest stream that goes by RESTORE. */
+/** The largest stream that is written with RESTORE. */
 const STREAM_BYTES_MAX = 1024 * 1024;
 
 interface ModulePart extends Extract<ValuePart, { kind: 'module' }> {
@@ -42,13 +45,16 @@ interface ModulePart extends Extract<ValuePart, { kind: 'module' }> {
 export class ValueCommands {
   private key: Buffer = Buffer.alloc(0);
   private expireAtMs: number | undefined;
-  /** Entries of a stream that may still turn out to be small; undefined once it is large. */
+  /**
+   * The buffered entries of the current stream, while it is small enough for RESTORE. Undefined once it is
+   * too large.
+   */
   private entries: StreamEntry[] | undefined;
   private entriesBytes = 0;
-  /** A module's value so far. */
+  /** The part of the current module value that has been read so far. */
   private moduleValue: ModulePart | undefined;
 
-  /** `replaces`: the keys may exist already. */
+  /** If `replaces` is true, keys may already exist and are deleted first. */
   constructor(private readonly replaces: boolean) {}
 
   *begin(key: Buffer, expireAtMs: number | undefined): Generator<Argv> {
@@ -156,7 +162,7 @@ function* chunkedCommands<Element>(
   if (count > 0) yield argv;
 }
 
-/** One command for all fields that expire at the same time. */
+/** Yields one HPEXPIREAT command for each distinct field expiry time. */
 function* expireFields(key: Buffer, fields: readonly Field[]): Generator<Argv> {
   const volatile = fields.filter(({ expireAtMs }) => expireAtMs !== undefined);
   for (const [timeMs, expiring] of groupBy(volatile, ({ expireAtMs }) =>

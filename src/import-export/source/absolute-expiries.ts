@@ -1,6 +1,9 @@
 /**
- * Makes expiries absolute. Servers before Redis 7 send their replicas expiries as clients wrote them: "in an hour". A command that waited in the
- * source's buffer while the copy was loading would expire its key later by that time. So the hour counts from when the source ran the command.
+ * Converts relative expiries in a replication stream to absolute times.
+ *
+ * Servers before Redis 7 replicate an expiry as the client specified it, for example "in one hour". If the
+ * command waited in the source's buffer during the initial sync, the key would expire too late by that delay.
+ * The expiry is therefore computed from the time at which the source executed the command.
  */
 import { type Arg, type Argv, findOption } from '../client/command-encoding.js';
 import { commandName } from '../target/key-finder.js';
@@ -14,7 +17,10 @@ const SECONDS: TimeFormat = { scale: 1000, isRelative: true };
 const MILLISECONDS: TimeFormat = { scale: 1, isRelative: true };
 const UNIX_SECONDS: TimeFormat = { scale: 1000, isRelative: false };
 
-/** Commands with a time behind the key, and the command with an absolute time that replaces each. */
+/**
+ * Commands whose argument after the key is a time, each mapped to its absolute equivalent and to the format
+ * of that argument.
+ */
 const EXPIRE_COMMANDS: Readonly<Record<string, readonly [name: string, format: TimeFormat]>> = {
   expire: ['PEXPIREAT', SECONDS],
   pexpire: ['PEXPIREAT', MILLISECONDS],
@@ -29,7 +35,10 @@ const EXPIRY_OPTIONS: Readonly<Record<string, TimeFormat>> = {
   exat: UNIX_SECONDS,
 };
 
-/** The command with an absolute time in milliseconds. `executedAtMs`: the latest time at which the source can have run it. */
+/**
+ * Rewrites the command to use an absolute expiry in milliseconds. `executedAtMs` returns the estimated time
+ * at which the source executed the command.
+ */
 export function withAbsoluteExpiry(argv: Argv, executedAtMs: () => number): Argv {
   const name = commandName(argv);
   const replacement = EXPIRE_COMMANDS[name];

@@ -1,5 +1,6 @@
 /**
- * The masters that are copied: the one that was named, or those of its Redis Cluster with their hash slots.
+ * Describes the masters to import from, and discovers the masters of a Redis Cluster along with the hash
+ * slots that each one owns.
  */
 
 import type { Reply } from '../../resp/reply.js';
@@ -32,7 +33,10 @@ interface HashSlotRange {
   readonly address: ServerAddress;
 }
 
-/** `[first, last, [host, port, id], replicas...]`; a node that doesn't know its own host leaves it empty. */
+/**
+ * Parses an entry of CLUSTER SLOTS: `[first, last, [host, port, id], replicas...]`. The host is empty if the
+ * node does not know its own address.
+ */
 function parseSlotRange(range: Reply, seed: ServerAddress): HashSlotRange {
   const [first, last, master] = replyItems(range);
   const [host, port] = replyItems(master);

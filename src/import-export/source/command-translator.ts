@@ -1,35 +1,40 @@
 /**
- * Turns the commands that a master sends its replicas into changes of the copy. Pure.
+ * Translates the commands in a master's replication stream into actions on the import target.
  *
- * Transactions are taken apart: the copy's slots need no order among them, and the copy ends only between transactions. Messages of channels are
- * ignored. What the copy can't do, because it lacks other databases or can't swap two, makes it begin again.
+ * Transactions are split into their commands. This is safe because the target needs no ordering across slots
+ * during an import, and the import only stops between transactions. Pub/Sub messages are ignored. A command
+ * that cannot be reproduced, because it involves a database that is not imported or swaps two databases,
+ * triggers a new full sync.
  */
 import type { Argv } from '../client/command-encoding.js';
 import type { Write } from '../target/import-target.js';
 import { commandName } from '../target/key-finder.js';
 import { toClientCommands } from './master-only-commands.js';
 
-/** Both ends are included. */
+/** Both bounds are inclusive. */
 type HashSlotRange = readonly [first: number, last: number];
 
 export type ImportAction =
-  /** `into` is another table that the command writes to. */
+  /** Executes a write. `into` is a second table that the command writes to. */
   | { readonly kind: 'write'; readonly write: Write; readonly into?: string }
-  /** Deletes all keys of a table; undefined: of all tables that are copied. */
+  /** Deletes all keys of a table or, if `database` is undefined, of all imported tables. */
   | { readonly kind: 'flush'; readonly database: string | undefined }
-  /** Deletes the keys of these hash slots, as a node of a cluster does when the slots have moved away. */
+  /**
+   * Deletes the keys in these hash slots, as a cluster node does after the hash slots have been migrated
+   * away.
+   */
   | { readonly kind: 'flushSlots'; readonly ranges: readonly HashSlotRange[] }
-  /** Changes functions, which belong to the whole server and so to all tables. */
+  /** Changes the function libraries. They are global in Redis, so the change applies to all tables. */
   | { readonly kind: 'functions'; readonly argv: Argv }
-  /** The copy has to be made anew. */
+  /** Restarts the import with a new full sync. */
   | { readonly kind: 'restart'; readonly reason: string };
 
-/** The table for the source's database; undefined: it isn't copied. */
+/** Maps a source database to its target table. Returns undefined if the database is not imported. */
 export type DatabaseToTable = (database: number) => string | undefined;
 
-/** Commands that concern only the source and its replicas. */
+/** Commands that do not change any data that is imported. */
 const IGNORED: ReadonlySet<string> = new Set(['ping', 'replconf', 'publish', 'spublish', 'script']);
-/** Commands on many keys that are split into one for each key, and the words that each takes. */
+/** Multi-key commands that are split into one command per key, with their number of arguments per key. */
 const ARGS_PER_KEY: Readonly<Record<string, number>> = { del: 1, unlink: 1, mset: 2 };
 const SINGLE_KEY_NAMES: Readonly<Record<string, string>> = { mset: 'SET' };
 
@@ -40,13 +45,19 @@ export class CommandTranslator {
 
   constructor(private readonly tableOf: DatabaseToTable) {}
 
-  /** Sets the database of the next command. A number below 0 stands for none: the source then selects one before the first command. */
+  /**
+   * Resets the state and sets the current database. A negative number means that none is selected, in which
+   * case the source sends SELECT before its first command.
+   */
   reset(database: number): void {
     this.database = Math.max(0, database);
     this.isInTransaction = false;
   }
 
-  /** Whether a client of the source has caused the command. */
+  /**
+   * Returns true if the command was caused by a client of the source, and not by the replication protocol
+   * itself.
+   */
   isClientWrite(argv: Argv): boolean {
     return !['ping', 'replconf', 'select'].includes(commandName(argv));
   }
@@ -75,7 +86,10 @@ export class CommandTranslator {
     yield { kind: 'restart', reason: `the source swapped databases ${first} and ${second}` };
   }
 
-  /** COPY SOURCE DESTINATION [DB NUMBER] [REPLACE], these two in any order. The copy's databases may have other names. */
+  /**
+   * Translates `COPY source destination [DB number] [REPLACE]`, whose options may be in any order. The target
+   * table may have a different name than the source database.
+   */
   private *translateCopy(argv: Argv): Generator<ImportAction> {
     const at = argv.findIndex((arg, index) => index > 2 && String(arg).toLowerCase() === 'db');
     const to = at < 0 ? this.database : Number(argv[at + 1]);
@@ -84,7 +98,10 @@ export class CommandTranslator {
     if (table !== undefined) yield write(table, at < 0 ? argv : argv.toSpliced(at, 2));
   }
 
-  /** `left` is what to do when the key goes to a database that isn't copied. */
+  /**
+   * Translates a command that moves or copies a key to database `to`. `fallback` is executed instead if that
+   * database is not imported.
+   */
   private *translateMove(argv: Argv, to: number, fallback: Argv | undefined): Generator<ImportAction> {
     const from = this.tableOf(this.database);
     const target = this.tableOf(to);
@@ -98,7 +115,10 @@ export class CommandTranslator {
   }
 }
 
-/** TRIMSLOTS RANGES COUNT FIRST LAST ... of Redis, and CLUSTER FLUSHSLOT SLOT of Valkey. Other subcommands of CLUSTER change no keys. */
+/**
+ * Translates Redis's `TRIMSLOTS RANGES count first last ...` and Valkey's `CLUSTER FLUSHSLOT slot`. Other
+ * CLUSTER subcommands do not change keys.
+ */
 function* translateSlotFlush(argv: Argv): Generator<ImportAction> {
   const slotAt = (at: number): number => Number(String(argv[at]));
   if (commandName(argv) === 'trimslots') {

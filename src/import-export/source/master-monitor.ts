@@ -1,4 +1,7 @@
-/** Reads a master's offset by INFO. Where that isn't allowed, the copy works without it. */
+/**
+ * Polls a master's replication offset with INFO, to measure the lag of a live import. If INFO is not
+ * permitted, the import works without this information.
+ */
 
 import { ReconnectingClient } from '../client/reconnecting-client.js';
 import { replyText } from '../client/reply-accessors.js';
@@ -21,7 +24,7 @@ export class MasterMonitor {
     return offset === undefined ? undefined : Number(offset);
   }
 
-  /** The databases that have keys. */
+  /** Returns the numbers of the databases that contain keys. */
   async databases(): Promise<readonly number[]> {
     const keyspace = await this.info('keyspace');
     return [...keyspace.matchAll(/^db(\d+):/gm)].map(([, number]) => Number(number));

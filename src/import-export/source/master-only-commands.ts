@@ -1,10 +1,11 @@
 /**
- * Translates the commands that Redis and Valkey accept only from their primary into commands that a client may send. Pure.
+ * Translates commands that Redis and Valkey accept only from their master into equivalent commands that an
+ * ordinary client can send.
  */
 import type { Argv } from '../client/command-encoding.js';
 import { commandName } from '../target/key-finder.js';
 
-/** Returns the commands that have the same effect; none if the command changed nothing on the source. */
+/** Returns client commands with the same effect. Returns none if the command had no effect on the source. */
 export function toClientCommands(argv: Argv): readonly Argv[] {
   switch (commandName(argv)) {
     case 'xadd':
@@ -23,16 +24,19 @@ function lowercaseArg(argv: Argv, at: number): string {
 }
 
 interface StreamOptions {
-  /** The options for trimming, as a client may send them. */
+  /** The trimming options, in a form that a client can send. */
   readonly trim: Argv;
   /** IDMP or IDMPAUTO with its arguments. */
   readonly idempotence: Argv;
   readonly needsStream: boolean;
-  /** The position of the first word that is no option. */
+  /** The index of the first argument that is not an option. */
   readonly end: number;
 }
 
-/** A primary replaces an approximate threshold by the exact one that it reached. It leaves LIMIT in place, which is then an error for a client. */
+/**
+ * Parses the options of XADD or XTRIM. A master replaces an approximate threshold with the exact one that it
+ * reached but keeps LIMIT. A client may not combine the two, so LIMIT is dropped in that case.
+ */
 function parseStreamOptions(argv: Argv): StreamOptions {
   let trim: Argv = [];
   let limit: Argv = [];
@@ -59,7 +63,10 @@ function parseStreamOptions(argv: Argv): StreamOptions {
   }
 }
 
-/** An idempotent XADD arrives with the id that the primary chose, or with `*` if the primary rejected it as a duplicate. */
+/**
+ * Translates XADD. An idempotent XADD is replicated with the ID that the master chose, or with `*` if the
+ * master rejected it as a duplicate.
+ */
 function translateXadd(argv: Argv): readonly Argv[] {
   const { trim, idempotence, needsStream, end } = parseStreamOptions(argv);
   const [key, id] = [argv[1]!, argv[end]!];
@@ -73,16 +80,19 @@ function translateXadd(argv: Argv): readonly Argv[] {
     ...argv.slice(end),
   ];
   if (name === undefined) return [add(trim)];
-  // The entry must exist when it is recorded, so trimming comes last.
+  // XIDMPRECORD requires the entry to exist, so trim last.
   const commands: Argv[] = [add([]), ['XIDMPRECORD', key, producer!, name, id]];
   const trims = trim.some((_, at) => ['maxlen', 'minid'].includes(lowercaseArg(trim, at)));
   return trims ? [...commands, ['XTRIM', key, ...trim]] : commands;
 }
 
-/** These options of valkey-bloom tune its own hashing and growth. Each has one argument. */
+/** Options that tune valkey-bloom's own hashing and scaling, which are dropped. Each has one argument. */
 const VALKEY_BLOOM_OPTIONS: ReadonlySet<string> = new Set(['tightening', 'seed', 'validatescaleto']);
 
-/** valkey-bloom replicates the creation of every filter as BF.INSERT with all parameters, and without ITEMS if the filter is empty. */
+/**
+ * valkey-bloom replicates the creation of every filter as BF.INSERT with all parameters, and without ITEMS if
+ * the filter is empty.
+ */
 function translateBloomInsert(argv: Argv): Argv {
   const options = new Map<string, Argv>();
   let at = 2;

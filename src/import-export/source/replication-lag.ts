@@ -1,21 +1,27 @@
 /**
- * How far a copy is behind its master. Pure. The master's offset is read now and then; the copy is as old as the last reading that it
- * has reached.
+ * Estimates how far a live import lags behind its master. The master's replication offset is sampled
+ * periodically, and the lag in seconds is the age of the newest sample that the import has reached.
  */
 interface OffsetSample {
   readonly atMs: number;
   readonly offset: number;
 }
 
-/** An hour, with a reading a second. Beyond that every other one is dropped: older times are less exact. */
+/**
+ * One hour at one sample per second. Beyond this, every other sample is dropped, which makes older times less
+ * precise.
+ */
 const SAMPLES_MAX = 3600;
-/** A little more than the time between two readings. */
+/** Slightly more than the interval between two samples. */
 const RECENT_MS = 2000;
 
 export class ReplicationLag {
   private samples: OffsetSample[] = [];
 
-  /** Starts anew, as the master's offset may belong to another history. */
+  /**
+   * Discards all samples, because after a full sync the master's offsets may belong to a different
+   * replication history.
+   */
   reset(offset: number, atMs: number): void {
     this.samples = [{ offset, atMs }];
   }
@@ -25,7 +31,7 @@ export class ReplicationLag {
     if (this.samples.length > SAMPLES_MAX) this.samples = this.samples.filter((_, index) => index % 2 === 0);
   }
 
-  /** A time at which the master had not reached the offset yet: a second or so before it did. */
+  /** Returns a time at which the master had not yet reached `offset`, about a second before it did. */
   timeBefore(offset: number, nowMs: number): number {
     const newest = this.samples.at(-1);
     if (newest === undefined || newest.offset < offset) return Math.max(newest?.atMs ?? 0, nowMs - RECENT_MS);
@@ -33,7 +39,7 @@ export class ReplicationLag {
     return this.samples[Math.max(0, reached - 1)]!.atMs;
   }
 
-  /** The master's newest offset; undefined when it was never read. */
+  /** The master's most recently sampled offset, or undefined if there is no sample. */
   get newest(): number | undefined {
     return this.samples.at(-1)?.offset;
   }

@@ -1,5 +1,6 @@
 /**
- * The link to a master, as one of its replicas: login, the position to go on from, and then what the master sends.
+ * The connection to a Redis master, from the replica's side. It performs the replication handshake, requests
+ * a sync with PSYNC, and then delivers the items that the master sends.
  */
 import type { Socket } from 'node:net';
 import { type Argv, encodeCommands } from '../client/command-encoding.js';
@@ -7,19 +8,23 @@ import { formatAddress, type ServerAddress, withCurrentCredentials } from '../cl
 import { describeSocketError, LinkBroken, openSocket } from '../client/socket.js';
 import { type ReplicationItem, ReplicationParser } from './replication-parser.js';
 
-/** A replica's position in a master's history. */
+/** A position in a master's replication stream. */
 export interface ReplicationPosition {
   readonly replicationId: string;
   readonly offset: number;
 }
 
-/** A master pings every ten seconds as it comes, and sends empty lines while it prepares its data. */
+/** By default, a master pings every ten seconds, and it sends empty lines while it prepares the RDB file. */
 const IDLE_TIMEOUT_MS = 60_000;
-/** Says that nothing can replicate from this copy, so that no Sentinel makes it a master. */
+/**
+ * Announcing port 0 signals that this replica accepts no connections, so Sentinel never promotes it to
+ * master.
+ */
 const NO_PORT = 0;
 /**
- * The newest Valkey whose RDB format Talus reads. Valkey writes the format of the version that a replica announces. Without one it uses the format
- * of 7.2, and aborts the transfer at the first hash field that expires.
+ * The newest Valkey whose RDB format Talus reads. Valkey writes the format of the version that a replica
+ * announces. Without one it uses the format of 7.2, and aborts the transfer at the first hash field that
+ * expires.
  */
 const VALKEY_VERSION = '9.1.0';
 const TRANSIENT_ERROR = /^-(?:LOADING|NOMASTERLINK|MASTERDOWN|BUSY|TRYAGAIN)/;
@@ -51,7 +56,10 @@ export class ReplicationLink {
     this.items = this.read();
   }
 
-  /** Asks for the changes after `known`, if the master still has them. Answers where they begin, and whether all data comes first. */
+  /**
+   * Sends PSYNC to request the changes after `lastPosition`. Returns the position at which the command stream
+   * starts, and whether a full sync precedes it.
+   */
   async requestSync(
     lastPosition: ReplicationPosition | undefined,
   ): Promise<ReplicationPosition & { readonly isFullSync: boolean }> {
@@ -74,7 +82,7 @@ export class ReplicationLink {
     throw this.rejectionError('the replication request', reply);
   }
 
-  /** The next item that the master sends. Throws LinkBroken at the end. */
+  /** Returns the next item from the master. Throws `LinkBroken` when the connection ends. */
   async next(): Promise<ReplicationItem> {
     const { value, done } = await this.items.next();
     if (done === true || value === undefined)
@@ -90,7 +98,7 @@ export class ReplicationLink {
     this.send(['REPLCONF', 'ACK', offset]);
   }
 
-  /** Keeps the link alive while the master's data is still being loaded. */
+  /** Keeps the connection alive while the RDB file is still being loaded. */
   sendKeepalive(): void {
     if (this.socket.writable) this.socket.write('\n');
   }
@@ -106,7 +114,7 @@ export class ReplicationLink {
     }
     const pong = await this.call('PING');
     if (/^-(?:NOAUTH|DENIED)/.test(pong)) throw this.rejectionError('the connection', pong);
-    // Servers that don't know an option answer an error, and work all the same.
+    // Errors are ignored, because a server that does not know an option can still replicate.
     await this.call('REPLCONF', 'listening-port', NO_PORT);
     await this.call('REPLCONF', 'capa', 'eof', 'capa', 'psync2');
     await this.call('REPLCONF', 'version', VALKEY_VERSION);
@@ -145,7 +153,8 @@ export class ReplicationLink {
         for (let item = parser.next(); item !== undefined; item = parser.next()) yield item;
       }
     } catch (error) {
-      // A socket that is destroyed ends its reader in this way.
+      // Destroying the socket ends the iteration with an error that has a code. `next` reports the closed
+      // connection.
       if ((error as NodeJS.ErrnoException).code === undefined) throw error;
     }
   }

@@ -1,9 +1,11 @@
 /**
- * What a master sends to a replica, from any split of its bytes: pure, bytes in and items out.
+ * Incremental parser for the Redis replication protocol, as received by a replica. It performs no I/O, and
+ * the input may be split at any byte. The stream has three phases:
  *
- *   replies     a line each
- *   all data    $<length> and an RDB of so many bytes, or $EOF:<forty characters>, an RDB, and the forty characters
- *   commands    each as clients send them; the offset counts their bytes
+ * - Handshake replies, one line each.
+ * - For a full sync, an RDB file: either `$<length>` and that many bytes, or `$EOF:<40-character marker>`,
+ *   the file, and the marker again.
+ * - Commands, encoded as a client would send them. The replication offset counts their bytes.
  */
 import { type RdbItem, RdbReader } from '../../rdb/file-reader.js';
 import { MalformedValue } from '../../rdb/input.js';
@@ -12,13 +14,16 @@ import { RequestParser } from '../../resp/parser.js';
 export type ReplicationItem =
   | { readonly kind: 'line'; readonly text: string }
   | { readonly kind: 'data'; readonly item: RdbItem }
-  /** `offset` is the master's offset at the command's end. */
+  /** `offset` is the master's replication offset at the end of the command. */
   | { readonly kind: 'command'; readonly argv: readonly Buffer[]; readonly offset: number };
 
 const NEWLINE = 10;
 const LINE_BYTES_MAX = 65_536;
 const EOF_MARKER_LENGTH = 40;
-/** Redis' own limits for clients: what the master accepted is not refused here. */
+/**
+ * The same limits that Redis applies to clients, so that no command that the master accepted is rejected
+ * here.
+ */
 const LIMITS = {
   inlineBytesMax: 65_536,
   multibulkMax: 2 ** 31 - 1,
@@ -36,9 +41,9 @@ export class ReplicationParser {
   private reader = new RdbReader();
   private commandParser = new RequestParser(LIMITS);
   private eofMarker = '';
-  /** Bytes that are left of an RDB whose length is known. */
+  /** The remaining bytes of the RDB file, if its length was announced. */
   private rdbBytesLeft = Number.POSITIVE_INFINITY;
-  /** The master's offset at the end of what was fed. */
+  /** The replication offset at the end of the input so far. */
   private fedOffset = 0;
 
   feed(chunk: Buffer): void {
@@ -47,13 +52,15 @@ export class ReplicationParser {
     else this.buffered = Buffer.concat([this.buffered, chunk]);
   }
 
-  /** The master's whole data follows; `offset` is where the commands after it begin. */
+  /**
+   * Prepares for a full sync. `offset` is the replication offset of the commands that follow the RDB file.
+   */
   expectRdb(offset: number): void {
     this.stage = 'header';
     this.fedOffset = offset;
   }
 
-  /** Commands follow. */
+  /** Prepares for a partial resync, which continues with commands at `offset`. */
   expectCommands(offset: number): void {
     this.fedOffset = offset;
     this.beginCommands();
@@ -91,7 +98,7 @@ export class ReplicationParser {
     }
   }
 
-  /** Takes one line. Empty lines are skipped: they only show that the master is alive. */
+  /** Returns the next line. Skips empty lines, which the master sends as keepalives. */
   private takeLine(): string | undefined {
     for (;;) {
       const end = this.buffered.indexOf(NEWLINE);

@@ -1,8 +1,9 @@
 /**
- * The copy of one master: all its data, then every command, until `stop` is called.
+ * Replicates one Redis master into the import target by acting as its replica: first a full sync, then the
+ * stream of commands, until `stop` is called.
  *
- * After a broken link the copy goes on where it was. If the master no longer has what followed, or its data had not arrived whole, the copy begins
- * again, and says so.
+ * After a lost connection, replication resumes with a partial resync. If the master no longer has the missing
+ * commands, or the full sync had not completed, the replicator reports this and starts a new full sync.
  */
 
 import type { RdbItem } from '../../rdb/file-reader.js';
@@ -21,48 +22,56 @@ import { ReplicationLink, type ReplicationPosition } from './replication-link.js
 
 export interface ReplicatorDeps extends RdbLoaderDeps {
   readonly env: Env;
-  /** The master's offsets over time. */
+  /** Samples of the master's replication offset over time. */
   readonly lag: ReplicationLag;
-  /** Whether the key may have come from this master. */
+  /** Returns true if the key belongs to this master. */
   owns(key: Buffer): boolean;
-  /** Other primaries of the same cluster are imported at the same time. */
+  /** True if other masters of the same cluster are being imported at the same time. */
   readonly hasSiblings: boolean;
 }
 
 /**
- * The data has the number of the database under this name that the commands behind it begin in. A master selects a database for each replica that
- * joins; a replica passes its master's commands on as they are, and so in whichever database they were.
+ * The RDB auxiliary field that holds the database in which the command stream starts. A master sends SELECT
+ * to each new replica, but a replica forwards its master's stream unchanged, so that stream can start in any
+ * database.
  */
 const STREAM_DATABASE_FIELD = Buffer.from('repl-stream-db');
 const FLUSH_FUNCTIONS: Argv = ['FUNCTION', 'FLUSH'];
 const SYNC_INCOMPLETE = 'the previous full sync did not complete';
 const RETRY_MS = 1000;
-/** The copy fails when a master that had answered is away for this long. */
+/** The import fails if a master that was reachable stays unreachable for this long. */
 const UNREACHABLE_MS_MAX = 600_000;
-/** Each full sync makes the source fork, so the import fails after this many in a row that made no progress. */
+/**
+ * Each full sync makes the source fork, so the import fails after this many in a row that made no progress.
+ */
 const SYNCS_WITHOUT_PROGRESS_MAX = 3;
 
-/** How many commands had been given to the target at a master's offset. */
+/**
+ * The number of commands that had been submitted to the target when the replication stream was at `offset`.
+ */
 interface SubmittedOffset {
   readonly count: number;
   readonly offset: number;
 }
 
-/** The imported data may lack keys that were moved. */
+/** Keys are being moved between the source's masters, so the imported data may be missing some of them. */
 export class ReshardingDetected extends Error {}
 
 export class Replicator {
   loader: RdbLoader;
-  /** The master's offset up to which commands have arrived, and up to which they are certainly done. */
+  /**
+   * The replication offsets up to which commands have been received, and up to which the target is known to
+   * have applied them.
+   */
   receivedOffset = 0;
   appliedOffset = 0;
-  /** When a client of the source last changed something, by the monotonic clock. */
+  /** The monotonic time of the last write by a client of the source. */
   lastWriteAtMs: number;
   private position: ReplicationPosition | undefined;
   private link: ReplicationLink | undefined;
   private readonly translator: CommandTranslator;
   private hasStarted = false;
-  /** Full syncs since the import last caught up with the source's commands. */
+  /** The number of full syncs since the import last caught up with the source. */
   private syncsWithoutProgress = 0;
   private resyncReason = SYNC_INCOMPLETE;
   private stopOffset = Number.POSITIVE_INFINITY;
@@ -78,12 +87,15 @@ export class Replicator {
     this.lastWriteAtMs = deps.env.monotonicMs();
   }
 
-  /** All data has arrived; what follows are clients' changes. */
+  /** True once the full sync has completed and the replicator is receiving the command stream. */
   get isStreaming(): boolean {
     return this.position !== undefined;
   }
 
-  /** Resolves once `stop` was called and everything up to there has been given to the target. */
+  /**
+   * Replicates until `stop` has been called and all commands up to the stop offset have been submitted to the
+   * target.
+   */
   async run(): Promise<void> {
     const { env, report } = this.deps;
     let lastContactMs = env.monotonicMs();
@@ -107,13 +119,15 @@ export class Replicator {
     }
   }
 
-  /** Ends the copy at this offset of the master, or after the transaction that goes on there. */
+  /**
+   * Stops replication at the given offset or, if that is inside a transaction, at the end of the transaction.
+   */
   stop(offset: number): void {
     this.stopOffset = offset;
     this.closeIfDone();
   }
 
-  /** Called once a second: acknowledges to the master how far the copy is. */
+  /** Acknowledges the applied offset to the master. Must be called once per second. */
   tick(): void {
     const { target } = this.deps;
     this.submitted.push({ count: target.commandsAdded, offset: this.receivedOffset });
@@ -123,7 +137,7 @@ export class Replicator {
     else this.link?.sendKeepalive();
   }
 
-  /** Bytes received from the master since the copy last began. */
+  /** The number of bytes received on the current connection to the master. */
   get receivedBytes(): number {
     return this.link?.receivedBytes ?? 0;
   }
@@ -192,7 +206,10 @@ export class Replicator {
     this.resyncReason = 'the missing changes are no longer in its replication backlog';
   }
 
-  /** Wall-clock time at which the source had certainly run the command that ends at this offset. */
+  /**
+   * Estimates the wall-clock time at which the source executed the command that ends at `offset`. The
+   * estimate errs on the early side.
+   */
   private estimateExecutionTime(offset: number): number {
     const { env, lag } = this.deps;
     const nowMs = env.monotonicMs();
@@ -201,7 +218,7 @@ export class Replicator {
 
   private async applyCommand(argv: Argv): Promise<void> {
     if (this.translator.isClientWrite(argv)) this.lastWriteAtMs = this.deps.env.monotonicMs();
-    // The master asks how far the copy is.
+    // The master is requesting an acknowledgment (REPLCONF GETACK).
     if (commandName(argv) === 'replconf') this.link?.acknowledge(this.appliedOffset);
     for (const action of this.translator.translate(argv)) await this.applyAction(action);
   }
@@ -235,7 +252,10 @@ export class Replicator {
     return commandName(argv) === 'restore-asking' && !this.deps.owns(argToBuffer(argv[1]!));
   }
 
-  /** The streams of two primaries have no common order, so the deletion of a moved key on one could overtake its creation on the other. */
+  /**
+   * Resharding is not supported, because the streams of two masters are not ordered relative to each other.
+   * The deletion of a moved key on one master could be applied after its creation on the other.
+   */
   private reshardingError(): Error {
     return new ReshardingDetected(
       `hash slots are being moved or flushed on ${formatAddress(this.address)}: import the cluster after its resharding has finished`,

@@ -1,9 +1,11 @@
 /**
- * Writes batches of commands into the target, one after the other, each exactly once, whatever happens to nodes and connections.
+ * Writes batches of commands to the import target in order and exactly once, despite node and connection
+ * failures.
  *
- * A batch is a transaction that also writes its own name under a key of this writer, the mark. It runs only if the mark has not changed since the
- * batch before. So after an unknown outcome the mark shows whether the batch was done; and a batch that was sent twice and arrives late finds
- * another mark, and does nothing.
+ * Each batch is a MULTI/EXEC transaction that also stores the batch's ID in the writer's marker key. The
+ * transaction watches that key, so it runs only if the marker has not changed. After an unknown outcome, the
+ * marker shows whether the batch was applied. A duplicate of a batch that arrives late finds that the marker
+ * has changed, and has no effect.
  */
 
 import type { Reply } from '../../resp/reply.js';
@@ -17,22 +19,30 @@ import { commandName } from './key-finder.js';
 export interface TargetDeps {
   readonly address: ServerAddress;
   readonly env: Env;
-  /** Part of this import's marks, so that they differ from those of other imports. */
+  /**
+   * A unique ID for this import. It is part of every batch ID, so that markers of different imports never
+   * match.
+   */
   readonly runId: string;
-  /** Keys expire only when the source says so (deferred-expiries.ts). */
+  /** If true, keys expire only when the source says so (`deferred-expiries.ts`). */
   readonly defersExpiries: boolean;
-  /** Keys of modules were left out, and commands may name them. */
+  /**
+   * If true, keys of unsupported module types were skipped, so replicated commands may refer to missing keys.
+   */
   readonly skipsModules: boolean;
-  /** Reports why a batch has to be sent again: the target refuses it, or is away. */
+  /** Called before a batch is retried because the target rejected it or is unavailable. */
   onRetry(reason: string): void;
 }
 
 const RETRY_DELAY_MS = 250;
-/** The copy fails when the target takes nothing for this long. */
+/** The import fails if the target accepts no writes for this long. */
 const UNAVAILABLE_MS_MAX = 600_000;
 /** RENAME's error for a missing key. */
 const NO_SUCH_KEY = 'ERR no such key';
-/** XIDMPRECORD's errors for a message that was deleted, or whose ID the target's clock has not expired yet. No data is affected. */
+/**
+ * XIDMPRECORD's errors for a message that was deleted, or whose ID has not yet expired by the target's clock.
+ * They do not affect any data.
+ */
 const NOT_RECORDED = /^ERR (?:No such message|IID already exists)/;
 const KEY_DISPLAY_BYTES = 100;
 
@@ -40,7 +50,7 @@ export class BatchWriter {
   private client: RespClient | undefined;
   private database: string | undefined;
   private batches = 0;
-  /** The tables in which a batch was executed, or had an unknown outcome. */
+  /** The tables in which a batch was applied or had an unknown outcome. */
   readonly writtenTables = new Set<string>();
 
   constructor(
@@ -48,14 +58,14 @@ export class BatchWriter {
     readonly markerKey: string,
   ) {}
 
-  /** Resolves when all of it is done. Rejects with an error that waiting won't mend. */
+  /** Applies one batch, retrying as needed. Rejects on a permanent error. */
   async run(database: string, commands: readonly Argv[]): Promise<void> {
     this.batches += 1;
     const batchId = `${this.deps.runId}:${this.batches}`;
     await this.retryUntilDone((isRetry) => this.attempt(database, commands, batchId, isRetry));
   }
 
-  /** Runs a command that no transaction can hold, and that may be done twice. */
+  /** Runs an idempotent command that is not allowed in a transaction. */
   async runWithoutTransaction(database: string, argv: Argv): Promise<void> {
     await this.retryUntilDone(async () => {
       const client = await this.ensureConnected(database);
@@ -68,7 +78,7 @@ export class BatchWriter {
     this.client?.close();
   }
 
-  /** Repeats `attempt` until it answers undefined. Any other answer says why it has to be repeated. */
+  /** Calls `attempt` until it returns undefined. A string result is the reason why it must be retried. */
   private async retryUntilDone(attempt: (isRetry: boolean) => Promise<string | undefined>): Promise<void> {
     const { env } = this.deps;
     const startMs = env.monotonicMs();
@@ -106,13 +116,16 @@ export class BatchWriter {
     return this.checkTransactionReplies(commands, replies.slice(prefix.length - 1));
   }
 
-  /** Judges the replies to MULTI, to each command as it was queued, and to EXEC. */
+  /**
+   * Checks the replies to MULTI, to each queued command, and to EXEC. Returns the reason to retry, or
+   * undefined if the batch was applied.
+   */
   private checkTransactionReplies(commands: readonly Argv[], replies: readonly Reply[]): string | undefined {
     const execReply = replies.at(-1)!;
     if (execReply.kind === 'array') {
       for (const [at, argv] of commands.entries()) {
         const reason = this.checkReply(argv, execReply.items[at]!);
-        // The batch can't be sent again: the mark says that it was done.
+        // The batch cannot be retried, because the marker already records it as applied.
         if (reason !== undefined)
           throw new CommandRejected(`the target failed to execute ${describeCommand(argv)}: ${reason}`);
       }
@@ -125,7 +138,10 @@ export class BatchWriter {
     return this.checkReply(['EXEC'], execReply) ?? "a slot's leader changed";
   }
 
-  /** The reason of a temporary error; undefined when there is no error. Throws for any other error. */
+  /**
+   * Returns the text of a transient error, or undefined if the command succeeded or its error can be ignored.
+   * Throws on any other error.
+   */
   private checkReply(argv: Argv, reply: Reply): string | undefined {
     if (reply.kind !== 'error') return undefined;
     if (this.deps.skipsModules && reply.text === NO_SUCH_KEY) return undefined;
@@ -152,12 +168,12 @@ function isAborted(reply: Reply): boolean {
   return reply.kind === 'error' && reply.text.startsWith('EXECABORT');
 }
 
-/** Whether a library that was to be deleted had been deleted already. */
+/** Returns true if the reply says that a library to be deleted no longer exists. */
 function isLibraryNotFound(reply: Reply): boolean {
   return reply.kind === 'error' && reply.text === 'ERR Library not found';
 }
 
-/** The command's name, and its first argument, which is the key of most. */
+/** Formats the command's name and its first argument, which is usually the key. */
 function describeCommand(argv: Argv): string {
   const key =
     argv[1] === undefined

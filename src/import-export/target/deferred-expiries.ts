@@ -1,10 +1,11 @@
 /**
- * While a copy follows its source, only the source decides when a key or a hash's field expires, as for its own replicas: it sends a command when
- * the time has come.
+ * Defers expiry during a live import, so that only the source decides when a key or hash field expires. As
+ * with its own replicas, the source sends an explicit command at that time.
  *
- * If keys expired here by themselves, a key that a client of the source keeps alive at the last moment would be gone before that command arrives:
- * after an hour of loading that would be all sessions that are younger. So every expiry is written with a far-off time added, which marks it
- * as held, and which is taken off at the end.
+ * If keys expired on the target independently, a key whose TTL is extended on the source at the last moment
+ * would be gone before that command arrived. After an initial sync of one hour, this would affect every
+ * session with a shorter TTL. So a large offset is added to every expiry time, which also marks it as
+ * deferred, and the offset is subtracted when the import finishes.
  */
 
 import { decodeDumpPayload, encodeDumpPayload } from '../../rdb/dump-payload.js';
@@ -18,20 +19,26 @@ import { replyNumber, replyText } from '../client/reply-accessors.js';
 import { scanKeys } from '../client/scan-keys.js';
 import { commandName } from './key-finder.js';
 
-/** 36,000 years: longer than any real expiry, and within what a time may be. */
+/**
+ * The offset added to key expiries: about 36,000 years, which is later than any real expiry but still a valid
+ * time.
+ */
 const KEY_OFFSET_MS = 2 ** 50;
 /**
- * A field's expiry may not exceed `FIELD_EXPIRY_MS_MAX`, so fields are held in a narrower range: times up to the year 2248 are shifted to the
- * years 3363 to 3642. Later times need no holding.
+ * The offset added to field expiries. These cannot exceed `FIELD_EXPIRY_MS_MAX`, so a narrower range is used:
+ * times up to the year 2248 are shifted to the years 3363 to 3642. Later times do not need to be deferred.
  */
 const FIELD_OFFSET_MS = 5 * 2 ** 43;
 const FIELD_RANGE_MS = 2 ** 43;
 
-/** In one script, so that no client's own expiry is changed: clients may use the table already. */
+/**
+ * Subtracts the offset from a key's expiry. A script makes this atomic, because clients may already be using
+ * the table and setting their own expiries.
+ */
 const RESTORE_KEY_EXPIRY_SCRIPT = `local at = redis.call('PEXPIRETIME', KEYS[1])
 if at >= tonumber(ARGV[1]) then redis.call('PEXPIREAT', KEYS[1], string.format('%.0f', at - ARGV[1])) end`;
 
-/** The same for some of a hash's fields. Answers the cursor to go on from. */
+/** Subtracts the offset from the expiries of one page of a hash's fields. Returns the next HSCAN cursor. */
 const RESTORE_FIELD_EXPIRIES_SCRIPT = `local page = redis.call('HSCAN', KEYS[1], ARGV[2], 'COUNT', 200)
 for at = 1, #page[2], 2 do
   local field = page[2][at]
@@ -44,11 +51,14 @@ return page[1]`;
 
 export interface DeferredCommand {
   readonly argv: Argv;
-  /** The time is of fields of a hash, and not of the key. */
+  /** True if the command sets expiries on hash fields, as opposed to the key itself. */
   readonly ofFields: boolean;
 }
 
-/** The command with its absolute time held. Times that count from now are left alone: they can only expire later than at the source. */
+/**
+ * Returns the command with its absolute expiry deferred. Relative expiries are left unchanged, because they
+ * can only take effect later than on the source.
+ */
 export function withDeferredExpiry(argv: Argv): DeferredCommand {
   const name = commandName(argv);
   const ofFields = name === 'hpexpireat' || name === 'hgetex' || name === 'hsetex';
@@ -66,13 +76,14 @@ function deferKeyExpiry(time: Arg): number {
 function deferFieldExpiry(time: Arg): number {
   const atMs = Number(String(time));
   if (atMs < FIELD_RANGE_MS) return atMs + FIELD_OFFSET_MS;
-  // A time within the range of held times would be mistaken for one, so it moves to the end of that range.
+  // A real time inside the shifted range would be mistaken for a deferred one, so move it to the end of that
+  // range.
   if (atMs >= FIELD_OFFSET_MS)
     return Math.min(Math.max(atMs, FIELD_OFFSET_MS + FIELD_RANGE_MS), FIELD_EXPIRY_MS_MAX);
   return atMs;
 }
 
-/** Where a command's options begin. */
+/** The index of the first option of each command that accepts PXAT. */
 const FIRST_OPTION_INDEX: Readonly<Record<string, number>> = {
   set: 3,
   getex: 2,
@@ -88,13 +99,13 @@ function findExpiryArg(name: string, argv: Argv): number | undefined {
   return from === undefined ? undefined : findPxatArg(argv, from);
 }
 
-/** The position of the argument of PXAT. */
+/** Returns the index of the argument that follows PXAT. */
 function findPxatArg(argv: Argv, from: number): number | undefined {
   const at = findOption(argv, from, ['pxat'], commandName(argv) === 'hsetex' ? 2 : 1);
   return at < 0 ? undefined : at + 1;
 }
 
-/** Holds the key's time, and the times inside the value. */
+/** Defers the expiries in a RESTORE command: the key's own, and those of the hash fields in the payload. */
 function deferRestoreExpiries(argv: Argv): DeferredCommand {
   const hasAbsoluteTtl = Number(String(argv[2])) !== 0 && findOption(argv, 4, ['absttl']) >= 0;
   const value = deferPayloadFieldExpiries(argToBuffer(argv[3]!));
@@ -102,7 +113,9 @@ function deferRestoreExpiries(argv: Argv): DeferredCommand {
   return { argv: value === undefined ? rewritten : rewritten.with(3, value), ofFields: value !== undefined };
 }
 
-/** Undefined when no field expires, or the payload is broken: the target will say so. */
+/**
+ * Returns undefined if no field has an expiry, or if the payload is invalid, which the target will report.
+ */
 function deferPayloadFieldExpiries(payload: Buffer): Buffer | undefined {
   const opened = decodeDumpPayload(payload);
   const fields = opened && readExpiringHashFields(opened);
@@ -115,7 +128,7 @@ function deferPayloadFieldExpiries(payload: Buffer): Buffer | undefined {
   );
 }
 
-/** Gives all keys of a table their real expiries back, and with `hasFields` those of hashes' fields, too. */
+/** Restores the real expiry of every key in a table and, if `hasFields` is set, of every hash field. */
 export async function restoreExpiries(
   runner: CommandRunner,
   env: Env,

@@ -1,8 +1,10 @@
 /**
- * The target of a copy: takes commands in order, and runs what is waiting in rounds.
+ * The write pipeline of an import. It queues commands in order and sends them to the Talus cluster in rounds
+ * (`rounds.ts`).
  *
- * The hash slots are divided among writers, each with a connection and a mark of its own, and a round gives each writer its commands at once. One more
- * writer has the commands on keys of several.
+ * The hash slots are divided among a fixed number of writers, each with its own connection and marker key.
+ * Within a round, all writers run in parallel. One additional writer handles commands whose keys span several
+ * writers.
  */
 
 import { isUnsupportedPayload } from '../../rdb/dump-payload.js';
@@ -16,30 +18,33 @@ import { commandName, type KeyFinder } from './key-finder.js';
 import { type Destination, planRounds, type Round, type RoutedWrite, splitIntoBatches } from './rounds.js';
 
 export interface Write {
-  /** A database's number or a table's name. */
+  /** A database number or a table name. */
   readonly database: string;
   readonly argv: Argv;
 }
 
-/** Each writer's hash slots lie within one slot of a table with 1, 2, 4, ... 64 slots. */
+/**
+ * With 64 writers, each writer's hash slots fall within a single slot of any table that has 1, 2, 4, ... or
+ * 64 slots.
+ */
 const WRITERS = 64;
 const MARKER_PREFIX = 'talus:import:';
-/** Commands that are waiting. Beyond these bounds `add` waits. */
+/** Limits on the queue. Beyond them, `add` blocks. */
 const QUEUED_BYTES_MAX = 16 * 1024 * 1024;
 const QUEUED_COMMANDS_MAX = 16_384;
 
 export class ImportTarget {
   commandsAdded = 0;
-  /** How many of these are done. They are done in order of rounds. */
+  /** The number of added commands that have been applied. It advances one round at a time. */
   commandsDone = 0;
-  /** Some fields of hashes have held expiries, to be corrected at the end. */
+  /** True if any hash field has a deferred expiry that must be restored at the end. */
   hasDeferredFieldExpiries = false;
   private queue: RoutedWrite[] = [];
   private queuedBytes = 0;
   private blockedProducers: (() => void)[] = [];
   private round: Promise<void> | undefined;
   private failure: Error | undefined;
-  /** Rejects when the target takes no more commands, also when none is added that it could refuse. */
+  /** Rejects when the pipeline fails, so that callers notice even if they are not adding commands. */
   readonly failed: Promise<never>;
   private fail!: (error: Error) => void;
   private readonly writers: readonly BatchWriter[];
@@ -53,19 +58,19 @@ export class ImportTarget {
     this.failed = new Promise((_, reject) => {
       this.fail = reject;
     });
-    // Most callers get the failure from `add`.
+    // Avoid an unhandled rejection. Most callers receive the error from `add` instead.
     this.failed.catch(() => {});
     this.writers = generateMarkerKeys().map((markerKey) => new BatchWriter(deps, markerKey));
     this.crossSlotWriter = new BatchWriter(deps, `${MARKER_PREFIX}wide`);
   }
 
-  /** Whether the target has this command and, for a RESTORE, this kind of value. */
+  /** Returns true if the target supports the command and, for RESTORE, the type of the value. */
   supports(argv: Argv): boolean {
     if (!this.finder.hasCommand(argv)) return false;
     return !commandName(argv).startsWith('restore') || !isUnsupportedPayload(argToBuffer(argv[3]!));
   }
 
-  /** Resolves when there is room for more. */
+  /** Queues a write. Resolves when the queue has room for more. */
   async add({ database, argv: original }: Write): Promise<void> {
     if (this.failure !== undefined) throw this.failure;
     const { argv, ofFields } = this.deps.defersExpiries
@@ -82,13 +87,13 @@ export class ImportTarget {
     if (this.failure !== undefined) throw this.failure;
   }
 
-  /** Resolves when all that was added is done. */
+  /** Resolves when all queued writes have been applied. */
   async drained(): Promise<void> {
     while (this.round !== undefined) await this.round;
     if (this.failure !== undefined) throw this.failure;
   }
 
-  /** Waits for all commands, and deletes the marks. */
+  /** Waits for all writes, deletes the marker keys, and closes the connections. */
   async finish(): Promise<void> {
     await this.drained();
     const markerKeys = [...this.writers, this.crossSlotWriter].map(({ markerKey }) => markerKey);
@@ -112,7 +117,7 @@ export class ImportTarget {
     return this.queuedBytes > QUEUED_BYTES_MAX || this.queue.length > QUEUED_COMMANDS_MAX;
   }
 
-  /** Runs rounds until no command is waiting. What arrives during a round is in the next. */
+  /** Runs rounds until the queue is empty. Commands that arrive during a round go into the next one. */
   private async runRounds(): Promise<void> {
     try {
       await yieldToEventLoop(this.deps.env);
@@ -173,7 +178,7 @@ function writerIndex(key: Buffer): number {
   return Math.floor((hash14(key) * WRITERS) / HASH_SLOTS);
 }
 
-/** A key for each writer, in its own part of the hash slots. */
+/** Returns a marker key for each writer. Each key hashes into its writer's range of hash slots. */
 function generateMarkerKeys(): readonly string[] {
   const keysByWriter = new Map<number, string>();
   for (let tag = 0; keysByWriter.size < WRITERS; tag++) {

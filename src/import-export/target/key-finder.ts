@@ -1,24 +1,25 @@
 /**
- * Finds the keys in a command, by the target's own answer to COMMAND.
+ * Finds the key arguments of a command, using the key positions that the target reports in its reply to
+ * COMMAND.
  */
 import type { Reply } from '../../resp/reply.js';
 import type { Argv } from '../client/command-encoding.js';
 import { argToBuffer } from '../client/command-encoding.js';
 import { replyItems, replyNumber, replyText } from '../client/reply-accessors.js';
 
-/** Places among the words; a negative `last` counts from the end. */
+/** The argument indexes of a command's keys. A negative `last` counts from the end. */
 interface KeyPositions {
   readonly first: number;
   readonly last: number;
   readonly step: number;
-  /** The places depend on the command's other arguments. */
+  /** True if the key positions depend on the command's other arguments (the `movablekeys` flag). */
   readonly isMovable: boolean;
 }
 
 export class KeyFinder {
   private readonly commands = new Map<string, KeyPositions>();
 
-  /** `answer` is the reply to COMMAND. */
+  /** `commandReply` is the target's reply to COMMAND. */
   constructor(commandReply: Reply) {
     this.addCommands(commandReply);
   }
@@ -27,7 +28,7 @@ export class KeyFinder {
     return this.commands.has(commandName(argv));
   }
 
-  /** Undefined when the keys can't be found. */
+  /** Returns the command's keys, or undefined if their positions are unknown. */
   findKeys(argv: Argv): readonly Buffer[] | undefined {
     const name = commandName(argv);
     const positions =

@@ -1,16 +1,20 @@
 /**
- * Which waiting commands can run side by side. Pure.
+ * Groups the queued writes of an import into rounds, within which several writers can work in parallel.
  *
- * Only commands on the same keys need their order. Those whose keys belong to one writer go to that writer. Those with keys of several writers must run
- * as one unit over several slots, which costs much more. So only commands that share keys with these go the same way, and all others run beside them.
+ * Only commands on the same keys have to stay in order. A command whose keys all belong to one writer is sent
+ * by that writer. A command with keys of several writers needs a cross-slot transaction, which is much more
+ * expensive. Only the commands that share keys with it take the same path, and all others run in parallel.
  */
 import { type Argv, estimateCommandBytes } from '../client/command-encoding.js';
 
-/** Which writer a command's keys belong to: one writer's number, several writers, none (no keys), or unknown. */
+/**
+ * The writer that owns a command's keys: a writer's index, `several` if the keys span writers, `none` if
+ * there are no keys, or `unknown` if the keys cannot be determined.
+ */
 export type Destination = number | 'several' | 'none' | 'unknown';
 
 export interface RoutedWrite {
-  /** A database's number or a table's name. */
+  /** A database number or a table name. */
   readonly database: string;
   readonly argv: Argv;
   readonly destination: Destination;
@@ -18,15 +22,18 @@ export interface RoutedWrite {
 }
 
 export interface Round {
-  /** Commands for single writers, which run side by side. */
+  /** Commands that belong to a single writer. Different writers run in parallel. */
   readonly singleWriter: readonly RoutedWrite[];
-  /** Commands over several slots, in order, beside the others. */
+  /**
+   * Commands that span writers, and those that share keys with them. They run in order, in parallel with
+   * `singleWriter`.
+   */
   readonly crossWriter: readonly RoutedWrite[];
-  /** A command that runs alone, after those before it. */
+  /** A command that runs by itself, after all earlier commands have completed. */
   readonly barrier: RoutedWrite | undefined;
 }
 
-/** Most bytes and commands of one transaction. */
+/** Maximum size and number of commands of one transaction. */
 const BATCH_BYTES = 1024 * 1024;
 const BATCH_COMMANDS = 512;
 
@@ -44,7 +51,7 @@ export function* planRounds(writes: readonly RoutedWrite[]): Generator<Round> {
 function partitionWrites(writes: readonly RoutedWrite[]): Pick<Round, 'singleWriter' | 'crossWriter'> {
   const crossWriter = new Set(writes.filter(({ destination }) => destination === 'several'));
   const crossWriterKeys = new Set([...crossWriter].flatMap(qualifiedKeys));
-  // A command that joins brings its own keys along, which others may share.
+  // Repeat until nothing changes, because each added command brings more keys that other commands may share.
   for (let previousSize = 0; previousSize < crossWriter.size; ) {
     previousSize = crossWriter.size;
     for (const write of writes) {
@@ -63,7 +70,7 @@ function qualifiedKeys({ database, keys }: RoutedWrite): readonly string[] {
   return keys.map((key) => `${database} ${key.toString('latin1')}`);
 }
 
-/** Splits commands into transactions, each for one database. */
+/** Splits the commands into batches. Each batch is one transaction on one database. */
 export function* splitIntoBatches(writes: readonly RoutedWrite[]): Generator<readonly RoutedWrite[]> {
   let batch: RoutedWrite[] = [];
   let bytes = 0;

@@ -1,6 +1,7 @@
 /**
- * The tables that a copy is written to. Each is checked before the first write: a table with keys is refused, unless merging was asked for. Functions,
- * which a Redis has once, go into each of them.
+ * Manages the tables that an import writes to. Each table is checked before its first write, and a non-empty
+ * table is rejected unless `--merge` is set. Function libraries are global in Redis, so they are loaded into
+ * every table.
  */
 import type { Env } from '../../runtime/env.js';
 import { plural } from '../../util/plural.js';
@@ -15,7 +16,7 @@ const FUNCTIONS_KEPT_WARNING =
 
 export class TargetTables {
   private readonly prepared = new Map<string, Promise<void>>();
-  /** All changes of functions, in order: for tables that are entered later. */
+  /** All function changes so far, in order. They are replayed in tables that are prepared later. */
   private readonly functionCommands: Argv[] = [];
 
   constructor(
@@ -30,7 +31,10 @@ export class TargetTables {
     return [...this.prepared.keys()];
   }
 
-  /** Must be called before a table is written to. */
+  /**
+   * Checks a table and loads the function libraries into it. Must be called before the first write to the
+   * table.
+   */
   prepare(database: string): Promise<void> {
     const existing = this.prepared.get(database);
     if (existing !== undefined) return existing;
@@ -40,8 +44,10 @@ export class TargetTables {
   }
 
   /**
-   * Changes the functions in all tables, also in those that are entered later. Each master of a cluster sends the same, and after an unknown outcome a
-   * change is repeated: so existing libraries are replaced, and one to be deleted may be gone (batch-writer.ts).
+   * Applies a FUNCTION command to all tables, including those that are prepared later. The change must be
+   * idempotent, because every master of a cluster sends it and because it is retried after an unknown
+   * outcome. So existing libraries are replaced, and deleting a missing library is not an error
+   * (`batch-writer.ts`).
    */
   async changeFunctions(change: Argv): Promise<void> {
     const removesAll = isFlush(change);
@@ -53,14 +59,14 @@ export class TargetTables {
     for (const database of this.prepared.keys()) await this.target.add({ database, argv });
   }
 
-  /** Enters a table for functions when the source has no keys. */
+  /** Prepares a table to receive the function libraries if the source has no keys. */
   async prepareForFunctions(database: string): Promise<void> {
     if (this.prepared.size === 0 && this.functionCommands.length > 0) await this.prepare(database);
   }
 
   /**
-   * Deletes the keys that `owns` names, from one table or from all. One by one, in order with all other writes: after an unknown outcome a FLUSHDB
-   * might be carried out late.
+   * Deletes the keys for which `owns` returns true, from one table or from all. Keys are deleted individually
+   * and in order with the other writes, because a FLUSHDB with an unknown outcome could take effect late.
    */
   async clear(owns: (key: Buffer) => boolean, table?: string): Promise<void> {
     if (this.mayMerge) {
@@ -97,8 +103,9 @@ function isFlush(argv: Argv): boolean {
 }
 
 /**
- * The change in a form that deletes nothing but what it names: LOAD [REPLACE] CODE, RESTORE PAYLOAD [FLUSH | APPEND | REPLACE], or DELETE NAME.
- * Undefined for FLUSH.
+ * Rewrites a FUNCTION command so that it is idempotent and affects only the libraries that it names. Handles
+ * `LOAD [REPLACE] code`, `RESTORE payload [FLUSH | APPEND | REPLACE]` and `DELETE name`. Returns undefined
+ * for FLUSH.
  */
 function toIdempotentChange(argv: Argv): Argv | undefined {
   switch (String(argv[1]).toLowerCase()) {

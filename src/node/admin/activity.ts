@@ -1,8 +1,10 @@
 /**
- * This node's activity, sent to PM with its reports (cluster/activity.ts): differences since the last report, so that PM has nothing to remember, and
- * a PM that could not be reached gets all that it missed in one piece.
+ * Collects this node's activity for its reports to PM (cluster/activity.ts). Each report contains the deltas
+ * since the previous one, so PM does not have to remember earlier values, and a PM that was unreachable
+ * receives everything that it missed in one report.
  *
- * Bounds: only commands and slots that were used are included, a command in some hundred bytes. Only the newest slow commands are sent.
+ * The size of a report is limited. It includes only the commands and slots that were used, at a few hundred
+ * bytes per command, and only the newest slow commands.
  */
 import type {
   Activity,
@@ -30,20 +32,26 @@ export interface ActivityDeps {
   readonly stats: Pick<ProcessStats, 'cpu' | 'loop' | 'memoryBytes' | 'connections' | 'machineIdleMs'>;
   readonly disk: () => DiskStats;
   readonly monotonicMs: () => number;
-  /** The node; undefined while its data is being opened. */
+  /** Returns the node, or undefined while it is loading its data. */
   node(): Pick<Node, 'replicas' | 'readiness'> | undefined;
 }
 
-/** Shortest span that an activity covers: reports come in bursts when leaderships move. */
+/** Minimum time span of an activity report. Reports come in bursts when leadership moves. */
 const SPAN_MS_MIN = 500;
 const SLOW_COMMANDS_MAX = 16;
 const SLOW_ARGS_MAX = 8;
 /** Hot keys are sent less often, because finding them sorts thousands of keys. */
 const HOT_KEYS_INTERVAL_MS = 5000;
 const HOT_KEYS_MAX = 16;
-/** A node is busy when its event loop works for at least this share of the time: with less, PM splits no slot, whatever `split-busy` says. */
+/**
+ * A node is busy if its event loop utilization is at least this fraction. Below it, PM does not split slots
+ * by load, regardless of `split-busy`.
+ */
 const BUSY_UTILIZATION = 0.01;
-/** On a busy node, possible split points are reported for slots that run at least this share of the commands. */
+/**
+ * On a busy node, candidate split keys are reported for slots that run at least this fraction of the
+ * commands.
+ */
 const HOT_SLOT_SHARE = 0.25;
 
 export class ActivityReader {
@@ -64,7 +72,10 @@ export class ActivityReader {
     this.reportedIdleMs = deps.stats.machineIdleMs();
   }
 
-  /** The activity since the last call, which counts as sent; undefined until `SPAN_MS_MIN` has passed. */
+  /**
+   * Returns the activity since the previous call, and marks it as reported. Returns undefined until
+   * `SPAN_MS_MIN` has passed.
+   */
   take(): Activity | undefined {
     const nowMs = this.deps.monotonicMs();
     const spanMs = nowMs - this.reportedAtMs;
@@ -84,7 +95,10 @@ export class ActivityReader {
     };
   }
 
-  /** Commands run since the last report, for each slot led here. A new leader's count includes what it applied as a follower in that span. */
+  /**
+   * Returns the number of commands run since the last report for each slot that this node leads. A new
+   * leader's count includes the commands that it applied as a follower during that time.
+   */
   private slots(isBusy: boolean, spanMs: number): readonly SlotActivity[] {
     const { runCounts } = this.deps.view.costs;
     const replicas = this.deps.node()?.replicas;

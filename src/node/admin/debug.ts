@@ -1,15 +1,15 @@
-/** The effects of DEBUG on the process that gets it. */
+/** The node's side of the DEBUG command: the subcommands that act on the process itself. */
 
 import type { NodeView } from '../../commands/server/session.js';
 import type { Log } from '../../runtime/env.js';
 import type { Node } from '../node.js';
 
-/** Blocks this thread: no timer, no socket and no message of a peer is served. */
+/** Blocks this thread, so that no timers, sockets or peer messages are served. */
 export function blockThread(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
 
-/** `node`: undefined while its data is being opened. */
+/** Creates the operations behind DEBUG. `node` returns undefined while the node is loading its data. */
 export function debugTools(node: () => Node | undefined, log: Log): NodeView['debug'] {
   return {
     log: (message) => log.warn('DEBUG LOG', { message }),
@@ -24,5 +24,8 @@ export function debugTools(node: () => Node | undefined, log: Log): NodeView['de
   };
 }
 
-/** The setting `enable-debug-command`: DEBUG is open to no client, to those on this machine, or to all. */
+/**
+ * Values of `enable-debug-command`, which allows DEBUG for no clients, for local clients only, or for all
+ * clients.
+ */
 export type DebugCommandSetting = 'no' | 'local' | 'yes';

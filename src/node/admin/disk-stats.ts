@@ -1,9 +1,12 @@
-/** Size and free space of a folder's disk, for display. Callers get the last values, which are refreshed in the background. */
+/**
+ * Reports the size and free space of the disk that holds a directory, for display. Callers get cached values,
+ * which are refreshed in the background.
+ */
 import { statfs } from 'node:fs/promises';
 import { createFreeSpaceProbe } from '../../storage/free-bytes.js';
 
 export interface DiskStats {
-  /** Both 0: not known yet. */
+  /** Both values are 0 until the first refresh completes. */
   readonly diskFreeBytes: number;
   readonly diskBytes: number;
 }
@@ -16,13 +19,14 @@ export function diskStats(root: string, monotonicMs: () => number): () => DiskSt
   let refreshedAtMs = Number.NEGATIVE_INFINITY;
   const refresh = async (): Promise<void> => {
     const [free, { bavail, blocks }] = await Promise.all([freeBytes(), statfs(root)]);
-    // The block size follows from the free bytes and the free blocks: `statfs` alone may report another size.
+    // Derive the block size from the free bytes and free blocks, because `statfs` may report a different
+    // block size.
     cached = { diskFreeBytes: free, diskBytes: bavail === 0 ? 0 : Math.round((free / bavail) * blocks) };
   };
   return () => {
     if (monotonicMs() - refreshedAtMs >= REFRESH_INTERVAL_MS) {
       refreshedAtMs = monotonicMs();
-      // If the file system doesn't report its space, the last values stay.
+      // If the file system does not report its space, keep the previous values.
       void refresh().catch(() => {});
     }
     return cached;

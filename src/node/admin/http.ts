@@ -1,5 +1,6 @@
 /**
- * The node's interfaces for operators: /metrics, /healthz and /readyz, and log lines about what it waits for.
+ * Starts the node's HTTP endpoints for operators (/metrics, /healthz and /readyz), and the logging of its
+ * readiness.
  */
 
 import { type OpsHttp, startOpsHttp } from '../../rpc/http/ops-http.js';

@@ -1,6 +1,4 @@
-/**
- * The sections of INFO.
- */
+/** Builds the sections of the INFO reply from the state of this node. */
 import { redisVersion } from '../../commands/server/connection.js';
 import { MODULES } from '../../commands/server/module.js';
 import { packageVersion } from '../../rpc/grpc/package-root.js';
@@ -27,7 +25,7 @@ export interface InfoDeps {
   readonly statsSection: StatsSection;
 }
 
-/** The sections in Redis' order. */
+/** Returns the sections in Redis' order. */
 export async function infoSections(
   deps: InfoDeps,
   client: InfoClient,
@@ -105,7 +103,7 @@ function identityFields(node: Node): Section {
   ];
 }
 
-/** Numbers of channels and patterns that clients of this node listen to. */
+/** Returns the Pub/Sub and client tracking counts for this node's clients. */
 function pubSubFields(node: Node | undefined): Section {
   const { channel, pattern, shard } = node?.pubsub.localSubscriptions.topics.counts ?? {
     channel: 0,
@@ -147,10 +145,11 @@ function clientsSection(
 
 function persistenceSection(node: Node | undefined, wallMs: number): Section {
   return [
-    // 1 until the node knows the tables: clients that check this before they go on would SELECT in vain.
+    // Report 1 until the node knows the tables. Clients that wait for this field would otherwise send a
+    // SELECT that fails.
     ['loading', node === undefined || node.topology().isUnknown ? '1' : '0'],
     ['async_loading', '0'],
-    // Every write is in the log before it is answered, or within a second after it if the table is async.
+    // Every write is in the log before it is acknowledged, or within a second afterwards in an async table.
     ['rdb_changes_since_last_save', '0'],
     ['rdb_bgsave_in_progress', '0'],
     ['rdb_last_save_time', String(Math.floor(wallMs / 1000))],
@@ -191,7 +190,7 @@ function poolSection(node: Node): Section {
   ];
 }
 
-/** Processor times in seconds, with Redis' names; there are no child processes. */
+/** Returns CPU times in seconds, under Redis' field names. There are no child processes. */
 function cpuSection(processStats: ProcessStats): Section {
   const { user, system } = processStats.cpu();
   const seconds = (micros: number): string => (micros / 1e6).toFixed(6);
@@ -206,7 +205,7 @@ function cpuSection(processStats: ProcessStats): Section {
 function replicationSection(node: Node | undefined): Section {
   return [
     ['role', 'master'],
-    // Clients see no replicas, and need not look for any.
+    // Replicas are not exposed to clients, which therefore need not look for any.
     ['connected_slaves', '0'],
     ['master_failover_state', 'no-failover'],
     ['master_replid', clusterNodeName(node?.clusterId ?? '', node?.nodeId ?? 0)],
@@ -229,7 +228,9 @@ function replicaFields(node: Node): Section {
   ];
 }
 
-/** For async tables: writes that were lost since the start in slots that this node led. */
+/**
+ * Returns the section on async tables, including the writes lost since startup in slots that this node led.
+ */
 function asyncSection(node: Node): Section {
   const { lostWriteStats, all } = node.replicas;
   const slots = [...all].filter(({ descriptor }) => descriptor.isAsync);
@@ -245,8 +246,9 @@ function asyncSection(node: Node): Section {
   ];
 }
 
-// Fields of INFO for things that don't exist here: snapshots in files of their own, processes that write them, eviction, defragmentation, replicas
-// that a client could see. Monitoring tools read these fields by name, and some of them fail when one is missing.
+// INFO fields for Redis features that Talus does not have: RDB snapshot files, forked child processes,
+// eviction, defragmentation, and replicas that are visible to clients. They are reported as 0, because
+// monitoring tools read these fields by name and some fail if one is missing.
 
 const ZERO_FIELDS: Readonly<Record<string, string>> = {
   Server: 'redis_git_sha1 redis_git_dirty redis_build_id',

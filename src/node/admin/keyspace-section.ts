@@ -1,11 +1,14 @@
 /**
- * Number of keys of each table, for INFO: monitors ask every second, so it must cost next to nothing.
+ * The key counts of each table, for the Keyspace and Tables sections of INFO. Monitoring tools poll every
+ * second, so these must be very cheap to compute.
  *
- * The plain port reports whole tables. For a slot with a replica on this node, leader or not, that replica's count is used: it lags behind the
- * leader's by a moment. Other slots are asked for their size, at most every `REFRESH_INTERVAL_MS`; until they answer, their last answer is used. The
- * cluster port reports the slots that this node leads, as a node of a Redis Cluster does.
+ * The standalone port reports entire tables. If this node has a replica of a slot, its count is used, even
+ * though a follower may lag slightly behind the leader. Other slots are queried at most once every
+ * `REFRESH_INTERVAL_MS`, and their previous count is used until they reply. The cluster port reports only the
+ * slots that this node leads, like a Redis Cluster node.
  *
- * The number of keys that expire isn't counted anywhere: it is estimated from a sample of those in memory, and exact when there are few.
+ * The number of keys with an expiry is not tracked. It is estimated from a sample of the keys in memory, and
+ * is exact if there are few of them.
  */
 
 import { databaseNumber } from '../../cluster/databases.js';
@@ -19,9 +22,9 @@ import type { Node } from '../node.js';
 import { SessionQueue } from '../routing/session-queue.js';
 
 const REFRESH_INTERVAL_MS = 5000;
-/** Longest time that the first INFO waits for answers. */
+/** Maximum time that the first INFO waits for the counts of remote slots. */
 const FIRST_REFRESH_TIMEOUT_MS = 500;
-/** Records that are sampled for one INFO, over all slots. */
+/** Number of records sampled for one INFO, across all slots. */
 const SAMPLED_MAX = 4000;
 const SAMPLED_MIN = 4;
 const DBSIZE = [Buffer.from('dbsize')];
@@ -35,13 +38,14 @@ type InfoField = readonly [field: string, value: string];
 export type InfoClient = Pick<Session, 'port' | 'context'>;
 
 export class KeyspaceSection {
-  /** Keys of slots without a replica here, by group. */
+  /** Key counts of the slots that have no replica on this node, by Raft group id. */
   private readonly remoteKeyCounts = new Map<number, number>();
   private refreshedAtMs = Number.NEGATIVE_INFINITY;
 
   /**
-   * The lines of two sections, without empty tables. `databases` has what the client can select by a number, as copying tools do with each
-   * line. `tables` has the named tables.
+   * Returns the fields of both sections, omitting empty tables. `databases` lists the tables that the client
+   * can select by number, which migration tools do for every listed database. `tables` lists the named
+   * tables.
    */
   async sections(
     node: Node,

@@ -1,6 +1,7 @@
 /**
- * INFO's section Memory. No data is evicted: what doesn't fit in memory is on disk. So `used_memory` is the memory of the whole process, and the size
- * of the data set is that of its part in memory.
+ * The Memory section of INFO. Talus never evicts keys, because data that does not fit in memory stays on
+ * disk. `used_memory` is therefore the memory of the entire process, and the dataset size covers only the
+ * part that is in memory.
  */
 import { scriptMemoryBytes } from '../../scripting/state-machine.js';
 import type { ClientRegistry } from '../clients/client-registry.js';
@@ -50,7 +51,7 @@ export function memorySection(
   ];
 }
 
-/** The buffer pools of this node's slots together. */
+/** Returns the total size of the buffer pools of this node's replicas. */
 export function poolBytes(node: Node | undefined): number {
   return [...(node?.replicas.all ?? [])].reduce((sum, { state }) => sum + state.poolBytes, 0);
 }
@@ -62,7 +63,7 @@ function withHuman(field: string, bytes: number): Section {
   ];
 }
 
-/** A size for people, as Redis writes it. */
+/** Formats a size in Redis' human-readable form. */
 function humanBytes(bytes: number): string {
   if (bytes < 1024) return `${bytes}B`;
   const power = Math.min(4, Math.floor(Math.log2(bytes) / 10));

@@ -1,6 +1,6 @@
 /**
- * The node's Prometheus metrics. They are read from the node when scraped, so that nothing is counted twice on the hot path. A name that ends in
- * `_total` is a counter, any other a gauge.
+ * The node's Prometheus metrics. Values are read from the node's own counters at scrape time, so the metrics
+ * add no work to the hot path. A metric whose name ends in `_total` is a counter, and any other is a gauge.
  */
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import type { PoolStats } from '../../slot/state/pool/pool-stats.js';
@@ -14,7 +14,7 @@ type AddMetric = (name: string, help: string, read: () => number) => void;
 
 export function nodeMetrics(node: Node, stats: ProcessStats): Registry {
   const registry = new Registry();
-  // Interval at which the event loop's lag is measured: each measurement wakes an idle process.
+  // Measure event loop lag at a coarse interval, because each measurement wakes an idle process.
   collectDefaultMetrics({ register: registry, eventLoopMonitoringPrecision: LOOP_SAMPLE_MS });
   const metric: AddMetric = (name, help, read) => {
     const options = { name: `talus_${name}`, help, registers: [registry] };
@@ -119,7 +119,10 @@ function snapshotMetrics(metric: AddMetric, node: Node): void {
   metric('snapshot_received_bytes_total', 'Bytes of snapshot data received', () => snapshots().receivedBytes);
 }
 
-/** Counts only elections that replace a lost leader: a new group's first election and a planned handover need no attention. */
+/**
+ * Counts only elections that replace a failed leader. A new group's first election and a planned leadership
+ * transfer need no attention.
+ */
 function electionMetric(metric: AddMetric, node: Node): void {
   const help = 'Number of elections that this node won to replace a failed leader';
   metric('elections_total', help, () => node.replicas.stats.elections);

@@ -1,5 +1,6 @@
 /**
- * The parts of a node that clients' commands use: its name, settings and counters, and the settings that operators may change.
+ * Assembles the node-level services that client commands use: the node's identity, settings, statistics and
+ * client registry.
  */
 
 import { createHash, randomBytes } from 'node:crypto';
@@ -25,7 +26,7 @@ import { KeyspaceSection } from './keyspace-section.js';
 import { StatsSection } from './stats-section.js';
 
 export function createNodeServices(
-  /** The node; undefined while its data is being opened. */
+  /** Returns the node, or undefined while it is loading its data. */
   node: () => Node | undefined,
   config: Readonly<Record<string, unknown>>,
   processStats: ProcessStats,
@@ -119,14 +120,14 @@ const HASHES: Pick<NodeAdmin, 'randomHex' | 'sha1' | 'sha256'> = {
       .slice(0, digits),
 };
 
-/** The settings that are shown. Secrets are not among them. */
+/** Returns the settings that CONFIG GET shows. Secrets are excluded. */
 function configPairs(config: Readonly<Record<string, unknown>>, live: LiveSettings): [string, string][] {
   const visible = Object.entries(config).filter(
     ([key, value]) => value !== undefined && key !== 'clusterToken',
   );
   const pairs = visible.map(([key, value]): [string, string] => [toKebabCase(key), formatValue(value)]);
   if (config.host !== undefined) pairs.push(['bind', formatValue(config.host)]);
-  // Clients and benchmarks ask for these by Redis' names.
+  // Clients and benchmarks query the fixed settings by their Redis names.
   return [...new Map([...pairs, ...FIXED_REDIS_SETTINGS, ...live.entries()])];
 }
 

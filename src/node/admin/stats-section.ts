@@ -1,6 +1,6 @@
 /**
- * INFO's section Stats: counters since the start, or since CONFIG RESETSTAT. The same counters are metrics, which are never reset: a reset only
- * remembers their values.
+ * The Stats section of INFO, which reports counters since startup or the last CONFIG RESETSTAT. The same
+ * counters also back metrics that must never be reset, so a reset only records a baseline to subtract.
  */
 import type { PoolStats } from '../../slot/state/pool/pool-stats.js';
 import type { AclLog } from '../stats/acl-log.js';

@@ -1,13 +1,16 @@
 /**
- * Which table a connection has selected, and which tables its passwords have opened.
+ * The authentication state and selected table of one client connection. Implements AUTH and SELECT.
  *
- * - A table is opened by its own password; that of `default` opens all numbered databases too. A wrong password is forgotten at once. A right
- *   one, if given for the default user, is also tried on the tables that the connection selects later.
- * - A SELECT that fails leaves the connection without a table until one succeeds. Clients carry on after an error, and what they
- *   write, or flush, is not meant for the table that they wanted to leave.
- * - A user that an operator made (ACL SETUSER) may use the tables that its rules name; without such a list, all numbered databases and all tables
- *   that have no password. Passwords that the connection gave earlier no longer count.
- * - Tables are known by id: one made again under the name of a dropped one is another table.
+ * - A table is unlocked by its own password. The password of table `default` also unlocks all numbered
+ *   databases. An invalid password is discarded at once. A valid password of the default user is kept, and is
+ *   tried on tables that the connection selects later.
+ * - After a failed SELECT, the connection has no table until another SELECT succeeds. Clients often continue
+ *   after an error, and their writes or flushes must not go to the table that they meant to leave.
+ * - An ACL user (created with ACL SETUSER) may use the tables that its rules list. Without such a list, it
+ *   may use all numbered databases and all tables that have no password. Passwords that the connection
+ *   presented earlier no longer apply.
+ * - Tables are identified by id, so a table that is created under the name of a dropped one is a different
+ *   table.
  */
 import { DATABASES_MAX, databaseNumber } from '../../cluster/databases.js';
 import { DEFAULT_TABLE_ID, type TableInfo, type UserInfo } from '../../cluster/topology.js';
@@ -49,25 +52,31 @@ export class ClientContext implements ClientContextView {
   private defaultPassword: Buffer | undefined;
   /** The name of the connection's ACL user; undefined for the default user and for a table's owner. */
   private aclUserName: string | undefined;
-  /** Whether tables without a password are open to the connection. It stays true if the default user is turned off later. */
+  /**
+   * Whether the connection may use tables that have no password. Stays true if the default user is disabled
+   * later.
+   */
   private mayUseOpenTables: boolean;
 
   constructor(
     private readonly deps: ClientContextDeps,
-    /** Called when the connection's rights may have changed. */
+    /** Called when the connection's permissions may have changed. */
     private readonly onPermissionsChanged: () => void,
   ) {
     this.mayUseOpenTables = deps.users.isDefaultOn;
   }
 
-  /** The selected table; if undefined, commands on data are answered with `noTableError`. */
+  /** The selected table. If it is undefined, commands that access data fail with `noTableError`. */
   get currentTable(): TableInfo | undefined {
     return this.selectFailed ? undefined : this.selected;
   }
 
   readonly isByRange = (): boolean => this.currentTable?.by === 'range';
 
-  /** The tables that FLUSHALL covers: all numbered databases that the connection may use or, in a named table, only that one. */
+  /**
+   * The tables that FLUSHALL covers. In a numbered database, these are all numbered databases that the
+   * connection may use. In a named table, it is only that table.
+   */
   get flushAllTables(): readonly TableInfo[] {
     const { currentTable } = this;
     if (currentTable === undefined) return [];
@@ -77,8 +86,12 @@ export class ClientContext implements ClientContextView {
   }
 
   /**
-   * Copying tools select every database that INFO lists. So a connection in a named table sees only that table, under its id. Other
-   * connections see the databases that they may use, including a named table that is older than databases and has the id of one.
+   * Returns the database number under which INFO lists a table for this connection, or undefined if the table
+   * is not listed.
+   *
+   * Migration tools select every database that INFO lists, so a connection in a named table sees only that
+   * table, under its id. Other connections see the databases that they may use. These include a named table
+   * that predates numbered databases and whose id is a database number.
    */
   listedDatabaseNumber(table: TableInfo): number | undefined {
     const { currentTable } = this;
@@ -90,13 +103,13 @@ export class ClientContext implements ClientContextView {
     return isDatabase && this.mayUse(table) ? selectedDatabase : undefined;
   }
 
-  /** Number of the database that the connection is in; undefined in a table that has a name. */
+  /** Number of the selected database; undefined in a named table. */
   get selectedDatabase(): number | undefined {
     const { currentTable } = this;
     return currentTable && databaseNumber(currentTable);
   }
 
-  /** The user name that CLIENT LIST shows. A named table's owner has the table's name. */
+  /** The user name that CLIENT LIST shows. For the owner of a named table, this is the table's name. */
   get user(): string {
     if (this.aclUserName !== undefined) return this.aclUserName;
     const { currentTable } = this;
@@ -143,7 +156,10 @@ export class ClientContext implements ClientContextView {
     return table === undefined ? /^\d+$/.test(name) : this.mayUse(table);
   }
 
-  /** Whether the user may still use the selected table: the right may have been revoked since. */
+  /**
+   * Whether the user may still use the selected table. The permission may have been revoked since the table
+   * was selected.
+   */
   get mayUseSelectedTable(): boolean {
     const { currentTable } = this;
     return this.aclUserName === undefined || currentTable === undefined || this.mayUse(currentTable);
@@ -154,12 +170,12 @@ export class ClientContext implements ClientContextView {
     return this.tableId === DEFAULT_TABLE_ID ? STARTING : TABLE_DROPPED;
   }
 
-  /** Whether the connection is authenticated, and so may send more than the commands that log in. */
+  /** Whether the connection is authenticated. Until it is, only the login commands are accepted. */
   get isAuthenticated(): boolean {
     if (this.aclUserName !== undefined) return true;
     const table = this.selected;
-    // While the topology is not known, a connection is trusted only if no table has a password. A connection whose table was dropped had been let
-    // in, and must get the error that says so.
+    // While the topology is unknown, a connection is trusted only if no table has a password. A connection
+    // whose table was dropped was already authenticated, and must get the error that reports the drop.
     if (table === undefined)
       return this.tableId !== DEFAULT_TABLE_ID || this.passwordProtectedTables().length === 0;
     return this.mayUse(table);
@@ -173,7 +189,10 @@ export class ClientContext implements ClientContextView {
     this.switchTable({ tableId: DEFAULT_TABLE_ID });
   }
 
-  /** AUTH. `user` names an ACL user, or else a table, whose password is then checked; undefined: the default user. */
+  /**
+   * Implements AUTH. `user` is the name of an ACL user or else of a table, whose password is then checked. If
+   * it is undefined, the default user is assumed.
+   */
   async authenticate(user: string | undefined, password: Buffer): Promise<Reply> {
     const topology = this.deps.topology();
     if (topology.isUnknown) return STARTING;
@@ -219,12 +238,15 @@ export class ClientContext implements ClientContextView {
     return OK;
   }
 
-  /** The connection has no table until it selects one. */
+  /** Leaves the connection without a table until it selects one. */
   deselect(): void {
     this.selectFailed = true;
   }
 
-  /** `word`: a number or a name. Answers at once unless a password is to be checked. */
+  /**
+   * Implements SELECT, by database number or table name. Returns synchronously unless a password has to be
+   * checked or a database created.
+   */
   select(nameOrNumber: string): Reply | Promise<Reply> {
     // Deselect first, so that any failure leaves no table selected.
     this.deselect();
@@ -233,7 +255,7 @@ export class ClientContext implements ClientContextView {
     return found instanceof Promise ? found.then(enter) : enter(found);
   }
 
-  /** A table that the connection may use, or why there is none for it. */
+  /** Returns the table if the connection may use it, and otherwise an error reply. */
   resolveTable(nameOrNumber: string): TableOrError | Promise<TableOrError> {
     const topology = this.deps.topology();
     if (topology.isUnknown) return STARTING;
@@ -244,7 +266,10 @@ export class ClientContext implements ClientContextView {
     return this.mayUse(table) ? table : this.unlockTable(table);
   }
 
-  /** Redis' databases exist without being created, so a numbered database is created when it is first selected. */
+  /**
+   * Creates a numbered database when it is first selected, because Redis clients expect databases to exist
+   * without being created.
+   */
   private resolveNewDatabase(nameOrNumber: string): TableOrError | Promise<TableOrError> {
     if (!/^\d+$/.test(nameOrNumber)) return error('ERR invalid DB index');
     const selectedDatabase = Number(nameOrNumber);
@@ -268,7 +293,10 @@ export class ClientContext implements ClientContextView {
     return table;
   }
 
-  /** AUTH while table `default` has no password: the password may be that of a table which the client selects next. */
+  /**
+   * Handles AUTH while table `default` has no password. The password may belong to a table that the client
+   * will select next.
+   */
   private async authenticateAnyTable(password: Buffer): Promise<Reply> {
     for (const table of this.passwordProtectedTables()) {
       const isValid = await this.deps.passwordVerifier.verify(table, password);
@@ -281,7 +309,7 @@ export class ClientContext implements ClientContextView {
     return NO_PASSWORD_SET;
   }
 
-  /** Whether a user that an operator made may not use the table. */
+  /** Returns whether the connection's ACL user is denied access to the table. */
   private isDeniedByAcl(name: string, table: TableInfo | undefined): boolean {
     if (this.aclUserName === undefined) return false;
     const user = this.users.all.get(this.aclUserName);
@@ -319,7 +347,7 @@ export class ClientContext implements ClientContextView {
   }
 }
 
-/** A table's name in ACL rules: database 0 is `0`. */
+/** Returns a table's name as it appears in ACL rules. For example, database 0 is `0`. */
 function aclTableName(table: TableInfo): string {
   return String(databaseNumber(table) ?? table.name);
 }

@@ -1,4 +1,7 @@
-/** The clients connected to this node, for the commands that concern other clients: CLIENT LIST, KILL, PAUSE. */
+/**
+ * The registry of the clients connected to this node. It serves INFO and the commands that act on other
+ * clients, such as CLIENT LIST, CLIENT KILL and CLIENT PAUSE.
+ */
 
 import type { CallingClient, ClientsView, ClientView } from '../../commands/server/node-admin.js';
 import type { Env, Timer } from '../../runtime/env.js';
@@ -14,7 +17,7 @@ export class ClientRegistry implements ClientsView {
   private readonly connected = new Map<number, ClientInfo>();
 
   constructor(
-    /** The clock that all clients' timestamps use. */
+    /** Provides the clock for all client timestamps. */
     readonly env: Pick<Env, 'after' | 'cachedMonotonicMs' | 'monotonicMs' | 'wallMs'>,
     settings: { readonly timeout: number },
     monitorsChanged: () => void = () => {},
@@ -27,7 +30,7 @@ export class ClientRegistry implements ClientsView {
   }
 
   add(client: ClientInfo): void {
-    // The id is part of the session's name, by which slots order its requests.
+    // The id is part of the session name, which slots use to order the session's requests.
     invariant(!this.connected.has(client.connection.id), 'duplicate connection id', {
       id: client.connection.id,
     });
@@ -50,7 +53,10 @@ export class ClientRegistry implements ClientsView {
     return blockedCount;
   }
 
-  /** Number of keys on which clients are blocked; `unblocksOnDelete` counts those whose deletion also ends a call. */
+  /**
+   * Number of keys on which clients are blocked. `unblocksOnDelete` counts the keys whose deletion also
+   * unblocks a client.
+   */
   get blockingKeyCounts(): { readonly all: number; readonly unblocksOnDelete: number } {
     const all = new Set<string>();
     const unblocksOnDelete = new Set<string>();
@@ -64,7 +70,7 @@ export class ClientRegistry implements ClientsView {
     return { all: all.size, unblocksOnDelete: unblocksOnDelete.size };
   }
 
-  /** Number of clients that subscribe to a channel or pattern. */
+  /** Number of clients that are subscribed to a channel or pattern. */
   get subscriberCount(): number {
     return [...this.connected.values()].filter(({ pubsub }) => pubsub.isSubscribed).length;
   }
@@ -75,7 +81,7 @@ export class ClientRegistry implements ClientsView {
     return { clients: keysPerClient.length, keys: new Set(keysPerClient.flat()).size };
   }
 
-  /** All clients but those in MONITOR mode. */
+  /** Yields all clients except those in MONITOR mode. */
   private *nonMonitors(): Iterable<ClientInfo> {
     for (const client of this.connected.values()) if (!this.monitors.has(client.connection)) yield client;
   }
@@ -104,7 +110,10 @@ export class ClientRegistry implements ClientsView {
       .map((client) => this.toClientView(client, caller.id));
   }
 
-  /** Closes, after their pending replies, the connections whose user was deleted or has lost the right to a channel that they listen to. */
+  /**
+   * Closes the connections whose user was deleted or has lost permission for a subscribed channel. Pending
+   * replies are sent first.
+   */
   closeUnauthorized(): void {
     for (const { context, connection, pubsub } of this.connected.values())
       if (
@@ -145,23 +154,23 @@ export class ClientRegistry implements ClientsView {
   }
 }
 
-// The `timeout` setting: closes connections that have sent no request for that many seconds. As in Redis, subscribers, blocked clients and
-// monitors are never idle.
+// Implements the `timeout` setting, which closes connections that have sent no request for that many seconds.
+// As in Redis, subscribers, blocked clients and monitors never count as idle.
 
 const IDLE_CHECK_MS = 1000;
 
 class IdleClientReaper {
-  /** No timer runs while the setting is off. */
+  /** No timer runs while the timeout is disabled. */
   private timer: Timer | undefined;
 
   constructor(
     private readonly env: Pick<Env, 'after' | 'monotonicMs'>,
-    /** Seconds; 0: off. */
+    /** `timeout` is in seconds; 0 disables it. */
     private readonly settings: { readonly timeout: number },
     private readonly clients: () => Iterable<ClientInfo>,
   ) {}
 
-  /** Closes idle connections and schedules the next check. Also to be called when the setting has changed. */
+  /** Closes idle connections and schedules the next check. Must also be called when the setting changes. */
   closeIdle(): void {
     this.timer?.cancel();
     const { timeout } = this.settings;

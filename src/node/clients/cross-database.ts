@@ -1,8 +1,10 @@
 /**
- * Commands that name a database by its number: MOVE, `COPY ... DB n`, and SELECT between MULTI and EXEC.
+ * Resolves commands that refer to another database by number: MOVE, `COPY ... DB n`, and SELECT between MULTI
+ * and EXEC.
  *
- * Databases are tables, and slots know nothing of numbers: here the number becomes the table's id, if the connection may use that table. A
- * command over two tables is a unit over several slots (docs/units.md).
+ * Each database is a table, and slots do not know database numbers, so the number is replaced with the
+ * table's id, provided that the connection may use that table. A command that involves two tables runs as a
+ * cross-slot transaction (docs/units.md).
  */
 import type { TableInfo } from '../../cluster/topology.js';
 import { type Request, resolveCommand } from '../../commands/core/command-table.js';
@@ -12,20 +14,30 @@ import type { Port } from './session-deps.js';
 
 const NOT_IN_CLUSTER = error('ERR accessing another database is not allowed in cluster mode');
 
-/** Index of the argument that holds the database number; undefined if the command names no database. */
+/**
+ * Returns the index of the argument that holds the database number, or undefined if the command names no
+ * database.
+ */
 export function databaseArgIndex({ spec, argv }: Request, isInTransaction: boolean): number | undefined {
-  // SELECT is the one command that `turns` a transaction to another database. Outside of one, the session runs it itself.
+  // SELECT is the only command that switches a transaction to another database. Outside a transaction, the
+  // session runs it as a local command.
   if (spec.transactionRole === 'turns') return isInTransaction ? 1 : undefined;
   return spec.otherDatabase?.at(argv);
 }
 
-/** `within`: the command, rewritten for its own database. `across`: the command with the other table's id. Otherwise an error. */
+/**
+ * The command rewritten for the connection's own database (`sameDatabase`), the command with the other
+ * table's id (`crossDatabase`), or an error.
+ */
 export type ResolvedCommand =
   | { readonly sameDatabase: Buffer[] }
   | { readonly crossDatabase: Request }
   | Reply;
 
-/** Resolves MOVE or `COPY ... DB n`. `own` and `other` are the connection's table and the named one, or the errors of looking them up. */
+/**
+ * Resolves MOVE or `COPY ... DB n`. `own` is the connection's table and `other` the one that the command
+ * names. Either may instead be the error from looking it up.
+ */
 export function resolveCrossDatabase(
   { spec, argv }: Request,
   own: TableInfo | Reply,
@@ -37,10 +49,10 @@ export function resolveCrossDatabase(
   const { at: findArgIndex, isOptional } = spec.otherDatabase!;
   const at = findArgIndex(argv)!;
   const isSame = own.tableId === other.tableId;
-  // A COPY into its own database is a plain COPY: the words `DB n` are dropped.
+  // A COPY into the same database is a plain COPY, so the arguments `DB n` are dropped.
   if (isSame && isOptional) return { sameDatabase: argv.toSpliced(at - 1, 2) };
   if (port === 'cluster') return NOT_IN_CLUSTER;
   if (isSame) return error(SAME_OBJECTS);
-  // The id takes the number's place, and the new arguments are looked up as a request again.
+  // Replace the number with the table id, and resolve the new arguments as a request again.
   return { crossDatabase: resolveCommand(argv.with(at, Buffer.from(String(other.tableId)))) as Request };
 }

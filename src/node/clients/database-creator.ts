@@ -1,6 +1,6 @@
 /**
- * Creates numbered databases when clients first select them. The placement manager is asked once for all waiting clients, and the database exists
- * when the topology has it.
+ * Creates numbered databases when clients first select them. One request to the placement manager serves all
+ * waiting clients. The database is ready once it appears in this node's topology.
  */
 import { findDatabaseTable } from '../../cluster/databases.js';
 import type { PlacementClient } from '../../cluster/topology.js';
@@ -12,22 +12,26 @@ export interface DatabaseCreatorDeps {
   readonly placement: Pick<PlacementClient, 'openDatabase'> | undefined;
 }
 
-/** How long to wait for the new topology after the placement manager's answer; the two arrive separately. */
+/**
+ * How long to wait for the new topology after the placement manager has replied. The two arrive separately.
+ */
 const TOPOLOGY_TIMEOUT_MS = 5000;
 
 export class DatabaseCreator {
-  /** Databases that are being made, by number: never more than there are numbers. */
+  /** Databases that are being created, by number. The size is limited by the number of databases. */
   private readonly pending = new Map<number, Promise<void>>();
   private readonly topologyWaiters = new Set<() => void>();
 
   constructor(
     private readonly env: Env,
-    /** How many numbered databases there may be. */
+    /** Maximum number of numbered databases. */
     readonly count: number,
     private readonly deps: DatabaseCreatorDeps,
   ) {}
 
-  /** Resolves when the topology here holds the database; rejects with why it doesn't. */
+  /**
+   * Resolves once this node's topology contains the database, or rejects with the reason that it does not.
+   */
   open(number: number): Promise<void> {
     let opened = this.pending.get(number);
     if (opened === undefined) {
@@ -37,7 +41,7 @@ export class DatabaseCreator {
     return opened;
   }
 
-  /** To be called when a new topology has arrived. */
+  /** Must be called when a new topology arrives. */
   topologyChanged(): void {
     for (const check of this.topologyWaiters) check();
   }

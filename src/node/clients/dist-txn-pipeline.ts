@@ -1,8 +1,9 @@
 /**
- * Runs a connection's commands over several slots as units (docs/units.md), in the order in which the client sent them.
+ * Runs a connection's multi-slot commands as cross-slot transactions (docs/units.md), in the order in which
+ * the client sent them.
  *
- * Consecutive pipelined commands that wait behind an earlier request run together as one unit, which takes no more round trips than one of them
- * alone.
+ * Consecutive pipelined commands that are waiting behind an earlier request are batched into one transaction,
+ * which needs no more round trips than a single command would.
  */
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Request } from '../../commands/core/command-table.js';
@@ -17,11 +18,14 @@ interface QueuedCommand {
   readonly respond: (reply: ReturnType<typeof outcomeToReply>) => void;
 }
 
-/** Commands in one unit. */
+/** Maximum number of commands in one transaction. */
 const BATCH_MAX = 64;
 
 export class DistTxnPipeline {
-  /** The newest unit, until it starts. `hold`: the queue's `emptyHold` token, which changes if any other request follows the unit. */
+  /**
+   * The newest batch, until it starts. `hold` is the queue's `emptyHold` token, which changes if any other
+   * request is queued after the batch.
+   */
   private pendingBatch: { readonly commands: QueuedCommand[]; readonly hold: object | undefined } | undefined;
 
   constructor(
@@ -40,7 +44,10 @@ export class DistTxnPipeline {
     this.pendingBatch = { commands, hold: this.queue.emptyHold };
   }
 
-  /** Whether the command can join the waiting unit. They must share a table, because a unit looks up functions in one table only. */
+  /**
+   * Returns whether the command can join the pending batch. They must use the same table, because a
+   * transaction looks up functions in only one table.
+   */
   private mayJoin({ table }: QueuedCommand): boolean {
     if (this.pendingBatch === undefined || this.pendingBatch.hold !== this.queue.emptyHold) return false;
     const { commands } = this.pendingBatch;
@@ -62,8 +69,9 @@ export class DistTxnPipeline {
 }
 
 /**
- * Whether the batch failed without effect, perhaps because of one command, so that each should run alone. Not after a timeout or without a
- * leader: each command would wait that long again.
+ * Returns whether the batch failed without effect, possibly because of a single command, so that each command
+ * should be retried on its own. Returns false after a timeout or without a leader, because each command would
+ * wait that long again.
  */
 function shouldRetryIndividually(outcome: RouteOutcome, commands: number): boolean {
   if (outcome.kind === 'refused') return outcome.reason !== 'timeout' && outcome.reason !== 'noLeader';

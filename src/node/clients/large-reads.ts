@@ -1,4 +1,8 @@
-/** Runs reads whose replies may be large: identical ones share an execution (resp/reply-sharing.ts), and all wait for room (resp/reply-throttle.ts). */
+/**
+ * Runs reads whose replies may be large. Identical concurrent reads share one execution
+ * (resp/reply-sharing.ts), and all such reads wait while the server has too many unsent reply bytes
+ * (resp/reply-throttle.ts).
+ */
 import type { Request } from '../../commands/core/command-table.js';
 import type { Connection } from '../../resp/connection.js';
 import type { ReplyCallback } from '../../resp/handler.js';
@@ -6,7 +10,7 @@ import type { SessionQueue } from '../routing/session-queue.js';
 import type { ClientContext } from './client-context.js';
 import type { PubSubClient } from './pubsub-client.js';
 
-/** A longer request is not compared with others. */
+/** Requests longer than this never share a reply. */
 const REQUEST_BYTES_MAX = 512;
 
 export interface ReadingClient {
@@ -18,7 +22,7 @@ export interface ReadingClient {
   runOnSlots(request: Request, respond: ReplyCallback): 'go' | 'hold';
 }
 
-/** Takes the request over, or returns undefined if the session should run it as usual. */
+/** Takes over the request, or returns undefined if the session should run it as usual. */
 export function runLargeRead(
   client: ReadingClient,
   request: Request,
@@ -31,17 +35,21 @@ export function runLargeRead(
   const run = (done: ReplyCallback): 'go' | 'hold' =>
     admit(done) ? client.runOnSlots(request, done) : 'hold';
   if (!replySharing.mustWait(id)) return run(replySharing.track(id, respond));
-  // The execution may run in another client's session, so it would not wait for this client's earlier writes.
+  // The shared execution may run in another client's session, where it would not be ordered after this
+  // client's earlier writes.
   client.queue.afterPendingRequests(() => replySharing.wait(id, { run, respond }));
   return 'hold';
 }
 
-/** Equal for requests that can be given the same reply; undefined if the request needs its own. */
+/**
+ * Returns a key that is equal for requests that can share a reply, or undefined if the request needs its own
+ * execution.
+ */
 function sharingKey({ context, pubsub, allowFollowerRead }: ReadingClient, { spec, argv, keys }: Request) {
   const table = context.currentTable;
   if (table === undefined || keys.length === 0 || spec.scripts !== undefined || spec.isRandom)
     return undefined;
-  // A replica must learn of each client that keeps a copy.
+  // With client tracking, the replica must see the read of each client that caches the key.
   if (pubsub.tracking.state !== undefined) return undefined;
   let id = `${table.tableId} ${allowFollowerRead}`;
   for (const argument of argv) {

@@ -1,9 +1,10 @@
 /**
- * MONITOR: connections that receive the commands of this node's clients as they begin to run. A monitor that doesn't read is disconnected like a
- * subscriber.
+ * MONITOR: streams the commands of this node's clients to monitoring connections as the commands start. A
+ * monitor that does not read is disconnected, like a slow subscriber.
  *
- * Commands of a transaction are shown when it runs, before their EXEC. Admin commands aren't shown, as in Redis. Those that scripts
- * call are shown where they run (node/stats/command-costs.ts): on the node that leads their slot.
+ * The commands of a transaction are reported when it runs, before its EXEC. As in Redis, admin commands are
+ * not reported. Commands that a script calls are reported on the node that leads their slot, because they run
+ * there (node/stats/command-costs.ts).
  */
 import type { Args, CommandSpec } from '../../commands/core/command-spec.js';
 import { redactSecrets } from '../../commands/server/secrets.js';

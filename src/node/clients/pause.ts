@@ -1,8 +1,9 @@
 /**
- * CLIENT PAUSE: requests to this node wait until the time is over, or CLIENT UNPAUSE ends it. Nothing more is read from a connection whose request
- * waits, so there are never more of them than connections.
+ * CLIENT PAUSE: delays requests to this node until the timeout expires or CLIENT UNPAUSE is called. No
+ * further request is taken from a connection whose request is paused, so there is at most one paused request
+ * per connection.
  *
- * Overlapping pauses merge: the later end and the stricter mode apply.
+ * Overlapping pauses are merged: the later deadline and the stricter mode apply.
  */
 import type { Args, CommandSpec } from '../../commands/core/command-spec.js';
 import { mayReplicate } from '../../commands/core/command-table.js';
@@ -10,7 +11,7 @@ import { declaresFlag } from '../../commands/scripts/script.js';
 import type { Env, Timer } from '../../runtime/env.js';
 
 export class ClientPause {
-  /** The requests that are paused; undefined: there is no pause. */
+  /** Which requests are paused; undefined if no pause is in effect. */
   private mode: 'all' | 'write' | undefined;
   private untilMs = Number.NEGATIVE_INFINITY;
   private timer: Timer | undefined;
@@ -18,7 +19,7 @@ export class ClientPause {
 
   constructor(
     private readonly env: Pick<Env, 'after' | 'monotonicMs'>,
-    /** A pause has begun or ended. */
+    /** Called when a pause starts or ends. */
     private readonly onChange: () => void = () => {},
   ) {}
 
@@ -48,15 +49,15 @@ export class ClientPause {
     for (const run of pausedRequests) run();
   }
 
-  /** Calls `later` when the pause has ended; at once if there is none. */
+  /** Calls `resume` when the pause ends, or immediately if no pause is in effect. */
   runAfterPause(resume: () => unknown): void {
     if (this.isOn) this.pausedRequests.push(resume);
     else resume();
   }
 
   /**
-   * Queues `later` until the end of the pause if the request has to wait for that. False: the request may run now, and `later` is never called.
-   * `transaction` is that of the request's connection.
+   * Queues `resume` and returns true if the request has to wait for the end of the pause. Otherwise returns
+   * false and never calls `resume`. `transaction` is the transaction of the request's connection.
    */
   delayIfPaused(
     request: { readonly spec: CommandSpec; readonly argv: Args },

@@ -1,11 +1,11 @@
 /**
- * One connection's side of Pub/Sub: its subscriptions, and publishing.
+ * The Pub/Sub state of one client connection. Implements subscribing, unsubscribing and publishing.
  *
- * SUBSCRIBE is answered with one confirmation for each channel. The first takes the place of the reply, the others follow directly, and messages
- * on those channels come after them: a client never gets a message before the confirmation.
+ * SUBSCRIBE returns one confirmation per channel. The first is sent as the reply and the others directly
+ * after it. Messages on those channels follow, so a client never receives a message before the confirmation.
  *
- * PUBLISH goes out only when the connection's earlier requests are answered, so a subscriber that gets the message can read what was written
- * before it. Later requests don't wait for that.
+ * PUBLISH is sent only after the connection's earlier requests have completed, so a subscriber that receives
+ * the message can read what was written before it. Later requests do not wait for PUBLISH.
  */
 import { PUBSUB_LEVEL } from '../../cluster/features.js';
 import { CommandError } from '../../commands/core/command-spec.js';
@@ -28,12 +28,12 @@ const NO_TOPICS: ReadonlySet<Topic> = new Set();
 const ZERO_COUNTS = { channel: 0, pattern: 0, shard: 0, prefix: 0 } as const;
 const PREFIXES: Readonly<Record<ChannelKind, string>> = { channel: '', pattern: 'p', shard: 's', prefix: '' };
 export class PubSubClient implements PubSubView, Subscriber {
-  /** Created on demand: most connections never subscribe. */
+  /** Created on demand, because most connections never subscribe. */
   private subscribedTopics: TopicSet | undefined;
   readonly tracking: ClientTracking;
   /** Topics whose subscription is not confirmed yet. Their messages are not delivered. */
   private unconfirmed = NO_TOPICS;
-  /** The connection's count of requests at its last SUBSCRIBE. */
+  /** The connection's request count at its last SUBSCRIBE. */
   private lastSubscribeRequest = -1;
 
   constructor(
@@ -50,7 +50,7 @@ export class PubSubClient implements PubSubView, Subscriber {
     return this.subscribedTopics !== undefined && this.subscribedTopics.size > 0;
   }
 
-  /** How many topics of each kind. */
+  /** Number of subscribed topics of each kind. */
   get counts(): Readonly<Record<ChannelKind, number>> {
     return this.subscribedTopics?.counts ?? ZERO_COUNTS;
   }
@@ -67,7 +67,10 @@ export class PubSubClient implements PubSubView, Subscriber {
     return this.subscribedTopics;
   }
 
-  /** Refuses a command that is not allowed while subscribed: in RESP2 a client can't distinguish other replies from messages. */
+  /**
+   * Returns the error for a command that is not allowed while subscribed. In RESP2, a client cannot
+   * distinguish other replies from messages.
+   */
   rejectIfSubscribed({ spec: { name } }: Request): Reply | undefined {
     if (!this.isSubscribed || this.connection.protocol === 3) return undefined;
     const allowed = '(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET';
@@ -76,7 +79,8 @@ export class PubSubClient implements PubSubView, Subscriber {
 
   onMessage(topic: Topic, message: Reply, isOwn: boolean): boolean {
     if (this.unconfirmed.has(topic)) return false;
-    // If SUBSCRIBE is the newest request, its reply may still be pending, and the message must not overtake it.
+    // If SUBSCRIBE is the newest request, its reply may still be pending, and the message must not overtake
+    // it.
     this.connection.push(message, isOwn || this.connection.requests === this.lastSubscribeRequest);
     return true;
   }
@@ -115,7 +119,10 @@ export class PubSubClient implements PubSubView, Subscriber {
     return this.sendConfirmations(confirmations);
   }
 
-  /** Ends tracking and all subscriptions without confirmations, when the connection closes or is reset. */
+  /**
+   * Ends tracking and all subscriptions without sending confirmations. Called when the connection is closed
+   * or reset.
+   */
   close(): void {
     this.tracking.disable();
     if (!this.isSubscribed) return;

@@ -1,6 +1,7 @@
 /**
- * SYNC: streams the client's table as an RDB while reading it. The reads are ordinary commands of the same session, with its rights; the session
- * takes no other request until the copy is sent.
+ * SYNC: streams the client's table as an RDB file while reading it. The reads are ordinary commands that run
+ * in the client's own session, with its permissions. The session accepts no other request until the stream
+ * ends.
  */
 import { join } from 'node:path';
 import type { SyncView } from '../../commands/server/session.js';
@@ -25,13 +26,16 @@ interface SyncClient {
 }
 
 const EOF_MARKER_WORDS = 5;
-/** The copy pauses while the client has more than this unread. */
+/** Streaming pauses while the client has more than this many unread bytes. */
 const UNREAD_BYTES_MAX = 1024 * 1024;
 const POLL_INTERVAL_MS = 5;
 const IN_TRANSACTION = error('ERR Command not allowed inside a transaction');
 
 export class RdbSync implements SyncView {
-  /** The client has announced itself as a Redis replica (REPLCONF listening-port), so SYNC is refused. */
+  /**
+   * Set if the client has announced itself as a Redis replica (REPLCONF listening-port). SYNC is then
+   * rejected.
+   */
   isReplica = false;
   onlyFunctions = false;
   readonly connections = 1;
@@ -42,7 +46,7 @@ export class RdbSync implements SyncView {
   async send(): Promise<Reply> {
     const { connection, deps, transaction } = this.client;
     if (transaction.isOpen) return IN_TRANSACTION;
-    // The copy's own reads need their replies, even after CLIENT REPLY OFF.
+    // The reads that produce the RDB need their replies, even after CLIENT REPLY OFF.
     this.client.replies.setMode('on');
     const { env } = deps.router;
     const eofMarker = randomEofMarker(env);
@@ -57,7 +61,7 @@ export class RdbSync implements SyncView {
         if (!this.isConnected) break;
       }
     } catch (thrown) {
-      // An error in the middle of an RDB would be taken for a part of it.
+      // Close the connection, because the client would parse an error reply as part of the RDB.
       env.log.warn('aborted RDB stream for SYNC', { client: connection.id, why: (thrown as Error).message });
       connection.kill();
     } finally {
@@ -67,7 +71,7 @@ export class RdbSync implements SyncView {
     return { kind: 'raw', bytes: Buffer.from(eofMarker) };
   }
 
-  /** Runs commands in this session, and returns their replies as a RESP2 client would get them. */
+  /** Runs commands in this session, and returns their replies as a RESP2 client would receive them. */
   async sendAll(commands: readonly Argv[]): Promise<readonly Reply[]> {
     const replies: Promise<Reply>[] = [];
     for (const argv of commands) {
@@ -103,7 +107,10 @@ export class RdbSync implements SyncView {
   }
 }
 
-/** The marker that ends the RDB: forty random hex digits, so that the data won't contain it. */
+/**
+ * Returns the marker that ends the RDB stream. It consists of 40 random hex digits, so that it will not occur
+ * in the data.
+ */
 function randomEofMarker({ random }: Pick<Env, 'random'>): string {
   return Array.from({ length: EOF_MARKER_WORDS }, () => random.u32().toString(16).padStart(8, '0')).join('');
 }

@@ -1,6 +1,7 @@
 /**
- * CLIENT REPLY: whether a connection's requests are answered. The mode at a request's arrival applies, except that CLIENT REPLY itself is
- * answered in the new mode. Confirmations of SUBSCRIBE and similar commands are pushes, and are always sent.
+ * CLIENT REPLY: controls whether a connection's requests get replies. A request uses the mode in effect when
+ * it arrives, except that CLIENT REPLY itself uses the new mode. Confirmations of SUBSCRIBE and related
+ * commands are push messages, and are always sent.
  */
 import type { CommandSpec } from '../../commands/core/command-spec.js';
 import { NO_REPLY, type ReplyCallback } from '../../resp/handler.js';
@@ -13,7 +14,10 @@ export class ReplyMode {
     if (mode !== 'skip' || this.mode === 'on') this.mode = mode;
   }
 
-  /** Wraps `answer` to suppress the reply. Only for a request that sets the mode, or arrives while it isn't `on`. */
+  /**
+   * Wraps `respond` to suppress the reply. Use it only for a request that sets the mode or arrives while the
+   * mode is not `on`.
+   */
   wrap(spec: CommandSpec | undefined, respond: ReplyCallback): ReplyCallback {
     if (spec?.setsReplyMode) return (completion) => respond(this.mode === 'on' ? completion : NO_REPLY);
     if (this.mode === 'skip') this.mode = 'on';

@@ -1,12 +1,16 @@
 /**
- * The gates: the checks and special cases that session.ts takes a request through, in this order, before it goes to its slots.
+ * Pre-dispatch checks: the checks and special cases that a client request passes through, in this order,
+ * before it is routed to its slots. They correspond to the checks in Redis' `processCommand`, and are run by
+ * node/clients/session.ts.
  *
- * A gate lets a request go on, answers it, or takes it over until it is answered. It applies only to some commands, and is active for a
- * connection only while there is a reason: an ordinary GET passes none, and an unused feature costs nothing. A request that has passed
- * all gates goes to its slots (slot-requests.ts). docs/architecture.md shows this list as a table.
+ * A check lets the request continue, replies to it, or takes it over and replies later. Each check applies
+ * only to some commands, and is active for a connection only while it is needed. An ordinary GET therefore
+ * runs no check, and unused features cost nothing. A request that passes all checks goes to
+ * node/clients/slot-requests.ts. docs/architecture.md lists the checks in a table.
  *
- * Invariant: a connection's active gates are recomputed after every event that may add one: a new topology, a command that this node
- * answers itself, a pause. A gate that stays active after its reason has ended lets requests go on.
+ * Invariant: a connection's active checks are recomputed after every event that may activate one (a new
+ * topology, a local command, or a pause). A check that stays active longer than needed lets requests
+ * continue.
  */
 
 import { FEATURE_LEVEL } from '../../cluster/features.js';
@@ -36,7 +40,7 @@ import type { Port, SessionDeps } from './session-deps.js';
 import type { SlotRequests } from './slot-requests.js';
 import { isQueued, MULTIPLE_SLOTS, type Transaction } from './transaction.js';
 
-/** A connection, as its gates see it. */
+/** The part of a client session that the checks use. */
 export interface CheckedClient {
   readonly deps: SessionDeps;
   readonly connection: Connection;
@@ -51,27 +55,36 @@ export interface CheckedClient {
   readonly isClosed: boolean;
   readonly allowFollowerRead: boolean;
   describe(currentArgs: Args): string;
-  /** Runs a command, starting at the first gate. */
+  /** Runs a command, starting with the first check. */
   execute(argv: Args, respond: ReplyCallback): 'go' | 'hold';
   runLocalCommand(spec: LocalCommand, argv: Args, respond: ReplyCallback): 'go' | 'hold';
   reject(spec: CommandSpec, reply: Reply, respond: ReplyCallback): 'go';
   runOnSlots(request: Request, respond: ReplyCallback): 'go' | 'hold';
-  /** Wraps `answer`, so that the command counts as a call in the statistics. */
+  /** Wraps `respond` so that the command is counted as a call in the statistics. */
   withCallStats(request: Request, respond: ReplyCallback): ReplyCallback;
 }
 
 /**
- * undefined: the request goes on. A reply: its answer. `resume` or `hold`: the gate has taken the request over; with `resume` the client's next request
- * may start, with `hold` it waits for this one's answer.
+ * The result of a check:
+ * - undefined: the request continues to the next check.
+ * - A reply: the request ends with this reply.
+ * - `resume`: the check has taken over the request, and the client's next request may start.
+ * - `hold`: the check has taken over the request, and the client's next request waits for its reply.
  */
 export type CheckResult = Reply | 'go' | 'hold' | undefined;
 
 interface RequestCheck {
   readonly name: string;
-  /** When the gate is active, and what it answers or does: text for the table in docs/architecture.md. */
+  /**
+   * `while` and `effect` describe when the check is active and what it does, for the table in
+   * docs/architecture.md.
+   */
   readonly while: string;
   readonly effect: string;
-  /** For the statistics. `refuses`: its error counts as a rejection. `fails`: as a failed call. `does`: the gate runs the command. */
+  /**
+   * How the statistics count the result. With `refuses`, an error counts as a rejected call, and with
+   * `fails`, as a failed call. With `does`, the check runs the command itself.
+   */
   readonly kind: 'refuses' | 'fails' | 'does';
   isActive(client: CheckedClient): boolean;
   appliesTo(spec: CommandSpec): boolean;
@@ -123,7 +136,8 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
     effect: '`LOADING`',
     kind: 'refuses',
     isActive: ({ deps }) => deps.isLoading === true,
-    // WATCH has the flag in Redis, but here it needs slots, like every command that is not local.
+    // Redis sets the `loading` flag on WATCH, but in Talus WATCH needs slots, like every command that is not
+    // local.
     appliesTo: (spec) => !(isLocal(spec) && spec.flags.includes('loading')),
     run: ({ deps }) => (deps.isLoading ? LOADING : undefined),
   },
@@ -211,20 +225,20 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
   },
 ];
 
-/** A bit mask: bit i stands for `GATES[i]`. */
+/** A bit mask in which bit i represents `REQUEST_CHECKS[i]`. */
 export type CheckSet = number;
 invariant(REQUEST_CHECKS.length <= 31, 'too many request checks for the bit mask', {
   gates: REQUEST_CHECKS.length,
 });
 
-/** The gates that are active for the connection now. */
+/** Returns the checks that are currently active for the connection. */
 export function computeActiveChecks(client: CheckedClient): CheckSet {
   return selectChecks((check) => check.isActive(client));
 }
 
 const checksByCommand = new Map<CommandSpec, CheckSet>();
 
-/** The gates that apply to the command. */
+/** Returns the checks that apply to the command. */
 export function checksForCommand(spec: CommandSpec): CheckSet {
   let checks = checksByCommand.get(spec);
   if (checks === undefined) {
@@ -247,8 +261,9 @@ export function withoutFirstCheck(checks: CheckSet): CheckSet {
 }
 
 /**
- * Holds a request during CLIENT PAUSE. In a write pause, a script called by digest or name is tried in its read-only form: a script that writes
- * then fails without effect, and is held.
+ * Delays a request during CLIENT PAUSE. During a write pause, a script that is called by digest or name is
+ * first tried in its read-only form. If the script writes, that attempt fails without effect and the request
+ * is delayed.
  */
 function waitForPause(client: CheckedClient, request: Request, respond: ReplyCallback): CheckResult {
   const { deps, transaction } = client;
@@ -272,7 +287,10 @@ function waitForPause(client: CheckedClient, request: Request, respond: ReplyCal
   return 'hold';
 }
 
-/** Resolves the database that a command names. It may first have to be created, or its password checked. */
+/**
+ * Resolves the database that a command names. This may require creating the database or checking its
+ * password.
+ */
 function resolveDatabase(client: CheckedClient, request: Request, respond: ReplyCallback): CheckResult {
   const at = databaseArgIndex(request, client.transaction.isOpen);
   if (at === undefined) return undefined;
@@ -303,7 +321,9 @@ function runWithDatabase(
   return 'go';
 }
 
-/** The table that the next command applies to, allowing for a SELECT queued in the transaction. */
+/**
+ * Returns the table that the next command applies to, taking into account a SELECT queued in the transaction.
+ */
 function effectiveTable({ transaction, context }: CheckedClient): TableInfo | undefined {
   return transaction.selected ?? context.currentTable;
 }
@@ -324,7 +344,10 @@ function resolveScript(client: CheckedClient, request: Request): Request {
   return isScript && table !== undefined ? client.deps.scripts.rewriteCall(request, table) : request;
 }
 
-/** Holds the next request until WATCH is answered: it may be a read that the transaction depends on. */
+/**
+ * Runs WATCH and holds the next request until it completes, because that request may be a read that the
+ * transaction depends on.
+ */
 function watch(
   { context, transaction, queue }: CheckedClient,
   request: Request,

@@ -1,12 +1,15 @@
 /**
- * Makes scripts and functions behave as on one server, whichever node and slot they are called in.
+ * Distributes Lua scripts and function libraries to the slots of a table, so that they behave as on a single
+ * Redis server regardless of the node and slot in which they are called.
  *
- * Scripts: a slot runs what it holds (SCRIPT LOAD), or what comes as text. This node remembers the texts that its clients send with EVAL:
- * called by its digest, such a script goes to its slot as text, and meanwhile it is loaded into all slots of the table. A digest that
- * neither the slot nor this node knows is answered NOSCRIPT, and the client sends the text.
+ * Scripts: a slot can run a script that it has stored (SCRIPT LOAD) or that arrives as text. This node caches
+ * the texts that its clients send with EVAL. When a cached script is called by digest, the node sends its
+ * text to the slot and meanwhile loads it into all slots of the table. If neither the slot nor this node
+ * knows a digest, the client gets NOSCRIPT and resends the text.
  *
- * Functions: the table's first slot decides what libraries there are, and the others get its copy before the client is answered. A change
- * that was interrupted is completed by the next one, and by the first call that misses its function.
+ * Functions: the table's first slot is the source of truth for libraries. A change is copied to the other
+ * slots before the client gets its reply. An interrupted change is completed by the next change, or by the
+ * first call that does not find its function.
  */
 
 import { createHash } from 'node:crypto';
@@ -27,17 +30,23 @@ export type Dispatch = (request: Request, respond: OnReply) => void;
 
 const TEXT_BYTES_MAX = 16_777_216;
 const TRACKED_LOADS_MAX = 10_000;
-/** Attempts at a SCRIPT LOAD whose outcome stays unknown: enough for lost leaders to be replaced. */
+/**
+ * Maximum attempts at a SCRIPT LOAD whose outcome remains unknown. This is enough for failed leaders to be
+ * replaced.
+ */
 const LOAD_ATTEMPTS_MAX = 4;
-/** Rounds of copying the libraries, while other clients keep changing them. */
+/** Maximum rounds of copying the libraries while other clients keep changing them. */
 const LIBRARY_SYNC_ROUNDS_MAX = 8;
 
-/** ScriptRoads is cleared when it holds this many scripts. */
+/** `ScriptRouteCache` is cleared when it holds this many scripts. */
 const ROUTE_CACHE_ENTRIES_MAX = 4096;
-/** Names are limited in bytes too, because an EVAL is remembered under its whole text. */
+/** The cache is also limited in bytes, because the key of an EVAL is its entire text. */
 const ROUTE_CACHE_BYTES_MAX = 16 * 1024 * 1024;
 
-/** Remembers whether a script needs only the slot of its declared keys (`narrow`) or several (`wide`), by text, digest or function name. */
+/**
+ * Remembers whether a script needs only the slot of its declared keys (`narrow`) or several slots (`wide`).
+ * The key is the script's text, digest or function name.
+ */
 class ScriptRouteCache {
   private readonly routes = new Map<string, 'narrow' | 'wide'>();
   private namesBytes = 0;
@@ -46,7 +55,10 @@ class ScriptRouteCache {
     return this.routes.get(name);
   }
 
-  /** A script stays `wide`: with other arguments one slot may do, but running it over several costs little more. */
+  /**
+   * Records a script's route. A `wide` script stays `wide`: one slot may suffice for other arguments, but
+   * running across slots costs little more.
+   */
   set(name: string, route: 'narrow' | 'wide'): void {
     if (this.routes.size >= ROUTE_CACHE_ENTRIES_MAX || this.namesBytes > ROUTE_CACHE_BYTES_MAX) {
       this.routes.clear();
@@ -64,24 +76,32 @@ export class ScriptManager {
   /** Script texts from clients, by digest, least recently used first. */
   private readonly texts = new Map<string, Buffer>();
   private textBytes = 0;
-  /** The text used last. Most clients repeat one script, and hashing it costs more than routing it. */
+  /**
+   * The most recently used text. Most clients repeat one script, and hashing it costs more than routing it.
+   */
   private lastText: Buffer | undefined;
-  /** Scripts, as `tableId digest`, that this node has loaded into all slots of the table. */
+  /** Scripts that this node has loaded into all slots of a table, keyed by `tableId digest`. */
   private readonly loaded = new Set<string>();
-  /** Scripts, named the same way, whose loading was started. It is tried only once, since the slots may have no room. */
+  /**
+   * Scripts that this node has started to load, keyed like `loaded`. Loading is attempted only once, because
+   * the slots may have no space for the script.
+   */
   private readonly loadAttempted = new Set<string>();
-  /** The libraries that this node last gave to all slots of a table. */
+  /** The libraries that this node last copied to all slots, by table id. */
   private readonly syncedLibraries = new Map<number, Buffer>();
 
-  /** `open` creates a queue for this class alone. */
+  /** `createQueue` creates a request queue that only this class uses. */
   constructor(private readonly createQueue: () => SessionQueue) {}
 
-  /** The scripts whose texts this node knows. */
+  /** Number and total size of the cached script texts. */
   get cacheStats(): { readonly count: number; readonly bytes: number } {
     return { count: this.texts.size, bytes: this.textBytes };
   }
 
-  /** Rewrites a script call: EVALSHA gets the text if slots may lack the script, and a `no-writes` script becomes a read-only call. */
+  /**
+   * Rewrites a script call. EVALSHA becomes EVAL if the slots may not have the script, and a `no-writes`
+   * script becomes a read-only call.
+   */
   rewriteCall(request: Request, table: TableInfo): Request {
     const { tableId } = table;
     const { spec, argv } = request;
@@ -122,7 +142,10 @@ export class ScriptManager {
     dispatch(request, respond);
   }
 
-  /** Runs a script or function. If the slot lacks the function, copies the libraries to all slots and retries once. */
+  /**
+   * Runs a script or function. If the slot lacks the function, copies the libraries to all slots and retries
+   * once.
+   */
   private call(
     request: Request,
     by: 'text' | 'digest' | 'function',
@@ -164,7 +187,7 @@ export class ScriptManager {
     const cached = this.texts.get(digest);
     if (cached === undefined) this.textBytes += text.length;
     this.texts.delete(digest);
-    // Copy the text: the request's buffer may be a slice of a much larger one.
+    // Copy the text, because the request's buffer may be a slice of a much larger one.
     this.lastText = cached ?? Buffer.from(text);
     this.texts.set(digest, this.lastText);
     for (const [oldest, { length }] of this.texts) {
@@ -178,7 +201,10 @@ export class ScriptManager {
     });
   }
 
-  /** A slot answered NOSCRIPT, as after a SCRIPT FLUSH on another node: the script must be loaded again. */
+  /**
+   * Marks a script for reloading after a slot replied NOSCRIPT, for example because of a SCRIPT FLUSH on
+   * another node.
+   */
   private markNotLoaded(name: string): void {
     this.loaded.delete(name);
     this.loadAttempted.delete(name);
@@ -205,7 +231,10 @@ export class ScriptManager {
     if (replies.every((reply) => reply.kind === 'bulk')) this.loaded.add(name);
   }
 
-  /** SCRIPT EXISTS: a script whose text this node knows counts as present, even if no slot holds it yet. */
+  /**
+   * Adjusts the reply of SCRIPT EXISTS. A script that this node has cached counts as present, even if no slot
+   * has it yet.
+   */
   private addCachedScripts(argv: Args, reply: Reply): Reply {
     if (reply.kind !== 'array') return reply;
     const isKnown = (at: number): boolean => this.texts.has(argv[at + 2]!.toString('latin1').toLowerCase());
@@ -213,8 +242,8 @@ export class ScriptManager {
   }
 
   /**
-   * Copies the first slot's libraries to the others. False if that failed, or if this node had copied the same ones before; with `isChanged` it
-   * copies them even then.
+   * Copies the first slot's libraries to the other slots. Returns false if that fails, or if this node has
+   * already copied the same libraries. If `isChanged` is set, the libraries are copied even in that case.
    */
   private async syncLibraries(table: TableInfo, isChanged: boolean): Promise<boolean> {
     const { tableId } = table;
@@ -233,7 +262,7 @@ export class ScriptManager {
     return false;
   }
 
-  /** Sends the command to the groups that `choose` takes of the table's. */
+  /** Sends a command to the Raft groups that `choose` selects from those of the table. */
   private async sendToGroups(
     table: TableInfo,
     argv: Args,

@@ -1,4 +1,7 @@
-/** What a client's session needs of its node. The node implements it, and so does EarlyHost while the data is being opened. */
+/**
+ * The dependencies of a client session on its node. The node implements them, and so does
+ * `StartupSessionDeps` while the node is loading its data.
+ */
 
 import type { NodeView } from '../../commands/server/session.js';
 import type { Port } from '../config/port.js';
@@ -30,7 +33,7 @@ export interface SessionDeps {
   readonly nodeId: number;
   /** Makes session names unique across restarts. */
   readonly incarnation: string;
-  /** True while the node's data is being opened: only commands that need none run. */
+  /** True while the node is loading its data. Only commands that need no data run during that time. */
   readonly isLoading?: boolean;
   topology(): TopologyView;
   members(groupId: number): readonly number[];
@@ -39,7 +42,7 @@ export interface SessionDeps {
   monotonicMs(): number;
 }
 
-// What sessions use of their node: its figures, settings, statistics and list of clients.
+// The node's statistics, settings and client registry, as sessions use them.
 
 export interface NodeServices extends NodeView {
   readonly commandStats: CommandStats;
@@ -47,6 +50,6 @@ export interface NodeServices extends NodeView {
   readonly clients: ClientRegistry;
   readonly settings: LiveSettings;
   readonly spikes: LatencySpikes;
-  /** The folder for temporary files: the process may have no other to write to. */
+  /** The directory for temporary files. It may be the only directory that the process can write to. */
   readonly dataDir: string;
 }

@@ -1,8 +1,10 @@
 /**
- * One client connection's state, and the path of each of its requests: through the active gates (request-checks.ts) to its slots.
+ * A client session: the state of one client connection, and the entry point for its requests. Each request
+ * passes the active pre-dispatch checks (node/clients/request-checks.ts) and is then routed to its slots.
  *
- * On the plain port any node takes any key. On the cluster port a key led elsewhere is answered MOVED, keys must share
- * one hash slot, and commands without keys cover the slots led here: what Redis Cluster clients expect.
+ * On the standalone port, any node accepts any key. The cluster port behaves as Redis Cluster clients expect:
+ * all keys of a command must share one hash slot, a key that another node leads gets a MOVED redirect, and
+ * commands without keys cover the slots that this node leads.
  */
 import {
   type Args,
@@ -59,7 +61,7 @@ export class ClientSession implements Session, RequestHandler {
   readonly pubsub: PubSubClient;
   readonly connectedAtMs: number;
   isClosed = false;
-  /** The active gates; undefined: they must be recomputed. */
+  /** The active checks, or undefined if they must be recomputed. */
   private cachedChecks: CheckSet | undefined;
   private topology: TopologyView | undefined;
   lastCommand = 'NULL';
@@ -85,7 +87,7 @@ export class ClientSession implements Session, RequestHandler {
     deps.view.clients.add(this);
   }
 
-  // --- the road of a request -------------------------------------------------------------------------------
+  // --- Request path ----------------------------------------------------------------------------------------
 
   execute(argv: Args, respondToClient: ReplyCallback): 'go' | 'hold' {
     const request = resolveCommand(argv);
@@ -127,7 +129,7 @@ export class ClientSession implements Session, RequestHandler {
     return spec.pausesPipeline ? 'hold' : flow;
   }
 
-  /** The active gates, recomputed after a new topology or a call of `invalidateChecks`. */
+  /** The active checks. They are recomputed after a topology change or a call to `invalidateChecks`. */
   get activeChecks(): CheckSet {
     const topology = this.deps.topology();
     if (this.cachedChecks === undefined || topology !== this.topology) {
@@ -141,7 +143,10 @@ export class ClientSession implements Session, RequestHandler {
     this.cachedChecks = undefined;
   }
 
-  /** Wraps `answer`, so that the command counts as a call in the statistics. The slow log shows EXEC with the commands that it runs. */
+  /**
+   * Wraps `respond` so that the command is counted as a call in the statistics. For EXEC, the slow log shows
+   * the commands of the transaction.
+   */
   withCallStats(request: Request, respond: ReplyCallback): ReplyCallback {
     const { transaction, lastRequestAtMs } = this;
     const slowLogArgs =
@@ -149,7 +154,10 @@ export class ClientSession implements Session, RequestHandler {
     return this.deps.view.commandStats.startCall(request.spec, respond, slowLogArgs, this, lastRequestAtMs);
   }
 
-  /** Rejects a command; unauthenticated clients get only NOAUTH. A rejected SELECT deselects the table, and an open transaction is notified. */
+  /**
+   * Rejects a command. Unauthenticated clients only ever get NOAUTH. A rejected SELECT deselects the table,
+   * and an open transaction is marked as aborted.
+   */
   reject(spec: CommandSpec | undefined, reply: Reply, respond: ReplyCallback): 'go' {
     if (spec?.transactionRole === 'turns') this.context.deselect();
     const isAllowed = this.authenticated || spec?.flags.includes('no_auth') === true;
@@ -164,9 +172,13 @@ export class ClientSession implements Session, RequestHandler {
     return 'go';
   }
 
-  /** Runs a command that the node answers itself. It may change the active gates, also when it completes asynchronously. */
+  /**
+   * Runs a local command, which this node handles without a slot. The command may change the active checks,
+   * even if it completes asynchronously.
+   */
   runLocalCommand(spec: LocalCommand, argv: Args, respond: ReplyCallback): 'go' | 'hold' {
-    // The next request need not wait for PUBLISH or EXEC, which keep their own order, unless EXEC has local commands or may run as a unit.
+    // PUBLISH and EXEC preserve the request order themselves, so the next request need not wait for them. The
+    // exception is an EXEC that contains local commands or may run as a cross-slot transaction.
     const { hasLocalCommands, mayBeCrossSlot } = this.transaction;
     const mayStartNext =
       isWrite(spec) || (spec.transactionRole === 'runs' && !hasLocalCommands && !mayBeCrossSlot);
@@ -219,7 +231,7 @@ export class ClientSession implements Session, RequestHandler {
 
   closed(): void {
     this.pubsub.close();
-    // Requests under way end by themselves; their answers are dropped by the connection.
+    // Requests in flight run to completion, and the connection drops their replies.
     this.isClosed = true;
     this.deps.view.clients.remove(this);
     this.blocked.onDisconnect();
@@ -227,7 +239,7 @@ export class ClientSession implements Session, RequestHandler {
 
   readonly scriptUser: ScriptUserOf = (spec) => findScriptUser(this.deps, this.context, spec);
 
-  // --- what local commands see -----------------------------------------------------------------------------
+  // --- The `Session` interface, used by local commands -----------------------------------------------------
 
   get id(): number {
     return this.connection.id;

@@ -1,5 +1,6 @@
 /**
- * How a session's commands on keys get to the slots of a table: to one, in parts to several, or as a unit over them.
+ * Routes a session's commands to the slots of a table. A command goes to a single slot, is split into parts
+ * for several slots, or runs as a cross-slot transaction.
  */
 import { DIST_TXN_LEVEL, READ_VALIDATION_LEVEL } from '../../cluster/features.js';
 import type { TableInfo } from '../../cluster/topology.js';
@@ -26,14 +27,14 @@ import { localSlotFilter, planClusterRequest } from './redis-cluster/cluster-pla
 import type { Port, SessionDeps } from './session-deps.js';
 import { MULTIPLE_SLOTS } from './transaction.js';
 
-/** Usually the request's `Answer` (resp/handler.ts), which leads to `Connection.answer`. */
+/** Usually the request's `ReplyCallback` (resp/handler.ts), which passes the reply to the connection. */
 type OnReply = (reply: Reply) => void;
 
 const RETRY_CROSS_SLOT_SCRIPT = error(
   'TRYAGAIN the script accesses keys in multiple slots and was not run; send it again',
 );
 
-/** The session, as far as its requests need it. */
+/** The part of the session that routing needs. */
 export interface RoutingClient {
   readonly port: Port;
   readonly allowFollowerRead: boolean;
@@ -51,7 +52,10 @@ export class SlotRequests implements CommandSender {
     this.distTxns = new DistTxnPipeline(deps, queue, client.scriptUser);
   }
 
-  /** Answers a read synchronously from a local slot. undefined: that was not possible and had no effect; the caller must use `run`. */
+  /**
+   * Serves a read synchronously from a local slot. Returns undefined, without any effect, if that is not
+   * possible; the caller must then use `run`.
+   */
   readNow(table: TableInfo, request: Request): Reply | undefined {
     const { spec, argv } = request;
     if (!isRead(spec) || spec.scripts !== undefined) return undefined;
@@ -65,7 +69,10 @@ export class SlotRequests implements CommandSender {
     )?.[0];
   }
 
-  /** Runs a command on the slots that it needs. `triedReadNow`: the caller has already tried `readNow`. */
+  /**
+   * Runs a command on the slots that it needs. `triedReadNow` is set if the caller has already tried
+   * `readNow`.
+   */
   run(table: TableInfo, request: Request, respond: OnReply, triedReadNow = false): 'go' | 'hold' {
     const plan = this.planRequest(table, request);
     if ('redirect' in plan) respond(plan.redirect);
@@ -76,8 +83,11 @@ export class SlotRequests implements CommandSender {
   }
 
   /**
-   * Runs a script on the slot of its declared keys. If it uses keys of other slots it runs again as a unit, and later calls go straight to a
-   * unit. The client's next request is held until a call has shown whether the script needs a unit; an error such as NOSCRIPT doesn't show that.
+   * Runs a script on the slot of its declared keys. If the script uses keys of other slots, it is rerun as a
+   * cross-slot transaction, and later calls take that path directly.
+   *
+   * Until a call has revealed which path the script needs, the client's next request is held. An error such
+   * as NOSCRIPT does not reveal that.
    */
   runScript(table: TableInfo, original: Request, respond: OnReply): 'go' | 'hold' {
     if (!this.allowsCrossSlot || targetsAllSlots(original)) {
@@ -90,7 +100,8 @@ export class SlotRequests implements CommandSender {
       return 'go';
     }
     const { routes } = this.deps.scripts;
-    // Nothing is remembered for a table that has always had one slot: a script meets other slots there only during the first split.
+    // Nothing is cached for a table that has always had one slot, because a script can only encounter other
+    // slots there during the first split.
     const name = wasNeverSplit(table) ? undefined : routeCacheKey(table, original);
     const route = name === undefined ? 'narrow' : routes.get(name);
     let requestCountAtSend = 0;
@@ -102,7 +113,7 @@ export class SlotRequests implements CommandSender {
           routes.set(name, usesOtherSlots ? 'wide' : 'narrow');
         if (!usesOtherSlots) return done(reply);
         if (route !== 'narrow') return this.runCrossSlot(table, request, done);
-        // Later requests of the client have been sent, so a second run would be out of order.
+        // Later requests of this client have already been sent, so a second run would be out of order.
         if (this.queue.requestCount !== requestCountAtSend || this.queue.isHeld)
           return done(RETRY_CROSS_SLOT_SCRIPT);
         this.runCrossSlot(table, request, done);
@@ -113,7 +124,10 @@ export class SlotRequests implements CommandSender {
     return route === undefined ? 'hold' : 'go';
   }
 
-  /** The group that has the keys of a command in a transaction, or why the command can't be a part of one. */
+  /**
+   * Returns the Raft group that holds the keys of a command queued after MULTI, `MULTIPLE_SLOTS` if it may
+   * need several, or the error that excludes it from the transaction.
+   */
   transactionTarget(table: TableInfo, request: Request): number | typeof MULTIPLE_SLOTS | Reply {
     const plan = this.planRequest(table, request);
     if ('redirect' in plan) return plan.redirect;
@@ -126,7 +140,10 @@ export class SlotRequests implements CommandSender {
     return table.slots === 1 && plan.kind !== 'crossSlot' ? table.groups[0]!.groupId : CROSS_SLOT;
   }
 
-  /** Whether the command reads whole slots, like KEYS and DBSIZE, and all nodes support that in a unit. */
+  /**
+   * Returns whether the command reads entire slots, like KEYS and DBSIZE, and all nodes support that in a
+   * cross-slot transaction.
+   */
   private readsEntireSlots({ spec, keys }: Request, plan: Plan): boolean {
     const isSupported = this.deps.topology().featureLevel >= READ_VALIDATION_LEVEL;
     return isSupported && keys.length === 0 && plan.kind !== 'one' && spec.group !== 'scripting';
@@ -137,13 +154,19 @@ export class SlotRequests implements CommandSender {
     else respond(CROSS_SLOT);
   }
 
-  /** Runs a command whose keys a split has put into several slots. It skips the session's hold, because the held requests wait for it. */
+  /**
+   * Runs a command whose keys ended up in several slots after a split. It bypasses the session's hold,
+   * because the held requests are waiting for this command.
+   */
   async runAsDistTxn(table: TableInfo, request: Request): Promise<RouteOutcome> {
     if (!this.allowsCrossSlot) return MOVED;
     return sendDistTxn(this.deps, this.queue.bypassHold, [{ table, request }], this.client.scriptUser);
   }
 
-  /** Whether a command may use keys of several slots: only on the plain port, and if all nodes support units. */
+  /**
+   * Whether a command may use keys of several slots. This requires the standalone port, and that all nodes
+   * support cross-slot transactions.
+   */
   get allowsCrossSlot(): boolean {
     return this.client.port === 'plain' && this.deps.topology().featureLevel >= DIST_TXN_LEVEL;
   }
@@ -186,7 +209,10 @@ export class SlotRequests implements CommandSender {
     }
   }
 
-  /** Runs KEYS. It first waits for the client's earlier requests, since the walk is shared and may run in another client's session. */
+  /**
+   * Runs KEYS. The scan is shared and may run in another client's session, so it first waits for this
+   * client's earlier requests.
+   */
   private runKeysScan(
     table: TableInfo,
     plan: Plan & { kind: 'parts' },
@@ -205,14 +231,20 @@ export class SlotRequests implements CommandSender {
     return planRequest(request, table);
   }
 
-  /** Whether Redis Cluster routing applies: on the cluster port, except in a table by range, where any node serves any key. */
+  /**
+   * Returns whether Redis Cluster routing applies. It does on the cluster port, except in a range-partitioned
+   * table, where any node serves any key.
+   */
   private usesClusterRouting(table: TableInfo): boolean {
     return this.client.port === 'cluster' && !isByRange(table);
   }
 
   /**
-   * Runs a command in several tables (FLUSHALL) with one answer; success in only some of them is an unknown outcome. On the cluster port a client
-   * asks each master of its own table, so a node that leads all of that table covers all slots of the other tables too.
+   * Runs a command such as FLUSHALL in several tables and returns one reply. Success in only some of the
+   * tables is reported as an unknown outcome.
+   *
+   * On the cluster port, a client sends the command to each master of its own table. A node that leads all of
+   * that table therefore also covers all slots of the other tables.
    */
   runInTables(ownTable: TableInfo, tables: readonly TableInfo[], request: Request, respond: OnReply): void {
     const ownPlan = this.planRequest(ownTable, request);
@@ -224,7 +256,7 @@ export class SlotRequests implements CommandSender {
     this.runParts(request.spec, plan, tableOf, respond);
   }
 
-  /** Sends a command to one slot. `untilMs`: set if the command is being rerouted. */
+  /** Sends a command to one slot. `untilMs` is set if the command is being rerouted. */
   route(
     table: TableInfo,
     slot: number,
@@ -241,7 +273,9 @@ export class SlotRequests implements CommandSender {
     else this.send(table, slot, spec, argv, body, done, untilMs);
   }
 
-  /** The command as a CommandGroup (not a Raft group). A script carries its user if that user's rights are limited. */
+  /**
+   * Wraps a command in a `CommandBatch`. A script carries its user if that user's permissions are restricted.
+   */
   private buildBatch(spec: CommandSpec, argv: Args): CommandBatch {
     const user = spec.scripts && this.client.scriptUser(spec);
     return user === undefined
@@ -273,7 +307,10 @@ export class SlotRequests implements CommandSender {
     });
   }
 
-  /** Runs the command again with the current topology. False: the table is gone or its slots are unchanged, so it was not run. */
+  /**
+   * Runs the command again with the current topology. Returns false without running it if the table was
+   * dropped or its slots are unchanged.
+   */
   private rerouteIfChanged(table: TableInfo, request: Request, respond: OnReply): boolean {
     const latest = this.deps.topology().tableById(table.tableId);
     if (latest === undefined || latest.groups === table.groups) return false;
@@ -295,17 +332,23 @@ export class SlotRequests implements CommandSender {
   }
 }
 
-/** Whether the table was made with one slot and was never split. A slot that got all keys by merges doesn't let a script see them as a whole. */
+/**
+ * Returns whether the table was created with one slot and has never been split. A slot that acquired all keys
+ * through merges does not qualify, because it does not expose them to a script as one keyspace.
+ */
 function wasNeverSplit({ slots, starts }: TableInfo): boolean {
   return slots === 1 && starts === undefined;
 }
 
-/** The script's key in ScriptRoads. Tables of one slot have separate entries, because a script rarely needs a unit there. */
+/**
+ * Returns the script's key in `ScriptRouteCache`. Single-slot tables have separate entries, because a script
+ * rarely needs a cross-slot transaction there.
+ */
 function routeCacheKey({ slots }: TableInfo, { argv }: Request): string {
   return `${slots === 1 ? 1 : 'n'}${argv[1]!.toString('latin1')}`;
 }
 
-/** Whether this is a SCRIPT or FUNCTION command that goes to all slots of the table. */
+/** Returns whether this is a SCRIPT or FUNCTION command that goes to all slots of the table. */
 function targetsAllSlots({ spec }: Request): boolean {
   return spec.policy !== undefined;
 }

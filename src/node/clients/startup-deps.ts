@@ -1,9 +1,11 @@
 /**
- * The SessionHost that stands in for the node while its data is being opened, and delegates to it afterwards.
+ * The `SessionDeps` that client sessions use while the node is loading its data. Once loading has finished,
+ * it delegates to the node.
  *
- * Until the data is open, the commands that Redis answers while loading (flag `loading`) work, and the others get LOADING: clients send HELLO,
- * authenticate and select their table as soon as they are connected, and some give up for good when that fails. Which tables need a password is
- * known from the topology that the node kept when it last ran.
+ * During loading, the commands with the Redis flag `loading` work and all others fail with LOADING. This
+ * matters because clients send HELLO, authenticate and select a table as soon as they connect, and some give
+ * up permanently if that fails. The topology stored by the node's previous run determines which tables
+ * require a password.
  */
 
 import type { Topology } from '../../cluster/topology.js';
@@ -22,7 +24,7 @@ import type { NodeServices } from './session-deps.js';
 
 export class StartupSessionDeps implements SessionDeps {
   readonly passwordVerifier = new PasswordVerifier();
-  /** The real node, once its data is open. */
+  /** The node, once it has loaded its data. */
   node: SessionDeps | undefined;
   private readonly storedTopology: TopologyView;
   private readonly storedUsers: Users;
@@ -31,7 +33,7 @@ export class StartupSessionDeps implements SessionDeps {
     private readonly env: Env,
     readonly view: NodeServices,
     storedTopology: Topology | undefined,
-    /** How many numbered databases there may be. */
+    /** Maximum number of numbered databases. */
     private readonly databaseCount: number,
   ) {
     this.storedTopology =
@@ -101,7 +103,10 @@ export class StartupSessionDeps implements SessionDeps {
     return this.env.monotonicMs();
   }
 
-  /** The real node. A command that needs it before it is open is answered LOADING, even one with the flag `loading`. */
+  /**
+   * Returns the node, or throws LOADING if it has not loaded its data yet. This also applies to commands with
+   * the flag `loading`.
+   */
   private get loadedNode(): SessionDeps {
     if (this.node === undefined) throw new CommandError(LOADING.text);
     return this.node;

@@ -1,8 +1,10 @@
 /**
- * Client tracking for one connection: records the keys that it reads, and sends it invalidations.
+ * Client-side caching (CLIENT TRACKING) for one connection: records the keys that the client reads, and sends
+ * it invalidation messages.
  *
- * A key is recorded before its read is sent, and an invalidation that arrives while a reply is pending goes out after that reply. So a client
- * never caches a value that was already invalidated. Changes are reported by node/pubsub/tracking-table.ts.
+ * A key is recorded before its read is sent, and an invalidation that arrives while a reply is pending is
+ * sent after that reply. A client therefore never caches a value that has already been invalidated. Changes
+ * are reported by node/pubsub/tracking-table.ts.
  */
 
 import type { CommandSpec } from '../../commands/core/command-spec.js';
@@ -23,7 +25,7 @@ import type { SessionDeps } from './session-deps.js';
 import { valueOrPromise } from './value-or-promise.js';
 
 const NO_SUCH_CLIENT = error('ERR The client ID you want redirect to does not exist');
-/** The channel on which a RESP2 client gets invalidations. */
+/** The channel on which a RESP2 client receives invalidations. */
 const CHANNEL = bulk('__redis__:invalidate');
 
 export interface TrackingDeps extends Pick<SessionDeps, 'nodeId'> {
@@ -40,7 +42,10 @@ export class ClientTracking implements TrackingView, TrackingClient, Subscriber 
     private readonly connection: Pick<Connection, 'protocol' | 'push' | 'requestsInFlight'>,
     private readonly queue: () => Pick<SessionQueue, 'name' | 'enableTracking' | 'afterPendingRequests'>,
     private readonly pubsub: () => PubSub,
-    /** Whether the connection's table is by range, where hashes don't show which keys share a slot. */
+    /**
+     * Whether the connection's table is range-partitioned, in which case key hashes do not indicate which
+     * keys share a slot.
+     */
     private readonly isByRange: () => boolean,
   ) {}
 
@@ -83,7 +88,10 @@ export class ClientTracking implements TrackingView, TrackingClient, Subscriber 
     if (this.state !== undefined) this.state = { ...this.state, overridesNextRequest: true };
   }
 
-  /** Records the keys that a request will read, before it runs. Rows marked `keepsCachingFlag` don't come here. */
+  /**
+   * Records the keys that a request will read, before it runs. Not called for commands marked
+   * `keepsCachingFlag`.
+   */
   trackKeys({ spec, keys }: Request): void {
     const { state } = this;
     if (state === undefined || state.isBroadcast) return;
@@ -101,17 +109,21 @@ export class ClientTracking implements TrackingView, TrackingClient, Subscriber 
     if (this.state?.overridesNextRequest) this.state = { ...this.state, overridesNextRequest: false };
     if (names.length === 0) return;
     this.pubsub().trackingTable.trackReads(this, names);
-    // Slots don't track what a unit reads, so keys that may lie in several slots are invalidated right after the reply.
+    // Slots do not track the reads of a cross-slot transaction, so keys that may be in several slots are
+    // invalidated right after the reply.
     if (spec.policy?.request !== 'multi_shard' && !this.shareSlot(names)) this.invalidate(names);
   }
 
-  /** Whether the keys share a slot however the table is split. */
+  /** Returns whether the keys are in the same slot no matter how the table is split. */
   private shareSlot(names: readonly string[]): boolean {
     const positions = this.isByRange() ? names : names.map((name) => hash14(fromKeyName(name)));
     return positions.every((position) => position === positions[0]);
   }
 
-  /** Tracking subscribes only to key prefixes, so it takes no published message. */
+  /**
+   * Always returns false, because tracking subscribes only to key prefixes and receives no published
+   * messages.
+   */
   onMessage(): boolean {
     return false;
   }

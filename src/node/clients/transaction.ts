@@ -1,9 +1,10 @@
 /**
- * MULTI and what follows it on one connection, until EXEC runs all of it: as one atomic entry of its slot's log, or as a unit over several
- * slots (docs/units.md).
+ * MULTI, EXEC and WATCH for one connection. Commands are queued until EXEC, which runs them as one atomic
+ * entry in their slot's log or, if they span slots, as a cross-slot transaction (docs/units.md).
  *
- * As in Redis, a command that is refused while being queued makes EXEC abort. Watched keys are sent with the transaction
- * (slot/requests/watch-check.ts). EXEC also aborts after a refused WATCH, since a client may go on although its keys are not guarded.
+ * As in Redis, EXEC aborts if a command was rejected while being queued. Watched keys are sent along with the
+ * transaction (slot/requests/watch-check.ts). EXEC also aborts after a rejected WATCH, because the client may
+ * continue even though its keys are not being watched.
  */
 
 import type { TableInfo } from '../../cluster/topology.js';
@@ -31,13 +32,18 @@ import { mayWrite } from './pause.js';
 const QUEUED = simple('QUEUED');
 const ABORTED = error('EXECABORT Transaction discarded because of previous errors.');
 const TOO_LARGE = error('ERR transaction exceeds the maximum size of a log entry');
-/** Roughly the limit of one log entry. The exact limit is checked when the entry is proposed. */
+/** Approximately the size limit of one log entry. The exact limit is checked when the entry is proposed. */
 const QUEUED_BYTES_MAX = 67_108_864;
-/** Limits on the commands and words of a transaction that are handed to the slow log, which cuts them further. */
+/**
+ * Limits on the commands and arguments of a transaction that are passed to the slow log, which truncates them
+ * further.
+ */
 const SLOW_LOG_ITEMS_MAX = 32;
 const SLOW_LOG_ARG_BYTES_MAX = 128;
 
-/** Whether the command is queued after MULTI. The others, such as EXEC and WATCH, run at once. */
+/**
+ * Returns whether the command is queued after MULTI. Other commands, such as EXEC and WATCH, run immediately.
+ */
 export function isQueued({ transactionRole }: CommandSpec): boolean {
   return transactionRole === undefined || transactionRole === 'turns';
 }
@@ -46,12 +52,15 @@ export interface QueuedTransaction {
   readonly requests: readonly Request[];
   /** The table of each request; may be undefined for a command that needs no keys. */
   readonly tables: readonly (TableInfo | undefined)[];
-  /** The groups that have the transaction's keys, and SEVERAL if one command may need more than one slot. */
+  /**
+   * The Raft groups that hold the transaction's keys. Includes `MULTIPLE_SLOTS` if a single command may need
+   * more than one slot.
+   */
   readonly groupIds: ReadonlySet<number | typeof MULTIPLE_SLOTS>;
   readonly watched: readonly Watched[];
 }
 
-/** Stands in for a group id when a command's keys may lie in several slots. */
+/** Used in place of a group id when a command's keys may be in several slots. */
 export const MULTIPLE_SLOTS = 'several';
 
 export class Transaction {
@@ -62,13 +71,16 @@ export class Transaction {
   groupIds = new Set<number | typeof MULTIPLE_SLOTS>();
   private bytes = 0;
   private layoutAtMulti = 0;
-  /** A command was refused after MULTI. */
+  /** Set if a command was rejected after MULTI. */
   private isAborted = false;
-  /** A WATCH was refused. */
+  /** Set if a WATCH was rejected. */
   private watchFailed = false;
   watched: Watched[] = [];
 
-  /** `allowsCrossSlot`: whether the transaction's keys may lie in several slots. `layout`: the topology's, which changes when keys may have moved. */
+  /**
+   * `allowsCrossSlot` returns whether the transaction's keys may be in several slots. `layout` returns the
+   * topology's layout version, which changes whenever keys may have moved.
+   */
   constructor(
     private readonly allowsCrossSlot: () => boolean,
     private readonly layout: () => number,
@@ -78,12 +90,15 @@ export class Transaction {
     return this.requests !== undefined;
   }
 
-  /** EXEC will need more than one slot, or may be sent to one that its keys have left since they were queued. */
+  /**
+   * Whether EXEC will need more than one slot, or may be sent to a slot that has lost some of the keys since
+   * they were queued.
+   */
   get mayBeCrossSlot(): boolean {
     return isCrossSlot(this) || this.layout() !== this.layoutAtMulti;
   }
 
-  /** Whether a queued command is one that the node answers itself. */
+  /** Whether any queued command is a local command, which this node handles without a slot. */
   get hasLocalCommands(): boolean {
     return this.requests?.some(({ spec }) => isLocal(spec)) === true;
   }
@@ -105,8 +120,8 @@ export class Transaction {
   }
 
   /**
-   * The arguments that the slow log shows for EXEC: its commands, since a transaction is timed as a whole. A transaction of a single
-   * command is shown as that command.
+   * Returns the arguments that the slow log shows for EXEC. A transaction is timed as a whole, so they list
+   * its commands. A transaction with a single command is shown as that command.
    */
   slowLogArgs({ argv }: Request): Args {
     const { requests } = this;
@@ -123,7 +138,10 @@ export class Transaction {
     return this.queue(request, undefined, table);
   }
 
-  /** Queues a command. `place`: the group of its keys, undefined if it has none, or the error that keeps it out of the transaction. */
+  /**
+   * Queues a command. `target` is the Raft group of its keys, undefined if it has no keys, or the error that
+   * excludes it from the transaction.
+   */
   queue(
     request: Request,
     target: number | typeof MULTIPLE_SLOTS | Reply | undefined,
@@ -143,13 +161,16 @@ export class Transaction {
     return QUEUED;
   }
 
-  /** Notes a refused command, so that EXEC aborts if it came after MULTI or was a WATCH. `row` is undefined for an unknown command. */
+  /**
+   * Records a rejected command, so that EXEC aborts if the command came after MULTI or was a WATCH. `spec` is
+   * undefined for an unknown command.
+   */
   noteRejection(spec: CommandSpec | undefined): void {
     if (this.isOpen) this.isAborted = true;
     else if (spec?.transactionRole === 'guards') this.watchFailed = true;
   }
 
-  /** WATCH: gets a token from each slot that has some of the keys. */
+  /** Implements WATCH by fetching a token from each slot that holds some of the keys. */
   async watchKeys({ spec, argv, keys }: Request, table: TableInfo, queue: SessionQueue): Promise<Reply> {
     if (this.isOpen) return error('ERR WATCH inside MULTI is not allowed');
     const results = await sendToSlots(queue, table, 'read', (latest) =>
@@ -174,10 +195,10 @@ export class Transaction {
     return OK;
   }
 
-  /** Ends the transaction for EXEC, and returns what to run or the error to answer. */
+  /** Ends the transaction for EXEC, and returns either the commands to run or an error reply. */
   takeForExec(): QueuedTransaction | Reply {
     const { requests, tables, groupIds, isAborted, watchFailed, watched } = this;
-    // As in Redis, the watched keys stay watched after this error, and after that of DISCARD.
+    // As in Redis, keys stay watched after this error and after the corresponding error of DISCARD.
     if (requests === undefined) return error('ERR EXEC without MULTI');
     this.end();
     if (isCrossSlot({ groupIds, watched }) && !this.allowsCrossSlot()) return CROSS_SLOT;
@@ -219,7 +240,10 @@ function isCrossSlot({ groupIds, watched }: Pick<QueuedTransaction, 'groupIds' |
   );
 }
 
-/** Runs all commands on keys atomically, then the local ones. The replies are in the order of the commands. */
+/**
+ * Runs all commands that access keys atomically, and then the local commands. The replies are in command
+ * order.
+ */
 export async function execTransaction(
   deps: SendDistTxnDeps,
   queued: QueuedTransaction,
@@ -240,7 +264,7 @@ export async function execTransaction(
     if (outcome.kind === 'refused' && outcome.reason === 'touched') return NULL_ARRAY;
     if (outcome.kind !== 'done') return outcomeToReply(outcome);
     replies = outcome.replies;
-    // One error stands for the whole transaction.
+    // A single error applies to the entire transaction.
     if (replies.length < keyCommands.length) return replies[0]!;
   }
   const next = replies.values();
@@ -251,7 +275,10 @@ export async function execTransaction(
   return array(allReplies);
 }
 
-/** Sends the transaction to its one slot. If a split or merge has changed that slot, it runs as a unit. */
+/**
+ * Sends the transaction to its only slot. If a split or merge has changed that slot, it runs as a cross-slot
+ * transaction instead.
+ */
 function sendToSingleSlot(
   deps: SendDistTxnDeps,
   { groupIds, watched }: QueuedTransaction,
@@ -261,7 +288,7 @@ function sendToSingleSlot(
 ): Promise<RouteOutcome> {
   const [groupId] = [...groupIds, ...watched.map((one) => one.groupId)] as number[];
   const users = keyCommands.map(({ request }) => scriptUser(request.spec));
-  // Watched keys are checked in the log's order, so a transaction with WATCH is a write even if it only reads.
+  // Watched keys are checked in log order, so a transaction with WATCH is a write even if it only reads.
   const kind =
     watched.length > 0 || keyCommands.some(({ request }) => isWrite(request.spec)) ? 'write' : 'read';
   const body: CommandBatch = {
@@ -271,7 +298,8 @@ function sendToSingleSlot(
     ...(watched.length > 0 && { watched }),
   };
   const [firstCommand] = keyCommands;
-  // Use the table as it was when the first command was queued: with a newer layout, a FLUSHDB or DBSIZE could miss the keys that a split took.
+  // Use the table as it was when the first command was queued. With a newer layout, FLUSHDB or DBSIZE could
+  // miss the keys that a split has moved.
   const expectedRange = firstCommand && expectedRangeOfGroup(firstCommand.table, groupId!);
   const asDistTxn = (): Promise<RouteOutcome> =>
     sendDistTxn(deps, queue.bypassHold, keyCommands, scriptUser, watched);

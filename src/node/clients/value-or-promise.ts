@@ -1,4 +1,7 @@
-/** Returns the value that `start` passes to `done`: directly if it comes at once, else as a promise. */
+/**
+ * Returns the value that `start` passes to `done`. The value is returned directly if `done` is called
+ * synchronously, and as a promise otherwise.
+ */
 export function valueOrPromise<T>(start: (done: (value: T) => void) => void): T | Promise<Awaited<T>> {
   const syncResult: T[] = [];
   let resolve: ((value: T) => void) | undefined;

@@ -1,4 +1,4 @@
-/** Warns at startup of settings that work now, but may later fail the operator. */
+/** Logs warnings at startup for settings that work now but may cause failures later. */
 
 import { isWildcard } from '../../rpc/placement/manager-addresses.js';
 import type { Env } from '../../runtime/env.js';
@@ -16,7 +16,10 @@ export function logConfigWarnings(config: NodeConfig, env: Env): void {
   warnIfWildcardAdvertised(config, env);
 }
 
-/** Warns of an advertised wildcard address: nodes on this machine can connect to it, but those elsewhere would reach their own machine. */
+/**
+ * Warns if the node advertises a wildcard address. Nodes on this host can connect to that address, but nodes
+ * on other hosts would connect to their own host.
+ */
 function warnIfWildcardAdvertised({ advertiseHost, host }: NodeConfig, env: Env): void {
   if (advertiseHost !== undefined || !isWildcard(host)) return;
   env.log.warn(
@@ -26,7 +29,8 @@ function warnIfWildcardAdvertised({ advertiseHost, host }: NodeConfig, env: Env)
 }
 
 function warnIfMemoryLow({ poolBytes }: NodeConfig, memoryBytes: number, env: Env): void {
-  // A full pool takes about twice its size, with the dirty data and the garbage between two collections.
+  // A full buffer pool uses about twice its size, including dirty data and the garbage that accumulates
+  // between collections.
   const neededBytes = Math.max(NODE_BYTES_MIN, 2 * poolBytes);
   if (memoryBytes >= neededBytes) return;
   const remedy = `give the node at least ${Math.ceil(neededBytes / MIB)} MiB`;

@@ -1,5 +1,7 @@
 /**
- * A node's settings, each with its bounds, default and a line for --help; and how they fill NodeSettings.
+ * The configuration schema of a node: every setting with its valid range, default and description. The
+ * descriptions appear in `--help` and in docs/settings.md. This file also converts the configuration into the
+ * internal `NodeSettings`.
  */
 import { z } from 'zod';
 import { DATABASES_MAX } from '../../cluster/databases.js';
@@ -365,20 +367,26 @@ boundedDefaults.add(nodeConfigSchema, {
 
 export type NodeConfig = z.output<typeof nodeConfigSchema>;
 
-/** Share taken off the lease because clocks run at different speeds. */
+/** The fraction by which the leader shortens its lease to allow for clock drift. */
 const LEASE_MARGIN_FRACTION = 0.2;
 const TICK_MS = 20;
 const NODE_HEARTBEAT_MS = 300;
 const VERIFY_STEP_BYTES = 128 * 1024;
-/** An election takes a few round trips and two syncs; on a loaded machine that is tens of milliseconds. */
+/** An election takes a few round trips and two disk syncs, which is tens of milliseconds on a loaded host. */
 const CAMPAIGN_STAGGER_MS = 150;
 
-/** The limit on dirty data. It takes memory in addition to the pool, so a small pool lowers it. */
+/**
+ * Returns the effective limit on dirty data. Dirty data uses memory in addition to the buffer pool, so a
+ * small pool lowers the limit.
+ */
 export function dirtyBytesLimit(config: Pick<NodeConfig, 'dirtyBytesMax' | 'poolBytes'>): number {
   return Math.min(config.dirtyBytesMax, config.poolBytes / 2);
 }
 
-/** The limit on log entries in memory. A small pool lowers it: followers can also be served from the binlog. */
+/**
+ * Returns the effective limit on log entries cached in memory. A small buffer pool lowers it, because
+ * followers can also be served from the binlog.
+ */
 export function logMemoryBytesLimit(config: Pick<NodeConfig, 'logMemoryBytesMax' | 'poolBytes'>): number {
   return Math.min(config.logMemoryBytesMax, Math.max(4 * MIB, config.poolBytes / 64));
 }
@@ -453,7 +461,7 @@ function toRaftSettings(config: NodeConfig): NodeSettings['slot']['raft'] {
     uncommittedBytesMax: config.uncommittedBytesMax,
     memoryBytesMax: logMemoryBytesLimit(config),
     reads: config.reads,
-    // The heartbeat interval, since heartbeats carry the commit index at no extra cost.
+    // Use the heartbeat interval, because heartbeats carry the commit index at no extra cost.
     commitNoticeMs: config.heartbeatMs,
     sendEveryMs: config.asyncSendMs,
     spareSendMs: config.spareSendMs,

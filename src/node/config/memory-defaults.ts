@@ -1,38 +1,46 @@
 /**
- * Derives a node's memory budgets from the memory that it may use. With a little over 4 GiB, all of them have their largest values, which are
- * the defaults in the configuration schema. Settings that the operator gives are never changed.
+ * Derives the defaults of a node's memory limits from the memory available to it. With a little over 4 GiB,
+ * all of them reach their maximum, which is the default in the configuration schema. Values that the operator
+ * has set are never changed.
  */
 import type { MemoryLimits } from '../../runtime/memory-limit.js';
 
 const MIB = 1 << 20;
-/** Resident memory of a node under load that does not depend on the pool: code, V8's young generation, buffers and memtables. */
+/**
+ * The resident memory of a loaded node that does not depend on the buffer pool: code, V8's young generation,
+ * buffers and memtables.
+ */
 const FIXED_BYTES = 192 * MIB;
 /**
- * Resident bytes for each byte of the pool. Dirty data adds half of the pool, V8 lets both grow by 40% between collections, and LevelDB's
- * memtables and open tables take up to three quarters of the pool. The rest is left for requests and replies.
+ * Resident bytes per byte of buffer pool. Dirty data adds half the pool's size, V8 lets both grow by 40%
+ * between garbage collections, and LevelDB's memtables and open table files use up to three quarters of the
+ * pool's size. The remainder is for requests and replies.
  */
 const BYTES_PER_POOL_BYTE = 4;
-/** Heap bytes for each byte of the pool: the pool itself and the dirty data. */
+/** Heap bytes per byte of buffer pool, for the pool itself and the dirty data. */
 const HEAP_BYTES_PER_POOL_BYTE = 1.5;
 const POOL_BYTES_MIN = 16 * MIB;
 const HEAP_OVERHEAD_BYTES_MAX = 512 * MIB;
-/** Memory that the node may use for each key in the table of CLIENT TRACKING, which takes about a sixteenth of this. */
+/**
+ * The node's memory divided by this value is the number of keys that CLIENT TRACKING may track. Each key
+ * actually uses about a sixteenth of this.
+ */
 const BYTES_PER_TRACKED_KEY = 4096;
 
-/** With less memory than this, even the smallest pool does not fit under load. */
+/** With less memory than this, even the smallest buffer pool does not fit under load. */
 export const NODE_BYTES_MIN = FIXED_BYTES + BYTES_PER_POOL_BYTE * POOL_BYTES_MIN;
 
-/** The memory that a node may use, if it has `percent` of the container or machine. */
+/** Returns the memory that a node may use, given `percent` of the container's or host's memory. */
 export function nodeMemoryBytes({ totalBytes }: MemoryLimits, percent = 100): number {
   return Math.floor((totalBytes * percent) / 100);
 }
 
-/** The heap that a node needs in addition to records and pages. */
+/** Returns the heap space that a node needs in addition to records and pages. */
 export function heapOverheadBytes(memoryBytes: number): number {
   return Math.min(HEAP_OVERHEAD_BYTES_MAX, memoryBytes / 8);
 }
 
-/** Upper bounds for the defaults of the settings that take memory. */
+/** Returns upper limits for the defaults of the settings that use memory. */
 export function memoryDefaults(limits: MemoryLimits, percent?: number) {
   const memoryBytes = nodeMemoryBytes(limits, percent);
   const fitsMemory = (memoryBytes - FIXED_BYTES) / BYTES_PER_POOL_BYTE;
@@ -46,14 +54,14 @@ export function memoryDefaults(limits: MemoryLimits, percent?: number) {
   };
 }
 
-/** Upper bounds for the queues that have no setting. */
+/** Returns size limits for the queues that have no setting. */
 export function queueBytesMax(memoryBytes: number) {
   return {
-    /** Unsent bytes of one stream to one peer. */
+    /** Unsent bytes on one stream to one peer. */
     peerStream: memoryFraction(memoryBytes, 16),
-    /** Forwarded requests of one peer that wait for their turn. */
+    /** Queued requests forwarded by one peer. */
     peerRequests: memoryFraction(memoryBytes, 8),
-    /** Replies that all clients of a port together have not read. */
+    /** Unread replies of all clients of one port, combined. */
     unreadReplies: memoryFraction(memoryBytes, 4),
   };
 }

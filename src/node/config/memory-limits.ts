@@ -1,17 +1,22 @@
 /**
- * Limits that keep a node's memory near the size of its pool, in addition to the pool's own limit: measured in docs/performance.md.
+ * Memory limits for LevelDB, the V8 heap and the transport's queues. Together with the buffer pool's own
+ * limit, they keep a node's memory usage close to the size of the pool. The measurements are in
+ * docs/performance.md.
  */
 import { defaultLimits, type TransportLimits } from '../../rpc/transport/limits.js';
 import { dirtyBytesLimit, MIB, type NodeConfig } from './config.js';
 import { heapOverheadBytes } from './memory-defaults.js';
 
-/** Memory for the index and filter of one open LevelDB table file, if its rows are small. */
+/** Memory used by the index and filter of one open LevelDB table file, if its rows are small. */
 const TABLE_MEMORY_BYTES = 128 * 1024;
 const OPEN_TABLES_MIN = 64;
-/** Most open tables: each takes a file handle. */
+/** Maximum number of open table files. Each uses a file descriptor. */
 const OPEN_TABLES_MAX = 8192;
 
-/** How many of the engine's tables may be open: what they hold in memory takes a quarter of the pool, at most. */
+/**
+ * Returns how many table files the engine may keep open, so that they use at most a quarter of the buffer
+ * pool's size.
+ */
 export function openTablesMax(poolBytes: number): number {
   const wanted = Math.floor(poolBytes / 4 / TABLE_MEMORY_BYTES);
   return Math.max(OPEN_TABLES_MIN, Math.min(wanted, OPEN_TABLES_MAX));
@@ -21,8 +26,9 @@ const WRITE_BUFFER_BYTES_MIN = 16 * MIB;
 const WRITE_BUFFER_BYTES_MAX = 48 * MIB;
 
 /**
- * Size of the engine's memtable. LevelDB compacts a table file that reads often search in vain, however small. Under many random reads each
- * flushed memtable is thus soon merged with the rest of the data, which is all rewritten: a larger memtable makes that rarer.
+ * Returns the size of the engine's memtable. LevelDB compacts a table file, however small, if reads often
+ * search it without finding their key. Under many random reads, each flushed memtable is therefore soon
+ * merged with the rest of the data, which is all rewritten. A larger memtable makes that less frequent.
  */
 export function writeBufferBytes(poolBytes: number): number {
   return Math.max(WRITE_BUFFER_BYTES_MIN, Math.min(Math.floor(poolBytes / 4), WRITE_BUFFER_BYTES_MAX));
@@ -30,14 +36,15 @@ export function writeBufferBytes(poolBytes: number): number {
 
 const SMALL_FILES_BYTES = 16 * MIB;
 
-/** Disk space that opening the engine may need: two full memtables, and some small files. */
+/** Returns the disk space that opening the engine may need: two full memtables and some small files. */
 export function engineOpenDiskBytes(poolBytes: number): number {
   return 2 * writeBufferBytes(poolBytes) + SMALL_FILES_BYTES;
 }
 
 /**
- * The bytes that V8's heap limit lacks for the pool; 0 if it is enough. All but large records and pages lie in the heap, and V8 ends a process
- * whose heap is full.
+ * Returns by how many bytes V8's heap limit is too small for the buffer pool, or 0 if it is large enough.
+ * Records and pages, except for large ones, are stored on the heap, and V8 aborts the process when the heap
+ * is full.
  */
 export function heapShortfallBytes(
   config: Pick<NodeConfig, 'dirtyBytesMax' | 'poolBytes'>,
@@ -48,7 +55,7 @@ export function heapShortfallBytes(
   return Math.max(0, requiredBytes - limitBytes);
 }
 
-/** The transport's limits, with its large queues reduced to `streamBytesMax`. */
+/** Returns the transport's limits, with its large queues scaled down to `streamBytesMax`. */
 export function transportLimits(streamBytesMax: number): TransportLimits {
   const { unsentBytesMax, replyBulkBytesMax } = defaultLimits;
   const scale = Math.min(1, streamBytesMax / unsentBytesMax.reply);

@@ -1,2 +1,5 @@
-/** A node's two RESP ports. On `plain` it serves any key; on `cluster` only its own, as Redis Cluster clients expect. */
+/**
+ * The two client ports of a node. On the standalone port (`plain`), the node serves any key. On the `cluster`
+ * port it serves only its own keys, as Redis Cluster clients expect.
+ */
 export type Port = 'plain' | 'cluster';

@@ -1,5 +1,6 @@
 /**
- * All limits and periods of a node, by name. config.ts makes them from the configuration; the simulator has its own.
+ * The internal settings of a node: all its limits, timeouts and intervals. `node/config/config.ts` derives
+ * them from the user's configuration, and the simulator supplies its own.
  */
 import type { ConnectionLimits } from '../../resp/connection.js';
 import type { CheckpointSettings } from '../../slot/checkpoint/checkpointer.js';
@@ -16,37 +17,40 @@ export interface NodeSettings {
   readonly verify: VerifySettings;
   readonly binlog: Omit<BinlogOptions, 'onPinned' | 'yieldToEventLoop'>;
   readonly connection: ConnectionLimits;
-  /** Number of databases that SELECT may open by number. */
+  /** Number of databases that clients can SELECT by number. */
   readonly databases: number;
   /** Interval at which every slot's timers are checked. */
   readonly tickMs: number;
   readonly reportIntervalMs: number;
-  /** How long a stopping node keeps serving clients that have not left. */
+  /** How long a node that is shutting down keeps serving clients that are still connected. */
   readonly drainTimeoutMs: number;
 }
 
 export interface NodeHeartbeatSettings {
-  /** Interval of heartbeats to a peer. */
+  /** Interval between heartbeats to each peer. */
   readonly heartbeatMs: number;
-  /** A connected peer that sends nothing for this long is considered failed. */
+  /** A connected peer that sends nothing for this long is considered down. */
   readonly peerSilenceMs: number;
 }
 
-/** The replica consistency check (node/consistency/). */
+/** Settings of the replica consistency check (`node/consistency/checker.ts`). */
 export interface VerifySettings {
-  /** The pace of background passes; 0 disables them. */
+  /** Rate limit for background passes. 0 disables them. */
   readonly bytesPerSecond: number;
-  /** The time between two background passes over a slot that is written to. */
+  /** Interval between background passes over a slot that receives writes. */
   readonly intervalMs: number;
-  /** The size of the range that one log entry asks for. */
+  /** Size of the range of rows that one step of a pass hashes. */
   readonly stepBytes: number;
 }
 
 export interface RouterSettings {
-  /** Time-out of a request to its slot's leader; longer while that node answers other requests. */
+  /**
+   * Timeout for a request to its slot's leader. It is extended while that node keeps replying to other
+   * requests.
+   */
   readonly requestTimeoutMs: number;
-  /** A request whose slot has no leader for this long is refused: CLUSTERDOWN. */
+  /** A request whose slot has no leader for this long is rejected with CLUSTERDOWN. */
   readonly noLeaderTimeoutMs: number;
-  /** Lowers the limit on one peer's forwarded requests that wait for their turn, on a node with little memory. */
+  /** A lower limit on the queued requests forwarded by one peer, for a node with little memory. */
   readonly peerRequestBytesMax?: number;
 }

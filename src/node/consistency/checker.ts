@@ -1,11 +1,14 @@
 /**
- * The replica consistency check. It finds replicas whose data has silently diverged, whatever the cause, and has them rebuilt.
+ * The replica consistency check. It detects replicas whose data has silently diverged, for any reason, and
+ * has them rebuilt.
  *
- * A *pass* over a slot is a series of *steps*. In each step the leader logs an entry that names a small range of rows. Every replica computes
- * that range's digest as of the entry (digest.ts), and the leader compares the digests (verdict.ts). Passes run in the background
- * (schedule.ts), and on request for `talus verify`.
+ * A *pass* over a slot is a series of *steps*. In each step, the leader appends a log entry that specifies a
+ * small range of rows. Every replica computes the digest of that range as of the entry
+ * (`node/consistency/digest.ts`), and the leader compares the digests (`node/consistency/verdict.ts`). Passes
+ * run in the background (`node/consistency/schedule.ts`) and on demand for `talus verify`.
  *
- * Limits: a majority that holds the same wrong data wins, and learners are not compared until they vote.
+ * Limitations: if a majority holds the same wrong data, that data wins. Learners are not compared until they
+ * become voters.
  */
 import type { Mismatch, Pass, PassRequest } from '../../cluster/consistency.js';
 import { CONSISTENCY_CHECK_LEVEL } from '../../cluster/features.js';
@@ -29,19 +32,22 @@ import { Round } from './round.js';
 import { Schedule } from './schedule.js';
 import { compareDigests, type Finding } from './verdict.js';
 
-/** How often a step is repeated for a replica that skipped it. After that the pass continues without that replica. */
+/**
+ * How many times a step is retried for a replica that skipped it. After that, the pass continues without the
+ * replica.
+ */
 const RETRIES_MAX = 20;
-/** How long one request of `talus verify` keeps taking steps before it reports its progress. */
+/** How long one `talus verify` request keeps running steps before it reports its progress. */
 const REQUEST_MS = 500;
 const ABSENT: DigestReply = { kind: 'absent' };
 
 export class ConsistencyChecker {
   readonly digests: LocalDigests;
-  /** Counts passes that this node finished as a leader, and the mismatches that it found. */
+  /** Counts the passes that this node has completed as a leader, and the mismatches that it has found. */
   readonly stats = { passes: 0, mismatches: 0 };
   private readonly findings: Findings;
   private readonly schedule: Schedule;
-  /** The step in progress for each group. */
+  /** The step in progress, by group id. */
   private readonly rounds = new Map<number, Round>();
 
   constructor(private readonly deps: CheckerDeps) {
@@ -50,7 +56,7 @@ export class ConsistencyChecker {
     this.schedule = new Schedule(deps, (slot, pass) => this.step(slot, pass));
   }
 
-  /** The mismatches of this node's slots that no clean pass has followed yet. */
+  /** The mismatches in this node's slots that no later clean pass has cleared. */
   get mismatches(): readonly Mismatch[] {
     return this.findings.mismatches;
   }
@@ -64,7 +70,10 @@ export class ConsistencyChecker {
     for (const round of this.rounds.values()) round.end();
   }
 
-  /** Continues a pass without pacing. Returns undefined if this node cannot check the slot now. */
+  /**
+   * Continues a pass without rate limiting, for `talus verify`. Returns undefined if this node cannot check
+   * the slot right now.
+   */
   async continuePass({ groupId, keysOf, pass }: PassRequest): Promise<Pass | undefined> {
     const { env, replicas } = this.deps;
     const slot = replicas.get(groupId);
@@ -84,7 +93,7 @@ export class ConsistencyChecker {
     return latest;
   }
 
-  /** Handles a peer's message. Returns false if it is not one of the check's. */
+  /** Handles a message from a peer. Returns false if the message does not belong to the consistency check. */
   onMessage(from: NodeId, stream: StreamKind, bytes: Buffer): boolean {
     if ((stream !== 'request' && stream !== 'reply') || !isCheckMessage(bytes)) return false;
     this.handle(from, decodeCheckMessage(bytes));
@@ -105,13 +114,14 @@ export class ConsistencyChecker {
       if (round?.entry.index === index && round.entry.term === term)
         round.add(message.memberId, message.result);
     } else if (slot?.raft.term === term) {
-      // A deposed leader's order is ignored: its successor may be counting on this replica for a majority.
+      // Only the current leader's findings count. A deposed leader must not quarantine this replica, which
+      // the new leader may need for its quorum.
       if (message.kind === 'finding') this.findings.add(slot, message.finding);
       else this.findings.clear(slot, index);
     }
   }
 
-  /** Takes one step of a pass. Returns undefined if this node cannot check the slot now. */
+  /** Runs one step of a pass. Returns undefined if this node cannot check the slot right now. */
   private async step(slot: NodeSlot, pass: Pass): Promise<Pass | undefined> {
     const { groupId, memberId } = slot.descriptor;
     while (this.rounds.has(groupId)) await this.rounds.get(groupId)!.ended;
@@ -137,7 +147,10 @@ export class ConsistencyChecker {
     return round.hashes.has(memberId) ? this.concludeStep(slot, pass, round, ownDigest) : undefined;
   }
 
-  /** Slots are left alone while their members change jointly, and during a split or a merge, which relies on every replica. */
+  /**
+   * Returns whether the slot can be checked now. A slot is not checked in a joint configuration, or during a
+   * split or merge, which needs every replica.
+   */
   private canCheck(slot: NodeSlot): boolean {
     const { node } = this.deps;
     if (node.stopping || node.topology().featureLevel < CONSISTENCY_CHECK_LEVEL) return false;
@@ -147,7 +160,7 @@ export class ConsistencyChecker {
     return isStable && voters.includes(slot.descriptor.memberId);
   }
 
-  /** Asks the other voters for their digests at the entry that was just proposed. */
+  /** Requests the other voters' digests for the entry that was just proposed. */
   private startRound(slot: NodeSlot, { startIndex, checkedNodeIds }: Pass): Round {
     const { env, node } = this.deps;
     const { groupId, memberId: self } = slot.descriptor;
@@ -166,7 +179,10 @@ export class ConsistencyChecker {
     return round;
   }
 
-  /** Acts on a round's digests and advances the pass. `own` is undefined if the leader could not read its rows. */
+  /**
+   * Acts on the digests of a round and advances the pass. `ownDigest` is undefined if the leader could not
+   * read its own rows.
+   */
   private concludeStep(
     slot: NodeSlot,
     previous: Pass,
@@ -177,7 +193,8 @@ export class ConsistencyChecker {
     const { entry, hashes } = round;
     const verdict = compareDigests({ index: entry.index, voters, hashes }, this.findings.get(slot));
     let { mismatch } = previous;
-    // A diverged slot may differ in every range. Within a pass, only news is logged and counted.
+    // A diverged slot may differ in every range, so a repeated mismatch without a majority is logged and
+    // counted only once per pass.
     if (verdict.kind === 'mismatch' && (verdict.finding.hasMajority || mismatch?.hasMajority !== false)) {
       this.logMismatch(slot, verdict.finding, previous, round);
       if (mismatch?.hasMajority !== false) mismatch = toMismatch(slot, verdict.finding);
@@ -186,7 +203,8 @@ export class ConsistencyChecker {
       this.broadcast(slot, verdict.finding.index, { kind: 'finding', finding: verdict.finding });
       this.findings.add(slot, verdict.finding);
     }
-    // An outvoted leader's range may have ended at the wrong row, so its successor repeats the step.
+    // If the leader was outvoted, its range may have ended at the wrong row. Do not advance, so that the next
+    // leader repeats the step.
     if (this.findings.isQuarantined(slot)) return { ...previous, mismatch };
     const repliedNodeIds = [...hashes.keys()].map(nodeIdOf);
     const pass: Pass = {
@@ -221,7 +239,8 @@ export class ConsistencyChecker {
         result.kind === 'digest' ? result.hash : result.kind === 'unreadable' ? result.reason : result.kind,
     }));
     const { index, nodeIds } = finding;
-    // The first bytes locate the range in a table by hash. The rest of the row is a client's key, which does not belong in a log.
+    // The first bytes locate the range in a hash-partitioned table. The rest of the row key is user data,
+    // which must not be logged.
     const from = { row: row.toString('hex', 0, 6), page };
     const message = finding.hasMajority
       ? 'replicas have diverged; the minority is quarantined and will be rebuilt'

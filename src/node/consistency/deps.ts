@@ -1,4 +1,4 @@
-/** The parts of a node that the consistency check uses. */
+/** The components of a node that the replica consistency check (`node/consistency/checker.ts`) depends on. */
 
 import type { PeerTransport } from '../../rpc/transport/transport.js';
 import type { Env } from '../../runtime/env.js';

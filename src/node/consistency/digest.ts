@@ -1,17 +1,23 @@
 /**
- * Computes the digest of a range of a replica's rows as of its applied index, while the replica keeps applying.
+ * Computes the digest of a range of a replica's rows for the consistency check
+ * (`node/consistency/checker.ts`). The digest reflects the state at the applied index, although the replica
+ * keeps applying entries in the meantime.
  *
- * A range starts at a cursor and ends when a budget of bytes is spent, so equal replicas end at the same row without having to agree on it
- * first. The order is: each record followed by the pages of its value, then the expiry index, then the internal records and the key count.
- * A range may end within a large value.
+ * A range starts at a cursor and ends when a byte budget is used up, so identical replicas end at the same
+ * row without agreeing on it in advance. Rows are hashed in this order: each record followed by the pages of
+ * its value, then the expiry index, then the internal records and the key count. A range may end inside a
+ * large value.
  *
- * The digest depends only on the log. It leaves out what replicas may hold differently: state ids, the meta row, reclaim rows, and pages
- * that no record refers to.
+ * The digest depends only on the Raft log. It excludes everything that may legitimately differ between
+ * replicas: state ids, the meta row, garbage collection rows, and pages that no record refers to.
  *
- * No engine snapshot is needed. The unwritten rows are captured at the start (unwritten-rows.ts), and they cover whatever a checkpoint in
- * flight writes. All other rows stay as they are until the state is frozen again or replaced; if that happens first, there is no digest.
+ * No engine snapshot is needed. The rows that are not checkpointed yet are captured at the start
+ * (`node/consistency/unwritten-rows.ts`), and they cover everything that a checkpoint in progress writes. All
+ * other rows remain unchanged until the state is frozen for the next checkpoint or is replaced. If that
+ * happens before the range is hashed, the result is `skipped`.
  *
- * Replicas of different releases compare these digests: a change to the order, the costs or the hashed bytes needs a new feature level.
+ * Replicas that run different releases compare these digests, so any change to the order, the row costs or
+ * the hashed bytes requires a new feature level.
  */
 import { createHash } from 'node:crypto';
 import type { RowCursor } from '../../cluster/consistency.js';
@@ -39,7 +45,7 @@ export interface RangeDigest {
   readonly kind: 'digest';
   /** SHA-256, in hex. */
   readonly hash: string;
-  /** Where the next range starts; undefined at the end of the slot. */
+  /** The start of the next range, or undefined at the end of the slot. */
   readonly next: RowCursor | undefined;
   readonly rows: number;
   readonly bytes: number;
@@ -49,14 +55,17 @@ export type DigestResult =
   | RangeDigest
   /** A row failed its checksum or could not be decoded. */
   | { readonly kind: 'unreadable'; readonly reason: string }
-  /** The replica has no digest for this index. It may have one for a later index. */
+  /** The replica has no digest for this log index. It may have one for a later index. */
   | { readonly kind: 'skipped' };
 
 const INITIAL_BUFFER_BYTES = 64 * 1024;
 
 export const SKIPPED = { kind: 'skipped' } as const;
 
-/** The state must be between two entries when this is called. Rejects if the engine fails for a reason other than damage. */
+/**
+ * Computes the digest of the range that `step` specifies. Must be called between the application of two log
+ * entries. Rejects if the engine fails for a reason other than corruption.
+ */
 export async function digestRange(
   engine: Pick<Engine, 'iterate'>,
   state: SlotState,
@@ -104,7 +113,10 @@ class RangeHasher {
     return { kind: 'digest', hash, next, rows: this.rows, bytes: this.bytes };
   }
 
-  /** Returns the cursor at which the budget ran out, or undefined at the end of the area. */
+  /**
+   * Hashes the rows of one key area. Returns the cursor at which the budget ran out, or undefined if the end
+   * of the area was reached.
+   */
   private async hashArea(
     area: EngineRange,
     overlay: Overlay,
@@ -116,7 +128,8 @@ class RangeHasher {
     let isFirst = true;
     for await (const batch of mergedRows(this.engine, { from, to: area.to }, overlay)) {
       for (const [key, value] of batch) {
-        // The previous range ended at the cursor's row. It is read again for its remaining pages, and is free so that each range advances.
+        // The previous range ended at the cursor's row. That row is read again for its remaining pages, but
+        // is not charged to the budget, so that every range makes progress.
         const isResumed = isFirst && key.equals(resumeKey);
         isFirst = false;
         this.hash(key, value);
@@ -129,7 +142,7 @@ class RangeHasher {
     return undefined;
   }
 
-  /** Returns the page at which to resume if the budget ran out. */
+  /** Hashes the pages of a large value. If the budget runs out, returns the page at which to resume. */
   private async hashPages(generation: Generation, firstPage: number): Promise<number | undefined> {
     const { engine, stateId, unwritten } = this;
     const range = { ...generationRange(stateId, generation), from: pageKey(stateId, generation, firstPage) };
@@ -148,7 +161,7 @@ class RangeHasher {
     this.hashInput.bytes(keyWithoutState(key)).bytes(value);
   }
 
-  /** Returns false once the budget is spent. */
+  /** Charges a row to the budget. Returns false once the budget is used up. */
   private consumeBudget(key: Buffer, value: Buffer): boolean {
     this.rows++;
     this.bytes += key.length + value.length;

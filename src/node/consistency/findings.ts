@@ -1,8 +1,10 @@
 /**
- * Keeps the mismatches of this node's slots for reports, and quarantines the local replicas that were outvoted.
+ * Records the mismatches that the consistency check has found in this node's slots, so that they can be
+ * reported, and quarantines local replicas that were outvoted.
  *
- * Every voter gets each finding, so that it survives a change of leader and the rebuilding of any one replica. A quarantined replica is
- * rebuilt like any other damaged one (node/replicas/corrupt-replicas.ts).
+ * The leader sends each finding to every voter, so the finding survives a leader change and the rebuilding of
+ * any one replica. A quarantined replica is rebuilt like any other corrupt replica
+ * (`node/replicas/corrupt-replicas.ts`).
  */
 import type { Mismatch } from '../../cluster/consistency.js';
 import { pause } from '../../runtime/env.js';
@@ -12,7 +14,7 @@ import { startLeadershipTransfer } from '../topology/members.js';
 import type { CheckerDeps } from './deps.js';
 import type { Finding } from './verdict.js';
 
-/** How long a condemned replica tries to transfer its leadership and to answer its open requests. */
+/** How long an outvoted replica gets to transfer its leadership and complete its pending requests. */
 const DRAIN_MS_MAX = 5000;
 const DRAIN_POLL_MS = 20;
 
@@ -31,24 +33,32 @@ export class Findings {
     return this.bySlot.get(slot);
   }
 
-  /** Whether the replica is about to be shut. It takes no further part in checks. */
+  /**
+   * Returns whether the replica is being drained for quarantine. Such a replica takes no further part in
+   * checks.
+   */
   isQuarantined(slot: NodeSlot): boolean {
     return this.draining.has(slot);
   }
 
-  /** Records a finding of the slot's current leader. */
+  /**
+   * Records a finding from the slot's current leader, and quarantines the local replica if it was outvoted.
+   */
   add(slot: NodeSlot, finding: Finding): void {
     this.bySlot.set(slot, finding);
     if (!finding.hasMajority || !finding.condemned.includes(slot.descriptor.memberId)) return;
     if (!this.draining.has(slot)) this.quarantine(slot, finding).catch(this.deps.fatal);
   }
 
-  /** Called when a pass that started at this log index has found all voters equal. */
+  /** Clears an earlier finding after a pass that started at `startIndex` has found all voters identical. */
   clear(slot: NodeSlot, startIndex: number): void {
     if ((this.bySlot.get(slot)?.index ?? startIndex) < startIndex) this.bySlot.delete(slot);
   }
 
-  /** Closing a replica at once would leave the outcome of its logged writes unknown to their clients, so it is drained first. */
+  /**
+   * Drains the replica, then quarantines it. Closing it immediately would leave clients without the outcome
+   * of writes that are already in the log.
+   */
   private async quarantine(slot: NodeSlot, { condemned, index }: Finding): Promise<void> {
     const { env, node, replicas } = this.deps;
     this.draining.add(slot);

@@ -1,9 +1,11 @@
 /**
- * Computes a digest whenever a local replica applies a digest entry, and hands it to the leader that asks for it. The question and the entry
- * travel on different streams, so either may come first.
+ * Computes a digest for the consistency check whenever a local replica applies a digest entry, and returns it
+ * to the leader that requests it. The request and the log entry travel on different streams, so either may
+ * arrive first.
  *
- * A digest is only ever sent in answer to a question, and questions do not survive a restart. That matters: while a replica replays its log,
- * its engine may hold pages that an interrupted checkpoint wrote for later entries (slot/checkpoint/checkpoint-batch.ts).
+ * A digest is sent only in response to a request, and requests do not survive a restart. This is required for
+ * correctness: while a replica replays its log, its engine may contain pages that an interrupted checkpoint
+ * wrote for later entries (`slot/checkpoint/checkpoint-batch.ts`).
  */
 import type { Env } from '../../runtime/env.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
@@ -15,15 +17,19 @@ import { type DigestResult, digestRange, SKIPPED } from './digest.js';
 type DigestCallback = (result: DigestResult) => void;
 
 export class LocalDigests {
-  /** Bytes of keys and values that were hashed on this node. */
+  /** Total bytes of keys and values hashed on this node. */
   bytes = 0;
-  /** Each replica's latest digest, and the latest question about an entry that it has not applied yet. */
+  /** The latest digest of each replica. */
   private readonly latest = new WeakMap<NodeSlot, LogPosition & { readonly result: Promise<DigestResult> }>();
+  /** For each replica, the latest request for an entry that the replica has not applied yet. */
   private readonly pendingRequests = new WeakMap<
     NodeSlot,
     LogPosition & { readonly onResult: DigestCallback }
   >();
-  /** A replica computes one digest at a time, so that catching up on a long log does not start many. */
+  /**
+   * The replicas that are computing a digest. Each computes one at a time, so that catching up on a long log
+   * does not start many.
+   */
   private readonly computing = new Set<NodeSlot>();
 
   constructor(
@@ -31,7 +37,10 @@ export class LocalDigests {
     private readonly engine: Engine,
   ) {}
 
-  /** Called right after the replica has applied the entry, before it applies the next. */
+  /**
+   * Starts computing the digest. Called after the replica has applied a digest entry and before it applies
+   * the next entry.
+   */
   entryApplied(slot: NodeSlot, step: DigestCommand): void {
     const { index, term } = slot.appliedPosition;
     const shouldCompute = term === slot.raft.term && !this.computing.has(slot);
@@ -43,7 +52,10 @@ export class LocalDigests {
     this.request(slot, pending, pending.onResult);
   }
 
-  /** Calls `reply` at most once. It is not called if the replica never applies the entry. */
+  /**
+   * Requests the digest for a log entry. `onResult` is called at most once, and not at all if the replica
+   * never applies the entry.
+   */
   request(slot: NodeSlot, { index, term }: LogPosition, onResult: DigestCallback): void {
     const latest = this.latest.get(slot);
     if (latest?.index === index && latest.term === term) void latest.result.then(onResult);
@@ -56,10 +68,12 @@ export class LocalDigests {
     try {
       const result = await digestRange(this.engine, slot.state, step);
       if (result.kind === 'digest') this.bytes += result.bytes;
-      // The rows of a removed replica, or of one that a snapshot replaces, may have been deleted during the read.
+      // If the replica was removed or is installing a snapshot, its rows may have been deleted during the
+      // read.
       return slot.isClosed || slot.installer.isInstalling ? SKIPPED : result;
     } catch (error) {
-      // The engine is reopened after a full disk, for example. A lasting failure stops the node at its next write.
+      // The failure may be temporary, as when the engine is reopened after a full disk. A persistent failure
+      // stops the node at its next write.
       const fields = { groupId: slot.descriptor.groupId, why: String(error) };
       if (!slot.isClosed) this.env.log.warn('failed to compute a digest for the consistency check', fields);
       return SKIPPED;

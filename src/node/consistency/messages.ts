@@ -1,13 +1,15 @@
 /**
- * The messages of the consistency check. A leader sends on the request lane, and replicas answer on the reply lane of the same connection.
+ * Wire format of the consistency check's messages. The leader sends on the `request` stream, and replicas
+ * reply on the `reply` stream of the same connection.
  *
- *   u8 86 | u8 kind | varint groupId | varint term | varint index | ...
- *     ask      varint memberId: asks that member for its digest at the entry with this index and term
- *     answer   varint memberId | u8 outcome | text: the hash, or why the rows are unreadable
- *     finding  u8 hasMajority | list nodeIds | list condemned | u8 1 and list witnesses, or u8 0. A list is a varint count and varints
- *     clean    nothing more: a pass that started at this index found all voters equal
+ *     u8 86 | u8 kind | varint groupId | varint term | varint index | ...
+ *       ask      varint memberId: requests that member's digest for the entry with this index and term
+ *       answer   varint memberId | u8 outcome | text: the hash, or the reason why the rows are unreadable
+ *       finding  u8 hasMajority | list nodeIds | list condemned | u8 1 and list witnesses, or u8 0
+ *       clean    no further fields: a pass that started at this index found all voters identical
  *
- * The first byte distinguishes them from forwarded requests and Pub/Sub frames. They are sent only from feature level 7 on.
+ * A list is a varint count followed by varints. The first byte distinguishes these messages from forwarded
+ * requests and Pub/Sub frames. They are sent only at feature level 7 and above.
  */
 
 import type { MemberId } from '../../raft/message.js';
@@ -17,7 +19,10 @@ import type { Finding } from './verdict.js';
 
 const TAG = 86;
 
-/** A replica's answer. `absent`: the node has no such member, or the member is being quarantined. */
+/**
+ * A replica's reply to a digest request. `absent` means that the node has no such member, or that the member
+ * is being quarantined.
+ */
 export type DigestReply =
   | { readonly kind: 'digest'; readonly hash: string }
   | { readonly kind: 'unreadable'; readonly reason: string }
@@ -30,7 +35,7 @@ export type CheckMessage = { readonly groupId: number; readonly term: number; re
   | { readonly kind: 'clean' }
 );
 
-/** In the order of their codes: append only. */
+/** The position in each list is the code on the wire, so only append to these lists. */
 const KINDS = ['ask', 'answer', 'finding', 'clean'] as const;
 const OUTCOMES = ['digest', 'unreadable', 'skipped', 'absent'] as const;
 
@@ -57,7 +62,7 @@ export function encodeCheckMessage(message: CheckMessage): Buffer {
   return out.finish();
 }
 
-/** Throws FormatError. */
+/** Decodes a consistency check message. Throws `FormatError` if it is malformed. */
 export function decodeCheckMessage(bytes: Buffer): CheckMessage {
   const input = new ByteReader(bytes, 1);
   const message = readMessage(input);

@@ -1,4 +1,6 @@
-/** Collects the voters' answers for one digest entry, on the leader. */
+/**
+ * One round of the consistency check, on the leader: collects the voters' digests for a single digest entry.
+ */
 
 import type { MemberId } from '../../raft/message.js';
 import type { Env, Timer } from '../../runtime/env.js';
@@ -7,12 +9,15 @@ import type { DigestReply } from './messages.js';
 
 export class Round {
   readonly results = new Map<MemberId, DigestReply>();
-  /** Resolves when enough answers have come, or at the timeout. */
+  /** Resolves when enough replies have arrived, or when the round times out. */
   readonly ended: Promise<void>;
   private resolve!: () => void;
   private readonly timer: Timer;
 
-  /** `awaited`: the voters that are always waited for. The others lagged earlier in the pass, and are waited for only to break a tie. */
+  /**
+   * The round always waits for the voters in `awaited`. The other voters lagged earlier in the pass, so it
+   * waits for them only to break a tie.
+   */
   constructor(
     env: Env,
     timeoutMs: number,
@@ -26,7 +31,7 @@ export class Round {
     this.timer = env.after(timeoutMs, this.resolve);
   }
 
-  /** The digests so far; undefined for a voter that could not read its rows. */
+  /** The digests received so far. The value is undefined for a voter that could not read its rows. */
   get hashes(): ReadonlyMap<MemberId, string | undefined> {
     const hashes = new Map<MemberId, string | undefined>();
     for (const [member, result] of this.results) {
@@ -36,7 +41,7 @@ export class Round {
     return hashes;
   }
 
-  /** Whether a repetition of the step may bring a digest that is missing now. */
+  /** Whether retrying the step could produce a digest that is still missing. */
   get shouldRetry(): boolean {
     return this.requiredVoters.some((member) => this.results.get(member)?.kind === 'skipped');
   }

@@ -1,4 +1,7 @@
-/** Rows as the consistency check sees them: the engine's rows under an overlay of unwritten ones, and what each row costs. */
+/**
+ * Row access for the consistency check: merges the engine's rows with an overlay of changes that are not
+ * checkpointed yet, and defines how much of a step's byte budget each row uses.
+ */
 import { isSparse } from '../../slot/state/values/sparse-pages.js';
 import { concatenatedBytes } from '../../slot/tree/byte-list.js';
 import { decodePage } from '../../slot/tree/page.js';
@@ -6,27 +9,33 @@ import type { Engine, EngineRange } from '../../storage/engine/engine.js';
 
 export type Row = readonly [key: Buffer, value: Buffer];
 
-/** The unwritten changes to a range of rows. */
+/** The changes to a range of rows that are not checkpointed yet. */
 export interface Overlay {
-  /** The rows that exist, in key order. */
+  /** The inserted and updated rows, in key order. */
   readonly rows: readonly Row[];
-  /** Whether the engine's row with this key was replaced or deleted. */
+  /** Returns whether the engine's row with this key was replaced or deleted. */
   hides(key: Buffer): boolean;
 }
 
 export const NO_OVERLAY: Overlay = { rows: [], hides: () => false };
 
-/** Added to each row's size, because handling a small row takes about as long as hashing this many bytes of a large one. */
+/**
+ * Fixed overhead added to each row's size. Processing a small row takes about as long as hashing this many
+ * bytes of a large one.
+ */
 export const ROW_COST_BYTES = 256;
-/** Rows requested from the engine at a time. The engine also limits their bytes. */
+/** Number of rows read from the engine at a time. The engine also limits the size of a batch in bytes. */
 const READ_BATCH_ROWS = 256;
 
-/** The part of a step's budget that a row uses. */
+/** Returns how much of a step's budget a row uses. */
 export function rowCost(key: Buffer, value: Buffer): number {
   return ROW_COST_BYTES + key.length + value.length;
 }
 
-/** A page's bytes for hashing. A sparse page means the same with or without its trailing zeros, so they are dropped. */
+/**
+ * Returns the bytes of a page to hash. Trailing zeros do not change the meaning of a sparse page, so they are
+ * dropped.
+ */
 export function canonicalPage(page: number, encoded: Buffer): Buffer {
   const content = isSparse(page) ? decodePage(encoded) : undefined;
   if (content?.kind !== 'leaf') return encoded;
@@ -36,7 +45,10 @@ export function canonicalPage(page: number, encoded: Buffer): Buffer {
   return bytes.subarray(0, end);
 }
 
-/** Yields the rows of a range in key order, in batches. They bypass the buffer pool, so reading them evicts nothing. */
+/**
+ * Yields the rows of a range in key order, in batches. The reads bypass the buffer pool, so they evict
+ * nothing.
+ */
 export async function* mergedRows(
   engine: Pick<Engine, 'iterate'>,
   range: EngineRange,

@@ -1,28 +1,31 @@
 /**
- * Paces the background check. A node checks the slots that it leads one at a time, the most overdue first, and pauses after each step for
- * as long as its byte rate demands.
+ * Schedules and rate-limits the background consistency check. A node checks the slots that it leads one at a
+ * time, starting with the most overdue, and pauses after each step to stay within the configured byte rate.
  *
- * A step wakes a quiesced slot, so a slot that nobody wrote to since its last clean pass is checked much less often than others. Between
- * passes the only cost is one scan of the node's replicas now and then.
+ * A step wakes a quiesced slot, so a slot that has had no writes since its last clean pass is checked much
+ * less often. Between passes, the only cost is an occasional scan of the node's replicas.
  */
 import { NEW_PASS, type Pass } from '../../cluster/consistency.js';
 import type { Timer } from '../../runtime/env.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { CheckerDeps } from './deps.js';
 
-/** How many intervals lie between two passes over an unchanged slot. */
+/** Number of check intervals between two passes over an unchanged slot. */
 const IDLE_INTERVALS = 24;
-/** How often the replicas are scanned for due slots within one interval, as far as the two limits allow. */
+/** How many times per check interval the replicas are scanned for due slots, within the two limits below. */
 const SCANS_PER_INTERVAL = 60;
 const SCAN_MS_MIN = 100;
 const SCAN_MS_MAX = 60_000;
 
 interface CheckHistory {
-  /** The end of the last pass or, before the first, the time when this node first led the slot. */
+  /** When the last pass ended or, before the first pass, when this node first led the slot. */
   readonly sinceMs: number;
-  /** The applied index at that time; undefined if the last pass was not clean. */
+  /** The applied index at that time, or undefined if the last pass was not clean. */
   readonly index: number | undefined;
-  /** The share of the period after which the slot is due. It is random at first, to spread slots that were opened together. */
+  /**
+   * The fraction of the period after which the slot is due. It is random for the first pass, to spread out
+   * slots that were opened together.
+   */
   readonly periodFraction: number;
   /** The pass in progress. It resumes after an interruption, such as a split. */
   pass: Pass;
@@ -30,7 +33,7 @@ interface CheckHistory {
 
 export class Schedule {
   private readonly histories = new WeakMap<NodeSlot, CheckHistory>();
-  /** The slots that were due at the last scan, the most overdue last. */
+  /** The slots that were due at the last scan, with the most overdue last. */
   private due: NodeSlot[] = [];
   private lastStepMs = Number.NEGATIVE_INFINITY;
   private timer: Timer | undefined;
@@ -38,7 +41,7 @@ export class Schedule {
 
   constructor(
     private readonly deps: CheckerDeps,
-    /** Returns undefined if the slot cannot be checked now. */
+    /** Runs one step of a pass. Returns undefined if the slot cannot be checked right now. */
     private readonly step: (slot: NodeSlot, pass: Pass) => Promise<Pass | undefined>,
   ) {}
 
@@ -51,7 +54,10 @@ export class Schedule {
     this.timer?.cancel();
   }
 
-  /** Called for every finished pass, so that one on request also postpones the next background pass. */
+  /**
+   * Records a completed pass. This includes on-demand passes, which therefore postpone the next background
+   * pass.
+   */
   passFinished(slot: NodeSlot, isClean: boolean): void {
     const index = isClean ? slot.appliedPosition.index : undefined;
     this.histories.set(slot, {
@@ -74,7 +80,10 @@ export class Schedule {
     this.timer = this.deps.env.after(delayMs, run);
   }
 
-  /** Takes a step if one is due, and returns the time until the next call. The rate is read each time, because CONFIG SET changes it. */
+  /**
+   * Runs a step if one is due, and returns the delay until the next call. The rate is read on every call
+   * because CONFIG SET can change it.
+   */
   private async run(): Promise<number> {
     const { env, node, replicas } = this.deps;
     const { bytesPerSecond, stepBytes } = node.settings.verify;

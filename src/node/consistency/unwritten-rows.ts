@@ -1,11 +1,14 @@
 /**
- * Captures the rows that a replica has changed in memory and that its engine may not hold yet. Laid over the engine's rows, they give the
- * state at the applied index, whenever the last checkpoint was.
+ * Captures the rows that a replica has changed in memory and that its engine may not contain yet. The
+ * consistency check overlays them on the engine's rows to get the state at the applied index, regardless of
+ * when the last checkpoint ran.
  *
- * Clean cached records and pages are ignored on purpose: the check must see what the engine returns for them.
+ * Clean cached records and pages are deliberately ignored, because the check must see what the engine returns
+ * for them.
  *
- * The capture is synchronous, so it has to be small. It proceeds in the order of the digest (digest.ts), and stops once the captured rows
- * alone fill the step's budget, because the digest cannot get past that point.
+ * The capture is synchronous, so it must be small. It follows the order in which `node/consistency/digest.ts`
+ * hashes rows, and stops once the captured rows alone use up the step's budget, because the digest cannot get
+ * past that point.
  */
 import type { RowCursor } from '../../cluster/consistency.js';
 import {
@@ -40,9 +43,12 @@ import { encodePage } from '../../slot/tree/page.js';
 import { canonicalPage, NO_OVERLAY, type Overlay, ROW_COST_BYTES, type Row, rowCost } from './rows.js';
 
 const EMPTY = Buffer.alloc(0);
-/** Unwritten records that are sorted at first. The window doubles while it holds too few live records. */
+/**
+ * Number of unwritten records to sort initially. The window doubles as long as it contains too few live
+ * records.
+ */
 const INITIAL_WINDOW = 128;
-/** Where a record's engine key has the 32-bit hash of its name (slot/model/key-encoding.ts). */
+/** Offset of the 32-bit hash of the key name within a record's engine key (`slot/model/key-encoding.ts`). */
 const HASH32_OFFSET = 6;
 
 export class UnwrittenRows {
@@ -53,7 +59,7 @@ export class UnwrittenRows {
   /** The cursor's row, as an engine key. */
   private readonly from: Buffer;
 
-  /** The state must be between two entries. */
+  /** Must be called between the application of two log entries. */
   constructor(
     private readonly state: SlotState,
     private readonly cursor: RowCursor,
@@ -67,12 +73,15 @@ export class UnwrittenRows {
     this.internal = this.mayReach(internalRange(stateId).to) ? this.captureInternal() : NO_OVERLAY;
   }
 
-  /** A page changes only together with its record, so a large value whose record is clean has no unwritten pages. */
+  /**
+   * Returns the unwritten pages of a large value. A page changes only together with its record, so a value
+   * with a clean record has none.
+   */
   pageOverlay(generation: Generation): Overlay {
     return this.pagesByGeneration.get(generation.name) ?? NO_OVERLAY;
   }
 
-  /** Whether the digest may read rows of the area that ends at this key. */
+  /** Returns whether the digest may read rows in the key area that ends at `end`. */
   private mayReach(end: Buffer): boolean {
     return this.budget > 0 && this.from.compare(end) < 0;
   }
@@ -102,7 +111,8 @@ export class UnwrittenRows {
       from = to;
     }
     if (names.size === 0) return NO_OVERLAY;
-    // Parsing a row's key costs more than hashing the row, so most rows are ruled out by their hash.
+    // Parsing a row's key costs more than hashing the row, so rule out most rows by the hash of the key name
+    // first.
     const hides = (key: Buffer): boolean =>
       hashes.has(key.readInt32BE(HASH32_OFFSET)) && names.has(toKeyName(parseRecordKey(key).key));
     return { rows, hides };
@@ -122,7 +132,7 @@ export class UnwrittenRows {
       if (this.budget <= 0) break;
       const { content } = pages.get(page)!;
       if (page < firstPage || content === undefined) continue;
-      // Encoded now, because a dirty page may be changed in place.
+      // Encode the page now, because a dirty page may be modified in place.
       const [key, value] = [pageKey(this.state.stateId, generation, page), encodePage(content)];
       rows.push([key, value]);
       this.budget -= rowCost(key, canonicalPage(page, value));
@@ -170,7 +180,10 @@ export class UnwrittenRows {
     return { rows, hides: (key) => names.has(parseInternalKey(key)) };
   }
 
-  /** Adds a row, unless it lies before the cursor or the budget is spent. As in the digest, the cursor's own row is free. */
+  /**
+   * Adds a row, unless it precedes the cursor or the budget is used up. As in the digest, the cursor's own
+   * row is not charged to the budget.
+   */
   private addRow(rows: Row[], key: Buffer, encode: () => Buffer): boolean {
     const order = key.compare(this.from);
     if (order < 0 || this.budget <= 0) return false;

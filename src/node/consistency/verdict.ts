@@ -1,22 +1,26 @@
 /**
- * Compares the digests that a slot's voters computed at one log index, and decides which replicas are rebuilt. Pure.
+ * Compares the digests that a slot's voters computed at one log index, and decides which replicas to rebuild.
+ * This is the decision logic of the consistency check (`node/consistency/checker.ts`), and it performs no
+ * I/O.
  *
- * A replica is rebuilt only if a majority of all voters has equal digests without it and without any replica that was condemned earlier. So
- * the check never takes a group's quorum away.
+ * A replica is rebuilt only if a majority of all voters have identical digests, not counting that replica or
+ * any replica that is already condemned (marked for rebuilding). The check therefore never costs a group its
+ * quorum.
  */
 import type { Mismatch } from '../../cluster/consistency.js';
 import type { MemberId } from '../../raft/message.js';
 import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 
-/** The record of a mismatch that a slot's replicas keep until a later pass finds them all equal. */
+/** The record of a mismatch. A slot's replicas keep it until a later pass finds them all identical. */
 export interface Finding extends Omit<Mismatch, 'groupId'> {
   /** The log index at which the digests differed. */
   readonly index: number;
   /** The members that must be rebuilt. */
   readonly condemned: readonly MemberId[];
   /**
-   * Set after a mismatch without a majority: the only members whose digests still count towards one. A member that is added later is a copy
-   * of the leader, and must not outvote a replica that may be the correct one. Empty if all voters were compared.
+   * Set after a mismatch without a majority: the only members whose digests still count toward a majority. A
+   * member that is added later gets its data from the leader, so it must not outvote a replica that may be
+   * the correct one. Empty if all voters were compared.
    */
   readonly witnesses: readonly MemberId[] | undefined;
 }
@@ -24,16 +28,20 @@ export interface Finding extends Omit<Mismatch, 'groupId'> {
 export interface Comparison {
   readonly index: number;
   readonly voters: readonly MemberId[];
-  /** The digest of each voter that answered; undefined if it could not read its rows. */
+  /** The digest of each voter that replied, or undefined if the voter could not read its rows. */
   readonly hashes: ReadonlyMap<MemberId, string | undefined>;
 }
 
 export type Verdict =
   | { readonly kind: 'equal' }
-  /** The digests are equal, but a member that was condemned earlier is still a voter: it may have missed its order. */
+  /**
+   * The digests are identical, but a member that was condemned earlier is still a voter. It may have missed
+   * the finding, which is therefore sent again.
+   */
   | { readonly kind: 'remind'; readonly finding: Finding }
   | { readonly kind: 'mismatch'; readonly finding: Finding };
 
+/** Returns the verdict for one comparison. `previous` is the slot's unresolved finding, if it has one. */
 export function compareDigests(
   { index, voters, hashes }: Comparison,
   previous: Finding | undefined,

@@ -1,6 +1,7 @@
 /**
- * Formats a binlog's frames for `talus binlog`, as text or JSON: one line for each log entry, and for each other frame. In keys and values
- * plain text stays, and every other byte becomes `\xNN`, so that nothing is lost and no terminal is confused.
+ * Formats binlog frames as text or JSON for `talus binlog dump`: one line for each log entry, and one for
+ * every other frame. In keys and values, printable ASCII is kept and every other byte is escaped as `\xNN`,
+ * so the output is lossless and safe for a terminal.
  */
 
 import { decodeMembershipChange } from '../../raft/membership.js';
@@ -20,14 +21,17 @@ import { FormatError } from '../../util/bytes.js';
 
 export interface DumpFilter {
   readonly replicaId?: number;
-  /** If set, only entries from this index on are shown. */
+  /** If set, only entries at or after this log index are shown. */
   readonly from?: number;
 }
 
-/** Fields of a line, beginning with those that every line has. */
+/** The fields of one output line, starting with the fields that every line has. */
 export type DumpLine = Readonly<Record<string, unknown>>;
 
-/** The lines of one frame that pass the filter. Throws FormatError when the payload can't be decoded. */
+/**
+ * Returns the output lines of one frame that match the filter. Throws `FormatError` if the payload cannot be
+ * decoded.
+ */
 export function frameToLines(frame: ValidFrame, segment: number, filter: DumpFilter): readonly DumpLine[] {
   const { offset, replicaId, recordKind, copied, startsBatch } = frame;
   if (filter.replicaId !== undefined && filter.replicaId !== replicaId) return [];
@@ -42,7 +46,7 @@ export function frameToLines(frame: ValidFrame, segment: number, filter: DumpFil
   return [{ ...location, kind: recordKind, ...flags, ...smallRecordFields(decodeMetadataRecord(frame)) }];
 }
 
-/** `file @offset replica 3 kind: name value, name value`. */
+/** Formats a line as `file @offset replica 3 kind: name value, name value`. */
 export function formatDumpLine({ file, offset, replica, kind, batch, copied, ...fields }: DumpLine): string {
   const tags = `${batch === true ? ' [batch]' : ''}${copied === true ? ' [copied]' : ''}`;
   const pairs = Object.entries(fields).map(([name, value]) => `${name} ${formatValue(value)}`);
@@ -69,7 +73,8 @@ function entryContent(kind: BinlogEntry['kind'], data: Buffer): object {
     if (kind === 'empty') return {};
     if (kind === 'configuration') return configurationFields(data);
     const { featureLevel, timeMs, bodies } = decodeEntry(data);
-    // A group holds the commands of one client that run together: they are shown together.
+    // An entry contains request bodies, each with the commands of one client that run together. The output
+    // lists all their commands in order.
     const commands = bodies.flatMap((body) => bodyToCommands(body).map((argv) => argv.map(escapeBytes)));
     const atomic = bodies.some((body) => body.kind === 'atomic');
     return { timeMs, rules: featureLevel, ...(atomic && { atomic }), commands };
@@ -121,7 +126,7 @@ function descriptorFields(bytes: Buffer): object {
   };
 }
 
-/** A member: its node, and its incarnation after a dot. */
+/** Formats a member id as `<node id>.<incarnation>`. */
 function formatMember(id: number): string {
   return `${nodeIdOf(id)}.${incarnationOf(id)}`;
 }

@@ -1,5 +1,6 @@
 /**
- * `talus binlog`: finds the binlog in a folder, and reads it. The folder is a node's data folder or its `binlog/`.
+ * Implements `talus binlog dump` and `talus binlog verify`. Both accept either a node's data directory or its
+ * `binlog/` subdirectory.
  */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
@@ -21,7 +22,10 @@ export function dumpBinlog(
   });
 }
 
-/** Checks all frames. Payloads are decoded too: a frame with a good checksum may still have invalid content. */
+/**
+ * Verifies all frames. Payloads are decoded too, because a frame with a valid checksum may still have invalid
+ * content.
+ */
 export function verifyBinlog(directory: string): Promise<Inspection> {
   return inspectBinlog(locateBinlog(directory), (frame, segment) => void frameToLines(frame, segment, {}));
 }

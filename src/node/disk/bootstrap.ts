@@ -1,9 +1,11 @@
 /**
- * Founds a cluster without an operator (`bootstrap: true`): for nodes that are all started alike, as containers are.
+ * Automatic cluster bootstrap (`bootstrap: true`): initializes a cluster without an operator, for nodes that
+ * all start with the same settings, such as containers.
  *
- * Only the first node that `pm` names may found it, and only when its folder is empty and each of the others has answered that it belongs to no
- * cluster. Silence is no answer. So a first node that has lost its disk joins the cluster that is there, or waits for it, and never founds a
- * second one. The other nodes need none of this: they register, as any new node does.
+ * Only the first node listed in `pm` may initialize the cluster. It does so only if its data directory is
+ * empty and every other listed node has replied that it belongs to no cluster. A missing reply does not
+ * count. A first node that has lost its disk therefore joins the existing cluster, or waits for it, and never
+ * creates a second cluster. The other nodes simply register like any new node.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -26,13 +28,19 @@ const POLL_INTERVAL_MS = 200;
 
 type BootstrapDecision = 'found' | 'join' | 'wait';
 
-/** What the first node does, given the answers of all others. Pure. */
+/**
+ * Decides what the first node does, given the replies of all other nodes. `found` means to initialize a new
+ * cluster.
+ */
 export function decideBootstrap(others: readonly Membership[]): BootstrapDecision {
   if (others.some(({ state }) => state === 'member')) return 'join';
   return others.every(({ state }) => state === 'new') ? 'found' : 'wait';
 }
 
-/** For a node whose folder has no identity. Resolves with true when the node may start, and with false when it was stopped before. */
+/**
+ * Runs the bootstrap for a node that has no identity yet. Resolves to true when the node may start, or to
+ * false if the process was stopped first.
+ */
 export async function bootstrap(config: NodeConfig, stopped: Promise<void>): Promise<boolean> {
   if (!config.bootstrap || config.pm[0] !== ownManagerAddress(config)) return true;
   if (existsSync(join(config.dataDir, 'node-1', IDENTITY_FILE)))
@@ -56,7 +64,10 @@ export async function bootstrap(config: NodeConfig, stopped: Promise<void>): Pro
   }
 }
 
-/** A warning for the log if `bootstrap` is set, but the folder's cluster has a separate PM process, which `pm` then doesn't name. */
+/**
+ * Returns a warning to log if `bootstrap` is set but the node's cluster uses a separate placement manager
+ * (PM) process, which `pm` then does not list.
+ */
 export async function bootstrapWarnings({ bootstrap, dataDir }: NodeConfig): Promise<readonly string[]> {
   const topology = bootstrap ? await readJson<Topology>(nodeFiles(dataDir), TOPOLOGY_FILE) : undefined;
   if (topology === undefined || topology.tables.some(isManagerTable)) return [];
@@ -65,7 +76,9 @@ export async function bootstrapWarnings({ bootstrap, dataDir }: NodeConfig): Pro
   ];
 }
 
-/** Asks until the answers decide; `wait` when the process is stopped before. */
+/**
+ * Polls the other nodes until their replies allow a decision. Returns `wait` if the process is stopped first.
+ */
 async function pollOtherNodes(
   config: NodeConfig,
   env: Env,

@@ -1,9 +1,11 @@
 /**
- * Checks before a node process changes its data folder: does the folder belong to this node, is that node running elsewhere, and does PM know
- * the node by that identity?
+ * Ownership checks that run before a node process modifies its data directory: the directory must belong to
+ * this node, the node must not be running elsewhere, and the placement manager (PM) must accept the node's
+ * identity. This file also derives the node's ports and advertised address from its configuration.
  *
- * Every refusal comes before a byte is written: no log, no pid file, and the end of a torn binlog stays as it is. If PM can't be reached, only
- * the folder is checked; peers and PM get this start's number, and can refuse the node later.
+ * A failed check writes nothing: it creates no log or pid file, and leaves a torn binlog tail as it is. If PM
+ * is unreachable, only the directory is checked. Peers and PM receive the boot number later, and can still
+ * reject the node then.
  */
 import { FEATURE_LEVEL } from '../../cluster/features.js';
 import { checkRegistration } from '../../rpc/placement/startup-check.js';
@@ -27,6 +29,7 @@ export interface Ports {
   readonly http: number;
 }
 
+/** Returns the node's ports. Ports that are not configured are derived from `port`. */
 export function resolvePorts({ port, clusterPort, peerPort, httpPort }: NodeConfig): Ports {
   return {
     resp: port,
@@ -36,7 +39,7 @@ export function resolvePorts({ port, clusterPort, peerPort, httpPort }: NodeConf
   };
 }
 
-/** The node's address as PM publishes it. */
+/** Returns the node's address as PM publishes it in the topology. */
 export function advertisedAddress(config: NodeConfig): NodeAddress {
   const ports = resolvePorts(config);
   return {
@@ -52,7 +55,10 @@ export function advertisedAddress(config: NodeConfig): NodeAddress {
   };
 }
 
-/** Rejects with one sentence for the operator when the node must not start. */
+/**
+ * Checks that the node may start on its data directory. Otherwise rejects with a one-sentence message for the
+ * operator.
+ */
 export async function checkDataDirectory(
   config: NodeConfig,
   address: NodeAddress,
@@ -71,7 +77,8 @@ export async function checkDataDirectory(
   };
   await rejectClone(config, identity, clientOptions);
   const registrationKey = registration?.key ?? '';
-  // Send the feature level here too: without it the whole cluster would fall back to level 1 until the node registers.
+  // Include the feature level. Without it, the whole cluster would fall back to level 1 until the node
+  // registers.
   const request = { registrationKey, ...identity, address, boot, featureLevel: FEATURE_LEVEL };
   const reason = await checkRegistration(clientOptions, request);
   if (reason === undefined) return directoryInfo;
@@ -80,7 +87,10 @@ export async function checkDataDirectory(
   );
 }
 
-/** Rejects if this node already answers at the address that it had when the directory was last written. This works without a placement manager. */
+/**
+ * Rejects if a node with this identity is already running at the address in the directory's stored topology.
+ * This check does not need PM.
+ */
 async function rejectClone(
   { dataDir, name }: NodeConfig,
   { clusterId, nodeId }: Identity,
@@ -95,7 +105,10 @@ async function rejectClone(
     throw new Error(`cannot use data-dir ${dataDir}: ${formatCloneRejection(nodeId, name, address)}`);
 }
 
-/** A path that is not a folder counts as an empty one here: opening the folder reports it. */
+/**
+ * Treats a path that is not a directory as an empty directory. The error is reported later, when the
+ * directory is opened.
+ */
 function treatNonDirectoryAsEmpty(error: NodeJS.ErrnoException): DataDirectoryInfo {
   if (error.code !== 'ENOTDIR') throw error;
   return { identity: undefined, boot: undefined };

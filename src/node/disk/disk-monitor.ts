@@ -1,9 +1,10 @@
 /**
- * Samples the disk's free space, and relieves a disk that is nearly full.
+ * The disk space monitor: samples the node's free disk space and reclaims space when the disk is nearly full.
  *
- * The log is always purged. When the disk is low, everything is checkpointed, so that more of the log can be purged; deleted rows are compacted away;
- * the peers are informed; and leaderships move to members on nodes with more space. This ends when there is space again.
- * Nothing here waits for the disk: purges and checkpoints run beside the samples.
+ * Every sample triggers a binlog purge. While space is low, the monitor also checkpoints all slots so that
+ * more of the binlog can be purged, has deleted rows compacted away, notifies the peers, and transfers
+ * leaderships to nodes with more free space. The monitor never waits for disk writes: purges and checkpoints
+ * run concurrently with the sampling.
  */
 
 import type { TransferOrder } from '../../cluster/topology.js';
@@ -26,15 +27,18 @@ export interface DiskMonitorDeps {
   readonly node: {
     isReachable(nodeId: NodeId): boolean;
     topology(): { desired(groupId: number): readonly MemberId[] | undefined };
-    /** Sends the peers a heartbeat now. */
+    /** Sends a heartbeat to all peers immediately. */
     sendHeartbeat(): void;
   };
   readonly fatal: (reason: unknown) => void;
 }
 
-/** Interval of checkpoints while the disk is low; each round also removes garbage. */
+/** Interval between checkpoints while disk space is low. Each checkpoint round also collects garbage. */
 const CHECKPOINT_INTERVAL_MS = 1000;
-/** Time between two handover attempts of a slot. It takes no proposals during one, so a failing handover must not repeat constantly. */
+/**
+ * Minimum time between two leadership transfer attempts for a slot. A slot accepts no proposals during a
+ * transfer, so a failing transfer must not be retried constantly.
+ */
 const TRANSFER_INTERVAL_MS = 5000;
 
 /** Log messages, indexed by `DiskState`. */
@@ -46,7 +50,8 @@ const SPACE_MESSAGES: readonly string[] = [
 ];
 
 /**
- * Samples the disk's space during startup, before DiskWatch runs, so that log writes waiting for room can go on. Returns a function that stops it.
+ * Samples free space during startup, before `DiskMonitor` runs, so that binlog writes that are waiting for
+ * space can resume. Returns a function that stops the sampling.
  */
 export function sampleSpaceDuringStart({ env, binlog }: Pick<DiskMonitorDeps, 'env' | 'binlog'>): () => void {
   let timer: Timer;
@@ -62,7 +67,7 @@ export class DiskMonitor {
   private timer: Timer | undefined;
   private closed = false;
   private lastCheckpointMs = Number.NEGATIVE_INFINITY;
-  /** Time of the last attempt to hand over a replica's leadership. */
+  /** Time of the last leadership transfer attempt, by replica id. */
   private readonly lastTransferMs = new Map<number, number>();
 
   constructor(private readonly deps: DiskMonitorDeps) {}
@@ -76,7 +81,10 @@ export class DiskMonitor {
     this.timer?.cancel();
   }
 
-  /** Carries out PM's orders to transfer leaderships, except to nodes with little space: the leadership would move back. */
+  /**
+   * Executes the placement manager's leadership transfer orders. Skips targets that are low on disk space,
+   * because the leadership would move back.
+   */
   executeTransferOrders(orders: readonly TransferOrder[]): void {
     const { node, replicas } = this.deps;
     for (const { groupId, toNodeId } of orders) {
@@ -117,7 +125,10 @@ export class DiskMonitor {
     for (const slot of replicas.all) if (slot.isLeader) this.moveLeadershipAway(slot);
   }
 
-  /** Hands the leadership over to the member whose node has the most space, if that is more than here. */
+  /**
+   * Transfers the slot's leadership to the member whose node has the most free space, if that node has more
+   * than this one.
+   */
   private moveLeadershipAway(slot: NodeSlot): void {
     const { env, node, replicas } = this.deps;
     const { diskPressure } = replicas;
@@ -135,7 +146,10 @@ export class DiskMonitor {
   }
 }
 
-/** Whether the member is up to date: one that lags would not catch up before the attempt ends. */
+/**
+ * Returns whether the member on `nodeId` is keeping up with the log. A lagging member would not catch up
+ * before the transfer times out.
+ */
 function isReplicating(slot: NodeSlot, nodeId: NodeId): boolean {
   return slot.raft.peers.some(({ id, state }) => nodeIdOf(id) === nodeId && state === 'replicate');
 }

@@ -1,8 +1,11 @@
 /**
- * The engine of a node process: opened when its folder is intact, replaced when it isn't, and checked while it runs.
+ * Lifecycle of a node's storage engine (LevelDB): the engine is opened if its directory is intact, replaced
+ * if it is corrupt, and scrubbed while it runs.
  *
- * A large engine's tables (LevelDB's files) are checked after it has opened: slowly, in turn, each once. Tables that this process wrote are not
- * checked. A damaged block stops the process. Its next start checks everything and puts the engine aside, and every replica is rebuilt.
+ * The table files (SSTables) of a large engine are verified in the background after it has opened: slowly,
+ * one at a time, and each only once. Tables written by this process are not verified. A corrupt block stops
+ * the process. The next startup then verifies all tables and quarantines the engine, and every replica is
+ * rebuilt.
  */
 import { writeFileSync } from 'node:fs';
 import { access, rm } from 'node:fs/promises';
@@ -16,10 +19,10 @@ import { exhaustMmapLimit, lowerCompactionPriority } from '../../storage/engine/
 import type { Files } from '../../storage/files.js';
 import { CORRUPTION_FILE } from '../replicas/corrupt-replicas.js';
 
-/** How a node's engine is opened. */
+/** Opens or replaces a node's engine. */
 export interface EngineOpener {
   openEngine(): Promise<Engine>;
-  /** Puts the present engine aside, and makes an empty one. */
+  /** Moves the current engine to a quarantine directory and creates an empty one. */
   replaceEngine(): Promise<Engine>;
 }
 
@@ -29,12 +32,15 @@ export interface NodeDisk {
   engine(env: Env, fatal: (error: unknown) => void): EngineOpener;
 }
 
-/** Pause between two tables of about 2 MiB: some 40 MiB/s. */
+/** Pause between two table files of about 2 MiB each, which limits the scrub to about 40 MiB/s. */
 const SCRUB_PAUSE_MS = 50;
-/** While this file exists, the next start checks every table. */
+/** If this file exists, the next startup verifies every table file. */
 const SUSPECT_FILE = 'engine.suspect';
 
-/** Called when damage in the engine stops the process. The file is not synced: if it is lost, the damage is found again. */
+/**
+ * Makes the next startup verify every table file. Called when engine corruption stops the process. The marker
+ * file is not synced: if it is lost, the corruption is simply detected again.
+ */
 export function markEngineSuspect(dataDir: string): void {
   writeFileSync(join(dataDir, SUSPECT_FILE), '');
 }

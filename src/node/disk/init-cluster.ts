@@ -1,10 +1,12 @@
 /**
- * A new cluster begins as the data folder of its first node: the identity of node 1, and a topology in which it holds the manager's slot, alone.
- * The rest is like a restart: the node creates the replica that the topology names, leads it, and runs the manager, which finds no
- * metadata yet and begins with this topology (pm/initial-metadata.ts).
+ * Cluster initialization. A new cluster starts as the data directory of its first node, which contains the
+ * identity of node 1 and a topology in which that node has the only replica of the placement manager's (PM's)
+ * metadata slot. The rest works like a restart: the node creates that replica, becomes its leader and runs
+ * PM, which finds no metadata and initializes it from this topology (`pm/initial-metadata.ts`).
  *
- * An empty folder alone is no reason for this: a second cluster would be founded on the day on which the disk is lost. It takes a command
- * (`talus init`), or the answers of all other nodes (bootstrap.ts).
+ * An empty data directory alone never triggers initialization, because a node that lost its disk would then
+ * create a second cluster. Initialization requires either `talus init` or the replies of all other nodes
+ * (`node/disk/bootstrap.ts`).
  */
 import { DATABASES_MAX } from '../../cluster/databases.js';
 import { FEATURE_LEVEL } from '../../cluster/features.js';
@@ -26,7 +28,10 @@ import { advertisedAddress } from './data-directory-check.js';
 const FIRST_NODE_ID = 1;
 const FIRST_GROUP_ID = 1;
 
-/** Rejects with one sentence when the folder belongs to a node already. The node that runs there next is the first of a new cluster. */
+/**
+ * Prepares the data directory so that the next node started on it is the first node of a new cluster. Rejects
+ * with a one-sentence message if the directory already belongs to a node.
+ */
 export async function initCluster(config: NodeConfig): Promise<Identity> {
   const { dataDir, name } = config;
   if (!config.manager)
@@ -48,7 +53,10 @@ export async function initCluster(config: NodeConfig): Promise<Identity> {
   }
 }
 
-/** Writes the files, the identity last: a folder without it belongs to no node, and may be founded again. */
+/**
+ * Writes the first node's files. The identity is written last: a directory without one belongs to no node, so
+ * an interrupted initialization can be repeated.
+ */
 export async function writeInitialFiles(
   files: Files,
   random: Random,

@@ -1,10 +1,13 @@
-/** Opens a node's binlog and logs any damage. Segments of which only the catalogue was read are checked in the background. */
+/**
+ * Opens a node's binlog and logs any corruption. Segments that were recovered from their segment index alone
+ * are scrubbed in the background.
+ */
 import { pause, yieldToEventLoop } from '../../runtime/env.js';
 import type { BinlogOptions } from '../../storage/binlog/binlog.js';
 import { type OpenedBinlog, openBinlog, type ReplicaIdentity } from '../../storage/binlog/recovery.js';
 import type { NodeRuntime } from '../runtime.js';
 
-/** Pause after each 4 MiB: some 40 MiB/s, and a tenth of a core. */
+/** Pause after every 4 MiB, which limits the scrub to about 40 MiB/s and a tenth of a CPU core. */
 const SCRUB_PAUSE_MS = 100;
 
 export async function openNodeBinlog(

@@ -1,10 +1,13 @@
 /**
- * Opens a node's engine, or puts it aside and makes an empty one.
+ * Opens a node's storage engine. If the engine is corrupt, moves it to a quarantine directory and creates an
+ * empty one.
  *
- * An engine with any damage is given up as a whole: LevelDB would keep a bad block, and fail at its next compaction. The loss needs no
- * record: with an empty engine, a replica whose log is still complete is replayed, and the binlog's recovery reports any other as
- * damaged.
- * A slot whose only copy is in that engine can't be rebuilt: then nothing is moved, and the node doesn't start.
+ * Any corruption discards the entire engine, because LevelDB would keep a bad block and fail at its next
+ * compaction. The loss does not need to be recorded: with an empty engine, a replica whose log is still
+ * complete replays it, and binlog recovery reports every other replica as corrupt.
+ *
+ * A slot whose only replica is in the corrupt engine cannot be rebuilt. In that case nothing is moved, and
+ * the node fails to start.
  */
 
 import { readStoredStates, type StoredStates } from '../../slot/checkpoint/stored-states.js';
@@ -23,7 +26,7 @@ import { TopologyView } from '../topology/topology-view.js';
 export interface OpenedEngine {
   readonly engine: RangeMappedEngine;
   readonly states: StoredStates;
-  /** Damage that the node found during its last run. */
+  /** Corruption that the node detected before it was restarted. */
   readonly notes: CorruptionLog;
 }
 
@@ -58,6 +61,10 @@ async function openAndRead(open: () => Promise<Engine>): Promise<Omit<OpenedEngi
   }
 }
 
+/**
+ * Throws if this node has the only replica of any slot, because replacing the engine would lose that slot's
+ * data.
+ */
 async function requireNoSoleReplicas({ files }: NodeRuntime, error: Error): Promise<void> {
   const identity = await readJson<Identity>(files, IDENTITY_FILE);
   const topology = await readTopology(files);

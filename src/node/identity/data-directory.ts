@@ -1,11 +1,14 @@
 /**
- * Which node a data folder belongs to, checked before anything in it is touched: a folder of another node, cluster or format is refused, and
- * so is an older copy of this node's folder.
+ * The files that tie a data directory to one node. They are checked before anything in the directory is
+ * modified, so that a node rejects a directory of another node, cluster or format, as well as an outdated
+ * copy of its own directory.
  *
- * `identity.json` says which cluster and node the folder belongs to, under which name, and in which format it is written.
- * `boot.json` numbers the starts: raised durably before this process sends anything to anyone. If a peer or PM has seen a later start of this
- * node, or a different one with the same number, this folder has lost votes and acknowledgements. The placement manager keeps the number, and all
- * nodes have it with the topology.
+ * `identity.json` records the cluster, the node's id and name, and the format of the directory.
+ *
+ * `boot.json` contains the boot counter, which is incremented durably before the process sends any message.
+ * If a peer or the placement manager (PM) has seen a later boot of this node, or a different boot with the
+ * same number, this directory has lost votes and acknowledgments. PM stores each node's boot number and
+ * distributes it with the topology.
  */
 import { join } from 'node:path';
 import type { Boot } from '../../cluster/topology.js';
@@ -13,7 +16,10 @@ import type { Random } from '../../runtime/random.js';
 import type { Files } from '../../storage/files.js';
 import { readJson, writeJson } from './json-files.js';
 
-/** Raised with any format in the folder that an earlier program can't read. Format 1 had no number. */
+/**
+ * Increment this for any change to the directory that earlier releases cannot read. Format 1 did not record a
+ * number.
+ */
 export const DIRECTORY_FORMAT = 2;
 
 export const IDENTITY_FILE = 'identity.json';
@@ -32,13 +38,16 @@ export interface StoredIdentity extends Identity {
 }
 
 export interface DataDirectoryInfo {
-  /** The node's identity; undefined: the folder belongs to no node yet. */
+  /** The node's identity, or undefined if the directory does not belong to a node yet. */
   readonly identity: Identity | undefined;
-  /** The previous start's number. */
+  /** The previous boot that used this directory. */
   readonly boot: Boot | undefined;
 }
 
-/** Reads only. Rejects with one sentence for the operator. */
+/**
+ * Reads and validates the identity and the boot counter, without writing anything. Rejects with a
+ * one-sentence message for the operator.
+ */
 export async function readDataDirectory(
   files: Files,
   directory: string,
@@ -63,12 +72,12 @@ export async function readDataDirectory(
   return { identity: { clusterId, nodeId }, boot };
 }
 
-/** The identity as it is written to the file. */
+/** Returns the identity in the form in which it is stored in `identity.json`. */
 export function toStoredIdentity({ clusterId, nodeId }: Identity, name: string | undefined): StoredIdentity {
   return { format: DIRECTORY_FORMAT, clusterId, nodeId, ...(name !== undefined && { name }) };
 }
 
-/** Gives this start a number of its own, which is durable when it resolves. */
+/** Increments the boot counter. The new value is durable when the promise resolves. */
 export async function incrementBootCounter(
   files: Files,
   previous: Boot | undefined,

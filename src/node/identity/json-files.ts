@@ -1,5 +1,6 @@
 /**
- * Small files of a node, each written as a whole, such as its identity and the last known topology. They are JSON, because people read them.
+ * Reads and writes a node's small metadata files, such as its identity and the last known topology. Each file
+ * is always written in full. The format is JSON so that operators can read the files.
  */
 import { type Env, pause } from '../../runtime/env.js';
 import type { Random } from '../../runtime/random.js';
@@ -21,7 +22,7 @@ export async function readJson<T>(files: Files, path: string): Promise<T | undef
   }
 }
 
-/** Writes a file; it is durable when it resolves. */
+/** Writes a JSON file. The file is durable when the promise resolves. */
 export function writeJson(files: Files, path: string, value: object): Promise<void> {
   return files.writeFileAtomic(path, encodeJson(value));
 }
@@ -30,10 +31,12 @@ export function encodeJson(value: object): Buffer {
   return Buffer.from(`${formatJson(value)}\n`);
 }
 
-/** Values at this depth are written on one line, so that a topology of ten thousand slots has that many lines and not ten times as many. */
+/**
+ * Values at this depth are written on one line, so that a topology needs one line per slot instead of ten.
+ */
 const INLINE_DEPTH = 4;
 
-/** JSON for people. */
+/** Formats a value as indented, human-readable JSON. */
 function formatJson(value: unknown, depth = 0): string {
   if (depth === INLINE_DEPTH || typeof value !== 'object' || value === null) return JSON.stringify(value);
   const isList = Array.isArray(value);
@@ -48,7 +51,10 @@ function formatJson(value: unknown, depth = 0): string {
   return `${open}${indent}  ${items.join(`,${indent}  `)}${indent}${close}`;
 }
 
-/** Returns a function that runs the write of a file, and retries it while the disk is full, until `isClosed` is true. */
+/**
+ * Returns a function that runs a file write and retries it while the disk is full, until `isClosed` returns
+ * true.
+ */
 export function createRetryingWriter(
   env: Env,
   isClosed: () => boolean,
@@ -66,7 +72,10 @@ export function createRetryingWriter(
   };
 }
 
-/** The key by which PM recognizes a node that was given an identity, but never got the answer. Made once. */
+/**
+ * Returns the node's registration key, and creates it on first use. The placement manager uses this key to
+ * recognize a node that was assigned an identity but never received the reply.
+ */
 export async function loadOrCreateRegistrationKey(files: Files, random: Random): Promise<string> {
   const existing = await readJson<{ readonly key: string }>(files, REGISTRATION_FILE);
   if (existing !== undefined) return existing.key;

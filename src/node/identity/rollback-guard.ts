@@ -1,7 +1,10 @@
 /**
- * Restricts the votes of all replicas on a node whose data directory may have been rolled back (run-history.ts), until each has caught up with a
- * leader (raft/vote-guard.ts). `rolled-back.json` exists for as long, so that a restart doesn't lift the restriction. An operator who accepts the
- * risk deletes that file.
+ * Restricts the votes of all replicas on a node whose data directory may have been rolled back to an earlier
+ * state (`node/identity/run-history.ts`). The restriction lasts until each replica has caught up with a
+ * leader (`raft/vote-guard.ts`).
+ *
+ * `rolled-back.json` exists while the restriction is active, so a restart does not lift it. An operator who
+ * accepts the risk can delete that file.
  */
 import type { Env } from '../../runtime/env.js';
 import type { Files } from '../../storage/files.js';
@@ -19,7 +22,7 @@ const DETECTED_LATE_WARNING =
   'Check your data, then restart the node to clear this warning';
 
 export class RollbackGuard {
-  /** The node's replicas; set when they are created. */
+  /** The node's replicas. Set when `Replicas` is created. */
   replicas: { readonly all: Iterable<Replica> } = { all: [] };
   private wasDetectedLate = false;
   private writing: Promise<void> = Promise.resolve();
@@ -36,13 +39,13 @@ export class RollbackGuard {
     return new RollbackGuard(files, env, stored !== undefined);
   }
 
-  /** The rest of a sentence about this node, for `talus status`; empty if all is well. */
+  /** The warning for `talus status`, phrased to follow the node's name. Empty if there is no warning. */
   get warning(): string {
     if (this.wasDetectedLate) return DETECTED_LATE_WARNING;
     return this.isActive ? CATCHING_UP_WARNING : '';
   }
 
-  /** Takes effect at once, and resolves when it is durable. */
+  /** Activates the restriction immediately. Resolves when it has been persisted. */
   activate(evidence: string): Promise<void> {
     const replicas = [...this.replicas.all];
     this.wasDetectedLate ||= !this.isActive && replicas.some(({ leaderNodeId }) => leaderNodeId !== 0);
@@ -52,12 +55,18 @@ export class RollbackGuard {
     return this.write(() => writeJson(this.files, ROLLED_BACK_FILE, { evidence }));
   }
 
-  /** Must be called for each replica that is opened or created: a new one may belong to a group that this node has forgotten. */
+  /**
+   * Must be called for every replica that is opened or created, because even a new replica may belong to a
+   * group that this node has forgotten.
+   */
   onReplicaOpened(replica: Replica): void {
     if (this.isActive) replica.raft.guardVote();
   }
 
-  /** Lifts the restriction if all replicas have caught up. Call it only while the node has the current topology. */
+  /**
+   * Lifts the restriction if all replicas have caught up. Call it only while the node has the current
+   * topology.
+   */
   async releaseIfCaughtUp(): Promise<void> {
     if (!this.isActive || [...this.replicas.all].some(({ raft }) => raft.isVoteGuarded)) return;
     this.isActive = false;

@@ -1,13 +1,17 @@
 /**
- * Detects that the data directory was rolled back to an earlier state, such as a disk snapshot. Start numbers (data-directory.ts) can't: a snapshot of a
- * running node has the number of its latest start.
+ * Detects that the data directory was rolled back to an earlier state, for example from a disk snapshot. The
+ * boot counter (`node/identity/data-directory.ts`) cannot detect this, because a snapshot of a running node
+ * contains its latest boot number.
  *
- * `runs.json` lists the recent starts, each with a tick that grows every few seconds while the node writes. A tick is durable before peers get it,
- * and peers store the last one that they got (rpc/transport/run-marks.ts). There are two signs of a rollback:
+ * `runs.json` lists the recent boots, each with a tick counter that increases every few seconds while the
+ * node is writing. A boot together with its tick is called a run mark. A tick is persisted before it is sent
+ * to peers, and peers store the last mark that they received (`rpc/transport/run-marks.ts`). There are two
+ * signs of a rollback:
  *
- * - A peer has seen a start or a tick that this directory lacks.
- * - `boot.json` is another file than the one that the last process wrote, and that process did not stop cleanly. The directory was then copied from
- *   a running or crashed node, which may have gone on afterwards. This needs no peer, but it misses snapshots below the file system.
+ * - A peer has seen a boot or a tick that this directory does not contain.
+ * - `boot.json` is not the same file that the previous process wrote, and that process did not shut down
+ *   cleanly. The directory was then copied from a running or crashed node, which may have continued
+ *   afterward. This check needs no peer, but it misses snapshots taken below the file system.
  */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -19,25 +23,28 @@ import { BOOT_FILE } from './data-directory.js';
 import { readJson, writeJson } from './json-files.js';
 
 export const RUNS_FILE = 'runs.json';
-/** How often a node that writes advances its tick, and stores the ticks of its peers. */
+/** How often a node that is writing advances its tick and persists the ticks of its peers. */
 export const TICK_INTERVAL_MS = 2000;
 const RUNS_MAX = 64;
 
 export interface StoredRuns {
-  /** The last mark of each recent start, oldest first. */
+  /** The last mark of each recent boot, oldest first. */
   readonly runs: readonly RunMark[];
-  /** The last mark seen from each peer, by node id. */
+  /** The last mark received from each peer, by node id. */
   readonly peers: Readonly<Record<number, RunMark>>;
-  /** The identity of `boot.json` in the file system. Absent after a clean stop. */
+  /** The identity of `boot.json` in the file system. Absent after a clean shutdown. */
   readonly bootFileId?: string | undefined;
-  /** The start in which a rollback was last detected. Marks of earlier starts are known to be missing. */
+  /**
+   * The number of the boot in which a rollback was last detected. Marks of earlier boots are known to be
+   * missing.
+   */
   readonly rolledBackIn?: number | undefined;
 }
 
 export class RunHistory implements RunMarks {
   own: RunMark | undefined;
   onAdvance: () => void = () => {};
-  /** Called with the evidence, at most once for each start. */
+  /** Called with the evidence of a rollback, at most once per boot. */
   onRollback: (evidence: string) => void = () => {};
   private boot!: Boot;
   private isDirty = false;
@@ -58,13 +65,16 @@ export class RunHistory implements RunMarks {
     );
   }
 
-  /** Whether the directory was copied from a node that had not stopped cleanly. `last` and `bootFileId` describe `boot.json` before this start. */
+  /**
+   * Returns whether the directory was copied from a node that had not shut down cleanly. `previousBoot` and
+   * `bootFileId` describe `boot.json` as it was before this boot.
+   */
   isUncleanCopy(previousBoot: Boot | undefined, bootFileId: string | undefined): boolean {
     const { runs, bootFileId: storedFileId } = this.stored;
     return storedFileId !== undefined && runs.at(-1)?.id === previousBoot?.id && storedFileId !== bootFileId;
   }
 
-  /** Records this start. `bootFileId` identifies the `boot.json` that was just written. */
+  /** Records this boot. `bootFileId` identifies the `boot.json` that was just written. */
   recordBoot(boot: Boot, bootFileId: string | undefined, isRolledBack: boolean): Promise<void> {
     this.boot = boot;
     const runs = [...this.stored.runs.slice(1 - RUNS_MAX), { ...boot, tick: 0 }];
@@ -72,7 +82,10 @@ export class RunHistory implements RunMarks {
     return this.save();
   }
 
-  /** To be called every `TICK_INTERVAL_MS`. `hasWritten`: the log has changed since the last call. An idle cluster writes nothing here. */
+  /**
+   * Must be called every `TICK_INTERVAL_MS`. `hasWritten` is whether the binlog has changed since the
+   * previous call, so an idle cluster does not write this file.
+   */
   tick(hasWritten: boolean): Promise<void> {
     this.needsTick ||= hasWritten;
     if (this.saving !== undefined) return this.saving;
@@ -84,7 +97,7 @@ export class RunHistory implements RunMarks {
     return this.save();
   }
 
-  /** Records a clean stop, after which the directory may be moved or copied. */
+  /** Records a clean shutdown, after which the directory may be moved or copied. */
   async recordCleanShutdown(): Promise<void> {
     await this.saving;
     this.update({ bootFileId: undefined });
@@ -118,7 +131,10 @@ export class RunHistory implements RunMarks {
     this.isDirty = true;
   }
 
-  /** A failure, such as a full disk, only delays the next mark: the write is retried with the next tick. */
+  /**
+   * Persists any changes. A failure, such as a full disk, only delays the next mark, because the write is
+   * retried at the next tick.
+   */
   private save(): Promise<void> {
     if (!this.isDirty) return Promise.resolve();
     this.isDirty = false;
@@ -141,7 +157,10 @@ export class RunHistory implements RunMarks {
   }
 }
 
-/** A value that changes when `boot.json` is copied, but not when it is renamed or its owner changes: its creation time, or else its inode number. */
+/**
+ * Returns a value that changes when `boot.json` is copied, but not when it is renamed or its owner changes:
+ * its creation time or, failing that, its inode number.
+ */
 export async function readBootFileId(dataDir: string): Promise<string | undefined> {
   const stats = await stat(join(dataDir, BOOT_FILE), { bigint: true }).catch(() => undefined);
   return stats && (stats.birthtimeMs > 0n ? `created ${stats.birthtimeMs}` : `inode ${stats.ino}`);

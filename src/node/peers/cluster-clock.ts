@@ -1,9 +1,11 @@
 /**
- * Measures the wall clocks of the cluster's machines, so that slot time can follow the majority instead of the leader's clock.
+ * The cluster clock: measures the wall clocks of all physical hosts in the cluster, so that slot time (the
+ * timestamp on log entries, which drives key expiry) follows the majority instead of the leader's clock.
  *
- * As in NTP, a node sends a probe and the peer replies with its wall clock. The peer read its clock somewhere within the round trip, so a sample
- * is an interval: a slow network or a paused process makes it wider, but never wrong. Samples are stored relative to this node's monotonic clock.
- * Nodes that share a machine share a clock, and count once.
+ * As in NTP, a node sends a probe and the peer replies with its wall clock. The peer read its clock at some
+ * point during the round trip, so a sample is an interval. A slow network or a paused process widens the
+ * interval but never makes it wrong. Samples are stored relative to this node's monotonic clock. Nodes on the
+ * same host share a clock and count once.
  */
 import { CLUSTER_CLOCK_LEVEL } from '../../cluster/features.js';
 import type { NodeInfo } from '../../cluster/topology.js';
@@ -20,11 +22,11 @@ import type { Replicas } from '../replicas/replicas.js';
 import type { TopologyView } from '../topology/topology-view.js';
 
 const PROBE_INTERVAL_MS = 2000;
-/** An older sample is dropped: the peer's clock may have changed since. */
+/** Older samples are dropped, because the peer's clock may have changed in the meantime. */
 const SAMPLE_AGE_MS_MAX = 3 * PROBE_INTERVAL_MS;
-/** How long a node that has just started, or whose clock has jumped, waits for the clocks of a majority. */
+/** How long a node waits for samples from a majority after it starts or after its clock jumps. */
 const PENDING_MS = 2000;
-/** The wall clock has jumped if it has moved this far against the monotonic clock since the last tick. */
+/** The wall clock has jumped if it has moved this far relative to the monotonic clock since the last tick. */
 const JUMP_THRESHOLD_MS = 500;
 
 export interface ClusterClockDeps {
@@ -32,27 +34,30 @@ export interface ClusterClockDeps {
   nodes(): readonly Pick<NodeInfo, 'nodeId' | 'machine'>[];
   featureLevel(): number;
   send(to: NodeId, message: Buffer): void;
-  /** Called when the slots should compare their time with the cluster's: periodically, and at once when the cluster's time has jumped. */
+  /**
+   * Makes the slots compare their time with the cluster time. Called periodically, and immediately when the
+   * cluster time jumps.
+   */
   checkSlots(): void;
 }
 
-/** A wall clock minus this node's monotonic clock lies within these bounds. */
+/** Bounds on the offset between a peer's wall clock and this node's monotonic clock. */
 interface Sample extends TimeBounds {
   readonly sampledAtMs: number;
 }
 
 export class ClusterClock {
   private readonly samples = new Map<NodeId, Sample>();
-  /** The majority's bounds, relative to the monotonic clock. */
+  /** Bounds on the majority's wall clocks, as offsets from the monotonic clock. */
   private offsets: TimeBounds | undefined;
   /** This node's wall clock minus its monotonic clock. */
   private ownOffsetMs: number;
   private jumpedAtMs = Number.NEGATIVE_INFINITY;
   private probeDueMs = Number.NEGATIVE_INFINITY;
   private pendingUntilMs: number | undefined;
-  /** The nodes for which `offsets` was computed; undefined if it has to be computed again. */
+  /** The node list for which `offsets` was computed, or undefined if `offsets` must be recomputed. */
   private computedFor: ReturnType<ClusterClockDeps['nodes']> | undefined;
-  /** `offsets` when the slots were last checked. */
+  /** The value of `offsets` when the slots were last checked. */
   private lastCheckedOffsets: TimeBounds | undefined;
 
   constructor(
@@ -62,7 +67,7 @@ export class ClusterClock {
     this.ownOffsetMs = env.wallMs() - env.monotonicMs();
   }
 
-  /** Creates the clock of a node. */
+  /** Creates the cluster clock for a node. */
   static create(
     env: Env,
     node: { readonly nodeId: NodeId; readonly replicas: Replicas; topology(): TopologyView },
@@ -79,7 +84,7 @@ export class ClusterClock {
     });
   }
 
-  /** Returns the cluster's time at `atMs`, a current reading of the monotonic clock. */
+  /** Returns the cluster time at `atMs`, which must be a current reading of the monotonic clock. */
   timeAt(atMs: number): ClusterTime {
     if (!this.isEnabled) return 'local';
     this.pendingUntilMs ??= atMs + PENDING_MS;
@@ -90,13 +95,13 @@ export class ClusterClock {
     return { earliestMs: atMs + offsets.earliestMs, latestMs: atMs + offsets.latestMs };
   }
 
-  /** Returns how far `timeMs` is ahead of the majority's clocks; 0 if their time is not known. */
+  /** Returns how far `timeMs` is ahead of the majority's clocks, or 0 if their time is unknown. */
   offsetOf(timeMs: number): number {
     const time = this.timeAt(this.env.monotonicMs());
     return typeof time === 'string' ? 0 : timeMs - clampTime(timeMs, time);
   }
 
-  /** Called with every node heartbeat. */
+  /** Expires old samples and probes the peers that are due. Called with every node heartbeat. */
   tick(): void {
     if (!this.isEnabled) return;
     const nowMs = this.env.monotonicMs();
@@ -132,17 +137,19 @@ export class ClusterClock {
     const nowMs = this.env.monotonicMs();
     this.detectJump(nowMs);
     if (sentMs < this.jumpedAtMs || sentMs > nowMs) return;
-    // The reply has whole milliseconds, rounded down.
+    // The time in the reply is rounded down to whole milliseconds.
     this.samples.set(peer, { earliestMs: wallMs - nowMs, latestMs: wallMs + 1 - sentMs, sampledAtMs: nowMs });
-    // Only a sample that contradicts the bounds can call for a step. The others are counted at the next tick.
+    // Only a sample that contradicts the current bounds can require a clock step. Other samples take effect
+    // at the next tick.
     if (this.offsets !== undefined && !exceedsStepThreshold(wallMs - nowMs, this.offsets)) return;
     this.computedFor = undefined;
     this.checkSlots(false);
   }
 
   /**
-   * Drops all samples if the wall clock has jumped. Someone may have set it, but it may also be the monotonic clock that stood still, as in a
-   * suspended virtual machine. The samples would then be too early by the length of the suspension.
+   * Drops all samples if the wall clock has jumped. The wall clock may have been set, but it is also possible
+   * that the monotonic clock stopped, as in a suspended virtual machine. The samples would then be too early
+   * by the length of the suspension.
    */
   private detectJump(nowMs: number): void {
     const offsetMs = this.env.wallMs() - nowMs;
@@ -200,8 +207,9 @@ export class ClusterClock {
 }
 
 /**
- * Combines one clock for each machine, undefined for a machine that doesn't answer. Bounds that are close together mean that a majority agrees.
- * They are then reduced to the point closest to this node's own clock, which is read without a network delay.
+ * Computes bounds on the majority's time from one clock per host (undefined for a host that has not replied).
+ * Narrow bounds mean that a majority agrees. They are then reduced to the point closest to this node's own
+ * clock, which can be read without network delay.
  */
 function majorityBounds(clocks: readonly (TimeBounds | undefined)[], ownMs: number): TimeBounds | undefined {
   const known = clocks.filter((clock) => clock !== undefined);

@@ -1,7 +1,9 @@
 /**
- * Measures how far the voters of the groups that this node leads are behind. Learners are left out, because they are expected to be behind.
+ * Measures the replication lag of the voters in the groups that this node leads, for
+ * `node/peers/health-monitor.ts`. Learners are excluded because they are expected to lag.
  *
- * A quiesced group is sampled only while a follower lacks entries. Whether its followers are reachable follows from the nodes' heartbeats.
+ * A quiesced group is sampled only while a follower is missing entries. Node heartbeats show whether its
+ * followers are reachable.
  */
 import type { LaggingFollower } from '../../cluster/node-health.js';
 import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
@@ -19,7 +21,10 @@ export class FollowerLagTracker {
 
   constructor(private readonly activeReplicas: Pick<RecentlyActiveReplicas, 'markActive'>) {}
 
-  /** Returns the voters that still lack an entry which the leader had at the previous sample. `active` comes from `restless`. */
+  /**
+   * Returns the voters that are still missing an entry that the leader had at the previous sample. `active`
+   * lists the recently active replicas.
+   */
   sample(active: readonly NodeSlot[], nowMs: number): readonly FollowerLag[] {
     const previous = this.histories;
     this.histories = new Map();

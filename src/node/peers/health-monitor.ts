@@ -1,6 +1,7 @@
 /**
- * Samples this node's view of the cluster once per report interval: unreachable peers, blocked manager ports and replication lag. Reports to the
- * placement manager, the metrics and /readyz all read the latest sample, so they agree with each other.
+ * The health monitor: samples this node's view of the cluster once per report interval, covering unreachable
+ * peers, blocked manager ports and replication lag. The reports to the placement manager (PM), the metrics
+ * and /readyz all read the latest sample, so they agree with each other.
  */
 import { desiredNodeIds } from '../../cluster/group-members.js';
 import { isManagerTable } from '../../cluster/manager-table.js';
@@ -36,13 +37,16 @@ export interface HealthMonitorDeps extends PartitionedLeadersDeps {
 }
 
 export class HealthMonitor {
-  /** Voters that are behind, also those below the threshold for a report and those on unreachable peers. */
+  /** All lagging voters, including those below the reporting threshold and those on unreachable peers. */
   lags: readonly FollowerLag[] = [];
   private cachedReport: NodeHealth | undefined;
   private unreachablePeers: ReadonlyMap<number, UnreachablePeer> = new Map();
-  /** The nodes that `peers` was computed for. */
+  /** The node list for which `unreachablePeers` was computed. */
   private sampledNodes: readonly NodeInfo[] = [];
-  /** Time for which this process has been observing. Its own pauses do not count, because they say nothing about the peers. */
+  /**
+   * Total time that this process has been observing its peers. Pauses of this process are excluded, because
+   * they reveal nothing about the peers.
+   */
   private observedMs = 0;
   private sampledAtMs: number;
   private readonly activeReplicas: RecentlyActiveReplicas;
@@ -60,7 +64,7 @@ export class HealthMonitor {
     this.partitionedLeaders = new PartitionedLeaders(deps);
   }
 
-  /** Peers that have been unreachable for longer than a reconnection takes. */
+  /** The peers that have been unreachable for longer than a reconnect takes. */
   get unreachableNodeIds(): readonly number[] {
     return [...this.unreachablePeers.values()].filter(isUnreachable).map(({ nodeId }) => nodeId);
   }
@@ -69,7 +73,7 @@ export class HealthMonitor {
     return this.managerPorts.blockedNodeIds;
   }
 
-  /** Unreachable peers that still lead slots. */
+  /** The unreachable peers that still lead slots, according to other nodes. */
   get partitionedLeaderNodeIds(): readonly number[] {
     return this.partitionedLeaders.nodeIds;
   }
@@ -89,7 +93,8 @@ export class HealthMonitor {
 
   report(): NodeHealth {
     const { node } = this.deps;
-    // The manager assumes that a node which is not listed is reachable, so a new node must not wait for the next sample.
+    // PM assumes that an unlisted node is reachable, so a newly added node must be sampled now rather than at
+    // the next interval.
     if (node.topology().topology.nodes !== this.sampledNodes) this.samplePeers(0);
     this.cachedReport ??= {
       unreachablePeers: [...this.unreachablePeers.values()],
@@ -112,7 +117,8 @@ export class HealthMonitor {
     const unreachablePeers = new Map<number, UnreachablePeer>();
     this.sampledNodes = node.topology().topology.nodes;
     for (const { nodeId } of this.sampledNodes) {
-      // A peer that is shutting down is listed, or the manager would take it for a running node that has lost its session.
+      // List a peer that is shutting down as unreachable. Otherwise PM would mistake it for a running node
+      // that has lost its session.
       if (nodeId === node.nodeId || nodeHeartbeat.isAvailable(nodeId)) continue;
       const previous = this.unreachablePeers.get(nodeId);
       const forMs = previous === undefined ? 0 : previous.forMs + elapsedMs;

@@ -1,8 +1,10 @@
 /**
- * Content of a node's heartbeat: free disk space, whether the node is about to stop or busy, and its slots' clocks (slot time).
+ * Builds and processes the payload of node heartbeats: the node's free disk space, whether it is shutting
+ * down or about to stall, and the slot time of its replicas (the clock that drives key expiry).
  *
- * Slot time is sent because a process that has just started does not know it, and a clock that stood still or runs at another speed has it wrong
- * (slot/model/slot-clock.ts). It is sent when a peer is connected, and every `SLOT_TIMES_INTERVAL_MS`; only for slots with keys that expire.
+ * Slot time is included because a freshly started process does not know it, and a node whose clock has
+ * stopped or drifted has the wrong value (`slot/model/slot-clock.ts`). It is sent when a peer connects and
+ * every `SLOT_TIMES_INTERVAL_MS`, and only for slots that have keys with an expiry.
  */
 
 import { encodeHeartbeat, type HeartbeatFrame, type SlotTime } from '../../rpc/codec/heartbeat-codec.js';
@@ -28,7 +30,10 @@ export class HeartbeatContent {
     this.replicas.peerUp(peer);
   }
 
-  /** Content of the next heartbeat. `workMs`: how long a command will keep the node from sending another. */
+  /**
+   * Encodes the next heartbeat. `workMs` is how long a command is expected to prevent the node from sending
+   * another one.
+   */
   encodeNext(stopping: boolean, workMs: number): Buffer {
     const { localSpace: space } = this.replicas.diskPressure;
     const busyMs = Math.min(workMs * this.cpuContention(), STALL_MS_MAX);

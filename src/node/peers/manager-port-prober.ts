@@ -1,11 +1,12 @@
 /**
- * Checks that the manager ports of the nodes that may be elected placement manager accept connections from this node. Only the leading
- * manager's port is in use, so a firewall in front of another one would otherwise go unnoticed until that node is elected.
+ * Probes whether this node can connect to the manager port of each node that could be elected leader of the
+ * built-in placement manager (PM). Only the PM leader's port is in use, so a firewall that blocks another
+ * node's port would otherwise go unnoticed until that node is elected.
  */
 import type { NodeInfo } from '../../cluster/topology.js';
 
 const PROBE_INTERVAL_MS = 5000;
-/** One failure proves nothing: the peer may have just started, or this process may have been paused. */
+/** A single failure is inconclusive: the peer may have just started, or this process may have been paused. */
 const FAILURES_MIN = 2;
 
 export class ManagerPortProber {
@@ -20,7 +21,9 @@ export class ManagerPortProber {
     return [...this.failures].flatMap(([nodeId, failures]) => (failures >= FAILURES_MIN ? [nodeId] : []));
   }
 
-  /** Starts a round of probes if one is due. `candidates` returns the reachable peers that may be elected. */
+  /**
+   * Starts a round of probes if one is due. `candidates` returns the reachable peers that could be elected.
+   */
   probeIfDue(nowMs: number, candidates: () => readonly NodeInfo[]): void {
     if (this.isProbing || nowMs < this.dueMs) return;
     this.dueMs = nowMs + PROBE_INTERVAL_MS;

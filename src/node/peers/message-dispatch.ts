@@ -1,5 +1,6 @@
 /**
- * Gives each message of a peer to the part of the node that handles its lane.
+ * Dispatches each message from a peer to the node component that handles it, based on the message's stream
+ * and type.
  */
 import { decodeClockMessage } from '../../rpc/codec/clock-codec.js';
 import { decodeHeartbeat } from '../../rpc/codec/heartbeat-codec.js';
@@ -26,7 +27,7 @@ export interface Receivers {
   readonly codec: RaftCodec;
 }
 
-/** Throws FormatError for an invalid message. */
+/** Passes a message to its handler. Throws `FormatError` if the message is malformed. */
 export function dispatchPeerMessage(
   receivers: Receivers,
   from: NodeId,

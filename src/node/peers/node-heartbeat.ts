@@ -1,11 +1,13 @@
 /**
- * Detects nodes that have failed: every node sends every peer a heartbeat a few times a second, for all its groups at once. So a group may sleep, and
- * is still woken when a node that it depends on has failed.
+ * The failure detector for nodes. Every node sends each peer a heartbeat a few times per second, on behalf of
+ * all its Raft groups. A group can therefore quiesce and still be woken when a node that it depends on fails.
  *
- * A broken connection shows a dead process at once; missing heartbeats show one that is paused, or cut off by the network. Silence is no proof: its
- * consequences must be safe even if the peer is alive (elections and leases are).
+ * A broken connection reveals a dead process immediately. Missing heartbeats reveal a paused process or a
+ * network partition. Silence does not prove that a peer has failed, so every reaction to it must be safe even
+ * if the peer is alive, as elections and leases are.
  *
- * After a pause of this process itself all peers seem silent, so their silence is counted anew from the end of the pause.
+ * After this process itself has been paused, all peers appear silent, so their timeouts restart at the end of
+ * the pause.
  */
 
 import type { NodeId } from '../../rpc/transport/transport.js';
@@ -15,25 +17,28 @@ import type { NodeHeartbeatSettings } from '../config/settings.js';
 export interface NodeHeartbeatEvents {
   /** Sends a heartbeat to every peer. */
   sendHeartbeat(): void;
-  /** The peer's connection broke, or it has sent nothing for too long. May be called twice. */
+  /**
+   * Called when the connection to the peer breaks or the peer has been silent for too long. May be called
+   * twice for one failure.
+   */
   onPeerDown(peer: NodeId): void;
-  /** The peer is connected, or sends again. */
+  /** Called when the peer connects, or resumes sending after a silence. */
   onPeerUp(peer: NodeId): void;
 }
 
 interface PeerLiveness {
   lastSeenMs: number;
   silent: boolean;
-  /** The peer has announced that it will stop. */
+  /** Whether the peer has announced that it is shutting down. */
   stopping: boolean;
 }
 
 export class NodeHeartbeat {
-  /** What is known of each connected peer, and when its last message came. */
+  /** The liveness state of each connected peer. */
   private readonly peers = new Map<NodeId, PeerLiveness>();
   private timer: Timer | undefined;
   private lastCheckMs = 0;
-  /** After a pause of this process, messages read before this time may be old. */
+  /** After a pause of this process, messages that are read before this time may be stale. */
   private staleMessagesUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(
@@ -55,12 +60,14 @@ export class NodeHeartbeat {
     return this.peers.get(peer)?.silent === false;
   }
 
-  /** Whether this node's connection to the peer is open. The peer may still be silent. */
+  /** Returns whether this node's connection to the peer is open. The peer may still be silent. */
   isConnected(peer: NodeId): boolean {
     return this.peers.has(peer);
   }
 
-  /** Whether the peer can be reached and is not about to stop: then it can take a leadership over. */
+  /**
+   * Returns whether the peer is reachable and not shutting down, and can therefore take over a leadership.
+   */
   isAvailable(peer: NodeId): boolean {
     return this.isReachable(peer) && this.peers.get(peer)?.stopping === false;
   }
@@ -88,7 +95,7 @@ export class NodeHeartbeat {
     this.events.onPeerUp(peer);
   }
 
-  /** True shortly after this process was paused: messages that it reads now may be old. */
+  /** True shortly after this process was paused, when the messages that it reads may be stale. */
   get mayReadStaleMessages(): boolean {
     const nowMs = this.env.monotonicMs();
     return nowMs < this.staleMessagesUntilMs || this.wasPaused(nowMs);
@@ -98,7 +105,10 @@ export class NodeHeartbeat {
     return nowMs - this.lastCheckMs > 2 * this.settings.heartbeatMs;
   }
 
-  /** Records what a peer's heartbeat announces. A busy peer's silence counts only from the announced end of its work. */
+  /**
+   * Records what a peer's heartbeat announces. If the peer announces a stall, its timeout starts at the
+   * announced end of the stall.
+   */
   onHeartbeat(
     peer: NodeId,
     { stopping, busyMs }: { readonly stopping: boolean; readonly busyMs: number },

@@ -1,17 +1,25 @@
 /**
- * Collects Raft messages to other nodes: the messages of one turn to the same node and lane are sent as one.
+ * Batches outgoing Raft messages: all messages that one event-loop iteration produces for the same node and
+ * stream are sent together.
  *
- * Entries are sent on lane `sync`, their acknowledgements on `ack`, and everything that keeps groups alive on `control`.
+ * Log entries use the `sync` stream, their acknowledgments use `ack`, and heartbeats, votes and other control
+ * messages use `control`.
  */
 import type { Message } from '../../raft/message.js';
 import type { GroupMessage, RaftCodec } from '../../rpc/codec/raft-codec.js';
 import type { NodeId, PeerTransport, StreamKind } from '../../rpc/transport/transport.js';
 
-/** Lanes in the order in which they are sent: clients wait for entries and their acknowledgements. */
+/**
+ * The streams in the order in which they are flushed. Entries and acknowledgments come first because clients
+ * are waiting for them.
+ */
 const STREAMS = ['sync', 'ack', 'control'] as const;
 type RaftStream = (typeof STREAMS)[number];
 
-/** A batch is sent as soon as it holds this much entry data, so that slots interleave. */
+/**
+ * A batch is sent as soon as it contains this much entry data, so that the traffic of different slots
+ * interleaves.
+ */
 const BATCH_BYTES_MAX = 256 * 1024;
 
 interface MessageBatch {
@@ -19,16 +27,22 @@ interface MessageBatch {
   bytes: number;
 }
 
-/** Messages to one node. Not a Map, because a Map that is emptied at each turn allocates a new table each time. */
+/**
+ * The pending batches for one node, by stream. This is not a Map, because a Map that is cleared in every
+ * iteration allocates a new backing table each time.
+ */
 interface PeerBatches extends Record<RaftStream, MessageBatch | undefined> {
   readonly to: NodeId;
-  /** Whether this is in the `waiting` list. */
+  /** Whether this object is in the `waiting` list. */
   isWaiting: boolean;
 }
 
 export class Outbox {
   private readonly batchesByPeer = new Map<NodeId, PeerBatches>();
-  /** The nodes that the next flush sends to: only a few in each turn, however large the cluster is. */
+  /**
+   * The peers that have messages for the next flush. There are only a few in each iteration, however large
+   * the cluster is.
+   */
   private readonly waiting: PeerBatches[] = [];
 
   constructor(
@@ -52,7 +66,7 @@ export class Outbox {
     if (batch.bytes >= BATCH_BYTES_MAX) this.sendBatch(stream, batches);
   }
 
-  /** Sends the collected messages. */
+  /** Sends all pending batches. */
   flush(): void {
     if (this.waiting.length === 0) return;
     for (const batches of this.waiting) {

@@ -1,15 +1,22 @@
 /**
- * Tells a failed peer from a partial partition. If a third node says that a peer which this node cannot reach still leads a slot, other nodes
- * can serve that slot and this one cannot, so clients should go elsewhere (readiness.ts).
+ * Distinguishes a partial network partition from a failed peer. If a third node reports that a peer which
+ * this node cannot reach still leads a slot, then other nodes can serve that slot and this node cannot. The
+ * node then reports itself as not ready, so that clients go elsewhere (`node/replicas/readiness.ts`).
  */
 
 import type { NodeSlot } from '../node-slot.js';
 import type { Forwarder } from '../routing/forwarder.js';
 import type { LeaderCache } from '../routing/leader-cache.js';
 
-/** Local replicas that are asked about in one round. The next round continues with the following ones. */
+/**
+ * Maximum number of local replicas whose leader is queried in one round. The next round continues with the
+ * following replicas.
+ */
 const GROUPS_PER_ROUND_MAX = 16;
-/** How long an answer counts as evidence: a few rounds, so that one late answer does not make the node ready. */
+/**
+ * How long a reply counts as evidence. This spans a few rounds, so that one late reply does not make the node
+ * ready.
+ */
 const EVIDENCE_TTL_MS = 3000;
 
 export interface PartitionedLeadersDeps {
@@ -22,7 +29,7 @@ export interface PartitionedLeadersDeps {
 }
 
 export class PartitionedLeaders {
-  /** For each unreachable peer, the group that it was last said to lead. */
+  /** For each unreachable peer, the group that it was last reported to lead. */
   private readonly evidence = new Map<number, { readonly groupId: number; readonly queriedAtMs: number }>();
   private round = 0;
 
@@ -33,8 +40,9 @@ export class PartitionedLeaders {
   }
 
   /**
-   * Runs one round of questions about the `unreachable` peers. It asks only about groups that give a reason to: those of the `active` local
-   * replicas that have no reachable leader, and those whose requests are routed to an unreachable peer.
+   * Runs one round of leader queries about the `unreachable` peers. Only suspicious groups are queried: those
+   * whose `active` local replica has no reachable leader, and those whose requests are routed to an
+   * unreachable peer.
    */
   check(unreachable: readonly number[], active: readonly NodeSlot[], nowMs: number): void {
     for (const [peer, { queriedAtMs }] of this.evidence)

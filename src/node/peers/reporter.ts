@@ -1,6 +1,6 @@
 /**
- * Sends reports about this node's replicas to PM: at intervals, and soon after a leadership moved. A lost report does no harm, as each contains
- * everything.
+ * Reports the status of this node's replicas to the placement manager (PM), both periodically and shortly
+ * after a leadership change. Every report is complete, so a lost report does no harm.
  */
 import type { Mismatch } from '../../cluster/consistency.js';
 import type { NodeReport, ReplicaReport } from '../../cluster/topology.js';
@@ -23,17 +23,23 @@ export interface ReporterDeps {
   send(report: NodeReport): void;
 }
 
-/** Time from a change of leadership to the report. Leaderships move in bursts, and one report covers them all. */
+/**
+ * Delay between a leadership change and the report. Leaderships move in bursts, and one report covers the
+ * whole burst.
+ */
 const REPORT_DELAY_MS = 20;
 
 export class Reporter {
   private timer: Timer | undefined;
   private isSendScheduled = false;
-  /** The replicas as last reported; undefined: one of them has changed in a way that PM waits for. */
+  /**
+   * The replica list of the last report, or undefined if a replica has since changed in a way that PM needs
+   * to know.
+   */
   private cachedReplicaReports: NodeReport['replicas'] | undefined;
   private readonly sizes: SlotSizes;
   private readonly activeReplicas: RecentlyActiveReplicas;
-  /** The last report of each replica: it holds while the replica sleeps. */
+  /** The last report for each replica. It remains valid while the replica is quiesced. */
   private readonly reports = new WeakMap<NodeSlot, ReplicaReport>();
   private closed = false;
 
@@ -61,13 +67,16 @@ export class Reporter {
     });
   }
 
-  /** Called when a replica has changed. */
+  /** Schedules an early report. Called when a replica has changed. */
   soon(): void {
     this.cachedReplicaReports = undefined;
     this.sendSoon();
   }
 
-  /** Called with each new topology. Most topologies concern no replica here, so the last list of replicas is reused. */
+  /**
+   * Schedules an early report for a new topology. Most topology changes affect no local replica, so the
+   * cached replica list is reused.
+   */
   epochChanged(): void {
     this.sendSoon();
   }
@@ -115,7 +124,7 @@ export class Reporter {
   }
 }
 
-// A node's report to PM about one of its replicas.
+// Builds the report for one replica.
 
 function buildReplicaReport(slot: NodeSlot, { bytes, cutAt }: SlotSize): ReplicaReport {
   const { role, term, lastIndex, commitIndex, appliedIndex, configuration } = slot.status;
@@ -139,14 +148,17 @@ function buildReplicaReport(slot: NodeSlot, { bytes, cutAt }: SlotSize): Replica
   };
 }
 
-/** A leader that has lost its vote leads until it has handed over. Any other member without a vote is reported as a learner. */
+/**
+ * Returns the role to report. A leader that is no longer a voter remains the leader until it has transferred
+ * its leadership. Any other non-voter is reported as a learner.
+ */
 function reportedRole(role: NodeSlot['status']['role'], isVoter: boolean): ReplicaReport['role'] {
   if (role === 'leader') return role;
   if (!isVoter) return 'learner';
   return role === 'preCandidate' ? 'candidate' : role;
 }
 
-/** The keys that the replica has, as an interval; empty while another slot is being merged into it. */
+/** Returns the replica's key range as text, or an empty string while another slot is being merged into it. */
 function formatKeyRange({ state: { ownership, order } }: NodeSlot): string {
   if (ownership.mergeSource !== undefined) return '';
   return formatInterval(ownership.currentInterval ?? order.tableInterval);

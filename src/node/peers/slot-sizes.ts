@@ -1,6 +1,8 @@
 /**
- * Approximate size of each replica on disk, so that PM can balance data and not only slots; for a table by range also the best place to split the
- * slot. Measured now and then, one replica after the other: the value may be old, and nothing waits for it. A split or a merge discards the value.
+ * Estimates the size of each replica on disk, so that the placement manager can balance data as well as slot
+ * counts. For a range-partitioned table it also computes the slot's split key. Replicas are measured
+ * periodically, one at a time. A value may be stale, and nothing waits for a new one. A split or merge
+ * invalidates the value.
  */
 import type { Env, Timer } from '../../runtime/env.js';
 import { stateRange } from '../../slot/model/key-encoding.js';
@@ -10,13 +12,17 @@ import type { Replicas } from '../replicas/replicas.js';
 import { computeSplitKey } from '../splits/split-key.js';
 
 const MEASURE_INTERVAL_MS = 30_000;
-/** Delay before unmeasured slots by range are measured. It is short: they may grow fast, or be due for another split. */
+/**
+ * Delay before unmeasured slots of range-partitioned tables are measured. It is short because they may grow
+ * quickly or need another split.
+ */
 const FIRST_MEASURE_DELAY_MS = 1000;
 /** Sizes are rounded to a multiple of this. */
 const ROUNDING_BYTES = 64 * 1024;
 
 export interface SlotSize {
   readonly bytes?: number;
+  /** The proposed split key. Only the leader of a range-partitioned slot computes it. */
   readonly cutAt?: string;
 }
 
@@ -54,7 +60,7 @@ export class SlotSizes {
     return size ?? NOT_MEASURED;
   }
 
-  /** The measured size; undefined: the slot's present state was not measured yet. */
+  /** Returns the measured size, or undefined if the slot's current state has not been measured yet. */
   private cachedSize(slot: NodeSlot): SlotSize | undefined {
     const size = this.sizes.get(slot);
     return size?.stateId === slot.state.stateId ? size : undefined;
@@ -79,7 +85,7 @@ export class SlotSizes {
         this.sizes.set(slot, { stateId, ...(await this.measureSlot(slot)) });
         this.onMeasured(slot);
       } catch (error) {
-        // Warn unless the node is stopping: then the engine is closed, and no size is needed.
+        // Do not warn during shutdown, when the engine is closed and sizes are no longer needed.
         const { groupId, slot: slotNumber } = slot.descriptor;
         if (this.timer !== undefined)
           this.env.log.warn('failed to measure the size of a slot', {

@@ -1,13 +1,16 @@
 /**
- * Asks several peers for counts and adds them up: how many clients got a message, or listen to a channel.
+ * Queries several peers for counts and sums them. PUBLISH uses this to count the receivers of a message, and
+ * PUBSUB to count the subscribers of a channel.
  *
- * A peer that can't be reached has no clients to count; a peer that doesn't answer in time is left out.
+ * A peer that is unreachable or does not reply in time is left out of the sum.
  */
 
 import type { NodeId } from '../../rpc/transport/transport.js';
 import type { Env, Timer } from '../../runtime/env.js';
 
-/** Longest time that an answer is waited for; longer than the silence after which a peer counts as lost. */
+/**
+ * Maximum time to wait for a reply. It is longer than the time after which a silent peer is considered down.
+ */
 const REPLY_TIMEOUT_MS = 3000;
 
 interface PendingQuery {
@@ -23,13 +26,16 @@ export class CountAggregator {
 
   constructor(
     private readonly env: Pick<Env, 'after' | 'monotonicMs'>,
-    /** Starts at another number in each process: a late answer to the process before this one must match no question. */
+    /**
+     * Starts at a different number in each process, so that a late reply to the previous process matches no
+     * query.
+     */
     private lastId: number,
   ) {}
 
   /**
-   * Adds the peers' counts to `own`, this node's. `sender(id)` returns a function that sends the question to a peer, and returns false if it
-   * can't. The result is synchronous if no peer is asked.
+   * Adds the peers' counts to `localCounts`. `sender(id)` returns a function that sends the query to a peer
+   * and returns whether it succeeded. The result is synchronous if no peer is queried.
    */
   count(
     localCounts: readonly number[],
@@ -67,7 +73,7 @@ export class CountAggregator {
     query.done(query.sums);
   }
 
-  /** Ends questions that have waited too long, the oldest first. */
+  /** Completes the queries that have timed out, oldest first. */
   private expireQueries(): void {
     this.timer = undefined;
     const nowMs = this.env.monotonicMs();

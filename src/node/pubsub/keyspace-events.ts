@@ -1,20 +1,25 @@
 /**
- * Classes of key events that subscribers get: `notify-keyspace-events`, by Redis' letters.
+ * Keyspace notifications: holds the `notify-keyspace-events` setting, in Redis' letters, and turns key events
+ * into Pub/Sub messages.
  *
- * The node that leads a key's slot publishes its events, so all nodes must have the same setting: CONFIG SET on one node is sent to the others
- * (pubsub.ts), and the newest choice counts. It lasts until all nodes have been stopped.
+ * A key's events are published by the node that leads its slot, so all nodes must have the same setting.
+ * CONFIG SET on one node is therefore sent to the others (node/pubsub/pubsub.ts), and the most recent value
+ * wins. It stays in effect until all nodes have been stopped.
  */
 import { databaseNumber } from '../../cluster/databases.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import type { ChannelMessage, KeyEvent, Notice } from '../../slot/model/txn.js';
 
-/** `A` stands for these. */
+/** The classes that the alias `A` expands to. */
 const ALL_CLASSES = 'g$lshzxetd';
-/** The other letters, in Redis' order: the channels that events go to, and classes that `A` leaves out. */
+/**
+ * The remaining letters, in Redis' order. They select the channels that events are published on, and the
+ * classes that `A` does not include.
+ */
 const OTHER_FLAGS = 'nKEm';
 
 export class KeyspaceEventConfig {
-  /** Called after `choose`; Channels sets it to inform the other nodes. */
+  /** Called after `setClusterWide`. `PubSub` sets it in order to notify the other nodes. */
   onSet: () => void = () => {};
   private letters: string;
 
@@ -30,12 +35,12 @@ export class KeyspaceEventConfig {
     );
   }
 
-  /** Whether any events are published. If not, they cost nothing. */
+  /** Whether any events are published. Disabled events have no cost. */
   get isOn(): boolean {
     return this.letters !== '';
   }
 
-  /** Sets the classes for the whole cluster. `text` is valid. */
+  /** Sets the event classes for the entire cluster. `text` must be valid. */
   setClusterWide(text: string): void {
     this.setLocal(text);
     this.onSet();
@@ -45,7 +50,7 @@ export class KeyspaceEventConfig {
     this.letters = parseEventClasses(text) ?? '';
   }
 
-  /** Messages to subscribers about an event; `table` is where it happened. */
+  /** Returns the messages to publish for a notice. `table` is the table in which the event occurred. */
   messagesFor(notice: Notice, table: TableInfo | undefined): readonly ChannelMessage[] {
     if (!('event' in notice)) return [notice];
     if (!this.letters.includes(notice.eventClass) || table === undefined) return [];
@@ -66,7 +71,7 @@ function keyeventMessage({ key, event }: KeyEvent, database: number): ChannelMes
   return { channel: Buffer.from(`__keyevent@${database}__:${event}`), payload: key, isSharded: false };
 }
 
-/** The letters of a setting, with `A` expanded; undefined if one of them is unknown. */
+/** Returns the letters of a setting with `A` expanded, or undefined if a letter is unknown. */
 export function parseEventClasses(text: string): string | undefined {
   const letters = text.replaceAll('A', ALL_CLASSES);
   return [...letters].every((letter) => (ALL_CLASSES + OTHER_FLAGS).includes(letter)) ? letters : undefined;

@@ -1,13 +1,17 @@
 /**
- * Pub/Sub of the whole cluster, as one node sees it: the subscriptions of its own clients, and the topics that other nodes' clients listen to.
+ * Cluster-wide Pub/Sub on one node. Tracks the subscriptions of local clients and the topics that clients of
+ * other nodes are subscribed to, and routes messages, keyspace events and client tracking invalidations
+ * between nodes.
  *
- * The node that a message is published through sends it directly to each node with subscribers, over one connection each. So messages that are
- * published through one node arrive everywhere in that order, and the publisher learns how many clients got them.
+ * The node on which a message is published sends it directly to each node that has subscribers, over one
+ * connection per node. Messages published on the same node therefore arrive everywhere in order, and the
+ * publisher learns how many clients received them.
  *
- * All frames between two nodes use the connection that the subscribers' node opened: its list of topics and its answers go one way, messages the
- * other. While the connection lasts the other node knows the list; after a new connection the list is sent again.
+ * All frames between two nodes use the connection that the subscribing node opened. Its topic list and
+ * receiver counts flow in one direction, and messages in the other. The topic list is valid for as long as
+ * the connection lasts, and is resent after a reconnect.
  *
- * Nothing is kept for a node that can't be reached: a message that can't be sent is lost, as in Redis.
+ * Nothing is buffered for an unreachable node. As in Redis, a message that cannot be sent is lost.
  */
 import { PUBSUB_LEVEL } from '../../cluster/features.js';
 import type { ChannelKind } from '../../commands/server/session.js';
@@ -45,7 +49,7 @@ export interface PubSubSettings extends TrackingTableSettings {
   readonly keyEvents: KeyspaceEventConfig;
 }
 
-/** Time until the next attempt when the connection to a node had no room. */
+/** Delay before retrying when the send buffer of the connection to a node was full. */
 const INVALIDATION_RETRY_MS = 100;
 type InvalidationFrame = Omit<PubSubFrame & { kind: 'stale' }, 'kind'>;
 
@@ -58,19 +62,27 @@ export class PubSub {
   readonly localSubscriptions = new Subscriptions();
   /** Client tracking: the keys that this node's clients have cached. */
   readonly trackingTable: TrackingTable;
-  /** Whether changes of keys must be recorded: key events are on, or a client of some node tracks a prefix. Read for each entry. */
+  /**
+   * Whether key changes must be recorded, because keyspace events are enabled or a client of some node tracks
+   * a key prefix. Read for every log entry.
+   */
   needsKeyEvents: boolean;
-  /** Nodes to which an invalidation could not be sent. They get one for all keys later (`sendInvalidation`). */
+  /**
+   * Nodes to which an invalidation could not be sent. They later receive an invalidation of all keys (see
+   * `sendInvalidation`).
+   */
   private readonly pendingFullInvalidation = new Set<NodeId>();
-  /** Topics of other nodes' clients. */
+  /** The topics that clients of other nodes are subscribed to, by node. */
   private readonly peerTopics = new Map<NodeId, TopicSet>();
   private readonly peers = new Set<NodeId>();
   private readonly announcer: TopicAnnouncer;
   private readonly countAggregator: CountAggregator;
   private readonly events: KeyspaceEventConfig;
-  /** Whether the cluster's feature level allows channel frames. */
+  /** Whether the cluster's feature level allows Pub/Sub frames. */
   private isEnabled = false;
-  /** Wall-clock time of the last CONFIG SET of `notify-keyspace-events` on any node; 0: there was none. */
+  /**
+   * Wall-clock time of the last CONFIG SET of `notify-keyspace-events` on any node, or 0 if there was none.
+   */
   private eventClassesSetAtMs = 0;
 
   constructor(
@@ -93,9 +105,12 @@ export class PubSub {
     this.countAggregator = new CountAggregator(env, Math.floor(env.random.float() * FIRST_ID_MAX));
   }
 
-  // --- for clients -----------------------------------------------------------------------------------------
+  // --- Called by clients -----------------------------------------------------------------------------------
 
-  /** Subscribes to topics. `heard` is called once the subscriber can no longer miss a message, possibly synchronously. */
+  /**
+   * Subscribes to topics. `onSubscribed` is called, possibly synchronously, once the subscriber can no longer
+   * miss a message.
+   */
   subscribe(topics: readonly Topic[], subscriber: Subscriber, onSubscribed: () => void): void {
     this.announcer.announce(
       this.applyChanges(topics, true, (topic) => this.localSubscriptions.add(topic, subscriber)),
@@ -109,7 +124,10 @@ export class PubSub {
     );
   }
 
-  /** Publishes a message and returns how many clients got it; not a promise when all of them are on this node. */
+  /**
+   * Publishes a message and returns the number of clients that received it. The result is synchronous if all
+   * of them are on this node.
+   */
   publish(topic: Topic, payload: Buffer, frameSender?: Subscriber): number | Promise<number> {
     const localCount = this.localSubscriptions.deliver(topic, payload, frameSender);
     const peers = this.peersMatching((topics) => topics.matches(topic));
@@ -120,13 +138,13 @@ export class PubSub {
     return counts instanceof Promise ? counts.then(([count]) => count!) : localCount;
   }
 
-  /** Must be called after each change of the classes of events, and of any node's topics. */
+  /** Must be called after every change to the keyspace event classes or to any node's topics. */
   private updateNeedsKeyEvents(): void {
     const all = [this.localSubscriptions.topics, ...this.peerTopics.values()];
     this.needsKeyEvents = this.events.isOn || all.some(({ prefixes }) => prefixes.size > 0);
   }
 
-  /** Called when keys that clients have read on a replica of this node were changed there. */
+  /** Notifies the nodes whose clients have cached keys that have now changed in a replica on this node. */
   invalidateKeys(staleKeys: readonly Invalidation[]): void {
     for (const { nodeId, names, writer } of staleKeys) {
       const isLocal = nodeId === this.node.nodeId;
@@ -141,7 +159,10 @@ export class PubSub {
     else this.trackingTable.invalidateKeys(names, writer);
   }
 
-  /** Sends an invalidation. If the connection is full, one for all keys follows later; a node whose connection broke invalidates all by itself. */
+  /**
+   * Sends an invalidation. If the connection's send buffer is full, an invalidation of all keys is sent later
+   * instead. A node whose connection breaks invalidates all keys on its own.
+   */
   private sendInvalidation(to: NodeId, frame: InvalidationFrame): void {
     if (this.pendingFullInvalidation.has(to) || this.sendFrame(to, 'reply', { kind: 'stale', ...frame }))
       return;
@@ -166,7 +187,10 @@ export class PubSub {
     }
   }
 
-  /** Publishes the messages and keyspace events that an entry of this group has caused. Their receivers are not counted. */
+  /**
+   * Publishes the messages and keyspace events that a log entry of this Raft group produced. Their receivers
+   * are not counted.
+   */
   publishNotices(notices: readonly Notice[], groupId: number): void {
     this.notifyPrefixTrackers(notices);
     const table = this.node.topology().locate(groupId)?.table;
@@ -180,7 +204,7 @@ export class PubSub {
     }
   }
 
-  /** Number of the cluster's clients that listen to each topic, without patterns. */
+  /** Returns the number of subscribers to each topic in the cluster, excluding pattern subscribers. */
   count(topics: readonly Topic[]): readonly number[] | Promise<readonly number[]> {
     const localCounts = topics.map((topic) => this.localSubscriptions.subscriberCount(topic));
     const peers = this.peersMatching((known) => topics.some((topic) => known.has(topic)));
@@ -189,7 +213,7 @@ export class PubSub {
     );
   }
 
-  /** Every topic of the kind that some client of the cluster listens to. */
+  /** Returns all topics of the given kind that any client in the cluster is subscribed to. */
   topics(kind: ChannelKind): ReadonlySet<Topic> {
     const found = new Set<Topic>();
     for (const topics of [this.localSubscriptions.topics, ...this.peerTopics.values()])
@@ -197,7 +221,7 @@ export class PubSub {
     return found;
   }
 
-  // --- for the node ----------------------------------------------------------------------------------------
+  // --- Called by the node ----------------------------------------------------------------------------------
 
   peerUp(peer: NodeId): void {
     this.peers.add(peer);
@@ -212,7 +236,7 @@ export class PubSub {
     this.trackingTable.invalidateAll();
   }
 
-  /** `nodes`: all nodes of the cluster now. */
+  /** Called when the topology changes. `nodes` lists all current nodes of the cluster. */
   topologyChanged(nodes: readonly { readonly nodeId: NodeId }[]): void {
     const nodeIds = new Set(nodes.map(({ nodeId }) => nodeId));
     for (const known of this.peerTopics.keys()) if (!nodeIds.has(known)) this.peerTopics.delete(known);
@@ -232,7 +256,7 @@ export class PubSub {
     if (this.isEnabled) this.sendFrame(peer, 'request', { kind: 'classes', atMs, letters: events.text });
   }
 
-  /** Takes a message from another node. False: it isn't about channels. */
+  /** Handles a message from another node. Returns false if it is not a Pub/Sub frame. */
   received(from: NodeId, stream: StreamKind, message: Buffer): boolean {
     if ((stream !== 'request' && stream !== 'reply') || !isPubSubFrame(message)) return false;
     this.handleFrame(from, decodePubSubFrame(message));

@@ -1,7 +1,8 @@
 /**
- * Which clients of this node listen to which channels, and the delivery of messages to them.
+ * The Pub/Sub subscriptions of this node's clients, and the delivery of messages to them.
  *
- * A subscriber gets a message once for its channel and once for each of its patterns that matches, as in Redis.
+ * As in Redis, a subscriber receives a message once for its channel and once for each of its patterns that
+ * matches.
  */
 
 import { bulk, type Reply } from '../../resp/reply.js';
@@ -12,9 +13,15 @@ import { TopicSet } from './topic-set.js';
 import { keysWithPrefix } from './tracking-table.js';
 
 export interface Subscriber {
-  /** Gives the subscriber a message; `isOwnMessage`: it sent the message itself. False: it doesn't get messages of this topic yet. */
+  /**
+   * Delivers a message. `isOwnMessage` is set if the subscriber published it. Returns false if the subscriber
+   * does not receive messages on this topic yet.
+   */
   onMessage(topic: Topic, message: Reply, isOwnMessage: boolean): boolean;
-  /** For subscribers to prefixes of keys: these keys may have changed; undefined: all. */
+  /**
+   * Notifies a subscriber to a key prefix that these keys may have changed. If `names` is undefined, any key
+   * may have changed.
+   */
   invalidate?(names: readonly string[] | undefined, writer: string): void;
 }
 
@@ -22,7 +29,7 @@ export class Subscriptions {
   readonly topics = new TopicSet();
   private readonly subscribers = new Map<Topic, Set<Subscriber>>();
 
-  /** Adds a subscription. True: it is this node's first for the topic. */
+  /** Adds a subscription. Returns true if it is this node's first one for the topic. */
   add(topic: Topic, subscriber: Subscriber): boolean {
     const existing = this.subscribers.get(topic);
     existing?.add(subscriber);
@@ -32,7 +39,7 @@ export class Subscriptions {
     return true;
   }
 
-  /** Removes a subscription. True: it was this node's last for the topic. */
+  /** Removes a subscription. Returns true if it was this node's last one for the topic. */
   remove(topic: Topic, subscriber: Subscriber): boolean {
     const remaining = this.subscribers.get(topic);
     if (remaining === undefined || !remaining.delete(subscriber) || remaining.size > 0) return false;
@@ -50,7 +57,7 @@ export class Subscriptions {
     return this.subscribers.get(topic)?.size ?? 0;
   }
 
-  /** Delivers a message and returns how many clients got it. */
+  /** Delivers a message and returns the number of clients that received it. */
   deliver(topic: Topic, payload: Buffer, sender?: Subscriber): number {
     const hasSubscribers = this.topics.has(topic);
     const patterns = this.topics.matchingPatterns(topic);
@@ -76,7 +83,8 @@ export class Subscriptions {
     sender: Subscriber | undefined,
     ...elements: readonly (string | Buffer)[]
   ): number {
-    // All subscribers share one reply, so it takes memory only once while it waits for slow readers.
+    // All subscribers share one reply object, so the message is in memory only once while it waits for slow
+    // readers.
     const message: Reply = { kind: 'push', items: elements.map((element) => bulk(element)) };
     let count = 0;
     for (const subscriber of this.subscribers.get(topic) ?? [])

@@ -1,11 +1,14 @@
 /**
- * Sends the peers the topics that clients of this node listen to: the whole list when a connection to a peer is made, then each change.
+ * Announces this node's Pub/Sub subscriptions to its peers. A peer receives the full list of topics when it
+ * connects, and each change after that.
  *
- * SUBSCRIBE is answered once all connected peers have acknowledged the change. From then on the client misses no message, whichever node it is
- * published through. Peers acknowledge by sequence number.
+ * SUBSCRIBE returns once all connected peers have acknowledged the change. From then on, the client receives
+ * every message, regardless of the node on which it is published. Peers acknowledge by sequence number.
  *
- * Invariants: changes reach a peer in the order in which they happened; after a frame that could not be sent, the peer gets the whole list
- * again; a long list is sent in parts, so that the event loop is free in between.
+ * Invariants:
+ * - Changes reach a peer in the order in which they happened.
+ * - If a frame cannot be sent, the peer receives the full list again.
+ * - A long list is sent in chunks, so that it does not block the event loop.
  */
 
 import type { NodeId } from '../../rpc/transport/transport.js';
@@ -14,11 +17,11 @@ import type { Topic } from './topic.js';
 import type { TopicSet } from './topic-set.js';
 import { encodePubSubFrame, type TopicChange } from './wire.js';
 
-/** Topics in one frame. */
+/** Maximum number of topics in one frame of the full list. */
 const TOPICS_PER_FRAME = 1000;
-/** Time until the next attempt when the connection had no room for a frame. */
+/** Delay before retrying when the connection's send buffer was full. */
 const RETRY_MS = 100;
-/** SUBSCRIBE does not wait longer than this for a connected peer's acknowledgement. */
+/** Maximum time that SUBSCRIBE waits for the acknowledgement of a connected peer. */
 const ACK_TIMEOUT_MS = 2000;
 
 interface Peer {
@@ -27,15 +30,18 @@ interface Peer {
   sentSeq: number;
   /** Sequence number up to which the peer has acknowledged all frames. */
   ackedSeq: number;
-  /** Sequence number of the frame that ends the whole list. Until it is acknowledged, the peer may know only a part. */
+  /**
+   * Sequence number of the last frame of the full list. Until that frame is acknowledged, the peer may know
+   * only part of the list.
+   */
   fullListSeq: number;
-  /** The part of the list that is not sent yet. */
+  /** The part of the full list that has not been sent yet. */
   unsentTopics: Iterator<Topic> | undefined;
   isDisconnected: boolean;
 }
 
 interface AckWaiter {
-  /** Peers, each with the frame that it must acknowledge. */
+  /** Each peer, with the sequence number that it must acknowledge. */
   readonly peers: readonly (readonly [Peer, number])[];
   readonly run: () => void;
 }
@@ -43,7 +49,10 @@ interface AckWaiter {
 export class TopicAnnouncer {
   private readonly peers = new Map<NodeId, Peer>();
   private readonly waiters = new Set<AckWaiter>();
-  /** Sequence number of the newest frame sent to any peer, so that an acknowledgement can't be taken for that of a later list. */
+  /**
+   * Sequence number of the newest frame sent to any peer. The counter is shared, so that an old
+   * acknowledgement cannot be mistaken for one of a later list.
+   */
   private lastSeq = 0;
 
   constructor(
@@ -52,7 +61,10 @@ export class TopicAnnouncer {
     private readonly send: (to: NodeId, frame: Buffer) => boolean,
   ) {}
 
-  /** Called when a peer is connected, and when it answers again after a silence: frames may have been lost meanwhile. */
+  /**
+   * Called when a peer connects or becomes responsive again. Resends the full list, because frames may have
+   * been lost in the meantime.
+   */
   peerUp(nodeId: NodeId): void {
     this.peerDown(nodeId);
     const peer: Peer = {
@@ -86,7 +98,10 @@ export class TopicAnnouncer {
     if (changes.length > 0) for (const peer of this.peers.values()) this.sendChanges(peer, changes, false);
   }
 
-  /** Calls `run` when all connected peers have acknowledged every change until now; at once if they have. */
+  /**
+   * Calls `run` once all connected peers have acknowledged every change so far. The call is synchronous if
+   * they already have.
+   */
   whenAcknowledged(run: () => void): void {
     const peers = [...this.peers.values()].map((peer) => [peer, peer.sentSeq] as const);
     if (peers.every(hasAcknowledged)) return run();
@@ -109,7 +124,7 @@ export class TopicAnnouncer {
     if (this.waiters.delete(waiter)) waiter.run();
   }
 
-  /** Sends the whole list. Changes in the meantime are sent as usual, so a topic may arrive twice. */
+  /** Sends the full list. Concurrent changes are sent as usual, so a topic may arrive twice. */
   private sendFullList(peer: Peer): void {
     const unsentTopics = this.topics[Symbol.iterator]();
     peer.unsentTopics = unsentTopics;
@@ -131,7 +146,7 @@ export class TopicAnnouncer {
     else this.env.defer(() => this.sendListChunk(peer, unsentTopics, false));
   }
 
-  /** Sends changes. False when that failed: the peer will get the whole list. */
+  /** Sends changes to a peer. If that fails, returns false and schedules a resend of the full list. */
   private sendChanges(peer: Peer, changes: readonly TopicChange[], isFirst: boolean): boolean {
     const seq = ++this.lastSeq;
     peer.sentSeq = seq;

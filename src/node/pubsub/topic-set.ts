@@ -1,5 +1,6 @@
 /**
- * The topics of a connection or a node. It finds those that a message is for: its channel by name, and every pattern that matches.
+ * The set of Pub/Sub topics that a connection or a node is subscribed to. It matches a message's channel
+ * against the set, both by name and by pattern.
  */
 
 import type { ChannelKind } from '../../commands/server/session.js';
@@ -7,12 +8,12 @@ import { globMatches } from '../../commands/util/glob.js';
 import { isOfKind, type Topic, topicKind, topicName } from './topic.js';
 
 export class TopicSet {
-  /** How many there are of each kind. */
+  /** Number of topics of each kind. */
   readonly counts: Readonly<Record<ChannelKind, number>>;
   private readonly sizes = { channel: 0, pattern: 0, shard: 0, prefix: 0 };
   private readonly all = new Set<Topic>();
   private readonly patterns = new Map<Topic, Buffer>();
-  /** Prefixes of keys. */
+  /** The topics that are key prefixes. */
   readonly prefixes = new Set<Topic>();
 
   constructor() {
@@ -48,7 +49,7 @@ export class TopicSet {
     return this.all.values();
   }
 
-  /** Patterns that match the topic of a message; none for a sharded channel. */
+  /** Returns the patterns that match the topic of a message. Patterns never match a shard channel. */
   matchingPatterns(topic: Topic): readonly Topic[] {
     if (this.patterns.size === 0 || !isOfKind(topic, 'channel')) return NONE;
     const name = topicName(topic);

@@ -1,9 +1,9 @@
 /**
- * A topic that clients can listen to: a channel, a pattern of channels, a sharded channel, or changes of keys with a prefix. Each kind is a
- * namespace of its own, the same for all databases.
+ * A Pub/Sub topic is anything that clients can subscribe to: a channel, a channel pattern, a shard channel,
+ * or the changes to keys with a given prefix. Each kind is a separate namespace that all databases share.
  *
- * A topic is a string: a letter for the kind, then the name in latin1. So one map holds all kinds, and nodes send topics to each other
- * as they are.
+ * A topic is represented as a string: one letter for the kind, followed by the name in latin1. This lets one
+ * map hold all kinds, and lets nodes exchange topics without conversion.
  */
 
 import type { ChannelKind } from '../../commands/server/session.js';
@@ -29,7 +29,7 @@ export function isOfKind(topic: Topic, kind: ChannelKind): boolean {
   return topic.startsWith(KIND_LETTERS[kind]);
 }
 
-/** The topic's kind; undefined if only a later version knows it. */
+/** Returns the topic's kind, or undefined if the kind was introduced by a later version. */
 export function topicKind(topic: Topic): ChannelKind | undefined {
   return KINDS.get(topic[0] ?? '');
 }

@@ -1,10 +1,13 @@
 /**
- * Client tracking: the connections of this node that cache keys (their "copies", not replicas), and the invalidations for them.
+ * The tracking table for client-side caching (CLIENT TRACKING). It records which connections of this node
+ * have cached which keys, and notifies them when those keys change.
  *
- * The replica that serves a read remembers this node (slot/state/client-tracking.ts), and this node remembers the connection. It does so before the read is
- * sent, so that no later change is missed. A change is reported once; a connection that reads the key again is remembered again.
+ * The replica that serves a read remembers this node (slot/state/client-tracking.ts), and this node remembers
+ * the connection. The connection is recorded before the read is sent, so that no later change is missed. A
+ * change is reported only once; a connection is tracked again when it next reads the key.
  *
- * With BCAST no reads are remembered: the connection subscribes to a topic for all changes of keys with a prefix.
+ * In BCAST mode, reads are not recorded. Instead, the connection subscribes to a topic for all changes to
+ * keys with a given prefix.
  */
 
 import { toKeyName } from '../../slot/model/key-encoding.js';
@@ -14,20 +17,26 @@ import { invariant } from '../../util/assert.js';
 import type { Topic } from './topic.js';
 
 export interface TrackingClient {
-  /** `names`: keys, as latin1 strings; undefined: any key may have changed. `writer`: the session that changed them, if known. */
+  /**
+   * Invalidates cached keys. `names` holds the keys as latin1 strings, or is undefined if any key may have
+   * changed. `writer` is the session that changed them, if known.
+   */
   invalidate(names: readonly string[] | undefined, writer: string): void;
 }
 
 export interface TrackingTableSettings {
-  /** Keys tracked for all connections of the node. Beyond it the key that was read first is invalidated. */
+  /**
+   * Maximum number of keys tracked for all connections of the node. Beyond this limit, the oldest key is
+   * invalidated.
+   */
   readonly trackingTableMaxKeys: number;
 }
 
 export class TrackingTable {
-  /** Pairs of a connection and a key that it has read. */
+  /** Number of (connection, key) pairs in the table. */
   itemCount = 0;
   private readonly clientsByKey = new Map<string, Set<TrackingClient>>();
-  /** All tracking connections, each with the keys under which it stands in `holders`. */
+  /** All tracking connections, each with the keys under which it appears in `clientsByKey`. */
   private readonly keysByClient = new Map<TrackingClient, Set<string>>();
 
   constructor(private readonly settings: TrackingTableSettings) {}
@@ -44,7 +53,10 @@ export class TrackingTable {
     if (!this.keysByClient.has(client)) this.keysByClient.set(client, new Set());
   }
 
-  /** Forgets a connection and what it has read: a key that never changes would otherwise keep every connection that ever read it in memory. */
+  /**
+   * Removes a connection and its keys. Otherwise, a key that never changes would keep every connection that
+   * ever read it in memory.
+   */
   removeClient(client: TrackingClient): void {
     for (const name of this.keysByClient.get(client) ?? []) {
       const clients = this.clientsByKey.get(name);
@@ -75,7 +87,7 @@ export class TrackingTable {
     this.trim();
   }
 
-  /** Invalidates the oldest keys until no more than allowed are remembered. */
+  /** Invalidates the oldest keys until the table is within its limit. */
   trim(): void {
     for (const oldest of this.clientsByKey.keys()) {
       if (this.clientsByKey.size <= this.settings.trackingTableMaxKeys) break;
@@ -113,7 +125,7 @@ export class TrackingTable {
   }
 }
 
-/** Changed keys, by the session that changed them, in order. */
+/** Returns the changed keys in order, grouped by the session that changed them. */
 export function changedKeysByWriter(notices: readonly Notice[]): readonly Omit<Invalidation, 'nodeId'>[] {
   if (notices.includes(ANY_KEY)) return [{ names: undefined, writer: '' }];
   const changes: { writer: string; names: Set<string> }[] = [];
@@ -126,7 +138,7 @@ export function changedKeysByWriter(notices: readonly Notice[]): readonly Omit<I
   return changes.map(({ writer, names }) => ({ writer, names: [...names] }));
 }
 
-/** The names that begin with the topic's prefix. */
+/** Returns the key names that start with the topic's prefix. */
 export function keysWithPrefix(topic: Topic, names: readonly string[]): readonly string[] {
   const prefix = topic.slice(1);
   return prefix === '' ? names : names.filter((name) => name.startsWith(prefix));

@@ -1,18 +1,24 @@
 /**
- * The Pub/Sub frames between nodes. A node sends its clients' topics on the request lane, and gets the messages for them on the reply lane of
- * the same connection.
+ * The wire format of the Pub/Sub frames between nodes. A node sends its clients' topics on the request
+ * stream, and receives the messages for them on the reply stream of the same connection.
  *
- *   u8 80 | u8 kind | ...
- *     topics    varint number | u8 1: the whole list begins anew | until the end: u8 1 added, 0 removed | bytes topic
- *     heard     varint number: acknowledges all frames up to that one
- *     message   varint id, 0: no count is wanted | bytes topic | bytes payload
- *     question  varint id | until the end: bytes topic: how many listen to each?
- *     counts    varint id | until the end: varint count, of clients that got the message, or listen to each topic
- *     classes   varint atMs, when they were chosen | text letters: which key events are published (request lane)
- *     stale     varint flags (1: for trackers of prefixes, else for readers of the keys; 2: all keys) | text session that changed
- *               the keys | until the end: bytes key (reply lane)
+ * Each frame starts with `u8 80 | u8 kind`. The rest depends on the kind, where `[...]` repeats until the end
+ * of the frame:
+ * - `topics`: `varint number | u8 isFirst | [u8 isAdded | bytes topic]`. Announces subscription changes under
+ *   a sequence number. `isFirst` starts a new full list.
+ * - `heard`: `varint number`. Acknowledges all `topics` frames up to this sequence number.
+ * - `message`: `varint id | bytes topic | bytes payload`. If `id` is 0, no receiver count is requested.
+ * - `question`: `varint id | [bytes topic]`. Requests the number of subscribers to each topic.
+ * - `counts`: `varint id | [varint count]`. Returns the number of receivers of a message, or of subscribers
+ *   to each topic.
+ * - `classes`: `varint atMs | text letters`. Carries `notify-keyspace-events` and the time at which it was
+ *   set (request stream).
+ * - `stale`: `varint flags | text writer | [bytes key]`. Invalidates keys that the session `writer` changed
+ *   (reply stream). Flag 1 addresses prefix trackers instead of readers of the keys, and flag 2 means all
+ *   keys.
  *
- * The first byte distinguishes these from forwarded requests (routing/wire.ts). Peers of feature level 1 don't know them, and are sent none.
+ * The first byte distinguishes these frames from forwarded requests (node/routing/wire.ts). Peers at feature
+ * level 1 do not support them, and are sent none.
  */
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import type { Topic } from './topic.js';
@@ -37,15 +43,18 @@ export type PubSubFrame =
   | { readonly kind: 'classes'; readonly atMs: number; readonly letters: string }
   | {
       readonly kind: 'stale';
-      /** Sent to subscribers of a prefix, not to connections that read the keys. */
+      /**
+       * Set if the invalidation is for subscribers to a key prefix (BCAST), rather than for connections that
+       * read the keys.
+       */
       readonly isBroadcast: boolean;
       readonly writer: string;
-      /** Changed keys; undefined: any may have changed. */
+      /** The changed keys, or undefined if any key may have changed. */
       readonly names: readonly string[] | undefined;
     }
   | { readonly kind: 'counts'; readonly id: number; readonly counts: readonly number[] };
 
-/** Kinds in the order of their codes: append only. */
+/** The index of each kind is its code on the wire, so only append to this list. */
 const KINDS: readonly PubSubFrame['kind'][] = [
   'topics',
   'heard',

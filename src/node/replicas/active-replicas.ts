@@ -1,8 +1,11 @@
 /**
- * Lets a periodic loop (reports, changes of members) skip idle replicas: of a thousand on a node most sleep, and those don't change.
+ * Tracks recently active replicas, so that a periodic loop (for reports or membership changes, for example)
+ * can skip the idle ones. A node may have a thousand replicas, but most of them are quiesced and do not
+ * change.
  *
- * The pump knows which ones are awake, and a replica whose group changes in the topology is kept for the next look (replicas.ts).
- * Every `FULL_SCAN_INTERVAL_MS` the loop gets all replicas, so that it also sees a change that woke none.
+ * The Raft scheduler knows which replicas are awake. In addition, `node/replicas/replicas.ts` marks a replica
+ * as active when its group changes in the topology. Every `FULL_SCAN_INTERVAL_MS` the loop gets all replicas,
+ * so it also sees changes that woke none of them.
  */
 import type { Env } from '../../runtime/env.js';
 import type { NodeSlot } from '../node-slot.js';
@@ -12,7 +15,7 @@ const FULL_SCAN_INTERVAL_MS = 5000;
 export interface ReplicaSource {
   all(): Iterable<NodeSlot>;
   awake(): Iterable<NodeSlot>;
-  /** False once the replica was shut or removed. */
+  /** Returns false once the replica has been quarantined or removed. */
   isOpen(slot: NodeSlot): boolean;
 }
 
@@ -25,12 +28,12 @@ export class RecentlyActiveReplicas {
     private readonly source: ReplicaSource,
   ) {}
 
-  /** Makes the next `take` return this replica, even if it sleeps. */
+  /** Makes the next `take` return this replica, even if it is quiesced. */
   markActive(slot: NodeSlot): void {
     this.marked.add(slot);
   }
 
-  /** Replicas that have been awake at any time since the last call, and those that were kept. */
+  /** Returns the replicas that have been awake or were marked as active since the previous call. */
   take(): readonly NodeSlot[] {
     const { marked, source } = this;
     this.marked = new Set();

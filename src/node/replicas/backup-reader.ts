@@ -1,8 +1,10 @@
 /**
- * Reads the slots that this node leads for a backup: a state as of its newest checkpoint, and the log after it.
+ * Serves backups from the slots that this node leads: streams a slot's state as of its latest checkpoint, and
+ * the Raft log that follows the checkpoint.
  *
- * States are sent at the pace of snapshots. A log is read up to the commit index, and only after the node has confirmed that it still leads: so it
- * has everything that was acknowledged before the reading began.
+ * The state is sent at the rate limit for snapshots. The log is read up to the commit index, and only after
+ * the node has confirmed that it is still the leader, so it contains every write that was acknowledged before
+ * the read began.
  */
 
 import type { Reply } from '../../resp/reply.js';
@@ -26,7 +28,7 @@ import type { ViewableEngine } from '../../storage/engine/read-view.js';
 import { u32 } from '../../util/bytes.js';
 import type { NodeSlot } from '../node-slot.js';
 
-/** The parts of the node that are used here. */
+/** The components of a node that the backup reader uses. */
 export interface BackupReaderDeps {
   readonly engine: ViewableEngine;
   readonly binlog: Binlog;
@@ -54,7 +56,7 @@ export class BackupReader implements SlotReader {
     const { checkpointer, engine, router, settings } = this.node;
     const slot = await this.confirmLeadership(groupId);
     const view = await openSnapshotView(engine, checkpointer, slot);
-    // There is no checkpoint yet, so the log is complete.
+    // There is no checkpoint yet, so the log contains everything.
     if (view === undefined) return;
     try {
       yield { meta: encodeMeta(view.meta) };
@@ -71,7 +73,8 @@ export class BackupReader implements SlotReader {
   async *readLog(groupId: number, afterIndex: number): AsyncGenerator<LogPart, void> {
     const slot = await this.confirmLeadership(groupId);
     const { commitIndex: last, lastIndex } = slot.status;
-    // Entries still being replicated are stamped earlier than now, so the committed log is complete up to now only if there are none.
+    // Entries that are still being replicated have timestamps in the past, so the committed log is complete
+    // up to the current time only if there are no such entries.
     const isFullyApplied = lastIndex === last && slot.appliedPosition.index === last;
     const nowMs = slot.clock.nowMs();
     yield { lastIndex: last, nowMs, throughMs: isFullyApplied ? nowMs : slot.clock.lastStampMs };
@@ -110,7 +113,7 @@ function* frameEntries(entries: readonly BinlogEntry[]): Iterable<LogPart> {
     yield { entries: frame.subarray(at, at + READ_BYTES) };
 }
 
-/** `node`: undefined until its data is open. */
+/** Creates a reader that can be used before the node is open. `node` returns undefined until then. */
 export function createBackupReader(node: () => BackupReaderDeps | undefined): SlotReader {
   let reader: BackupReader | undefined;
   const getReader = (): BackupReader => {

@@ -1,9 +1,12 @@
 /**
- * Damaged replicas of this node: part of their log, state or vote may be lost. They are closed, and never vote or answer again.
+ * Tracks this node's corrupt replicas, which may have lost part of their log, state or vote. A corrupt
+ * replica is quarantined: it is closed, and never votes or replies again.
  *
- * Each stays on the disk until its group has shown that it goes on without it. The placement manager is informed, and puts another, empty member on
- * this node. Damage that binlog and engine detect when they are opened is found again at each start. Damage that was found while rows were read is
- * noted in a file: without it the next start would take the replica for intact.
+ * The replica stays on disk until its group has shown that it works without it. The node reports the
+ * corruption to the placement manager, which adds a new, empty member on this node. Corruption that the
+ * binlog or the engine detects on open is detected again at every startup. Corruption that is detected while
+ * reading rows is recorded in `damage.json`, because the next startup would otherwise consider the replica
+ * intact.
  */
 
 import type { CorruptMember } from '../../cluster/topology.js';
@@ -25,7 +28,7 @@ import type { RetiredMembers } from './retired-members.js';
 export interface CorruptReplica {
   readonly replicaId: number;
   readonly descriptor: ReplicaDescriptor;
-  /** Description for operators: file, place, and kind of damage. */
+  /** A description for operators: the file, the position and the kind of corruption. */
   readonly reason: string;
 }
 
@@ -36,7 +39,10 @@ export interface CorruptionRecord {
   readonly why: string;
 }
 
-/** Damage that was found while the node ran. If the file exists, the next start checks everything. */
+/**
+ * Persists the corruption that was detected at runtime. If the file exists, the next startup verifies all
+ * data.
+ */
 export class CorruptionLog {
   private records: readonly CorruptionRecord[] = [];
   private writing: Promise<void> = Promise.resolve();
@@ -55,7 +61,7 @@ export class CorruptionLog {
     return this.save([...this.records, { replicaId, why: reason }]);
   }
 
-  /** Removes a replica's note. Its tombstone must be durable first. */
+  /** Removes a replica's record. The replica's tombstone must already be durable. */
   remove(replicaId: number): Promise<void> {
     if (this.get(replicaId) === undefined) return Promise.resolve();
     return this.save(this.records.filter((record) => record.replicaId !== replicaId));
@@ -76,7 +82,7 @@ export interface CorruptReplicasDeps {
   readonly env: Env;
   readonly binlog: Binlog;
   readonly checkpointer: Checkpointer;
-  /** Damage that was found while the node ran, kept for the next start. */
+  /** Corruption that was detected at runtime, persisted for the next startup. */
   readonly corruptionLog?: CorruptionLog;
 }
 
@@ -111,12 +117,15 @@ export class CorruptReplicas {
     this.deps.env.log.error('replica is corrupt; quarantined', fields);
   }
 
-  /** Removes the replica unless that was done before. */
+  /** Destroys the replica unless it has already been destroyed. */
   async destroyIfPresent(replica: CorruptReplica): Promise<void> {
     if (this.get(replica.descriptor.groupId) === replica) await this.destroy(replica);
   }
 
-  /** Removes a damaged replica whose group has removed it or has ended. Its tombstone is durable before anything else of it is removed. */
+  /**
+   * Destroys a corrupt replica after its group has removed it or has ceased to exist. The tombstone is made
+   * durable before any other data is deleted.
+   */
   async destroy({ replicaId, descriptor }: CorruptReplica): Promise<void> {
     const { env, binlog, checkpointer, corruptionLog } = this.deps;
     env.log.info('removed corrupt replica', logFields(descriptor));
@@ -126,7 +135,10 @@ export class CorruptReplicas {
     await checkpointer.abandon(replicaId);
   }
 
-  /** Members on this node that are desired, and damaged or gone: others must take their place. */
+  /**
+   * Returns the desired members on this node that are corrupt or no longer exist, and must therefore be
+   * replaced.
+   */
   lostMembers(view: TopologyView, nodeId: number): readonly CorruptMember[] {
     const lost: CorruptMember[] = [];
     for (const groupId of this.retired.groupIds) {
@@ -140,7 +152,10 @@ export class CorruptReplicas {
     return lost;
   }
 
-  /** Logs each damaged replica that is its slot's only copy. Throws if that is true of all replicas here: the operator must know at once. */
+  /**
+   * Logs each corrupt replica that is the only replica of its slot. Throws if that applies to every replica
+   * on this node, so that the operator finds out immediately.
+   */
   requireRecoverable(view: TopologyView, nodeId: number, healthyCount: number): void {
     const lost = findUnrecoverable(this.all, view, nodeId);
     for (const { descriptor, reason } of lost)
@@ -166,7 +181,7 @@ function logFields({
   return { groupId, tableId, slot };
 }
 
-/** Damaged replicas that are the only copies of their slots: they can't be rebuilt. */
+/** Returns the corrupt replicas that are the only replica of their slot, and therefore cannot be rebuilt. */
 function findUnrecoverable(
   corrupt: Iterable<CorruptReplica>,
   view: TopologyView,
@@ -179,7 +194,7 @@ function findUnrecoverable(
   });
 }
 
-/** Slots that have their only copy on this node. */
+/** Returns the slots whose only replica is on this node. */
 export function findSoleReplicas(view: TopologyView, nodeId: number): readonly GroupLocation[] {
   return [...view.groups()].filter(({ group }) => {
     const desired = desiredMemberIds(group);

@@ -1,4 +1,7 @@
-/** The dependencies of a node's replicas. */
+/**
+ * The dependencies of `Replicas` (`node/replicas/replicas.ts`), which manages all replicas on a node.
+ * `node/node.ts` provides them.
+ */
 
 import type { Message } from '../../raft/message.js';
 import type { Reply } from '../../resp/reply.js';
@@ -32,12 +35,15 @@ export interface ReplicasDeps extends CorruptReplicasDeps {
   readonly pool: SharedPool;
   readonly snapshots: SlotSnapshots<NodeSlot>;
   readonly sendRaftMessage: (toNodeId: number, groupId: number, message: Message) => void;
-  /** Called when a group's leader has sent a message to a member that doesn't exist on this node yet. */
+  /** Called when a group's leader has sent a message to a member that does not exist on this node yet. */
   readonly onLeaderDiscovered: (groupId: number, leader: Leadership) => void;
   readonly statusChanged: (slot: NodeSlot) => void;
   readonly entryApplied: (slot: NodeSlot, entry: BinlogEntry) => void;
   readonly channels: () => Pick<PubSub, 'invalidateKeys' | 'needsKeyEvents' | 'publishNotices'>;
-  /** Wakes a blocked client of this node or another; with an empty session, all of that node's clients that wait in the group. */
+  /**
+   * Wakes a blocked client on this node or on a peer. An empty session wakes all of that node's clients that
+   * are blocked in the group.
+   */
   readonly wakeClient: (groupId: number, waiter: Waiter) => boolean;
   readonly isDown: (nodeId: number) => boolean;
   readonly featureLevel: () => number;

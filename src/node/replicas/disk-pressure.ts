@@ -1,16 +1,22 @@
 /**
- * Free disk space of a group's members, and its effects on clients and on messages between members.
+ * Disk pressure: tracks the free disk space of this node and its peers, and decides which client writes and
+ * Raft messages are rejected when space runs out.
  *
- *   group's space      effect on clients
- *   AMPLE              none. One low disk of three has no effect on clients: its leaderships move away (node/disk/disk-monitor.ts)
- *   LOW                a majority is low: commands that take more space are refused, commands that free some run, down to the reserve
- *   RESERVED, STARVED  no write is taken; reads go on
+ * The disk state of a group is the state that a majority of its voters reach, because a write must be stored
+ * on a majority:
  *
- * A group's space is what a majority of its voters have, as a write must be on their disks. A leader that is in its own reserve takes no write in any
- * case. A follower with a full disk doesn't stop its group: it takes no more entries of clients, as if it lagged, and the leader sends it none
- * until it reports space. Entries without clients' commands (a new leader's first, members, the clock) may use the reserve: else a group whose
- * members are all full could elect no leader to read from. A starved member answers only messages that need no disk, so the number of waiting ones is
- * bounded.
+ * - `DISK_OK`: clients are not affected. One low disk out of three only causes that node's leaderships to
+ *   move away (`node/disk/disk-monitor.ts`).
+ * - `DISK_LOW`: commands that need more space are rejected. Commands that free space still run, until only
+ *   the reserved space is left.
+ * - `DISK_CRITICAL` and `DISK_FULL`: all writes are rejected. Reads still work.
+ *
+ * A leader whose own disk is down to the reserved space rejects all writes regardless. A follower with a full
+ * disk does not block its group: it stops accepting entries with client commands, as if it were lagging, and
+ * the leader sends it none until it reports free space. Entries without client commands (a new leader's first
+ * entry, membership changes and clock updates) may use the reserved space. Otherwise a group whose disks are
+ * all full could not elect a leader to serve reads. A member whose disk is completely full handles only
+ * messages that need no disk write, which keeps the number of waiting messages bounded.
  */
 import { mayNeedSpace } from '../../commands/core/state-machine.js';
 import type { Entry, Message } from '../../raft/message.js';
@@ -22,7 +28,10 @@ import { nodeIdOf } from '../../slot/model/replica-descriptor.js';
 import type { RequestBody } from '../../slot/model/request-body.js';
 import { DISK_CRITICAL, DISK_FULL, DISK_LOW, DISK_OK, type DiskState } from '../../storage/disk-space.js';
 
-/** Messages that a follower takes while its disk is full: they need nothing saved before the answer, or no answer. */
+/**
+ * The messages that a follower accepts while its disk is full. They either need no reply, or need nothing
+ * persisted before the reply.
+ */
 const ACCEPTED_WHEN_FULL: ReadonlySet<Message['kind']> = new Set([
   'appendReply',
   'heartbeat',
@@ -37,7 +46,7 @@ const ACCEPTED_WHEN_FULL: ReadonlySet<Message['kind']> = new Set([
 export class DiskPressure {
   localSpace: DiskState = DISK_OK;
   nodeId: NodeId = 0;
-  /** The levels of peers that have reported a shortage. A higher level means less free space. */
+  /** The disk state of each peer that has reported low space. A higher value means less free space. */
   private readonly peers = new Map<NodeId, number>();
 
   onPeerReport(peer: NodeId, space: number): void {
@@ -49,37 +58,44 @@ export class DiskPressure {
     this.peers.delete(peer);
   }
 
-  /** The node's space; AMPLE unless it has reported less. */
+  /** Returns a node's disk state, which is `DISK_OK` unless the node has reported otherwise. */
   spaceOf(nodeId: NodeId): number {
     return nodeId === this.nodeId ? this.localSpace : (this.peers.get(nodeId) ?? DISK_OK);
   }
 
-  /** Whether this leader must refuse the write. It is called for each write, so `leader.status` is read only while some disk is low. */
+  /**
+   * Returns whether this leader must reject the write. This runs for every write, so `leader.status` is read
+   * only while some disk is low.
+   */
   rejects(leader: { readonly status: Pick<RaftStatus, 'configuration'> }, body: RequestBody): boolean {
     if (this.localSpace === DISK_OK && this.peers.size === 0) return false;
     if (this.localSpace >= DISK_CRITICAL) return true;
     const space = -quorumValue(leader.status.configuration, (member) => -this.spaceOf(nodeIdOf(member)));
     if (space < DISK_LOW) return false;
     if (space >= DISK_CRITICAL) return true;
-    // Only a unit's `lock` step is refused: its later steps must get through.
+    // Reject only the `lock` command of a cross-slot transaction. Its later commands must succeed so that the
+    // transaction can finish.
     return body.kind === 'step' ? body.command.kind === 'lock' : body.commands.some(mayNeedSpace);
   }
 
-  /** Whether this node can afford to take the message. A message that is not taken is sent again. */
+  /**
+   * Returns whether this node has enough disk space to accept the Raft message. The sender retransmits a
+   * dropped message.
+   */
   acceptsMessage(message: Message, role: RaftStatus['role']): boolean {
     if (this.localSpace < DISK_CRITICAL || role === 'leader') return true;
     if (this.localSpace === DISK_FULL) return ACCEPTED_WHEN_FULL.has(message.kind);
     return message.kind !== 'append' || message.entries.every(hasNoClientCommands);
   }
 
-  /** Whether the message must not be sent: its receiver takes no entries. */
+  /** Returns whether the message must not be sent because its receiver has no space for the entries. */
   shouldWithhold(message: Message): boolean {
     if (this.peers.size === 0 || message.kind !== 'append') return false;
     return this.spaceOf(nodeIdOf(message.to)) >= DISK_CRITICAL && !message.entries.every(hasNoClientCommands);
   }
 }
 
-/** Whether the entry has no command of a client. */
+/** Returns whether the entry contains no client commands. */
 function hasNoClientCommands({ kind, data }: Entry): boolean {
   return kind !== 'command' || data.length <= ENTRY_HEADER_BYTES_MAX;
 }

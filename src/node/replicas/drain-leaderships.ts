@@ -1,4 +1,4 @@
-/** Hands over the leaderships of a node that is about to stop. */
+/** Transfers all leaderships away from a node that is shutting down. */
 
 import type { MemberId } from '../../raft/message.js';
 import type { NodeId } from '../../rpc/transport/transport.js';
@@ -9,15 +9,18 @@ import type { Replicas } from './replicas.js';
 export interface DrainLeadershipsDeps {
   readonly env: Env;
   readonly replicas: Pick<Replicas, 'all'>;
-  /** Peers that can be reached and are not about to stop. */
+  /** Reports which peers are reachable and not shutting down. */
   readonly nodeHeartbeat: { readonly isAnyPeerAvailable: boolean; isAvailable(peer: NodeId): boolean };
   readonly desired: (groupId: number) => readonly MemberId[] | undefined;
 }
 
-/** Time between attempts: a successor may lag, or refuse. */
+/** Interval between attempts. A transfer can fail because its target lags or rejects it. */
 const RETRY_INTERVAL_MS = 50;
 
-/** Resolves when this node leads nothing any more, no other node can take over, or the time has passed. */
+/**
+ * Resolves when this node leads no more slots that have other voters, when no other node can take over, or
+ * after `timeoutMs`.
+ */
 export async function drainLeaderships(deps: DrainLeadershipsDeps, timeoutMs: number): Promise<void> {
   const { env, replicas, nodeHeartbeat, desired } = deps;
   const deadlineMs = env.monotonicMs() + timeoutMs;

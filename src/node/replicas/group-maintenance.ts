@@ -1,6 +1,10 @@
 /**
- * Starts and stops a node's background work on its groups: reaching the desired members where it leads (membership-changer.ts), removing replicas that
- * are no longer desired (replica-gc.ts), recovering groups on an operator's order (unsafe-recovery.ts), and splits and merges (node/splits/split-merge-scheduler.ts).
+ * Starts and stops the background loops that maintain a node's Raft groups:
+ *
+ * - Membership changes in the groups that this node leads (`node/replicas/membership-changer.ts`).
+ * - Garbage collection of replicas that are no longer desired (`node/replicas/replica-gc.ts`).
+ * - Unsafe recovery that an operator has requested (`node/replicas/unsafe-recovery.ts`).
+ * - Splits and merges (`node/splits/split-merge-scheduler.ts`).
  */
 
 import type { MemberId } from '../../raft/message.js';
@@ -30,7 +34,7 @@ export interface GroupMaintenanceDeps {
   readonly replicas: Replicas;
   readonly leaders: LeaderCache;
   readonly forwarder: Forwarder;
-  /** Schedules an early report to PM. */
+  /** Schedules an early report to the placement manager. */
   readonly reporter: { soon(): void };
 }
 

@@ -1,8 +1,9 @@
 /**
- * Receives snapshots: one for each group, at most `incomingMax` at a time.
+ * Receives Raft snapshots: at most one per group, and at most `incomingMax` at a time.
  *
- * A snapshot is offered by a Raft message: a replica that needs none, or none from this leader, refuses. A newer offer replaces an older one of the
- * same group, which its sender has given up; but an installation that has begun is finished.
+ * A leader offers a snapshot with a Raft message. The replica rejects the offer if it does not need a
+ * snapshot, or does not accept one from that leader. A newer offer replaces an older transfer for the same
+ * group, which its sender has abandoned. An installation that has already begun always completes.
  */
 import type { IncomingSnapshot } from '../../cluster/node-health.js';
 import type { NodeId } from '../../rpc/transport/transport.js';
@@ -23,7 +24,10 @@ interface Incoming<R> {
 }
 
 export class IncomingSnapshots<R> {
-  /** Snapshots by transfer. A replaced one stays until its last write is done. */
+  /**
+   * The transfers in progress, by transfer id. A replaced transfer stays here until its last write has
+   * completed.
+   */
   private readonly inProgress = new Map<string, Incoming<R>>();
   private closed = false;
 
@@ -48,7 +52,10 @@ export class IncomingSnapshots<R> {
     else this.inProgress.get(message.transferId)?.receiver.onMessage(message);
   }
 
-  /** Stops all. Installations whose mark is in the binlog are finished by the next start. */
+  /**
+   * Cancels all transfers. If an installation has already written its snapshot record to the binlog, the next
+   * startup completes it.
+   */
   async close(): Promise<void> {
     this.closed = true;
     const transfers = [...this.inProgress.values()];
@@ -86,7 +93,7 @@ export class IncomingSnapshots<R> {
     return installing ? 'another snapshot is being installed' : undefined;
   }
 
-  /** Number of snapshots that are being received for other replicas. */
+  /** Returns the number of snapshots that are being received for other replicas. */
   private countOtherTransfers(slot: Slot<R>): number {
     return [...this.inProgress.values()].filter(
       (transfer) => transfer.slot !== slot && transfer.receiver.reason === '',

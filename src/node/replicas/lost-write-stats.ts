@@ -1,10 +1,13 @@
-/** Counts the acknowledged writes of async tables that were lost in slots led by this node, since its start: for INFO, metrics and the log. */
+/**
+ * Counts the acknowledged writes to async tables that were lost in a failover, in slots that this node led,
+ * since the node started. The counts appear in INFO, the metrics and the log.
+ */
 import type { Log } from '../../runtime/env.js';
 import type { LostWriteCount } from '../../slot/async/lost-writes.js';
 import type { NodeSlot } from '../node-slot.js';
 
 export class LostWriteStats {
-  /** Replicas whose state went back to its last checkpoint. */
+  /** Number of times that a replica rolled its state back to its last checkpoint. */
   rollbacks = 0;
   writes = 0;
   keys = 0;

@@ -1,6 +1,7 @@
 /**
- * Connects the placement manager that runs in this node to the slot that holds its metadata (cluster/metadata-slot.ts). The manager reads and
- * writes the slot through it, and asks it for the leading manager's address, to which pm/services/call-dispatcher.ts forwards calls.
+ * Connects the built-in placement manager (PM) on this node to the slot that stores PM's metadata
+ * (`cluster/metadata-slot.ts`). PM uses this class to read and write that slot, and to find the address of
+ * the PM leader, to which `pm/services/call-dispatcher.ts` forwards calls.
  */
 
 import { managerGroupId } from '../../cluster/manager-table.js';
@@ -26,33 +27,43 @@ export interface ManagerReplicaDeps {
   readonly leaders: Pick<LeaderCache, 'get' | 'whenKnown' | 'invalidate'>;
   nodeId(): number;
   topology(): TopologyView;
-  /** Address of the manager to which this node's placement stream (rpc/placement/placement-client.ts) is connected. */
+  /**
+   * Returns the address of the PM to which this node's placement stream (`rpc/placement/placement-client.ts`)
+   * is connected.
+   */
   sessionAddress(): string | undefined;
-  /** The manager address that a node has announced itself. The topology has the old one until a leader has recorded it. */
+  /**
+   * Returns the PM address that a node has announced itself. The topology contains the old address until a PM
+   * leader has recorded the new one.
+   */
   announcedManagerAddress?(nodeId: number): string | undefined;
 }
 
-/** Time-out of a manager's requests to its own slot. After it the outcome of a write is unknown. */
+/** Timeout for PM's requests to its metadata slot. After a timeout, the outcome of a write is unknown. */
 const REQUEST_TIMEOUT_MS = 5000;
-/** A replica that knows no leader for this long may have been removed while its node was away: elections are shorter. */
+/**
+ * Elections take less time than this. A replica that has had no leader for this long may have been removed
+ * while its node was down.
+ */
 const LEADERLESS_MS = 5000;
-/** How often such a replica's node asks the other members for the leader, and how long their answer is trusted. */
+/** How often the node of such a replica queries the other members for the leader. */
 const LEADER_QUERY_INTERVAL_MS = 1000;
+/** How long the leader that another member has reported is trusted. */
 const REPORTED_LEADER_TTL_MS = 3000;
 
 export class ManagerReplica implements MetadataSlot {
   onChange: (() => void) | undefined;
   private isQuerying = false;
-  /** When the other members are asked next; undefined while the replica knows its leader. */
+  /** When to query the other members next, or undefined while the local replica knows its leader. */
   private nextQueryMs: number | undefined;
-  /** The leader that other members have named, and until when their answer is trusted. */
+  /** The leader that other members have reported, and when that report expires. */
   private reportedLeader: { readonly nodeId: number; readonly untilMs: number } | undefined;
   /** Caches `groupId` for the newest topology. */
   private cachedGroup: { readonly view: TopologyView; readonly groupId: number | undefined } | undefined;
 
   constructor(private readonly deps: ManagerReplicaDeps) {}
 
-  /** The manager's group; undefined: the manager doesn't run on nodes. */
+  /** The Raft group of the metadata slot, or undefined if the cluster uses a separate PM process. */
   get groupId(): number | undefined {
     const view = this.deps.topology();
     if (this.cachedGroup?.view !== view)
@@ -66,12 +77,14 @@ export class ManagerReplica implements MetadataSlot {
   }
 
   /**
-   * The leading manager's address, from the first source that applies:
+   * The address of the PM leader, taken from the first source that applies:
    *
-   * 1. This node's replica of the manager's slot, which knows its leader.
-   * 2. The far end of this node's placement stream, since a manager closes its streams when it stops leading.
-   * 3. The slot's members, if there is no stream or it leads to this node's own manager. That manager has no replica here, so it can't lead; it
-   *    may still hold the metadata of a removed replica, and would serve this stale topology for ever.
+   * 1. This node's replica of the metadata slot, which knows its leader.
+   * 2. The remote end of this node's placement stream, because a PM closes its streams when it loses
+   *    leadership.
+   * 3. The members of the metadata slot, if there is no stream or the stream leads to this node's own PM. The
+   *    local PM cannot be the leader, because it has no replica. It may still hold the metadata of a removed
+   *    replica, and would serve that stale topology forever.
    */
   get leaderAddress(): string | undefined {
     const { slot, groupId, deps } = this;
@@ -105,20 +118,24 @@ export class ManagerReplica implements MetadataSlot {
     return { kind: 'done', revision: Number(reply.value) };
   }
 
-  /** A read barrier: resolves to true when the replica has applied all that was committed before the call. */
+  /**
+   * A read barrier: resolves to true once the replica has applied everything that was committed before the
+   * call.
+   */
   async catchUp(): Promise<boolean> {
     const outcome = await this.execute('read', { kind: 'confirm', txnId: undefined });
     return outcome.kind === 'done';
   }
 
-  /** Must be called for each replica of the node that has changed. */
+  /** Must be called whenever any replica on this node has changed. */
   onSlotChanged(slot: NodeSlot): void {
     if (this.onChange !== undefined && slot.descriptor.groupId === this.groupId) this.onChange();
   }
 
   /**
-   * The leader's node id, or 0. A replica that was removed hears from no leader, so after `LEADERLESS_MS` the other members are asked. Otherwise
-   * this node's manager would serve the node an old topology for ever.
+   * Returns the leader's node id, or 0 if it is unknown. A removed replica receives no messages from any
+   * leader, so after `LEADERLESS_MS` the other members are queried. Otherwise the local PM would serve a
+   * stale topology to this node forever.
    */
   private findLeaderNodeId({ leaderNodeId, descriptor: { groupId } }: NodeSlot): number {
     if (leaderNodeId !== 0) {
@@ -130,7 +147,7 @@ export class ManagerReplica implements MetadataSlot {
     this.nextQueryMs ??= nowMs + LEADERLESS_MS;
     if (nowMs >= this.nextQueryMs) {
       this.nextQueryMs = nowMs + LEADER_QUERY_INTERVAL_MS;
-      // Only a new answer counts: the leader that is remembered may have lost its majority since.
+      // Require a fresh reply, because the cached leader may have lost its quorum in the meantime.
       const cachedLeader = leaders.get(groupId);
       if (cachedLeader !== undefined) leaders.invalidate(groupId, cachedLeader);
       this.queryLeader(groupId);
@@ -148,7 +165,10 @@ export class ManagerReplica implements MetadataSlot {
     return this.groupId === undefined ? undefined : this.deps.replicas.get(this.groupId);
   }
 
-  /** Runs a step in the slot. All steps are ordered like one client's commands, so reads see earlier writes. */
+  /**
+   * Executes an internal command in the metadata slot. All commands use one session and therefore run in
+   * order, so reads see earlier writes.
+   */
   private execute(kind: 'read' | 'write', command: InternalCommand): Promise<Outcome<Reply>> {
     const { env, replicas } = this.deps;
     const { groupId } = this;
@@ -168,7 +188,7 @@ export class ManagerReplica implements MetadataSlot {
     });
   }
 
-  /** Asks for the leader; the next call has the answer. */
+  /** Starts a query for the leader. The result is available to later calls. */
   private queryLeader(groupId: number): void {
     if (this.isQuerying) return;
     this.isQuerying = true;

@@ -1,8 +1,9 @@
 /**
- * Moves the groups that this node leads towards their desired members: one step for each group, a few times a second.
+ * Raft membership changes: moves each group that this node leads toward the members that the topology
+ * desires. The loop runs a few times per second and takes one step per group.
  *
- * It keeps no state that a crash could lose: node/topology/membership-plan.ts decides from the current configuration. A step that Raft refuses is tried again
- * in the next round.
+ * It keeps no state that must survive a crash, because `node/topology/membership-plan.ts` derives each step
+ * from the current Raft configuration. If Raft rejects a step, the next round retries it.
  */
 
 import type { MemberId } from '../../raft/message.js';
@@ -17,30 +18,36 @@ export interface MembershipChangerDeps {
   readonly env: Env;
   readonly replicas: Pick<Replicas, 'all'>;
   readonly activeReplicas: Pick<RecentlyActiveReplicas, 'take' | 'markActive'>;
-  /** A group's desired members; undefined if they never differed from the initial voters, or the group is not known. */
+  /**
+   * Returns a group's desired members, or undefined if the group is unknown or its members have never
+   * differed from the initial voters.
+   */
   readonly desired: (groupId: number) => readonly MemberId[] | undefined;
-  /** How recently a peer must have answered to count as alive. */
+  /** A peer counts as live if it has replied within this time. */
   readonly aliveMs: number;
-  /** Called when a group led here has reached its desired members. */
+  /** Called when a group that this node leads has reached its desired members. */
   readonly onSettled: () => void;
 }
 
 const CHECK_INTERVAL_MS = 200;
-/** Attempts of one leadership to hand over before an undesired leader removes itself instead. */
+/**
+ * How many times, within one term, a leader that is no longer desired tries to transfer its leadership. After
+ * that, it removes itself instead.
+ */
 const TRANSFER_ATTEMPTS_MAX = 3;
 
-/** What the last round recorded of a group that has not reached its desired members. */
+/** The state that is kept between rounds for a group that has not reached its desired members. */
 interface ChangeProgress {
   readonly term: number;
   readonly transferAttempts: number;
-  /** Why the change waits, kept so that each reason is logged once. */
+  /** Why the change is waiting. It is stored so that each reason is logged only once. */
   readonly reason: string;
 }
 
 const INITIAL_PROGRESS: ChangeProgress = { term: 0, transferAttempts: 0, reason: '' };
 
 export class MembershipChanger {
-  /** Unfinished work by group, for groups that this node leads. */
+  /** The unfinished changes in the groups that this node leads, by group id. */
   private progress = new Map<number, ChangeProgress>();
   private timer: Timer | undefined;
 
@@ -64,7 +71,7 @@ export class MembershipChanger {
       const desired = slot.isLeader ? this.deps.desired(groupId) : undefined;
       if (desired === undefined) continue;
       mergeSourceIds ??= new Set([...replicas.all].map(({ state }) => state.ownership.expectedSource));
-      // Skip both slots of a merge: their members must stay the same until it is done.
+      // Skip both slots of a merge, because their members must not change until the merge is complete.
       const canChange = !slot.splitMerge.isBusy && !mergeSourceIds.has(groupId);
       if (canChange) this.advanceGroup(slot, desired, previous.get(groupId));
       if (!canChange || this.progress.has(groupId)) activeReplicas.markActive(slot);
@@ -91,7 +98,7 @@ export class MembershipChanger {
       aliveMs: this.deps.aliveMs,
     });
     if (step.kind !== 'done') {
-      // The members of an idle group send no replies, and would count as down.
+      // Wake the group. The members of a quiesced group send no replies and would be considered down.
       slot.unquiesce();
       this.progress.set(groupId, this.executeStep(step, slot, progress));
     } else if (previous !== undefined) {
@@ -99,7 +106,7 @@ export class MembershipChanger {
     }
   }
 
-  /** Takes the step, and returns the record for the next round. */
+  /** Executes the step and returns the state for the next round. */
   private executeStep(
     step: Exclude<MembershipStep, { kind: 'done' }>,
     slot: NodeSlot,

@@ -1,4 +1,7 @@
-/** Which members of groups may be created on this node, and with which role. */
+/**
+ * The rules for creating a replica on this node in response to a Raft message. Used by
+ * `node/replicas/replicas.ts`.
+ */
 import type { MemberId, Message } from '../../raft/message.js';
 import {
   groupFlags,
@@ -10,7 +13,10 @@ import { isByRange } from '../../slot/model/table-layout.js';
 import { desiredMemberIds } from '../topology/members.js';
 import type { GroupLocation } from '../topology/topology-view.js';
 
-/** Whether a leader sent the message. Only these create members; a candidate's request for a vote does so only in a group that a split creates. */
+/**
+ * Returns whether a leader sent the message. Only such messages create replicas, except that a vote request
+ * can create a replica of a group that results from a split.
+ */
 export function isFromLeader({ kind }: Message): boolean {
   return kind === 'append' || kind === 'heartbeat' || kind === 'snapshot';
 }
@@ -19,14 +25,17 @@ export function isFromCandidate({ kind }: Message): boolean {
   return kind === 'preVote' || kind === 'vote';
 }
 
-/** Whether a leader's message may create the member. `place`: the group's place in the topology. */
+/**
+ * Returns whether a leader's message may create this member. `location` is the group's entry in the topology.
+ */
 export function isDesiredNewMember(
   location: GroupLocation | undefined,
   memberId: MemberId,
   nodeId: number,
 ): boolean {
   if (location === undefined || nodeIdOf(memberId) !== nodeId) return false;
-  // Initial voters are created from the topology, not by a message. A group that a split has created has none.
+  // Initial voters are created from the topology, never by a message. A group that results from a split has
+  // no initial voters.
   const isInitial = incarnationOf(memberId) === 0 && location.group.birthNodeIds.length > 0;
   return !isInitial && desiredMemberIds(location.group).includes(memberId);
 }

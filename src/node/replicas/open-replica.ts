@@ -1,4 +1,7 @@
-/** Opens one replica: its state from the engine, its log from the binlog, and the node's services that it uses. */
+/**
+ * Opens one replica: loads its state from the engine, attaches the log recovered from the binlog, and
+ * connects it to the node's shared services.
+ */
 import type { Message } from '../../raft/message.js';
 import type { Reply } from '../../resp/reply.js';
 import type { StoredState } from '../../slot/checkpoint/stored-states.js';
@@ -19,7 +22,7 @@ export interface ReplicaToOpen {
   readonly recovered: RecoveredReplica | undefined;
 }
 
-/** Rejects with a DamageError if the replica's data in the engine is damaged. */
+/** Opens the replica. Rejects with a `CorruptionError` if its data in the engine is corrupt. */
 export async function openReplica(
   deps: ReplicasDeps,
   { replicaId, descriptor, stored, recovered }: ReplicaToOpen,
@@ -40,10 +43,10 @@ export async function openReplica(
   return slot;
 }
 
-/** The dependencies that all slots of the node share. */
+/** The dependencies that all slots on the node share. */
 export type SlotServices = Omit<SlotDeps<Reply, NodeSlot>, 'stateMachine'>;
 
-/** The node's replicas (replicas.ts), as far as their slots use them. */
+/** The part of `Replicas` (`node/replicas/replicas.ts`) that each slot uses. */
 export interface ReplicaOwner extends SharedSlotResources {
   readonly diskPressure: DiskPressure;
   onEvent(slot: NodeSlot, event: SlotEvent): void;

@@ -1,12 +1,14 @@
 /**
- * Sends snapshots: one for each member of a group, in the order requested, `outgoingMax` at a time, under one rate limit.
+ * Sends Raft snapshots: at most one per group member, in the order requested, at most `outgoingMax` at a
+ * time, and under one shared rate limit.
  *
- * A node that is at its limit of incoming snapshots answers `busy`. Its snapshots then wait `retryMs`, or until another transfer to it has ended, and
- * others go first.
+ * A node that has reached its limit of incoming snapshots replies `busy`. Snapshots for that node then wait
+ * for `retryMs`, or until another transfer to it has ended, and snapshots for other nodes go first.
  *
- * Each snapshot's result is reported to its slot exactly once; until then Raft sends that member no entries. A failure is reported `retryMs`
- * late, to delay the retry. During a transfer, and for `silenceMs` after it, the log that follows the snapshot is kept, within a bound: otherwise
- * a busy slot would compact the next entries before the member can fetch them.
+ * The result of each snapshot is reported to its slot exactly once. Until then, Raft sends no entries to that
+ * member. A failure is reported after `retryMs`, to delay the retry. During a transfer, and for `silenceMs`
+ * afterward, the log that follows the snapshot is retained up to a size limit. Otherwise a busy slot would
+ * compact those entries before the member could fetch them.
  */
 
 import { membersOf } from '../../raft/membership.js';
@@ -39,13 +41,19 @@ interface RetainedLog<R> {
 }
 
 export class OutgoingSnapshots<R> {
-  /** All snapshots not yet reported to their slots: waiting, under way, or failed. At most one for each member. */
+  /**
+   * All snapshots whose result has not been reported to their slot yet: queued, in progress or failed. There
+   * is at most one per member.
+   */
   private readonly unreported = new Map<string, SnapshotRequest<R>>();
   private waiting: SnapshotRequest<R>[] = [];
-  /** Nodes that answered `busy`; forgotten after `retryMs`, or when a transfer from here to that node ends. */
+  /**
+   * The nodes that replied `busy`. A node is removed after `retryMs`, or when a transfer from this node to it
+   * ends.
+   */
   private readonly busyNodes = new Set<NodeId>();
   private readonly inProgress = new Map<string, Outgoing<R>>();
-  /** Snapshots delivered within the last `silenceMs`, whose following log is still kept. */
+  /** The snapshots delivered within the last `silenceMs`, whose subsequent log entries are still retained. */
   private readonly retained = new Set<RetainedLog<R>>();
   private readonly timers = new Set<Timer>();
   private readonly throttle: Throttle;
@@ -68,10 +76,12 @@ export class OutgoingSnapshots<R> {
   }
 
   request(slot: Slot<R>, member: MemberId): void {
-    // The slot was merged away: a receiver would mistake its empty state for the source's data.
+    // The slot has been merged into another. A receiver would mistake its empty state for the data of the
+    // merge source.
     if (slot.state.ownership.mergeTarget?.isComplete) return;
     const key = requestKey(slot, member);
-    // A repeated request, from a later term of this leader, is answered by the report that is still to come.
+    // A duplicate request, from a later term of this leader, is covered by the result that has yet to be
+    // reported.
     if (this.closed || this.unreported.has(key)) return;
     const request = { slot, member };
     this.unreported.set(key, request);
@@ -80,7 +90,8 @@ export class OutgoingSnapshots<R> {
   }
 
   needed(slot: Slot<R>): RetentionNeed {
-    // Keep the log before a split: a member that replays it gets both halves. A later snapshot brings only one, and the other may have few copies.
+    // Retain the log before a split. A member that replays the split gets both halves, whereas a later
+    // snapshot contains only one, and the other half may have too few replicas.
     let after = this.deps.hasPendingSplit(slot.descriptor.groupId) ? 0 : Number.POSITIVE_INFINITY;
     for (const { slot: transferSlot, sender } of this.inProgress.values()) {
       if (transferSlot === slot && sender.index !== undefined) after = Math.min(after, sender.index);
@@ -163,7 +174,8 @@ export class OutgoingSnapshots<R> {
     try {
       const installed = await sender.run();
       this.inProgress.delete(transferId);
-      // The receiver has room again. Without this, senders that each had one transfer accepted and one refused would all wait.
+      // The receiver has capacity again. Without this, senders that each had one transfer accepted and one
+      // rejected would all keep waiting.
       if (!sender.busy) this.busyNodes.delete(nodeIdOf(request.member));
       this.stats.sentBytes += sender.bytes;
       if (installed) this.onDelivered(request, sender.index!);
@@ -171,7 +183,8 @@ export class OutgoingSnapshots<R> {
       else this.onFailed(request, sender.reason);
     } catch (error) {
       this.inProgress.delete(transferId);
-      // The engine could not be read: damage shuts this replica, any other error stops the process.
+      // Reading the engine failed. Corruption quarantines this replica, and any other error stops the
+      // process.
       if (!isCorruption(error)) return this.deps.fatal(error);
       this.deps.onCorrupt(request.slot, error.message);
       this.onFailed(request, error.message);

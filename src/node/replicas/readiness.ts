@@ -1,13 +1,15 @@
 /**
- * Whether this node should get new clients, and if not, what it waits for: for /readyz, and for the log (node/stats/readiness-log.ts).
+ * The readiness check: decides whether this node should receive new clients and, if not, gives the reason. It
+ * backs /readyz and the log messages of `node/stats/readiness-log.ts`.
  *
- * It is not ready while it would refuse every command: before it has an identity, before there is a table, and when it has known no leader at all for
- * as long as clients wait for one. Elections are shorter, so a load balancer doesn't notice them. One slot without a leader does not make a node
- * unready: no other node could serve that slot, and if all nodes became unready, the balancer would be left without any. Only a node that has
- * just started waits for all of its slots, for a limited time.
+ * A node is not ready while it would reject every command: before it has an identity, before any table
+ * exists, and when it has known no leader at all for `no-leader-timeout-ms`. Elections take less time than
+ * that, so a load balancer does not notice them. A single leaderless slot does not make a node unready,
+ * because no other node could serve that slot either, and the load balancer would be left with no nodes. Only
+ * a node that has just started waits for all of its slots to have leaders, and only for a limited time.
  *
- * A leader counts only if this node reaches it. The node is also not ready while it is partitioned from a node that still leads slots, because
- * then other nodes can serve keys that this one cannot.
+ * A leader counts only if this node can reach it. The node is also not ready while it is partitioned from a
+ * node that still leads slots, because other nodes can then serve keys that this node cannot.
  */
 import { userTables } from '../../cluster/manager-table.js';
 import type { PlacementClient } from '../../cluster/topology.js';
@@ -25,27 +27,32 @@ export interface ReadinessDeps {
   readonly leaders: Pick<LeaderCache, 'get' | 'whenKnown' | 'stopWaiting'>;
   readonly placement: Pick<PlacementClient, 'sessionError'> | undefined;
   readonly settings: { readonly router: Pick<NodeSettings['router'], 'noLeaderTimeoutMs'> };
-  /** Unreachable peers that still lead slots, according to other nodes. */
+  /** The unreachable peers that still lead slots, according to other nodes. */
   readonly health?: { readonly partitionedLeaderNodeIds: readonly number[] };
   topology(): TopologyView;
   monotonicMs(): number;
   isReachable(nodeId: number): boolean;
-  /** Nodes that have a replica of the group, or will have one soon. */
+  /** Returns the ids of the nodes that have a replica of the group or are about to get one. */
   members(groupId: number): readonly number[];
 }
 
-/** A slot without a leader for this long after a start is assumed to have lost its majority. */
+/** A slot that has no leader for this long after startup is assumed to have lost its quorum. */
 const STARTUP_ELECTION_TIMEOUT_MS = 10_000;
 
 export class Readiness {
   private hasBeenReady = false;
-  /** When the node first knew a leader of any slot after its start. */
+  /** When the node first learned of a leader of any slot after startup. */
   private firstLeaderAtMs: number | undefined;
   private leaderlessSinceMs: number | undefined;
-  /** The group whose leader is asked for: a node without replicas learns of no leader unless it asks. */
+  /**
+   * The group whose leader is being queried. A node without replicas learns about leaders only by querying
+   * other nodes.
+   */
   private queriedGroupId: number | undefined;
   private readonly onLeaderKnown = (): void => {};
-  /** What the whole cluster waits for, as the placement manager reports it; empty: nothing. */
+  /**
+   * What the whole cluster is waiting for, as reported by the placement manager. Empty if it is not waiting.
+   */
   private notice = '';
 
   constructor(private readonly deps: ReadinessDeps) {}
@@ -54,15 +61,22 @@ export class Readiness {
     this.notice = notice;
   }
 
-  /** Records that the node has been ready, and when it lost its last leader. Called whenever a slot changes, not only for /readyz. */
+  /**
+   * Records whether the node has been ready, and when it lost its last leader. Called whenever a slot
+   * changes, not only for /readyz.
+   */
   update(): void {
     const view = this.deps.topology();
-    // `reasons` is avoided here: during a start it would describe all waiting slots again each time that one gets a leader.
+    // Avoid calling `reasons` here. During startup it would describe all waiting slots again each time one of
+    // them got a leader.
     for (const _ of this.localGroups(view))
       return void (this.startupBlocker(view) ?? this.hasEnoughLeaders(view));
   }
 
-  /** Why the node should get no new clients; empty: it should. */
+  /**
+   * Returns the reasons why the node should not receive new clients. An empty list means that the node is
+   * ready.
+   */
   reasons(): readonly string[] {
     const view = this.deps.topology();
     const reason = this.startupBlocker(view);
@@ -80,7 +94,10 @@ export class Readiness {
     return placement?.sessionError ? `: ${placement.sessionError}` : '';
   }
 
-  /** What the node waits for before its slots matter; undefined: nothing. */
+  /**
+   * Returns the reason why the node is not ready regardless of the state of its slots, or undefined if there
+   * is none.
+   */
   private startupBlocker(view: TopologyView): string | undefined {
     const { stopping, nodeId } = this.deps;
     if (stopping) return 'the node is shutting down';
@@ -106,7 +123,10 @@ export class Readiness {
     return this.hasBeenReady;
   }
 
-  /** Whether any group has a known leader. Stops at the first, as it is called whenever a slot changes. */
+  /**
+   * Returns whether any group has a known leader. Stops at the first match, because it runs whenever a slot
+   * changes.
+   */
   private knowsAnyLeader(view: TopologyView): boolean {
     let hasLocalGroup = false;
     for (const { group } of this.localGroups(view)) {
@@ -121,7 +141,7 @@ export class Readiness {
     const isKnown = groupIds.some((groupId) => this.hasReachableLeader(groupId));
     const { leaders } = this.deps;
     if (this.queriedGroupId !== undefined) leaders.stopWaiting(this.queriedGroupId, this.onLeaderKnown);
-    // Ask about another group each time: the last one may have no leader.
+    // Query a different group each time, because the previous group may have no leader.
     this.queriedGroupId = isKnown
       ? undefined
       : groupIds[(groupIds.indexOf(this.queriedGroupId ?? -1) + 1) % groupIds.length];
@@ -136,13 +156,14 @@ export class Readiness {
   }
 
   private hasReachableLeader(groupId: number): boolean {
-    // The cache still names a leader that has stepped down, until another one is elected. The local replica knows better.
+    // The leader cache still lists a leader that has stepped down, until a new one is elected. The local
+    // replica is more up to date.
     if (this.deps.replicas.get(groupId)?.leaderNodeId === 0) return false;
     const leader = this.deps.leaders.get(groupId)?.nodeId;
     return leader !== undefined && (leader === this.deps.nodeId || this.deps.isReachable(leader));
   }
 
-  /** Whether all slots held here have a known leader. */
+  /** Returns whether every slot that has a replica on this node has a known leader. */
   private allLocalGroupsHaveLeaders(view: TopologyView): boolean {
     for (const { group } of this.localGroups(view)) if (!this.hasReachableLeader(group.groupId)) return false;
     return true;
@@ -152,7 +173,7 @@ export class Readiness {
     return [...this.localGroups(view)].filter(({ group }) => !this.hasReachableLeader(group.groupId));
   }
 
-  /** What the slots without a leader wait for. Nodes that can't be reached are named. */
+  /** Describes the leaderless slots, and names their members that this node cannot reach. */
   private describeLeaderless(view: TopologyView, leaderless: readonly GroupLocation[]): string {
     const { deps } = this;
     const members = new Set(leaderless.flatMap(({ group }) => deps.members(group.groupId)));
@@ -166,7 +187,10 @@ export class Readiness {
     return `${slots} leader known to this node${reason}`;
   }
 
-  /** What this node's slots wait for, also while others are served; empty: nothing. */
+  /**
+   * Returns what this node or its slots are waiting for, even if the node is ready because other slots have
+   * leaders. Empty if nothing is waiting.
+   */
   waitReason(): string {
     const view = this.deps.topology();
     const leaderless = this.findLeaderless(view);

@@ -1,26 +1,34 @@
 /**
- * A leader's answer to a replica that asks whether it is removed from its group for good, and so may destroy its data (replica-gc.ts asks).
+ * Removal proofs: the leader's side of replica garbage collection. A replica may destroy its data only with
+ * proof that its group has removed it permanently. `node/replicas/replica-gc.ts` requests the proof.
  *
- * The leader answers `removed` if it has applied an entry of its own term, and its applied configuration lacks the member, is not joint, and is
- * confirmed. To confirm it, the leader logs a configuration entry that changes nothing, and answers `unknown` until that is applied.
+ * The leader replies `removed` if it has applied an entry from its own term, and its applied configuration
+ * excludes the member, is not joint, and is confirmed. To confirm a configuration, the leader appends a no-op
+ * configuration entry, and replies `unknown` until that entry is applied.
  *
- * `removed` is proof only if the member's term is not higher than the leader's, and its node's newest topology does not desire it.
- * These are the reasons:
- * - The member's addition precedes the answer. An initial voter is in the first configuration. Any other member was created by a message from a
- *   leader that had applied its addition; if the member has acknowledged anything to that leader or a later one, its term is at least
- *   that leader's. So the answering leader leads in that term or a later one, and has applied all that was committed before it: the configuration
- *   with the member, and one without.
- * - No member needs its vote. The commit index may not be on disk, so after a restart of all members the remaining ones could forget that the
- *   removal was committed, and ask the removed member for votes. But a log with a later configuration entry proves the commit
- *   (raft/membership.ts), and a majority of the remaining members has such a log.
- * - No leader counts on it later. A leader with an older topology may add it again, but the member counts there only after it has acknowledged
- *   entries of that leader's later term, and then this answer is too old to be proof.
- * - It isn't needed again: once a topology no longer desires an incarnation, no later one does.
+ * `removed` is a proof only if the member's term is not higher than the leader's, and the newest topology on
+ * the member's node does not desire the member. The proof is sound for these reasons:
  *
- * A member that has acknowledged nothing may be destroyed on a stale answer. Nothing is lost with it.
+ * - The member was added before the reply. An initial voter is in the first configuration. Any other member
+ *   was created by a message from a leader that had applied its addition. If the member has acknowledged
+ *   anything to that leader or a later one, its term is at least that leader's term. The replying leader
+ *   therefore leads in that term or a later one, and has applied everything that was committed earlier,
+ *   including a configuration with the member and a later one without it.
+ * - No member needs the removed member's vote. The commit index is not always persisted, so after a restart
+ *   of all members, the remaining ones could forget that the removal was committed and request votes from the
+ *   removed member. However, a log that contains a later configuration entry proves the commit
+ *   (`raft/membership.ts`), and a majority of the remaining members have such a log.
+ * - No leader relies on the member later. A leader with an older topology may add the member again, but the
+ *   member counts only after it has acknowledged entries from that leader's later term, and then this reply
+ *   is too old to be a proof.
+ * - The member is never needed again. Once a topology stops desiring an incarnation, no later topology
+ *   desires it.
  *
- * A removed member may have reached a term that its group never saw, and would wait for ever for a proof of that term. So the leader adopts the
- * member's term here, and is elected again in a later one.
+ * A member that has acknowledged nothing may be destroyed based on a stale reply, but no data is lost with
+ * it.
+ *
+ * A removed member may have reached a term that its group never saw, and would wait forever for a proof from
+ * that term. The leader therefore adopts the member's term and is re-elected in a later one.
  */
 
 import type { MemberId } from '../../raft/message.js';
@@ -29,7 +37,10 @@ import type { NodeSlot } from '../node-slot.js';
 import type { RemovalProof } from '../routing/forwarder.js';
 import { allMembers } from '../topology/members.js';
 
-/** This leader's configuration entry that changes nothing. Once it is applied, the configuration before it counts as confirmed. */
+/**
+ * The position of this leader's no-op configuration entry. Once that entry is applied, the preceding
+ * configuration is confirmed.
+ */
 interface Confirmation {
   readonly term: number;
   readonly index: number;
@@ -55,20 +66,23 @@ export class RemovalProofs {
     return { verdict: 'unknown', term };
   }
 
-  /** Makes the leader step down to the member's higher term, and campaign again. */
+  /** Makes the leader step down to the member's higher term and campaign again. */
   private adoptHigherTerm(slot: NodeSlot, from: MemberId, term: number): void {
     slot.receive({ kind: 'voteReply', granted: false, from, to: slot.descriptor.memberId, term });
     slot.raft.campaign(this.env.monotonicMs());
   }
 
-  /** Whether the applied configuration entry is this leader's confirmation, with no change since. */
+  /** Returns whether the latest applied configuration entry is this leader's confirmation. */
   private isConfirmed(slot: NodeSlot): boolean {
     const { term, configurationIndex } = slot.status;
     const confirmation = this.confirmations.get(slot);
     return confirmation?.term === term && confirmation.index === configurationIndex;
   }
 
-  /** Proposes a confirmation. Raft accepts it only if no other change is unapplied, so it confirms the configuration applied now. */
+  /**
+   * Proposes a confirmation. Raft accepts it only if no other configuration change is pending, so it confirms
+   * the currently applied configuration.
+   */
   private proposeConfirmation(slot: NodeSlot): void {
     const result = slot.proposeConfiguration(CONFIRM);
     if (result.kind === 'accepted') this.confirmations.set(slot, { term: result.term, index: result.index });

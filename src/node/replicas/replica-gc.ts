@@ -1,10 +1,13 @@
 /**
- * Destroys the local replicas that are no longer desired, once their groups have removed them.
+ * Replica garbage collection: destroys local replicas that the topology no longer desires, once their groups
+ * have removed them.
  *
- * The topology alone destroys nothing, since the group may still count on the replica. About once a second the node asks the known leader or, in
- * turn, the group's other nodes: the desired ones, and those in the replica's own configuration. Only the verdict `removed`, from a term not
- * older than the replica's, is proof (removal-proof.ts has the argument). A damaged replica takes no part in its group anyway, so for it
- * `removed` from any term will do: it shows that the group works without it.
+ * The topology alone is not enough, because the group may still rely on the replica. About once per second,
+ * the node requests a removal proof from the known leader or, in rotation, from the group's other nodes: the
+ * desired ones and those in the replica's own configuration. Only the verdict `removed`, from a term at least
+ * as high as the replica's, is a proof (see `node/replicas/removal-proof.ts`). A corrupt replica takes no
+ * part in its group, so `removed` from any term is enough for it: the verdict shows that the group works
+ * without the replica.
  */
 
 import type { MemberId } from '../../raft/message.js';
@@ -20,7 +23,10 @@ export interface ReplicaGcDeps {
   readonly env: Env;
   readonly node: { readonly nodeId: number; members(groupId: number): readonly number[] };
   readonly replicas: Pick<Replicas, 'all' | 'destroy' | 'corrupt' | 'destroyCorrupt'>;
-  /** A group's desired members; undefined if they never differed from the initial voters, or the group is not known. */
+  /**
+   * Returns a group's desired members, or undefined if the group is unknown or its members have never
+   * differed from the initial voters.
+   */
   readonly desired: (groupId: number) => readonly MemberId[] | undefined;
   readonly leaders: Pick<LeaderCache, 'get'>;
   readonly forwarder: Pick<Forwarder, 'requestRemovalProof'>;
@@ -28,13 +34,18 @@ export interface ReplicaGcDeps {
 
 const QUERY_INTERVAL_MS = 700;
 const QUERY_JITTER_MS = 600;
-/** Replicas asked about in one round; the rest follow in later rounds. */
+/**
+ * Maximum number of replicas for which a proof is requested in one round. The rest follow in later rounds.
+ */
 const QUERIES_PER_ROUND_MAX = 256;
 
 export class ReplicaGc {
   private timer: Timer | undefined;
   private round = 0;
-  /** The node that last answered as leader, by group. A proof may take two questions, and a removed replica hears from no leader. */
+  /**
+   * The node that last replied as leader, by group id. A proof may take two requests, and a removed replica
+   * receives no messages from the leader.
+   */
   private readonly leaderNodeIds = new Map<number, number>();
 
   constructor(private readonly deps: ReplicaGcDeps) {}
@@ -98,7 +109,7 @@ export class ReplicaGc {
     const { node, leaders } = this.deps;
     const others = node.members(groupId).filter((nodeId) => nodeId !== node.nodeId);
     const knownLeader = this.leaderNodeIds.get(groupId) ?? leaders.get(groupId)?.nodeId ?? ownLeader;
-    // Ask another member in every second round: the known leader may be gone for good.
+    // Query another member in every second round, because the known leader may have failed permanently.
     const shouldQueryLeader = this.round % 2 === 0 && knownLeader !== 0 && knownLeader !== node.nodeId;
     return shouldQueryLeader ? knownLeader : others[Math.floor(this.round / 2) % Math.max(1, others.length)];
   }

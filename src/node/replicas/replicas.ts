@@ -1,13 +1,18 @@
 /**
- * The replicas on this node: creates and reopens them, passes them messages and requests, and destroys them.
+ * The replica store of a node: creates, reopens and destroys the node's slot replicas, and dispatches Raft
+ * messages and requests to them.
  *
- * Apart from splits (node/splits/split-merge-applier.ts) a replica is created in only two ways, and its descriptor is durable before it sends anything:
- * - As a voter, when the topology names this node among the group's initial voters, and the node never had the group.
- * - Without a vote, when a leader sends a message to a member that the topology desires here and that never existed here. It starts empty and
- *   gets everything from its leader. Messages that arrive before the descriptor is durable are dropped; the leader sends again.
+ * Apart from splits (`node/splits/split-merge-applier.ts`), a replica is created in only two ways. In both,
+ * its descriptor is durable before it sends any message.
  *
- * A node holds one replica of a group: while one exists, even a damaged one, no other member of the group is created. A member that was removed
- * is never created again: neither group ids nor member ids are reused.
+ * - As a voter, when the topology lists this node among the group's initial voters and the node has never had
+ *   a replica of the group.
+ * - As a non-voter, when a leader sends a message to a member that the topology desires on this node and that
+ *   has never existed here. The replica starts empty and gets all its data from the leader. Messages that
+ *   arrive before the descriptor is durable are dropped, and the leader retransmits them.
+ *
+ * A node has at most one replica of each group. While one exists, even a corrupt one, no other member of the
+ * group is created. A removed member is never recreated, because group ids and member ids are never reused.
  */
 
 import type { CorruptMember } from '../../cluster/topology.js';
@@ -51,25 +56,36 @@ import { RetiredMembers } from './retired-members.js';
 import { UnidentifiedReplicas } from './unidentified-replicas.js';
 import { WakeQueue } from './wake-queue.js';
 
-/** Takes the requests that no slot answers by itself (node/txn/dist-txn-manager.ts). */
+/**
+ * Handles the requests of cross-slot transactions that no slot can execute on its own
+ * (`node/txn/dist-txn-manager.ts`).
+ */
 export interface DistTxnDriver {
   begin(groupId: number, request: SlotRequest<Reply, Payload>, distTxn: DistTxn, expectedTerm: number): void;
   checkTxnStatus(groupId: number, request: SlotRequest<Reply>, txnId: string, expectedTerm: number): void;
 }
 
 export class Replicas implements LocalSlots, ReplicaOwner {
-  /** Set by the node before it takes requests: units need the replicas, too. */
+  /**
+   * Set by the node before it accepts requests. It is not a constructor argument because the driver itself
+   * depends on `Replicas`.
+   */
   distTxns!: DistTxnDriver;
-  /** Set by the node before it opens any replica (consistency/local-digests.ts). */
+  /**
+   * Computes digests for the consistency check (`node/consistency/local-digests.ts`). Set by the node before
+   * it opens any replica.
+   */
   digests: { entryApplied(slot: NodeSlot, step: DigestCommand): void } | undefined;
-  /** Damaged replicas, which are closed. Each stays on disk until its group has removed it. */
+  /** The quarantined replicas. Each stays on disk until its group has removed it. */
   readonly corrupt: CorruptReplicas;
   private readonly byGroup = new Map<number, NodeSlot>();
   private readonly byReplica = new Map<number, NodeSlot>();
   private readonly retired = new RetiredMembers();
   readonly unidentified: UnidentifiedReplicas;
   private readonly removalProofs: RemovalProofs;
-  /** Groups whose leaders have sent messages to a member that is not created yet. */
+  /**
+   * The groups for which a leader's message has triggered the creation of a replica that does not exist yet.
+   */
   private readonly beingCreated = new Set<number>();
   private view = TopologyView.empty;
   private nodeId = 0;
@@ -78,10 +94,10 @@ export class Replicas implements LocalSlots, ReplicaOwner {
   private readonly wakeQueue: WakeQueue;
   private readonly activeTrackers: RecentlyActiveReplicas[] = [];
   readonly diskPressure = new DiskPressure();
-  /** Counters of the slots' memory pools since the start. */
+  /** Buffer pool counters for all slots, since the node started. */
   readonly stats = emptyPoolStats();
   readonly expiryPacer: ExpiryPacer;
-  /** Writes of async tables that were lost here. */
+  /** Counters of the writes to async tables that were lost on this node. */
   readonly lostWriteStats: LostWriteStats;
   readonly splitMergeApplier: SplitMergeApplier;
   readonly pool: SharedPool;
@@ -104,7 +120,10 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     };
   }
 
-  /** Whether this node's disk is low. The effect on a group depends on its other members' disks too. */
+  /**
+   * Whether this node is low on disk space. The effect on a group also depends on the disks of its other
+   * members.
+   */
   get diskLow(): boolean {
     return this.diskPressure.localSpace !== DISK_OK;
   }
@@ -113,7 +132,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     return this.byGroup.values();
   }
 
-  /** Tracks the replicas that may have changed, for a periodic loop over them. Each loop needs its own. */
+  /** Creates a tracker of recently active replicas for a periodic loop. Each loop needs its own tracker. */
   trackActiveReplicas(): RecentlyActiveReplicas {
     const tracker = new RecentlyActiveReplicas(this.deps.env, {
       all: () => this.all,
@@ -133,15 +152,15 @@ export class Replicas implements LocalSlots, ReplicaOwner {
   }
 
   /**
-   * Reopens a replica from before the restart. A damaged one stays shut: it may have lost log entries or a vote that it promised, so it must
-   * neither vote nor answer, and its group must not be created here again.
+   * Reopens a replica after a restart. A corrupt replica stays quarantined: it may have lost acknowledged log
+   * entries or its vote, so it must neither vote nor reply, and it must not be recreated on this node.
    */
   async reopen(recovered: RecoveredReplica, stored: StoredState | undefined): Promise<void> {
     const { replicaId } = recovered;
     const descriptor = recovered.descriptor.length === 0 ? undefined : decodeDescriptor(recovered.descriptor);
     if (recovered.tombstone !== undefined) {
       if (descriptor !== undefined) this.retired.add(descriptor);
-      // The node may have crashed after it wrote the tombstone and before it gave up the replica's rows.
+      // The node may have crashed after writing the tombstone but before discarding the replica's rows.
       await this.deps.checkpointer.abandon(replicaId);
       return;
     }
@@ -162,8 +181,9 @@ export class Replicas implements LocalSlots, ReplicaOwner {
   }
 
   /**
-   * To be called after all replicas were reopened: writes tombstones for the unidentified ones, and resumes splits and merges. Rejects if damage
-   * leaves the node unable to go on, so that the operator knows at once.
+   * Completes startup after all replicas have been reopened: writes tombstones for unidentified replicas, and
+   * resumes splits and merges. Rejects if corruption prevents the node from running, so that the operator
+   * finds out immediately.
    */
   async finishRecovery(view: TopologyView, nodeId: number): Promise<void> {
     this.lastReplicaId = await this.unidentified.writeTombstones(
@@ -200,7 +220,10 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     }
   }
 
-  /** Closes a replica whose data turned out to be damaged while it ran. It sends nothing more. */
+  /**
+   * Quarantines a replica whose data was found to be corrupt at runtime. The replica is closed and sends no
+   * further messages.
+   */
   quarantine(slot: NodeSlot, reason: string): void {
     const { replicaId, descriptor } = slot;
     if (this.byReplica.get(replicaId) !== slot) return;
@@ -213,14 +236,15 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     void this.deps.corruptionLog?.add(replicaId, reason).catch(this.deps.fatal);
   }
 
-  /** Members on this node that are desired, and damaged or gone. */
+  /** Returns the desired members on this node that are corrupt or no longer exist. */
   lostMembers(): readonly CorruptMember[] {
     return this.corrupt.lostMembers(this.view, this.nodeId);
   }
 
   /**
-   * Creates what the topology desires here, and destroys what it says was dropped; one change after the other. Must be called with each topology
-   * that the node adopts: it creates only groups that differ from the one before.
+   * Creates the replicas that the topology assigns to this node and destroys those that it has dropped, one
+   * at a time. Must be called for every topology that the node adopts, because it only creates replicas of
+   * groups that differ from the previous topology.
    */
   applyTopology(view: TopologyView, nodeId: number): Promise<void> {
     const isFirst = this.view === TopologyView.empty;
@@ -254,18 +278,21 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     }
   }
 
-  /** Destroys a replica that its group has removed, according to a leader of `term`. */
+  /** Destroys a replica that its group has removed, according to the leader of `term`. */
   destroy(slot: NodeSlot, term: number): Promise<void> {
     return this.enqueueWork(async () => {
       const { voters: _voters, ...member } = slot.descriptor;
-      // Checked again now: since then the replica may have learned of a later term, in which it counts.
+      // Check again, because the replica may since have learned of a later term in which it is a member.
       if (this.byGroup.get(member.groupId) !== slot || slot.status.term > term) return;
       this.deps.env.log.info('destroying a replica that its group has removed', member);
       await this.removeAndDestroy(slot);
     });
   }
 
-  /** Destroys a damaged replica that its group has removed, according to a leader of any term: the replica takes no part in the group anyway. */
+  /**
+   * Destroys a corrupt replica that its group has removed. The leader's term is irrelevant, because the
+   * replica takes no part in the group.
+   */
   destroyCorrupt(replica: CorruptReplica): Promise<void> {
     return this.enqueueWork(() => this.corrupt.destroyIfPresent(replica));
   }
@@ -280,7 +307,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     if (body.kind === 'step' && body.command.kind === 'isOpen' && request.kind === 'write')
       return this.distTxns.checkTxnStatus(groupId, request, body.command.txnId, expectedTerm);
     const slot = this.byGroup.get(groupId);
-    // A replica without disk space lags: others must serve the reads.
+    // A follower without disk space falls behind, so other replicas must serve the reads.
     const isLagging = request.allowFollowerRead && this.diskPressure.localSpace >= DISK_CRITICAL;
     if (slot === undefined || (isLagging && !slot.isLeader))
       request.done({ kind: 'refused', reason: 'notLeader' });
@@ -296,7 +323,10 @@ export class Replicas implements LocalSlots, ReplicaOwner {
   readonly removeWaiter: LocalSlots['removeWaiter'] = (groupId, session, part) =>
     this.byGroup.get(groupId)?.admission.blocked?.leave(session, part);
 
-  /** The leader and term that the local replica knows. An undesired follower reports none: its term may be ahead of its group's. */
+  /**
+   * Returns the leader and term known to the local replica. A follower that is being removed reports no
+   * leader, because its term may be ahead of its group's.
+   */
   leadership(groupId: number): Leadership {
     const slot = this.byGroup.get(groupId);
     if (slot === undefined) return { nodeId: 0, term: 0 };
@@ -315,12 +345,12 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     return this.removalProofs.check(slot, memberId, memberTerm);
   }
 
-  /** Called when the node can't be reached any more. */
+  /** Called when a peer becomes unreachable. */
   peerDown(nodeId: number): void {
     this.wakeQueue.notify(this.byGroup.values(), nodeId, 'down');
   }
 
-  /** Called when the node has announced that it will send nothing for this long. */
+  /** Called when a peer has announced that it will send nothing for `forMs`. */
   peerBusy(nodeId: number, forMs: number): void {
     const untilMs = this.deps.env.monotonicMs() + forMs;
     for (const slot of this.byGroup.values()) if (slot.hasMemberOn(nodeId)) slot.suspendPeerTimeouts(untilMs);
@@ -330,7 +360,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     this.wakeQueue.notify(this.byGroup.values(), nodeId, 'up');
   }
 
-  /** Queues work that creates or destroys replicas: it runs one at a time. */
+  /** Queues work that creates or destroys replicas. Queued work runs serially. */
   enqueueWork(work: () => Promise<void>): Promise<void> {
     this.workQueue = this.workQueue.then(work).catch((reason) => this.deps.fatal(reason));
     return this.workQueue;
@@ -340,7 +370,8 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     for (const groupId of groupIds) {
       const location = view.locate(groupId)!;
       const { birthNodeIds } = location.group;
-      // Create an initial voter even if it is no longer desired: the group may need its vote to make any change.
+      // Create an initial voter even if it is no longer desired, because the group may need its vote to make
+      // any membership change.
       if (!birthNodeIds.includes(nodeId) || this.byGroup.has(groupId) || this.retired.hasAny(groupId))
         continue;
       const voters = birthNodeIds.map((id) => toMemberId(id, 0));
@@ -355,15 +386,17 @@ export class Replicas implements LocalSlots, ReplicaOwner {
   }
 
   /**
-   * Creates the member that a leader has addressed. If an older member of the group is here, that one must be removed first: the leader is
-   * recorded, so that replica-gc.ts can ask it for the proof.
+   * Creates the member to which a leader has sent a message. If this node has an older member of the group,
+   * that member must be removed first. The leader is recorded so that `node/replicas/replica-gc.ts` can
+   * request a removal proof from it.
    */
   private createForLeader(groupId: number, message: Message): void {
     this.deps.onLeaderDiscovered(groupId, { nodeId: nodeIdOf(message.from), term: message.term });
     if (this.hasReplica(groupId) || this.beingCreated.has(groupId)) return;
     this.beingCreated.add(groupId);
     void this.enqueueWork(async () => {
-      // Check again: the topology may have changed, or a replica may have been created meanwhile.
+      // Check again, because the topology may have changed or a replica may have been created in the
+      // meantime.
       if (!this.hasReplica(groupId) && this.leaderMayCreate(groupId, message.to))
         await this.createMember(this.view.locate(groupId)!, message.to, []);
       this.beingCreated.delete(groupId);
@@ -374,7 +407,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     return !this.hasReplica(groupId) && !this.retired.has(groupId, memberId);
   }
 
-  /** Whether a member of the group is here, damaged ones included. */
+  /** Returns whether this node has a replica of the group, including a corrupt one. */
   private hasReplica(groupId: number): boolean {
     return this.byGroup.has(groupId) || this.corrupt.get(groupId) !== undefined;
   }
@@ -423,12 +456,14 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     this.deps.scheduler.add(slot);
   }
 
-  /** Number of slots that share the node's limits. */
+  /** Number of open replicas, which share the node's resource limits. */
   get slotCount(): number {
     return this.byGroup.size;
   }
 
-  /** Removes a replica. Its tombstone is durable before anything else of it is removed. */
+  /**
+   * Removes a replica and deletes its data. The tombstone is made durable before anything else is deleted.
+   */
   private async removeAndDestroy(slot: NodeSlot): Promise<void> {
     const { binlog, scheduler, checkpointer } = this.deps;
     this.retired.add(slot.descriptor);

@@ -1,6 +1,6 @@
 /**
- * Former members of groups on this node: dropped, removed, or damaged. None of them is ever created again, because its promises (votes,
- * acknowledgements) are forgotten.
+ * Tracks the former Raft members on this node: those that were dropped, removed or found corrupt. Such a
+ * member must never be recreated, because it would have forgotten its votes and acknowledgments.
  */
 import type { MemberId } from '../../raft/message.js';
 import type { ReplicaDescriptor } from '../../slot/model/replica-descriptor.js';
@@ -21,7 +21,7 @@ export class RetiredMembers {
     return this.byGroup.get(groupId)?.has(memberId) === true;
   }
 
-  /** Whether any member of the group was here. */
+  /** Returns whether this node has ever retired a member of the group. */
   hasAny(groupId: number): boolean {
     return this.byGroup.has(groupId);
   }

@@ -1,4 +1,7 @@
-/** Dependencies and counters of a node's snapshots. */
+/**
+ * The dependencies and counters shared by the code that sends and receives Raft snapshots
+ * (`node/replicas/snapshots.ts`).
+ */
 
 import type { NodeId, PeerTransport } from '../../rpc/transport/transport.js';
 import type { Env } from '../../runtime/env.js';
@@ -15,22 +18,28 @@ export interface SnapshotsDeps<R> {
   readonly getSlot: (groupId: number) => Slot<R> | undefined;
   readonly send: PeerTransport['send'];
   readonly isReachable: (nodeId: NodeId) => boolean;
-  /** Whether the group's slot is to be split, or was split and PM doesn't know it yet. */
+  /**
+   * Returns whether the topology has a split planned for the group. The split may already have happened
+   * without the placement manager knowing.
+   */
   readonly hasPendingSplit: (groupId: number) => boolean;
-  /** Whether the disk is nearly full: then no snapshot is received. */
+  /** Returns whether the disk is nearly full, in which case incoming snapshots are rejected. */
   readonly diskLow: () => boolean;
-  /** Called when a snapshot is installed, for the manager's replica and the simulator's checks. */
+  /**
+   * Called after a snapshot is installed, to notify the built-in placement manager and the simulator's
+   * checks.
+   */
   readonly onInstalled: (slot: Slot<R>) => void;
-  /** Called when rows of the slot's state are damaged. */
+  /** Called when rows of the slot's state turn out to be corrupt. */
   readonly onCorrupt: (slot: Slot<R>, reason: string) => void;
   readonly fatal: (reason: unknown) => void;
 }
 
-/** Counts since the start. */
+/** Snapshot counters since the node started. */
 export interface SnapshotStats {
   sent: number;
   received: number;
-  /** Failed snapshots, sent and received ones, for any reason. */
+  /** Number of incoming and outgoing snapshots that failed for any reason. */
   failed: number;
   sentBytes: number;
   receivedBytes: number;

@@ -1,5 +1,7 @@
 /**
- * Sends and receives snapshots (outgoing-snapshots.ts, incoming-snapshots.ts): one lane for each direction, common counters, and one `close`.
+ * The Raft snapshot service of a node. It combines the sending side (`node/replicas/outgoing-snapshots.ts`)
+ * and the receiving side (`node/replicas/incoming-snapshots.ts`), which share their counters and are closed
+ * together. Snapshot data and acknowledgments each use their own stream.
  */
 
 import type { IncomingSnapshot } from '../../cluster/node-health.js';
@@ -23,7 +25,7 @@ export class Snapshots<R> implements SlotSnapshots<Slot<R>> {
     this.receiver = new IncomingSnapshots(deps, this.stats);
   }
 
-  /** Number of snapshots that wait or are being sent or received. */
+  /** Number of snapshots that are queued, being sent or being received. */
   get active(): number {
     return this.sender.active + this.receiver.active;
   }
@@ -44,27 +46,30 @@ export class Snapshots<R> implements SlotSnapshots<Slot<R>> {
     this.deps.onInstalled(slot);
   }
 
-  /** A message of the `snapshot` lane. Throws FormatError. */
+  /** Handles a message on the `snapshot` stream. Throws `FormatError` if it is malformed. */
   onMessage(from: NodeId, message: Buffer): void {
     this.receiver.onMessage(from, decodeSnapshotMessage(message));
   }
 
-  /** A message of the `snapshotAck` lane. Throws FormatError. */
+  /** Handles a message on the `snapshotAck` stream. Throws `FormatError` if it is malformed. */
   onAck(message: Buffer): void {
     this.sender.onAck(decodeSnapshotAck(message));
   }
 
-  /** Called when a peer can't be reached: it won't answer any more. */
+  /** Cancels the transfers to a peer that has become unreachable. */
   peerDown(nodeId: NodeId): void {
     this.sender.peerDown(nodeId);
   }
 
-  /** Called when a slot has another role, term or leader. */
+  /** Called when a slot's role, term or leader has changed. */
   slotChanged(slot: Slot<R>): void {
     this.sender.slotChanged(slot);
   }
 
-  /** Resolves when nothing uses the engine any more. The pump must have stopped. */
+  /**
+   * Cancels all transfers, and resolves when none of them uses the engine anymore. The Raft scheduler must
+   * already be stopped.
+   */
   async close(): Promise<void> {
     await Promise.all([this.sender.close(), this.receiver.close()]);
   }

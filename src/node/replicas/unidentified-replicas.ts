@@ -1,11 +1,13 @@
 /**
- * Handles replicas whose descriptor is lost from the binlog, or may be, so that their groups are unknown. Each group that this node could have
- * belonged to, and that no other replica accounts for, is assumed to be one of theirs.
+ * Handles replicas whose descriptor is, or may be, missing from a corrupt binlog, so that their Raft groups
+ * are unknown. Any group that this node could have belonged to, and that no other local replica accounts for,
+ * is presumed to be one of those groups.
  *
- * The topology on disk names all such groups, because a topology is saved before any descriptor that it causes. For each of them a descriptor and
- * a tombstone are written in one batch, before the unidentified replicas get their tombstones. From then on the member is retired and never
- * created here again; the placement manager learns that it is desired but gone, and replaces it. A member that was desired but never created is
- * replaced needlessly, which does no harm.
+ * The topology on disk lists all such groups, because a topology is persisted before any descriptor that
+ * results from it. A descriptor and a tombstone for each presumed member are written in one batch, before the
+ * unidentified replicas get their own tombstones. The member is then retired and is never recreated on this
+ * node. The placement manager learns that the member is desired but missing, and replaces it. A member that
+ * was desired but never created is replaced unnecessarily, which is harmless.
  */
 import {
   encodeDescriptor,
@@ -37,12 +39,15 @@ export class UnidentifiedReplicas {
     this.reasons.set(replicaId, reason);
   }
 
-  /** Notes that replicas may have been lost without any trace. */
+  /** Records that replicas may have been lost without leaving any trace. */
   suspectLoss(reason: string): void {
     this.suspectedLossReason ??= reason;
   }
 
-  /** Writes tombstones for replicas that this node may have had, and returns the last replica id used. Rejects if no topology names the groups. */
+  /**
+   * Writes tombstones for the replicas that this node may have had, and returns the last replica id used.
+   * Rejects if there is no topology that lists the groups.
+   */
   async writeTombstones(
     view: TopologyView,
     nodeId: number,
@@ -93,7 +98,10 @@ export class UnidentifiedReplicas {
   }
 }
 
-/** Throws if a presumed replica is its slot's only copy: its files may still be restored, and a tombstone would make that useless. */
+/**
+ * Throws if a presumed replica is the only replica of its slot. The operator may still be able to restore its
+ * files, which a tombstone would make useless.
+ */
 function requireNoSoleReplicas(
   presumed: readonly ReplicaDescriptor[],
   view: TopologyView,

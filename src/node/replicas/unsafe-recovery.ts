@@ -1,8 +1,10 @@
 /**
- * Recovers groups that have lost their majority for good, on an operator's order (`talus slot recover`): the member that is left on this node goes on
- * alone. As the leader it then adds others, as for any change of members.
+ * Unsafe recovery of groups that have permanently lost their quorum, on an operator's request (`talus slot
+ * recover`). The surviving member on this node is forced to become the only voter. As the leader, it then
+ * adds other members through normal membership changes.
  *
- * The order stays in the topology. It takes effect only once, because afterwards the survivor's configuration has no member that was given up.
+ * The request stays in the topology. It takes effect only once, because afterward the survivor's
+ * configuration contains no abandoned member.
  */
 import { type Env, every, type Timer } from '../../runtime/env.js';
 import { allMembers } from '../topology/members.js';

@@ -1,13 +1,14 @@
 /**
- * Wakes the groups that are affected when a node fails or comes back, a few at a time, so that a thousand elections don't collide.
+ * Wakes the quiesced Raft groups that are affected when a node fails or comes back. Groups are woken in small
+ * batches, so that a thousand elections do not start at once.
  *
- * Groups that are awake are informed at once: clients may be waiting. Sleeping groups are queued; if a node fails and comes back while a
- * group is queued, only the last event is delivered.
+ * Groups that are already awake are notified immediately, because clients may be waiting. Quiesced groups are
+ * queued. If a node fails and comes back while a group is queued, only the last event is delivered.
  */
 import type { Env } from '../../runtime/env.js';
 import type { NodeSlot } from '../node-slot.js';
 
-/** Sleeping groups that are woken in one step; and the time between two steps. */
+/** Number of quiesced groups that are woken every `WAKE_INTERVAL_MS`. */
 const WAKE_BATCH_SIZE = 64;
 const WAKE_INTERVAL_MS = 20;
 
@@ -24,7 +25,8 @@ export class WakeQueue {
 
   notify(slots: Iterable<NodeSlot>, nodeId: number, event: PeerEvent): void {
     for (const slot of slots) {
-      // In a large cluster most slots have no member on that node. The event doesn't wake them, so they need no queue.
+      // In a large cluster, most slots have no member on that node. The event does not wake those slots, so
+      // they need not be queued.
       if (!slot.status.quiesced || !slot.hasMemberOn(nodeId)) notifySlot(slot, nodeId, event);
       else this.enqueue(slot, nodeId, event);
     }

@@ -1,25 +1,32 @@
 /**
- * The blocked calls of this node's clients (node/clients/blocked/blocked-call.ts), and the events that wake or end them: a message from a leader, a lost peer,
- * CLIENT UNBLOCK, shutdown.
+ * The registry of this node's blocked clients, such as those in BLPOP
+ * (`node/clients/blocked/blocked-call.ts`). It delivers the events that wake or end a blocked call: a
+ * notification from a slot's leader, the loss of a peer, CLIENT UNBLOCK, and shutdown.
  */
 
 import type { NodeId } from '../../rpc/transport/transport.js';
 import { type Env, isLoopBudgetSpent } from '../../runtime/env.js';
 import { invariant } from '../../util/assert.js';
 
-/** How CLIENT UNBLOCK ends a call: as if its time were over, or with an error. */
+/** How CLIENT UNBLOCK ends a call: as if it had timed out, or with an error. */
 export type UnblockMode = 'timeout' | 'error';
 
 export interface BlockedCallHandle {
   /** The client's table. */
   readonly tableId: number;
-  /** The group's leader reports that this part of the call may now succeed. */
+  /** Called when the group's leader reports that this part of the call may now succeed. */
   wake(groupId: number, part: number): void;
-  /** Registers the call again in each group for which `isLost` says that the leader may have dropped it from its wait queue. */
+  /**
+   * Registers the call again with each group for which `isLost` returns true, because the leader may have
+   * dropped it from its wait queue.
+   */
   registerAgain(isLost: (groupId: number, leaderNodeId: NodeId) => boolean): void;
-  /** Resolves to false if the call ended in another way first, for example with an element. */
+  /**
+   * Ends the call for CLIENT UNBLOCK. Resolves to false if the call ended in another way first, for example
+   * by getting an element.
+   */
   unblock(mode: UnblockMode): Promise<boolean>;
-  /** Closes the client's connection at shutdown, unless a request under way still brings an answer. */
+  /** Closes the client's connection at shutdown, unless a request in flight can still produce a reply. */
   disconnect(): void;
 }
 
@@ -30,7 +37,7 @@ export class BlockedCalls {
   constructor(private readonly env: Pick<Env, 'defer' | 'loopIterationMs'>) {}
 
   add(session: string, call: BlockedCallHandle): void {
-    // A blocking command holds its connection's next request until it is answered.
+    // A blocking command delays its connection's next request until it has been replied to.
     invariant(!this.calls.has(session), 'a session has two blocked calls', { session });
     this.calls.set(session, call);
   }
@@ -39,7 +46,10 @@ export class BlockedCalls {
     this.calls.delete(session);
   }
 
-  /** Wakes a session's call. An empty `session` makes all calls in the group register again. False: the session has no blocked call. */
+  /**
+   * Wakes a session's call. Returns false if the session has no blocked call. An empty `session` makes all
+   * calls in the group register again.
+   */
   wake(groupId: number, session: string, part: number): boolean {
     if (session === '') {
       this.registerAgain((lost) => lost === groupId);
@@ -50,12 +60,18 @@ export class BlockedCalls {
     return call !== undefined;
   }
 
-  /** The peer has lost its wait queues or can't reach this node, so the calls that waited there register again. */
+  /**
+   * Makes the calls that were waiting on `peer` register again, because the peer has lost its wait queues or
+   * cannot reach this node.
+   */
   peerDown(peer: NodeId): void {
     this.registerAgain((_groupId, leaderNodeId) => leaderNodeId === peer);
   }
 
-  /** Resolves to whether the session was blocked and this ended its call. `mayUse`: the tables in which the caller may unblock clients. */
+  /**
+   * Ends a session's blocked call, and resolves to whether it did so. `mayUse` returns whether the caller may
+   * unblock clients of a table.
+   */
   async unblock(session: string, mode: UnblockMode, mayUse: (tableId: number) => boolean): Promise<boolean> {
     const call = this.calls.get(session);
     return call !== undefined && mayUse(call.tableId) && (await call.unblock(mode));
@@ -65,7 +81,10 @@ export class BlockedCalls {
     for (const call of [...this.calls.values()]) call.disconnect();
   }
 
-  /** Yields to the event loop when the turn's time is spent: there may be thousands of calls. */
+  /**
+   * Makes the affected calls register again. There may be thousands of them, so this yields to the event loop
+   * when its time slice is used up.
+   */
   private registerAgain(isLost: (groupId: number, leaderNodeId: NodeId) => boolean): void {
     const calls = [...this.calls.values()];
     let at = 0;

@@ -1,4 +1,7 @@
-/** A unit over several slots, as a client's node asks for it, the keys that it needs, and which slot is its home. */
+/**
+ * The request for a cross-slot transaction, as the client's node sends it. This file also computes the locks
+ * that the transaction needs, and chooses its coordinator slot.
+ */
 
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args } from '../../commands/core/command-spec.js';
@@ -16,22 +19,25 @@ export interface Watched extends WatchedKeys {
   readonly groupId: number;
 }
 
-/** One command of a unit, with its table. */
+/** One command of a cross-slot transaction, with the table that it runs in. */
 export interface TableCommand {
   readonly tableId: number;
   readonly argv: Args;
-  /** The user whose rights a script has, where operators have limited them. */
+  /** The user whose permissions a script runs with, if that user is restricted. */
   readonly user?: ScriptUser | undefined;
 }
 
-/** Sent to the leader of the unit's home in place of a group of commands. No slot runs it: node/txn/dist-txn-manager.ts drives it. */
+/**
+ * A cross-slot transaction. It is sent to the leader of the coordinator slot instead of a command batch, and
+ * is executed by `node/txn/dist-txn-manager.ts` rather than by a slot.
+ */
 export interface DistTxn {
   readonly kind: 'unit';
   readonly watched: readonly Watched[];
   readonly commands: readonly TableCommand[];
 }
 
-/** The keys to lock, by group: the same key name may exist in several tables. */
+/** The keys to lock, by group id. The same key name may exist in several tables. */
 export type LocksByGroup = ReadonlyMap<number, KeyLockSet>;
 
 export interface GroupKey {
@@ -39,7 +45,10 @@ export interface GroupKey {
   readonly key: Buffer;
 }
 
-/** The mutable form, filled in place: a transaction may have a hundred thousand keys. */
+/**
+ * The mutable form of `LocksByGroup`. It is filled in place, because a transaction may have a hundred
+ * thousand keys.
+ */
 type MutableLocks = Map<number, Map<string, LockMode>>;
 
 function addKey(locks: MutableLocks, groupId: number, key: Buffer, mode: LockMode): void {
@@ -67,7 +76,10 @@ export function mergeLocks(all: Iterable<LocksByGroup>): LocksByGroup {
   return locks;
 }
 
-/** Locks for the keys that a unit names or watches. Keys that are only read get shared locks if `mayShare`: all nodes must support them. */
+/**
+ * Returns the locks for the keys that a transaction declares or watches. If `mayShare` is set, keys that are
+ * only read get shared locks, which all nodes must support.
+ */
 export function declaredLocks(
   { watched, commands }: DistTxn,
   stateMachine: Pick<StateMachine<unknown>, 'keys' | 'keysRead'>,
@@ -96,8 +108,10 @@ export function declaredLocks(
 }
 
 /**
- * Chooses a unit's home from the group id of each key: the group with the most keys, since those need not travel. The lowest id wins a tie, so
- * that units with keys in common mostly share a home. A read-only unit waits for no other, so in a tie it prefers a group that `isLedLocally`.
+ * Chooses the coordinator of a transaction, given the group id of each key. The group with the most keys
+ * wins, because those keys need not cross the network. A tie goes to the lowest id, so that transactions with
+ * common keys usually share a coordinator. A read-only transaction waits for no other transaction, so in a
+ * tie it prefers a group for which `isLedLocally` returns true.
  */
 export function chooseCoordinator(
   groupIds: readonly number[],

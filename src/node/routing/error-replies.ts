@@ -1,8 +1,9 @@
 /**
- * The error replies for commands that were refused or whose outcome is unknown, in one place.
+ * The error replies for commands that were rejected or whose outcome is unknown.
  *
- * A definite error means that the command had no effect and never will; `UNCERTAIN` means that it may have had one. There must be no third kind:
- * clients decide by this whether to retry.
+ * A definite error means that the command had no effect and never will. `UNCERTAIN` means that the command
+ * may have taken effect. There must be no third category, because clients rely on this distinction to decide
+ * whether to retry.
  */
 
 import { error, type Reply } from '../../resp/reply.js';
@@ -22,7 +23,7 @@ export const STARTING = {
   kind: 'error',
   text: 'LOADING the node has not received the cluster topology yet',
 } as const;
-/** The password was not checked, so this is not WRONGPASS: a retry may succeed. */
+/** The password was not checked, so this is not WRONGPASS, and a retry may succeed. */
 export const TOO_MANY_PASSWORD_CHECKS = error('TRYAGAIN too many password checks are pending');
 export const NOT_SELECTED = error(
   'ERR no database is selected because the last SELECT failed; SELECT a database before sending other commands',
@@ -46,6 +47,7 @@ const REJECTIONS: Readonly<Record<(RouteOutcome & { kind: 'refused' })['reason']
   diskFull: error('MISCONF the disk is nearly full; commands that may need more space are rejected'),
 };
 
+/** Converts the outcome of a single command into the reply for the client. */
 export function outcomeToReply(outcome: RouteOutcome): Reply {
   if (outcome.kind === 'done') return outcome.replies[0]!;
   return outcome.kind === 'unknown' ? UNCERTAIN : REJECTIONS[outcome.reason];

@@ -1,8 +1,10 @@
 /**
- * Both ends of forwarding: sends clients' requests to the node that leads their slot, and runs and answers those that peers send here.
+ * Request forwarding between nodes. The forwarder sends client requests to the node that leads their slot,
+ * and executes and replies to the requests that peers forward to this node.
  *
- * A write that was handed to the transport has, until its reply, an unknown outcome: a broken stream or a missed deadline
- * gives `unknown`, never `refused`. A request that the transport would not take is refused: it went nowhere.
+ * Once a write has been handed to the transport, its outcome is unknown until the reply arrives. A broken
+ * stream or a missed deadline therefore results in `unknown`, never in `refused`. A request that the
+ * transport did not accept was never sent, so it is reported as `refused`.
  */
 
 import type { MemberId } from '../../raft/message.js';
@@ -41,7 +43,7 @@ import {
 
 export type { ForwardedRequest, ForwardOutcome, Leadership } from './outstanding-requests.js';
 
-/** A node's verdict on whether a group has removed a member, and the term for which it holds. */
+/** A node's verdict on whether a group has removed a member, and the term in which the verdict holds. */
 export interface RemovalProof {
   readonly verdict: RemovalVerdict;
   readonly term: number;
@@ -49,9 +51,15 @@ export interface RemovalProof {
 
 export type ReadReplies = readonly Reply[] | undefined;
 
-/** The slots of this node, as local sessions and peers use them. `Replicas` (replicas/replicas.ts) implements this. */
+/**
+ * The interface through which local sessions and peers use this node's slots. `Replicas`
+ * (`node/replicas/replicas.ts`) implements it.
+ */
 export interface LocalSlots {
-  /** Answers a read synchronously if it need not wait; undefined: it must go through `execute`. */
+  /**
+   * Serves a read synchronously if it does not have to wait. Returns undefined if the read must go through
+   * `execute`.
+   */
   readNow(
     groupId: number,
     session: string,
@@ -62,7 +70,10 @@ export interface LocalSlots {
   ): ReadReplies;
   execute(groupId: number, request: SlotRequest<Reply, Payload>, expectedTerm: number): void;
   leadership(groupId: number): Leadership;
-  /** The range of keys that the group's replica on this node owns; undefined if there is no replica. */
+  /**
+   * Returns the key range that the local replica of the group owns, or undefined if there is no local
+   * replica.
+   */
   rangeOf(groupId: number): Interval | undefined;
   removalProof(groupId: number, memberId: MemberId, memberTerm: number): RemovalProof;
   queryAcks(groupId: number, query: AckQuery): void;
@@ -70,12 +81,12 @@ export interface LocalSlots {
   removeWaiter(groupId: number, session: string, part: number): void;
 }
 
-/** The peer may answer as late as the deadline; this is the extra time for its reply to arrive. */
+/** Extra time for a reply to arrive, because the peer may send it as late as the deadline. */
 const REPLY_GRACE_MS = 500;
 const REQUEST_ID_START_MAX = 2 ** 50;
 
 export class Forwarder {
-  /** Starts at a random number, so that a late reply to this node's previous process matches no request. */
+  /** Starts at a random value, so that a late reply to this node's previous process matches no request. */
   private nextRequestId: number;
   private readonly outstanding: OutstandingRequests;
   private readonly leaderQueries = new Map<number, (leader: Leadership) => void>();
@@ -84,7 +95,7 @@ export class Forwarder {
   private readonly writer = new ReplyWriter();
   private readonly peerRequests: PeerRequests<WireRequest & { kind: 'execute' }>;
   private readonly largeReplies: LargeReplies;
-  /** Calls of this node's clients that wait for an element. */
+  /** The blocked calls of this node's clients. */
   readonly blocked: BlockedCalls;
 
   constructor(
@@ -129,13 +140,13 @@ export class Forwarder {
       expectedRange: request.expectedRange,
       trace: request.trace?.context,
     });
-    // Registered first: a transport may answer within send.
+    // Register the request first, because a transport may deliver the reply from within `send`.
     this.outstanding.add(requestId, { peer, deadlineMs: request.deadlineMs + REPLY_GRACE_MS, request });
     if (this.transport.send(peer, 'request', message)) return;
     this.outstanding.settle(requestId, { kind: 'refused', reason: 'notLeader', leader: undefined });
   }
 
-  /** Asks a peer for a group's leader. `answer` is never called if no reply comes in time. */
+  /** Queries a peer for a group's leader. `onReply` is never called if no reply arrives in time. */
   queryLeader(peer: NodeId, groupId: number, onReply: (leader: Leadership) => void): void {
     const requestId = ++this.nextRequestId;
     if (!this.transport.send(peer, 'request', encodeRequest({ kind: 'leader', requestId, groupId }))) return;
@@ -143,7 +154,10 @@ export class Forwarder {
     this.env.after(REPLY_GRACE_MS, () => this.leaderQueries.delete(requestId));
   }
 
-  /** Asks a peer whether a group has removed a member, whose term is `term`. `answer` is never called if no reply comes in time. */
+  /**
+   * Queries a peer for whether a group has removed a member. `term` is the member's own term. `onReply` is
+   * never called if no reply arrives in time.
+   */
   requestRemovalProof(
     peer: NodeId,
     groupId: number,
@@ -158,7 +172,7 @@ export class Forwarder {
     this.transport.send(peer, 'request', message);
   }
 
-  /** Asks a leader how many members have an entry on disk. No reply in time counts as a refusal. */
+  /** Queries a leader for how many members have persisted an entry. A timeout counts as a rejection. */
   queryAcks(peer: NodeId, groupId: number, query: AckQuery): void {
     const requestId = ++this.nextRequestId;
     const remainingMs = Math.max(0, query.deadlineMs - this.env.monotonicMs());
@@ -172,7 +186,7 @@ export class Forwarder {
     if (!this.transport.send(peer, 'request', message)) settle({ kind: 'refused' });
   }
 
-  /** Removes a blocked client from the wait queue at the peer that leads the group. */
+  /** Removes a blocked client from the wait queue on the peer that leads the group. */
   removeWaiter(peer: NodeId, groupId: number, session: string, part: number): void {
     this.transport.send(
       peer,
@@ -181,7 +195,10 @@ export class Forwarder {
     );
   }
 
-  /** Wakes a client that is blocked on a slot led here. False: the message to the client's node could not be sent. */
+  /**
+   * Wakes a client that is blocked on a slot that this node leads. Returns false if the message to the
+   * client's node could not be sent.
+   */
   wakeClient(groupId: number, { from, session, part }: Waiter): boolean {
     if (from !== undefined)
       return this.sendReply(from, { kind: 'woken', requestId: 0, groupId, session, part });
@@ -218,7 +235,7 @@ export class Forwarder {
     switch (reply.kind) {
       case 'woken': {
         const { groupId, session, part } = reply;
-        // The session is no longer blocked: leave the queue, so that the leader wakes the next client.
+        // The session is no longer blocked. Leave the wait queue, so that the leader wakes the next client.
         if (!this.blocked.wake(groupId, session, part)) this.removeWaiter(from, groupId, session, part);
         break;
       }
@@ -276,7 +293,8 @@ export class Forwarder {
         return this.largeReplies.send(from, requestId, outcome.replies[0]!, outcome.logPosition);
       if (this.sendReply(from, this.toWireReply(requestId, groupId, outcome)) || outcome.kind !== 'done')
         return;
-      // The transport refused the reply, but may take a short one: a read counts as refused, a write's outcome as unknown.
+      // The transport rejected the reply but may accept a short one. Report a read as rejected, and the
+      // outcome of a write as unknown.
       const fallback: Outcome<Reply> = isRead ? { kind: 'refused', reason: 'busy' } : { kind: 'unknown' };
       this.sendReply(from, this.toWireReply(requestId, groupId, fallback));
     };

@@ -1,8 +1,9 @@
 /**
- * KEYS on one slot: SCAN after SCAN, each a read of its own, so that no slot has to look at all its keys in one go.
+ * Implements KEYS on one slot as a series of SCANs. Each SCAN is a separate read, so the slot never has to
+ * examine all its keys at once.
  *
- * A key that exists throughout is found exactly once, since its position in the scan order is fixed. A key that is added or deleted
- * meanwhile may be found or not.
+ * A key that exists for the entire scan is returned exactly once, because its position in the scan order is
+ * fixed. A key that is added or deleted during the scan may or may not be returned.
  */
 
 import type { Args } from '../../commands/core/command-spec.js';
@@ -13,13 +14,16 @@ import type { Random } from '../../runtime/random.js';
 import { toArgs } from '../../util/bytes.js';
 import type { RouteOutcome } from './route.js';
 
-/** Keys looked at by one read: a millisecond or two of its slot's time. */
+/** Number of keys that one read examines. This takes one or two milliseconds of the slot's time. */
 const SCAN_COUNT = 1000;
 const MATCH_ALL = Buffer.from('*');
 
 export type SendCommand = (argv: Args, done: (outcome: RouteOutcome) => void) => void;
 
-/** Calls `done` with an array of all matching keys, or with the outcome of the first SCAN that failed. `stopAtFirstMatch`: stop at the first page with keys. */
+/**
+ * Calls `done` with an array of all matching keys, or with the outcome of the first SCAN that failed. If
+ * `stopAtFirstMatch` is set, stops after the first page that contains keys.
+ */
 export function scanAllKeys(
   pattern: Buffer,
   isByRange: boolean,
@@ -43,7 +47,7 @@ export function scanAllKeys(
   scanFromCursor(isByRange ? inclusiveBound('') : Buffer.from('0'));
 }
 
-/** The slots that a command covers, by their position in its plan. */
+/** The slots that a command covers, addressed by their index in the command's plan. */
 export interface ScannedSlots {
   readonly count: number;
   isByRange(at: number): boolean;
@@ -51,8 +55,9 @@ export interface ScannedSlots {
 }
 
 /**
- * Finishes a RANDOMKEY for which no slot found a key. A slot gives up among many expired keys (commands/keys/scan.ts), so the slots are walked one
- * after the other until a live key turns up. Calls `done` with that key, with null, or with the outcome of the first SCAN that failed.
+ * The fallback for a RANDOMKEY for which no slot found a key. A slot gives up after sampling many expired
+ * keys (`commands/keys/scan.ts`), so this scans the slots one by one until it finds a live key. Calls `done`
+ * with that key, with null, or with the outcome of the first SCAN that failed.
  */
 export function findAnyKey(slots: ScannedSlots, random: Random, done: (outcome: RouteOutcome) => void): void {
   const scan = async (): Promise<RouteOutcome> => {
@@ -71,20 +76,21 @@ export function findAnyKey(slots: ScannedSlots, random: Random, done: (outcome: 
   void scan().then(done);
 }
 
-// A node runs one KEYS walk at a time, because each reads the whole table and keeps all that it finds in memory.
+// A node runs one KEYS scan at a time, because each scan reads the whole table and keeps all matches in
+// memory.
 //
-// Clients that wait for the same walk share its reply. It begins after all of them have asked, so it meets every key that
-// was there when each of them did.
+// Clients that are waiting for the same scan share its reply. The scan starts after all of them have sent
+// their command, so it sees every key that existed when each command was sent.
 
 type OnReply = (reply: Reply) => void;
 type KeysScan = (onReply: OnReply) => void;
 
 export class KeysScanQueue {
-  /** Walks that have not begun, by name, oldest first. */
+  /** The scans that have not started, by name, oldest first. */
   private readonly waiting = new Map<string, { readonly scan: KeysScan; readonly callbacks: OnReply[] }>();
   private isScanning = false;
 
-  /** Queues a walk. `what` is its name: walks of the same name must give the same reply. */
+  /** Queues a scan. Scans with the same `name` must produce the same reply. */
   enqueue(name: string, scan: KeysScan, onReply: OnReply): void {
     const existing = this.waiting.get(name);
     if (existing !== undefined) existing.callbacks.push(onReply);

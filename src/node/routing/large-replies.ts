@@ -1,9 +1,10 @@
 /**
- * Sends large replies to the peers that forwarded the requests.
+ * Streams large replies to the peers that forwarded the requests.
  *
- * Replies go in parts, round-robin, and only as fast as the stream drains. So small replies and Raft messages pass in between, and the part not
- * yet encoded still shares its memory with the slot's state. The last part is the `done` message. If the transport refuses a part, the rest of
- * that reply is dropped.
+ * Replies are sent in parts, round-robin, and only as fast as the stream drains. Small replies and Raft
+ * messages can therefore pass in between, and the data that is not encoded yet still shares its memory with
+ * the slot's state. The last part is the `done` message. If the transport rejects a part, the rest of that
+ * reply is dropped.
  */
 
 import { encodeIncrementally, estimateReplyBytes } from '../../resp/encoder.js';
@@ -17,11 +18,17 @@ import { invariant } from '../../util/assert.js';
 import { encodeReplyMessage } from './wire.js';
 
 const PART_BYTES = 65_536;
-/** Unsent bytes allowed for each peer: what a fast network carries in a few turns of the event loop. */
+/**
+ * Limit on the unsent bytes for each peer: about what a fast network transfers in a few event-loop
+ * iterations.
+ */
 const UNSENT_BYTES_MAX = 1_048_576;
-/** Total size of the unfinished replies to one peer, above which its further reads wait (peer-requests.ts). */
+/**
+ * When the unfinished replies to one peer exceed this size, further reads from that peer wait
+ * (`node/routing/peer-requests.ts`).
+ */
 const HELD_BYTES_MAX = 67_108_864;
-/** How soon a full stream is checked again. */
+/** Delay before a full stream is checked again. */
 const FULL_STREAM_POLL_MS = 1;
 
 interface PendingReply {
@@ -42,7 +49,7 @@ export class LargeReplies {
     private readonly env: Pick<Env, 'after'>,
     private readonly transport: Pick<PeerTransport, 'send' | 'unsentBytes'>,
     private readonly scheduler: Pick<FairScheduler, 'defer' | 'isTimeUp'>,
-    /** Called when a reply is sent or dropped, so that its peer's waiting requests may go on. */
+    /** Called when a reply has been sent or dropped, so that the peer's queued requests can resume. */
     private readonly onReplyFinished: () => void,
   ) {}
 
@@ -65,7 +72,7 @@ export class LargeReplies {
     this.scheduleSend();
   }
 
-  /** Whether the replies held for this peer are below the limit. */
+  /** Returns whether the unfinished replies to this peer are below the limit. */
   hasCapacityFor(peer: NodeId): boolean {
     return (this.heldBytes.get(peer) ?? 0) < HELD_BYTES_MAX;
   }
@@ -91,7 +98,7 @@ export class LargeReplies {
         if (this.sendPart(to, pendingReply)) replies.push(pendingReply);
         else this.finishReply(to, pendingReply);
       }
-      // Move this peer to the end of the map, so that the next turn starts with another.
+      // Move this peer to the end of the map, so that the next iteration starts with another peer.
       this.pending.delete(to);
       if (replies.length > 0) this.pending.set(to, replies);
       if (this.scheduler.isTimeUp()) break;
@@ -111,7 +118,7 @@ export class LargeReplies {
     return this.transport.unsentBytes(to, 'reply') < UNSENT_BYTES_MAX;
   }
 
-  /** Sends the next part. False: it was the last one, or the transport refused it. */
+  /** Sends the next part. Returns false if it was the last part or the transport rejected it. */
   private sendPart(to: NodeId, { requestId, at, steps }: PendingReply): boolean {
     const { isLast, bytes } = this.nextPart(steps);
     const message = isLast

@@ -1,20 +1,25 @@
 /**
- * The leader of each group, as far as this node knows it: from its own replicas, from refusals, or by asking a member.
+ * The leader cache: the leader of each Raft group, as far as this node knows. Entries come from the local
+ * replicas, from hints in rejections, and from querying a member of the group.
  *
- * An entry is (leader, term) and only moves to higher terms; a leader that refused or went silent is forgotten until
- * a node names it again. A stale entry costs a refusal, never a wrong answer: requests carry the term.
- * A report of "no leader in this term" expires: it may come from a removed member, whose term is higher than the group's.
+ * An entry is a (leader, term) pair and only moves to higher terms. A leader that has rejected a request or
+ * gone silent is evicted until some node reports it again. A stale entry can cause a rejection but never a
+ * wrong result, because requests carry the expected term. A report of "no leader in this term" expires,
+ * because it may come from a removed member whose term is higher than the group's.
  */
 import type { Env, Timer } from '../../runtime/env.js';
 import type { Leadership } from './forwarder.js';
 
 const QUERY_INTERVAL_MS = 50;
-/** How long a report of "no leader" holds: longer than an election takes, shorter than clients wait. */
+/**
+ * How long a report of "no leader" stays valid: longer than an election takes, but shorter than clients wait
+ * for a leader.
+ */
 const NO_LEADER_TTL_MS = 3000;
 const PRUNE_SLACK = 2;
 
 export interface LeaderSources {
-  /** The nodes to ask for the group's leader, including this one if it has a replica. */
+  /** Returns the nodes to query for the group's leader, including this node if it has a replica. */
   membersOf(groupId: number): readonly number[];
   queryLeader(nodeId: number, groupId: number, onReply: (leader: Leadership) => void): void;
 }
@@ -32,7 +37,7 @@ export class LeaderCache {
   private queryTimer: Timer | undefined;
   private lastQueryMs = -Infinity;
   private round = 0;
-  /** When `known` has this size, the groups that no longer exist are removed from it. */
+  /** When `entries` reaches this size, the groups that no longer exist are removed from it. */
   private pruneAtSize = PRUNE_SLACK;
 
   constructor(
@@ -45,13 +50,19 @@ export class LeaderCache {
     return leader?.nodeId === 0 ? undefined : leader;
   }
 
-  /** The group that a node was most recently reported to lead, if that is still believed. */
+  /**
+   * Returns the group that a node was most recently reported to lead, if the cache still lists the node as
+   * its leader.
+   */
   lastGroupLedBy(nodeId: number): number | undefined {
     const groupId = this.lastLed.get(nodeId);
     return groupId !== undefined && this.get(groupId)?.nodeId === nodeId ? groupId : undefined;
   }
 
-  /** Records a report of a group's leader. One of an older term is ignored, unless an expired "no leader" is all that is known. */
+  /**
+   * Records a report of a group's leader. A report from an older term is ignored, unless the cache has only
+   * an expired "no leader" entry.
+   */
   update(groupId: number, leader: Leadership): void {
     const previous = this.entries.get(groupId);
     if (previous !== undefined && leader.term < previous.leader.term && !this.isExpired(previous)) return;
@@ -67,15 +78,19 @@ export class LeaderCache {
     for (const wake of waiting ?? []) wake();
   }
 
-  /** Forgets a leader that refused or can't be reached, unless a different leader or term is known by now. */
+  /**
+   * Evicts a leader that has rejected a request or is unreachable, unless the cache already has a different
+   * leader or term.
+   */
   invalidate(groupId: number, leader: Leadership): void {
     const cached = this.entries.get(groupId)?.leader;
     if (isSameLeadership(leader, cached)) this.entries.delete(groupId);
   }
 
   /**
-   * Forgets the leaders of groups whose members have changed, since reports of former members may no longer hold. What the local replica knows
-   * (`own`) is kept: a node that knew none of its leaders would report itself as not ready.
+   * Evicts the leaders of groups whose membership has changed, because reports from former members may no
+   * longer be valid. The leader known to the local replica is kept, because a node that knew none of its
+   * leaders would report itself as not ready.
    */
   membersChanged(groupIds: Iterable<number>, localLeadership: (groupId: number) => Leadership): void {
     for (const groupId of groupIds) {
@@ -90,16 +105,20 @@ export class LeaderCache {
       if (leader.nodeId === nodeId) this.entries.delete(groupId);
   }
 
-  /** Calls `wake` once when a leader is known; meanwhile members are asked in turn. */
+  /**
+   * Calls `wake` once, as soon as the group's leader is known. Until then, the members are queried in
+   * rotation.
+   */
   whenKnown(groupId: number, wake: () => void): void {
     const waiting = this.waiting.get(groupId) ?? new Set();
     waiting.add(wake);
     this.waiting.set(groupId, waiting);
-    // Ask at once, but at most every ASK_EVERY_MS: a member that keeps naming a dead leader must not cause a busy loop.
+    // Query immediately, but at most once per `QUERY_INTERVAL_MS`. A member that keeps reporting a dead
+    // leader must not cause a busy loop.
     this.scheduleQueries(Math.max(0, this.lastQueryMs + QUERY_INTERVAL_MS - this.env.monotonicMs()));
   }
 
-  /** Resolves when each group's leader is known, or after `timeoutMs`. */
+  /** Resolves when the leaders of all the groups are known, or after `timeoutMs`. */
   async waitForLeaders(groupIds: readonly number[], timeoutMs: number): Promise<void> {
     const unknown = groupIds.filter((groupId) => this.get(groupId) === undefined);
     let remaining = unknown.length;
@@ -137,7 +156,8 @@ export class LeaderCache {
       this.queryTimer = undefined;
       this.lastQueryMs = this.env.monotonicMs();
       this.round++;
-      // Iterate over a copy: a local answer may wake a request that is refused and waits again synchronously. It belongs to the next round.
+      // Iterate over a copy. A reply from a local replica may wake a request that is rejected and waits again
+      // synchronously, and that request belongs to the next round.
       for (const [groupId, waiting] of [...this.waiting]) {
         if (waiting.size === 0) this.waiting.delete(groupId);
         else this.queryGroup(groupId);

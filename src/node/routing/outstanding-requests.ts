@@ -1,8 +1,10 @@
 /**
- * Requests that this node has forwarded to peers and that have no reply yet.
+ * Tracks the requests that this node has forwarded to peers and that are still waiting for a reply. Used by
+ * `node/routing/forwarder.ts`.
  *
- * No request times out while its peer still answers others, since the peer is working through a queue. When the peer stops answering, a read
- * counts as refused and a write's outcome as unknown.
+ * A request does not time out while its peer keeps replying to other requests, because the peer is then
+ * working through a queue. Once the peer stops replying, a read is reported as rejected and the outcome of a
+ * write as unknown.
  */
 
 import { ReplyDecoder } from '../../resp/decoder.js';
@@ -21,12 +23,15 @@ import type { Payload } from './payload.js';
 import { restoreErrorKind } from './wire.js';
 
 export interface Leadership {
-  /** 0: no leader known. */
+  /** The leader's node id, or 0 if no leader is known. */
   readonly nodeId: NodeId;
   readonly term: number;
 }
 
-/** `refused` also carries the leader that the refusing node knows and, for `moved`, the range of its replica. */
+/**
+ * The outcome of a forwarded request. A rejection also includes the leader known to the rejecting node and,
+ * for `moved`, the key range of its replica.
+ */
 export type ForwardOutcome =
   | Exclude<Outcome<Reply>, { kind: 'refused' }>
   | {
@@ -36,7 +41,7 @@ export type ForwardOutcome =
       readonly range?: Interval | undefined;
     };
 
-/** A request of a session's queue (session-queue.ts) that goes to another node. */
+/** A request from a session's queue (`node/routing/session-queue.ts`) that is sent to another node. */
 export interface ForwardedRequest extends Omit<SlotRequest<Reply, Payload>, 'done'> {
   readonly trace?: SlotRequestTrace | undefined;
   /** Called exactly once for each attempt. */
@@ -53,12 +58,12 @@ const SWEEP_INTERVAL_MS = 250;
 
 export class OutstandingRequests {
   private readonly requests = new ChurnMap<number, Attempt>();
-  /** Readers of the large replies that have arrived in part, by request id. */
+  /** The readers of large replies that have arrived only in part, by request id. */
   private readonly partialReplies = new Map<number, ChunkedReplyReader>();
-  /** Reused for replies that arrive in one piece. */
+  /** Reused for replies that arrive in a single message. */
   private decoder: ReplyDecoder | undefined;
   private readonly timeouts = new Map<NodeId, StallTimeout>();
-  /** Peers that have answered something since the last sweep. */
+  /** The peers that have sent any reply since the last sweep. */
   private readonly responsivePeers = new Set<NodeId>();
   private sweepTimer: Timer | undefined;
 
@@ -77,7 +82,7 @@ export class OutstandingRequests {
     this.scheduleSweep();
   }
 
-  /** Ends a request that the peer has answered, or that could not be sent. */
+  /** Completes a request that the peer has replied to, or that could not be sent. */
   settle(requestId: number, outcome: ForwardOutcome): void {
     const attempt = this.requests.get(requestId);
     if (attempt === undefined) return;
@@ -91,7 +96,9 @@ export class OutstandingRequests {
     }
   }
 
-  /** Decodes each part of a large reply on arrival, so that little work is left for the last. */
+  /**
+   * Decodes each part of a large reply on arrival, so that little work remains when the last part arrives.
+   */
   addPart(requestId: number, bytes: Buffer): void {
     const attempt = this.requests.get(requestId);
     if (attempt === undefined) return;
@@ -104,10 +111,11 @@ export class OutstandingRequests {
   /** Decodes the last, or only, part of a reply. */
   decode(requestId: number, bytes: Buffer): Reply {
     const reader = this.partialReplies.get(requestId);
-    // A reply in parts needs no `restoreErrorKind`: errors are short, and come whole.
+    // A multi-part reply does not need `restoreErrorKind`, because errors are short and arrive in one
+    // message.
     if (reader !== undefined) return reader.next(bytes) ?? throwTruncatedReply();
     const decoder = this.decoder ?? new ReplyDecoder();
-    // Keep the decoder only if it ends cleanly: after malformed input it can't be reused.
+    // Keep the decoder only if it finishes cleanly. It cannot be reused after malformed input.
     this.decoder = undefined;
     decoder.feed(bytes);
     const reply = decoder.next() ?? throwTruncatedReply();
@@ -118,7 +126,8 @@ export class OutstandingRequests {
   private end(requestId: number, attempt: Attempt, outcome: ForwardOutcome): void {
     this.requests.delete(requestId);
     this.partialReplies.delete(requestId);
-    // Spread the callbacks over turns of the event loop: ten thousand requests may end at once.
+    // Spread the callbacks over several event-loop iterations, because ten thousand requests may complete at
+    // once.
     this.scheduler.runInOrder(() => attempt.request.onForwardOutcome(outcome));
   }
 

@@ -1,8 +1,11 @@
 /**
- * Finds the requests that must not be retried, because newer requests of their session, which may touch the same keys, have run.
+ * Protects the order of a session's requests during retries. A rejected request must not be retried if it was
+ * overtaken, which means that a newer request from the same session that may touch the same keys has already
+ * run.
  *
- * A slot that was split refuses requests for keys that it no longer has, and goes on with the rest of a pipeline. A refused request may still run
- * at the other slot, as long as only requests for other keys have overtaken it.
+ * After a split, a slot rejects requests for keys that it no longer owns, but continues with the rest of the
+ * pipeline. A rejected request may still run on the other slot, as long as only requests for other keys have
+ * overtaken it.
  */
 import { resolveCommand } from '../../commands/core/command-table.js';
 import type { Payload } from './payload.js';
@@ -13,7 +16,7 @@ export interface OrderedRequest {
   readonly body: Payload;
 }
 
-/** Sequence numbers of the newest read and the newest write. */
+/** The sequence numbers of the newest read and the newest write. */
 export type LatestSequences = Record<OrderedRequest['kind'], number>;
 
 export const NO_SEQUENCES: Readonly<LatestSequences> = { read: 0, write: 0 };
@@ -22,12 +25,15 @@ function recordSequence(latest: LatestSequences, { kind, sequence }: OrderedRequ
   latest[kind] = Math.max(latest[kind], sequence);
 }
 
-/** Whether a newer request has overtaken this one. Reads may overtake each other, as they may in a slot. */
+/**
+ * Returns whether a newer request has overtaken this one. Reads may overtake each other, as they may within a
+ * slot.
+ */
 export function isOvertaken({ kind, sequence }: OrderedRequest, { read, write }: LatestSequences): boolean {
   return sequence < (kind === 'read' ? write : Math.max(read, write));
 }
 
-/** The requests of `left` that a request of `ran` has overtaken. */
+/** Returns the requests in `candidates` that a request in `executed` has overtaken. */
 export function findOvertaken<Request extends OrderedRequest>(
   candidates: readonly Request[],
   executed: readonly OrderedRequest[],
@@ -55,7 +61,10 @@ export function findOvertaken<Request extends OrderedRequest>(
   return new Set(candidates.filter(wasOvertaken));
 }
 
-/** The keys of a request; undefined if it may touch any key of its slot, like a script or a command without keys. */
+/**
+ * Returns the keys of a request, or undefined if it may touch any key in its slot, as a script or a keyless
+ * command may.
+ */
 function requestKeys(body: Payload): readonly string[] | undefined {
   if (body.kind !== 'lone' && body.kind !== 'atomic') return undefined;
   const keys: string[] = [];

@@ -1,17 +1,18 @@
 /**
- * What a node asks of the leader of a slot's group, and how it is written between nodes: as a list of commands, like a command group in the log
- * (slot/model/request-body-codec.ts). The commands of a client that has watched keys of the slot are preceded by
+ * The payload of a request that a node sends to a slot's leader, and its wire encoding. A payload is encoded
+ * as a list of commands, like a request body in the log (`slot/model/request-body-codec.ts`). If the client
+ * has watched keys in the slot, its commands are preceded by:
  *
  *     WATCH token key ...        one for each WATCH
  *
- * and a unit over several slots is
+ * A cross-slot transaction is encoded as:
  *
- *     unit                       this name and the next two begin with a zero byte
+ *     unit                       this name and the next two start with a zero byte
  *     watched groupId token key ...
- *     table tableId              the table of the commands that follow, up to the next `table`
+ *     table tableId              the table of the following commands, up to the next `table`
  *     the commands
  *
- * The older release 859279b uses the same encoding.
+ * Older releases use the same encoding, so it must not change.
  */
 
 import type { CommandBatch, RequestBody, WatchedKeys } from '../../slot/model/request-body.js';
@@ -35,7 +36,7 @@ const [DIST_TXN, WATCHED, TABLE] = ['unit', 'watched', 'table'].map((name) => Bu
   Buffer,
 ];
 
-/** Whether it is written as an atomic group. */
+/** Returns whether the payload is encoded as an atomic batch. */
 export function isAtomic(payload: Payload): boolean {
   return payload.kind === 'atomic' || payload.kind === 'unit' || payload.watched !== undefined;
 }
@@ -47,7 +48,7 @@ export function encodePayload(payload: Payload): readonly Argv[] {
   return [...payload.watched.map(({ token, keys }) => [WATCH, toArg(token), ...keys]), ...commands];
 }
 
-/** Throws FormatError. */
+/** Decodes a payload. Throws `FormatError` if it is malformed. */
 export function decodePayload(kind: CommandBatch['kind'], encoded: readonly Argv[]): Payload {
   const name = encoded[0]?.[0];
   if (kind === 'lone' || name === undefined) return bodyFromCommands(kind, encoded);

@@ -1,8 +1,10 @@
 /**
- * Queues the requests that peers forward to this node's slots, and runs them in arrival order, as many as a turn of the event loop has time for.
+ * Queues the requests that peers forward to this node's slots, and executes them in arrival order, as many
+ * per event-loop iteration as its time budget allows.
  *
- * While too many large replies to a peer are unsent, its reads wait. Other peers are still served, and so are that peer's writes, whose replies
- * are short, unless a read of the same session is queued before them.
+ * While too many large replies to a peer are unsent, that peer's reads wait. Other peers are still served. So
+ * are that peer's writes, whose replies are short, unless a read from the same session is queued ahead of
+ * them.
  */
 
 import type { FairScheduler } from '../../resp/fair-scheduler.js';
@@ -11,11 +13,12 @@ import { invariant } from '../../util/assert.js';
 import { Queue } from '../../util/queue.js';
 
 /**
- * Memory that one peer's waiting requests may hold; further ones are refused. The peer's own limits don't bound it: a peer that stops taking
- * replies gives up on its requests after their timeout, and its clients send more.
+ * Limit on the memory used by one peer's queued requests. Further requests are rejected. The peer's own
+ * limits are not enough: a peer that stops reading replies times out its requests, and its clients then send
+ * more.
  */
 export const WAITING_BYTES_MAX = 268_435_456;
-/** About what the objects of a decoded request take, besides its message. */
+/** Approximate memory used by the objects of a decoded request, in addition to its message. */
 const REQUEST_OVERHEAD_BYTES = 512;
 
 interface SessionRequest {
@@ -34,7 +37,10 @@ export class PeerRequests<Request extends SessionRequest> {
     private readonly waitingBytesMax = WAITING_BYTES_MAX,
   ) {}
 
-  /** Runs or queues a request that came in a message of this size. False: the peer's queue is full, and the request must be refused. */
+  /**
+   * Executes or queues a request that arrived in a message of `messageBytes`. Returns false if the peer's
+   * queue is full and the request must be rejected.
+   */
   add(from: NodeId, request: Request, messageBytes: number): boolean {
     let queue = this.queues.get(from);
     if (queue === undefined) {
@@ -51,7 +57,10 @@ export class PeerRequests<Request extends SessionRequest> {
     return true;
   }
 
-  /** Schedules a run if any request may go on. Also to be called when a peer's replies have drained. */
+  /**
+   * Schedules a run if any queued request can execute. Must also be called when the replies to a peer have
+   * drained.
+   */
   scheduleRun(): void {
     if (
       this.isScheduled ||
@@ -74,7 +83,7 @@ export class PeerRequests<Request extends SessionRequest> {
         if (this.scheduler.isTimeUp()) break;
         this.execute(from, queue.next(hasReplyCapacity));
       }
-      // Move this peer behind those that had no turn.
+      // Move this peer behind the peers that have not been served yet.
       this.queues.delete(from);
       if (!queue.isEmpty) this.queues.set(from, queue);
       else
@@ -87,10 +96,13 @@ export class PeerRequests<Request extends SessionRequest> {
   }
 }
 
-/** One peer's waiting requests. Invariant: the requests of a session leave in the order in which they came. */
+/**
+ * The queued requests of one peer. Invariant: the requests of a session are dequeued in the order in which
+ * they arrived.
+ */
 class PeerQueue<Request extends SessionRequest> {
   private readonly writes = new Queue<Waiting<Request>>();
-  /** Reads, and the writes that must stay behind a read of their session. */
+  /** Reads, and the writes that must stay behind a read from the same session. */
   private readonly others = new Queue<Waiting<Request>>();
   /** Number of requests that each session has in `others`. */
   private readonly sessions = new Map<string, number>();
@@ -115,7 +127,7 @@ class PeerQueue<Request extends SessionRequest> {
     this.others.push(entry);
   }
 
-  /** Takes the oldest request that may run. */
+  /** Removes and returns the oldest request that can execute. */
   next(hasReplyCapacity: boolean): Request {
     const isWrite = !hasReplyCapacity || firstArrival(this.writes) < firstArrival(this.others);
     const { request, bytes } = (isWrite ? this.writes : this.others).shift()!;

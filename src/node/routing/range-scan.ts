@@ -1,4 +1,7 @@
-/** TALUS.RANGE on a table of many slots: reads one slot after the other, in the requested direction, until the page is full. */
+/**
+ * Implements TALUS.RANGE on a table with several slots: reads the slots one by one, in the requested
+ * direction, until the page is full.
+ */
 
 import type { Args } from '../../commands/core/command-spec.js';
 import { encodeBounds, exclusiveBound, inclusiveBound } from '../../commands/keys/key-intervals.js';
@@ -16,7 +19,7 @@ interface RangeScanCallbacks {
   readonly done: (outcome: RouteOutcome) => void;
 }
 
-/** `asked`: the part of the command's range that is to be read. */
+/** Reads one page. `range` is the part of the command's key range to read. */
 export function scanRange(
   table: TableSlots,
   range: Interval,
@@ -49,7 +52,10 @@ export function scanRange(
 
 const [REV, COUNT] = ['REV', 'COUNT'];
 
-/** The bound from which the client's next call reads this slot: its start, or its end when going backwards. */
+/**
+ * Returns the bound at which the client's next call resumes in this slot: the slot's start, or its end for a
+ * reverse scan.
+ */
 function resumeBound({ from, to }: Interval, isBackwards: boolean): Buffer {
   return isBackwards ? exclusiveBound(to as string) : inclusiveBound(from as string);
 }

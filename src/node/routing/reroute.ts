@@ -1,6 +1,7 @@
 /**
- * Where a command goes after a slot has refused it because a split or merge had moved some or all of its keys. When it goes there is decided by
- * its session's queue (session-queue.ts).
+ * Rerouting after a stale route: decides where a command goes after a slot has rejected it because a split or
+ * merge moved some or all of its keys. The session's queue (`node/routing/session-queue.ts`) decides when the
+ * command is sent.
  */
 
 import type { TableInfo } from '../../cluster/topology.js';
@@ -21,26 +22,35 @@ import {
 } from './scan-routing.js';
 import { gather, mergeOutcomes, type Plan, planRequest } from './scatter-gather.js';
 
-/** Pause before a command is rerouted a second time, while the topology here still shows its slot unchanged. */
+/** Delay before a command is rerouted again, if this node's topology still shows its slot as unchanged. */
 export const REROUTE_PAUSE_MS = 20;
 
 type Done = (outcome: RouteOutcome) => void;
 
 export interface NewRoute {
-  /** For a unit `send` never calls `done` synchronously. */
+  /**
+   * Whether the command runs as a cross-slot transaction. In that case, `send` never calls `done`
+   * synchronously.
+   */
   readonly isDistTxn: boolean;
   send(done: Done): void;
 }
 
 export interface ReplannedCommand {
   readonly command: RoutedCommand;
-  /** The command's table as it is now. */
+  /** The current layout of the command's table. */
   readonly table: TableInfo;
-  /** `unit`: its keys are no longer in one slot. `crossSlot`: it is refused. */
+  /**
+   * `unit` means that the keys are no longer in one slot, so the command needs a cross-slot transaction.
+   * `crossSlot` means that the command is rejected.
+   */
   readonly plan: Plan | 'unit';
 }
 
-/** undefined: the command was rerouted before, and the topology here still shows its slot unchanged, so it should pause first. */
+/**
+ * Returns the new route for a request. Returns undefined if the caller should pause first, because the
+ * command was already rerouted and this node's topology still shows its slot as unchanged.
+ */
 export function findNewRoute(
   router: Router,
   { command, retryAsDistTxn }: RouteRequest,
@@ -73,7 +83,7 @@ export function replan(
   return { command, table, plan: plan.kind === 'crossSlot' ? 'unit' : plan };
 }
 
-/** Sends the command by its new route, as one request or several. */
+/** Sends the command along its new route, as one or more requests. */
 function sendReplanned(
   { env, settings }: Router,
   { command, table, plan }: ReplannedCommand,
@@ -108,14 +118,15 @@ function sendReplanned(
   }
 }
 
-/** Plans a command without keys for `own` alone: the interval of the slot that has refused it. */
+/** Plans a keyless command for `originalRange` only, which is the key range of the slot that rejected it. */
 function planWithin(table: TableInfo, originalRange: Interval, request: Request): Plan {
   const plan = planRequest(request, table);
   if (plan.kind === 'range') return { ...plan, interval: intersectIntervals(plan.interval, originalRange) };
   if (plan.kind !== 'parts') return plan;
   const slots = slotsInRange(table, originalRange);
-  // After a merge a slot also has keys outside the interval, which another part of the command covers. A sum would count them twice, and a
-  // flush would remove them a second time, with what was written in between.
+  // After a merge, a slot also has keys outside the range, which another part of the command covers. A sum
+  // would count those keys twice, and a flush would delete them a second time, along with anything written in
+  // between.
   const isExact = slots.every((slot) =>
     isSameInterval(intersectIntervals(intervalOf(table, slot), originalRange), intervalOf(table, slot)),
   );
@@ -125,7 +136,10 @@ function planWithin(table: TableInfo, originalRange: Interval, request: Request)
   return { ...plan, parts };
 }
 
-/** Shapes a SCAN reply as if the original slot, with interval `own`, had given it: cursor 0 means the end of that interval. */
+/**
+ * Adapts a SCAN reply so that it looks as if it came from the original slot: cursor 0 means the end of
+ * `originalRange`.
+ */
 function adaptScanOutcome(
   outcome: RouteOutcome,
   slot: number,

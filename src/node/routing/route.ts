@@ -1,4 +1,7 @@
-/** What a session asks of a slot, and how that ends. */
+/**
+ * The types of a request that a client session routes to a slot (`node/routing/session-queue.ts`), and of its
+ * outcome.
+ */
 
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args, CommandSpec } from '../../commands/core/command-spec.js';
@@ -10,9 +13,11 @@ import type { RejectionReason } from '../../slot/requests/request.js';
 import type { Leadership } from './forwarder.js';
 import type { Payload } from './payload.js';
 
-/** How a request ended for the client. `refused`: definitely not done. */
+/**
+ * The outcome of a request as the client sees it. `refused` means that the request definitely had no effect.
+ */
 export type RouteOutcome =
-  /** `at`: a write's position in its group's log. */
+  /** For a write, `at` is its position in the group's log. */
   | { readonly kind: 'done'; readonly replies: readonly Reply[]; readonly logPosition?: LogPosition }
   | { readonly kind: 'refused'; readonly reason: RejectionReason | 'noLeader' }
   | { readonly kind: 'unknown' };
@@ -21,38 +26,54 @@ export const MOVED: RouteOutcome = { kind: 'refused', reason: 'moved' };
 
 export interface RouteRequest {
   readonly kind: 'read' | 'write';
-  /** Try this node's own replica first, if it has one. For reads only. */
+  /** Whether to try this node's own replica first, even if it is a follower. Applies to reads only. */
   readonly allowFollowerRead: boolean;
   readonly body: Payload;
-  /** Set for a blocking command: the number of this part of the client's call (node/clients/blocked/blocked-call.ts). */
+  /**
+   * Set for a blocking command: the index of this part of the client's call
+   * (`node/clients/blocked/blocked-call.ts`).
+   */
   readonly waits?: number;
-  /** The interval of keys that this node believes the slot to have; only for a table that has been split. */
+  /** The key range that this node believes the slot owns. Set only for a table that has been split. */
   readonly expectedRange?: Interval | undefined;
-  /** With this the request follows its keys when a split or merge has moved them. Without it or `retryAsDistTxn` the outcome is `MOVED`. */
+  /**
+   * Allows the request to be rerouted if a split or merge has moved its keys. Without this field or
+   * `retryAsDistTxn`, the outcome is then `MOVED`.
+   */
   readonly command?: RoutedCommand;
-  /** How a transaction follows its keys. It is called when the request is next to be rerouted, and must send through `bypassHold`. */
+  /**
+   * Reroutes a transaction whose keys have moved. It is called when the request is next in line for
+   * rerouting, and must send through `bypassHold`.
+   */
   readonly retryAsDistTxn?: () => Promise<RouteOutcome>;
-  /** The request skips its session's hold, because the held requests wait for it, as they do for the stand-in of a rerouted command. */
+  /**
+   * Whether the request bypasses its session's hold. This is needed when the held requests are waiting for
+   * it, as with the replacement for a rerouted command.
+   */
   readonly skipsHold?: boolean;
   /**
-   * Takes the outcome. For a command on one slot, `SlotRequests.runOnSlot` (clients/slot-requests.ts) turns it into the client's reply.
-   * `leader`: the node and term that the request was last sent to; undefined for a read that was answered synchronously.
+   * Receives the outcome. For a single-slot command, `node/clients/slot-requests.ts` turns it into the
+   * client's reply. `leader` is the node and term to which the request was last sent, or undefined for a read
+   * that was served synchronously.
    */
   done(outcome: RouteOutcome, leader?: Leadership): void;
 }
 
-/** A client's command, and the slot that it was sent to. */
+/** A client's command and the slot to which it was sent. */
 export interface RoutedCommand {
   readonly sender: CommandSender;
   readonly table: TableInfo;
   readonly slot: number;
   readonly spec: CommandSpec;
   readonly argv: Args;
-  /** The deadline for following its keys; undefined if the command has not been rerouted yet. */
+  /** The deadline for rerouting, or undefined if the command has not been rerouted yet. */
   readonly rerouteDeadlineMs: number | undefined;
 }
 
-/** Makes the requests for a rerouted command (clients/slot-requests.ts). Both methods skip the session's hold. */
+/**
+ * Creates the requests for a rerouted command (`node/clients/slot-requests.ts`). Both methods bypass the
+ * session's hold.
+ */
 export interface CommandSender {
   route(
     table: TableInfo,

@@ -1,4 +1,7 @@
-/** What the queues of all sessions on a node share (session-queue.ts): its own slots, the way to other nodes, and the leaders that it knows. */
+/**
+ * The routing state that all session queues on a node share (`node/routing/session-queue.ts`): the local
+ * slots, the forwarder to other nodes, and the leader cache.
+ */
 
 import type { Env } from '../../runtime/env.js';
 import type { Interval } from '../../slot/model/position.js';
@@ -14,7 +17,10 @@ export interface RoutingNode {
   readonly nodeId: number;
   topology(): Pick<TopologyView, 'epoch' | 'layout' | 'tableById' | 'expectedRange'>;
   publishedTopology(): Pick<TopologyView, 'isGroupGone'>;
-  /** Reports the range with which a group rejected a request that was sent in this epoch (node/topology/routing-topology.ts). */
+  /**
+   * Records the key range that a group reported when it rejected a request sent in `epoch`
+   * (`node/topology/routing-topology.ts`).
+   */
   rangeReported(groupId: number, range: Interval, epoch: number): void;
 }
 
@@ -35,7 +41,7 @@ export class Router {
     return this.node.nodeId;
   }
 
-  /** Whether the group no longer exists, because another one has taken over its keys. */
+  /** Returns whether the group no longer exists because another group has taken over its keys. */
   isGroupGone(groupId: number): boolean {
     return this.node.publishedTopology().isGroupGone(groupId);
   }

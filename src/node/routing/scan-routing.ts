@@ -1,6 +1,6 @@
 /**
- * Which slots a command without keys needs, and how a SCAN moves from one to the next: in the order of their key positions, not of their slot
- * numbers.
+ * Routing for SCAN and other keyless commands: determines which slots a command needs, and how a SCAN cursor
+ * advances from one slot to the next. Slots are visited in key order, not in the order of their slot numbers.
  */
 import type { Args } from '../../commands/core/command-spec.js';
 import { inclusiveBound, intervalForPattern } from '../../commands/keys/key-intervals.js';
@@ -31,12 +31,15 @@ import type { RouteOutcome } from './route.js';
 
 const POSITIONS_PER_HASH = 4294967296;
 
-/** The interval of names that a pattern can match; undefined in a table by hash, where any slot may have a match. */
+/**
+ * Returns the range of key names that a pattern can match. Returns undefined for a hash-partitioned table,
+ * where any slot may contain a match.
+ */
 export function patternRange(table: TableSlots, pattern: Buffer | undefined): Interval | undefined {
   return isByRange(table) ? intervalForPattern(pattern) : undefined;
 }
 
-/** Slots that have a part of the interval, in order; by default all. */
+/** Returns the slots that overlap `range`, in key order. Without a range, returns all slots. */
 export function slotsInRange(table: TableSlots, range?: Interval): readonly number[] {
   const slots: number[] = [];
   let slot: number | undefined = slotOf(table, range?.from ?? (isByRange(table) ? '' : 0));
@@ -52,13 +55,15 @@ export function slotsInRange(table: TableSlots, range?: Interval): readonly numb
 
 export function findCursorSlot(table: TableSlots, argv: Args): number {
   const name = nameInCursor(argv[1]!);
-  // A cursor that holds a name is invalid in a table by hash: slot 0 answers the error.
+  // A cursor that contains a key name is invalid in a hash-partitioned table. Send it to slot 0, which
+  // returns the error.
   if (name !== undefined) return isByRange(table) ? slotOf(table, name) : 0;
   const position = parseScanCursor(argv[1]!);
   if (!isByRange(table))
     return slotOf(table, Math.min(HASH_SLOTS - 1, Math.floor(position / POSITIONS_PER_HASH)));
   const slot = table.groups.findIndex(({ groupId }) => isCursorOfGroup(position + 1, groupId));
-  // No group matches at the start, or after the cursor's slot was merged away: the scan then starts over, and repeats keys.
+  // No group matches at the start of a scan, or after the cursor's slot was merged into another. The scan
+  // then starts over and may repeat keys.
   return slot === -1 ? slotOf(table, scanPatternRange(argv).from) : slot;
 }
 
@@ -66,24 +71,30 @@ function scanPatternRange(argv: Args): Interval {
   return intervalForPattern(parseScanOptions(argv).pattern);
 }
 
-/** The slot in which a SCAN continues after this one; undefined if no later slot can match. */
+/** Returns the slot in which a SCAN continues after `slot`, or undefined if no later slot can match. */
 function nextSlotToScan(table: TableSlots, slot: number, argv: Args): number | undefined {
   const next = slotAfter(table, slot);
   if (next === undefined || !isByRange(table)) return next;
   return isBefore(intervalOf(table, next).from, scanPatternRange(argv).to) ? next : undefined;
 }
 
-/** The cursor of a SCAN that begins with this slot. */
+/** Returns the cursor that starts a SCAN at this slot. */
 export function firstCursorIn(table: TableSlots, slot: number): number {
   return cursorAt(table, intervalOf(table, slot).from);
 }
 
-/** The cursor for a position. In a table by range it can only point at the start of the slot that has the position. */
+/**
+ * Returns the cursor for a position. In a range-partitioned table, the cursor can only point to the start of
+ * the slot that contains the position.
+ */
 function cursorAt(table: TableSlots, from: Position): number {
   return isByRange(table) ? startCursorOf(groupIdAt(table, from)) : (from as number) * POSITIONS_PER_HASH + 1;
 }
 
-/** Turns a slot's SCAN reply into the table's: at the end of the slot, the cursor points at the next one. */
+/**
+ * Converts a slot's SCAN reply into the reply for the whole table: at the end of the slot, the cursor points
+ * to the next slot.
+ */
 export function toTableScanReply(reply: Reply, slot: number, table: TableSlots, argv: Args): Reply {
   if (reply.kind !== 'array') return reply;
   const [cursor, keys] = reply.items;
@@ -98,19 +109,20 @@ export function toTableScanReply(reply: Reply, slot: number, table: TableSlots, 
   return array([bulk(first), keys!]);
 }
 
-/** Moves a SCAN's cursor forward to the start of the interval, if it is before it. */
+/** Advances a SCAN's cursor to the start of the range if it is before the range. */
 export function clampScanCursor(table: TableSlots, { from }: Interval, argv: Args): Args {
   const [scan, cursor, ...options] = argv as [Buffer, Buffer, ...Buffer[]];
   const position = cursorPosition(cursor, isByRange(table));
   if (position !== undefined && !isBefore(position, from)) return argv;
   const isNumber = nameInCursor(cursor) === undefined;
-  // In a table by range only a replica can resolve a numeric cursor, so one that is not 0 stays as it is.
+  // In a range-partitioned table, only a replica can resolve a numeric cursor, so a nonzero cursor is left
+  // unchanged.
   if (isByRange(table) && isNumber && parseScanCursor(cursor) > 0) return argv;
   const first = isNumber ? Buffer.from(String(cursorAt(table, from))) : inclusiveBound(from as string);
   return [scan, first, ...options];
 }
 
-/** The part of a slot's SCAN reply that lies in an interval: where the interval ends, the cursor is 0. */
+/** Restricts a slot's SCAN reply to the keys in `range`. At the end of the range, the cursor is 0. */
 export function clampScanReply(reply: Reply, range: Interval): Reply {
   const [cursor, page] = reply.kind === 'array' ? reply.items : [];
   if (cursor?.kind !== 'bulk' || page?.kind !== 'array') return reply;
@@ -126,37 +138,45 @@ export function clampScanReply(reply: Reply, range: Interval): Reply {
 
 const END_CURSOR = bulk('0');
 
-/** The position at which a cursor stands; undefined for a numeric cursor in a table by range, which only a replica can resolve. */
+/**
+ * Returns the position of a cursor. Returns undefined for a numeric cursor in a range-partitioned table,
+ * which only a replica can resolve.
+ */
 function cursorPosition(cursor: Buffer, byName: boolean): Position | undefined {
   const name = nameInCursor(cursor);
   if (name !== undefined || byName) return name;
   return Math.floor(parseScanCursor(cursor) / POSITIONS_PER_HASH);
 }
 
-/** The same SCAN from the beginning of a slot. */
+/** Returns the same SCAN command with its cursor reset to the start of a slot. */
 function withInitialCursor(argv: Args): Args {
   const isNamed = nameInCursor(argv[1]!) !== undefined;
   return [argv[0]!, isNamed ? inclusiveBound('') : Buffer.from('0'), ...argv.slice(2)];
 }
 
-/** Whether a SCAN's reply has no keys. */
+/** Returns whether a SCAN reply contains no keys. */
 function hasNoKeys(reply: Reply): boolean {
   const keys = reply.kind === 'array' ? reply.items[1] : undefined;
   return keys?.kind === 'array' && keys.items.length === 0;
 }
 
 const EMPTY_FINAL_REPLY = array([END_CURSOR, EMPTY_ARRAY]);
-/** Slots that one call may find empty before it answers with no keys. */
+/** Maximum number of empty slots that one SCAN call visits before it returns no keys. */
 const EMPTY_SLOTS_MAX = 64;
 
 export interface ScannedTable {
   readonly table: TableSlots;
-  /** Whether the scan includes the slot: on the cluster port only some slots count. */
+  /**
+   * Returns whether the scan includes the slot. On the cluster port, a scan covers only some of the slots.
+   */
   includesSlot(slot: number): boolean;
   send(slot: number, argv: Args, done: (outcome: RouteOutcome) => void): void;
 }
 
-/** SCAN: goes on to the next slot while slots are empty, so that a client need not ask for each. */
+/**
+ * Runs a SCAN starting at slot `first`. It continues past empty slots, so that the client does not need a
+ * round trip for each of them.
+ */
 export function scanFrom(
   first: number,
   argv: Args,

@@ -1,9 +1,9 @@
 /**
- * Splits a command over several slots into one part for each slot, and merges the parts' replies, as the command's policy says
- * (Redis' command tips, request_policy and response_policy).
+ * Scatter-gather for commands that span slots: splits a command into one part per slot, and merges the
+ * replies according to the command's policy (Redis' `request_policy` and `response_policy` command tips).
  *
- * Each part is atomic, but the whole is not. If one part of a write is refused while another may have run, the outcome of the whole
- * is "unknown", not "refused".
+ * Each part is atomic, but the command as a whole is not. If one part of a write is rejected while another
+ * may have run, the overall outcome is `unknown`, not `refused`.
  */
 
 import type { TableInfo } from '../../cluster/topology.js';
@@ -25,7 +25,7 @@ import { findCursorSlot, patternRange, slotsInRange } from './scan-routing.js';
 export interface SlotPart {
   readonly slot: number;
   readonly argv: Args;
-  /** For each of the part's keys, its index among the command's keys. */
+  /** For each key in this part, its index among the keys of the original command. */
   readonly keyIndexes: readonly number[];
 }
 
@@ -38,11 +38,11 @@ export type Plan =
       readonly keyCount: number;
     }
   | { readonly kind: 'scan'; readonly slot: number }
-  /** Read slot by slot until the page is full (range-scan.ts). */
+  /** Read the slots one by one until the page is full (`node/routing/range-scan.ts`). */
   | { readonly kind: 'range'; readonly interval: Interval }
   | { readonly kind: 'crossSlot' };
 
-/** Where a read or write goes in the table. */
+/** Determines which slots of the table a read or write goes to. */
 export function planRequest(request: Request, table: TableSlots): Plan {
   const { spec, keys } = request;
   if (keys.length === 0) return planWithoutKeys(request, table);
@@ -61,10 +61,10 @@ export function planRequest(request: Request, table: TableSlots): Plan {
   };
 }
 
-/** Whether the keys that the command reads without declaring them (`row.reach`) lie in this slot too. */
+/** Returns whether the keys that the command reads without declaring them also belong to this slot. */
 function undeclaredKeysAreInSlot({ spec, argv }: Request, slot: number, table: TableSlots): boolean {
   if (spec.keyPatterns === undefined || table.slots === 1) return true;
-  // In a table by range, keys with a common prefix may lie in several slots.
+  // In a range-partitioned table, keys with a common prefix may belong to several slots.
   if (isByRange(table)) return false;
   return spec.keyPatterns(argv)?.every((key) => slotOfKey(table, key) === slot) === true;
 }
@@ -97,10 +97,12 @@ function splitBySlot({ spec, argv }: Request, slotOfEach: readonly number[]): Sl
   return [...parts].map(([slot, part]) => ({ slot, ...part }));
 }
 
-/** `part`: the index in the plan's `parts`. */
+/** Sends one part of a command. `part` is its index in the plan's `parts`. */
 export type SendPart = (part: number, argv: Args, done: (outcome: RouteOutcome) => void) => void;
 
-/** One plan that runs the command in each of these tables; `tableOf` gives the table of each part. */
+/**
+ * Builds a single plan that runs the command in each of the tables. `tableOf` returns the table of each part.
+ */
 export function planOverTables(
   tables: readonly TableInfo[],
   { spec }: Request,
@@ -117,7 +119,7 @@ export function planOverTables(
   };
 }
 
-/** Asks each slot for its part, and answers once, when all have. */
+/** Sends each part to its slot, and replies once after all slots have replied. */
 export function scatterGather(
   spec: CommandSpec,
   plan: Plan & { kind: 'parts' },
@@ -125,7 +127,10 @@ export function scatterGather(
   send: SendPart,
   onReply: (reply: Reply) => void,
   isByRange: (part: number) => boolean,
-  /** Restarts the whole read after a part was refused as `moved`. False: it was not restarted, and the refusal is the answer. */
+  /**
+   * Restarts the whole read after a part was rejected as `moved`. Returns false if it did not restart the
+   * read, in which case the client gets the rejection.
+   */
   restart: () => boolean,
 ): void {
   const finish = (outcome: RouteOutcome, all: readonly RouteOutcome[] = [outcome]): void => {
@@ -151,7 +156,9 @@ export function scatterGather(
   );
 }
 
-/** Starts all parts, and calls `done` with their outcomes, in the order of `parts`, when the last has ended. */
+/**
+ * Starts all parts. When the last one completes, calls `done` with their outcomes in the order of `parts`.
+ */
 export function gather(
   parts: readonly SlotPart[],
   start: (part: SlotPart, at: number, onDone: (outcome: RouteOutcome) => void) => void,
@@ -169,7 +176,10 @@ export function gather(
   });
 }
 
-/** Merges the parts' outcomes, given in the order of `parts`. `random` picks the reply where one part answers for all (RANDOMKEY). */
+/**
+ * Merges the outcomes of the parts, given in the order of `parts`. `random` picks the reply when one part
+ * replies for all, as with RANDOMKEY.
+ */
 export function mergeOutcomes(
   spec: CommandSpec,
   plan: Plan & { kind: 'parts' },
@@ -183,7 +193,10 @@ export function mergeOutcomes(
   return { kind: 'unknown' };
 }
 
-/** A part that answers an error had no effect. If other parts of a write succeeded, an error would be false: the outcome is unknown. */
+/**
+ * Merges the replies when every part has replied. A part that returned an error had no effect. If other parts
+ * of a write succeeded, returning the error would be misleading, so the outcome is unknown.
+ */
 function mergeDone(
   spec: CommandSpec,
   plan: Plan & { kind: 'parts' },
@@ -218,20 +231,20 @@ function mergeReplies(plan: Plan & { kind: 'parts' }, replies: readonly Reply[],
   }
 }
 
-/** SCRIPT EXISTS: for each script, whether all slots have it. */
+/** Merges SCRIPT EXISTS replies: a script exists only if all slots have it. */
 function mergeScriptExists(replies: readonly Reply[]): Reply[] {
   const lists = replies.map((reply) => (reply.kind === 'array' ? reply.items : []));
   const exists = (item: Reply | undefined): boolean => item?.kind === 'integer' && item.value === 1;
   return (lists[0] ?? []).map((_, at) => integer(lists.every((items) => exists(items[at])) ? 1 : 0));
 }
 
-/** RANDOMKEY: the reply of a random slot among those that have a key. */
+/** Merges RANDOMKEY replies: picks a random slot among those that returned a key. */
 function pickRandomKey(replies: readonly Reply[], random: Random): Reply {
   const found = replies.filter((reply) => reply.kind !== 'null');
   return found[random.below(Math.max(1, found.length))] ?? NULL;
 }
 
-/** The items of all replies, in the order of the command's keys. */
+/** Returns the items of all replies, in the order of the command's keys. */
 function mergeInKeyOrder(plan: Plan & { kind: 'parts' }, replies: readonly Reply[]): Reply[] {
   const lists = replies.map((reply) => (reply.kind === 'array' ? reply.items : []));
   const ordered: Reply[] = new Array(plan.keyCount);

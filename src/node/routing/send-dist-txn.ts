@@ -1,5 +1,6 @@
 /**
- * Takes a unit over several slots from a client's session to the leader of its home.
+ * Sends a cross-slot transaction from a client's session to the leader of its coordinator slot, and retries
+ * it when that is safe. The leader runs two-phase commit (`node/txn/coordinator.ts`).
  */
 import type { TableInfo } from '../../cluster/topology.js';
 import type { CommandSpec } from '../../commands/core/command-spec.js';
@@ -14,28 +15,37 @@ import type { Router } from './router.js';
 import type { RequestSender } from './session-queue.js';
 import { sendToSlot } from './session-queue.js';
 
-/** One command of a unit. */
+/** One command of a cross-slot transaction. */
 export interface DistTxnCommand {
   readonly table: TableInfo;
   readonly request: Request;
 }
 
-/** The user whose rights a script runs with; undefined if they are unlimited, or the command is no script. */
+/**
+ * Returns the user whose permissions a script runs with, or undefined if the user is unrestricted or the
+ * command is not a script.
+ */
 export type ScriptUserOf = (spec: CommandSpec) => ScriptUser | undefined;
 
-/** Attempts at a read-only unit whose reply is lost. Retrying is safe, since it changes nothing. */
+/**
+ * Maximum number of attempts for a read-only transaction whose reply is lost. Retrying is safe because the
+ * transaction changes nothing.
+ */
 const READ_ATTEMPTS_MAX = 3;
 
-/** The part of the client's node that is needed here. */
+/** The components of the client's node that are needed to send a transaction. */
 export interface SendDistTxnDeps {
   readonly router: Pick<Router, 'env' | 'settings' | 'nodeId' | 'leaders'>;
   topology(): Pick<TopologyView, 'tableById'>;
 }
 
-/** Pause before a refused unit is sent again. */
+/** Delay before a rejected transaction is sent again. */
 const RETRY_DELAY_MS = 20;
 
-/** Sends the unit once all earlier requests of the session are answered. The caller must hold later ones until this resolves. */
+/**
+ * Sends the transaction after all earlier requests of the session have completed. The caller must hold later
+ * requests until this resolves.
+ */
 export async function sendDistTxn(
   deps: SendDistTxnDeps,
   queue: RequestSender,
@@ -56,15 +66,15 @@ export async function sendDistTxn(
     }));
     const outcome = await sendToCoordinator(queue, currentCommands, scriptUser, watched, isLedLocally);
     const reason = outcome.kind === 'refused' ? outcome.reason : undefined;
-    // A WATCH token is valid only in the slot that issued it, so keys that moved count as changed.
+    // A WATCH token is valid only in the slot that issued it, so keys that have moved count as modified.
     if (reason === 'moved' && watched.length > 0) return { kind: 'refused', reason: 'touched' };
-    // A table that was dropped won't come back.
+    // Do not retry if a table was dropped.
     if (
       reason === 'moved' &&
       currentCommands.some(({ table }) => deps.topology().tableById(table.tableId) === undefined)
     )
       return outcome;
-    // The unit had no effect: a slot that it needs has changed its leader, or was split or merged.
+    // The transaction had no effect: one of its slots changed its leader, or was split or merged.
     if ((reason === 'moved' || reason === 'timeout') && env.monotonicMs() < deadlineMs) {
       await pause(env, RETRY_DELAY_MS);
       continue;
@@ -81,7 +91,8 @@ function sendToCoordinator(
   watched: readonly Watched[],
   isLedLocally: (groupId: number) => boolean,
 ): Promise<RouteOutcome> {
-  // A script's functions are looked up in the home slot, so the home must be in the script's table.
+  // Scripts and functions are looked up in the coordinator slot, so the coordinator must belong to the
+  // script's table.
   const scriptTable = txnCommands.find(({ request }) => request.spec.group === 'scripting')?.table;
   const candidates =
     scriptTable === undefined ? txnCommands : txnCommands.filter(({ table }) => table === scriptTable);

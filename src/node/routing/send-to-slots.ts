@@ -1,4 +1,7 @@
-/** Sends a node's own commands, which are safe to repeat: to get WATCH tokens or a stream's last id, or to copy scripts and libraries. */
+/**
+ * Sends idempotent commands to several slots on the node's own behalf: to get WATCH tokens or a stream's last
+ * id, or to distribute scripts and function libraries.
+ */
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args } from '../../commands/core/command-spec.js';
 import { pause } from '../../runtime/env.js';
@@ -12,8 +15,9 @@ export interface SlotCommand {
 }
 
 /**
- * Sends the commands that `commandsFor` gives for the table, and returns each with its outcome. If a split or merge has moved some keys, all are
- * sent again by the table's current layout, until the no-leader timeout ends.
+ * Sends the commands that `commandsFor` returns for the table, and returns each command with its outcome. If
+ * a split or merge has moved some keys, all commands are sent again using the table's current layout, until
+ * the no-leader timeout expires.
  */
 export async function sendToSlots(
   queue: SessionQueue,

@@ -1,21 +1,26 @@
 /**
- * One session's requests, from the moment at which their slots are known until they are answered. No other part of the client's node orders
- * them. A request's state says what it waits for:
+ * The request queue of one client session. It routes each request to its slot's leader, retries and reroutes
+ * it as needed, and preserves the session's order until the request completes. No other component on the
+ * client's node orders requests. A request's state shows what it is waiting for:
  *
  *     held ──▶ queued ──▶ sent ─┬──────────────────────────────────────▶ answered
  *                ▲              ├─▶ moved ──▶ rerouting ──▶ rerouted ──▶ answered
  *                └─── retry ◀───┘
  *
- * Each group has a queue, its lane. Several of its requests may be in flight to one (leader, term), because the stream keeps their order; none goes
- * to another leader until all of those have ended. A definite "not the leader" is retried for a while, in the original order. A write of unknown
- * outcome is reported as such and never retried. A read changes nothing, so it is retried, and in the end reported as refused. A retry that would
- * run out of order is refused instead (overtaken.ts).
+ * The session has one `SlotQueue` for each Raft group. Several of its requests may be in flight to the same
+ * (leader, term), because the stream preserves their order. No request goes to a different leader until all
+ * of those have completed. A definite "not the leader" rejection is retried for a limited time, in the
+ * original order. A write with an unknown outcome is reported as unknown and is never retried. A read changes
+ * nothing, so it is retried, and is eventually reported as rejected. A retry that would run out of order is
+ * rejected instead (`node/routing/overtaken.ts`).
  *
- * A split or merge moves keys to another lane. Commands that a slot refused for that reason follow their keys in order, as new requests
- * called stand-ins (reroute.ts), and the session's later requests are held until those are answered.
+ * A split or merge moves keys to another group. Commands that a slot has rejected for that reason are
+ * rerouted in order, as new requests called replacements (`node/routing/reroute.ts`). The session's later
+ * requests are held until the replacements have completed.
  *
- * Time in the queue counts toward no timeout: the reply timeout starts when a request is sent, the no-leader timeout when no leader is known or
- * one refuses. The queue's length is bounded by the connection's limit (`requestsInFlightMax`, resp/limits.ts).
+ * Time spent in the queue counts toward no timeout. The reply timeout starts when a request is sent, and the
+ * no-leader timeout starts when no leader is known or a leader rejects the request. The connection's limit on
+ * requests in flight bounds the queue's length (`requestsInFlightMax` in `resp/limits.ts`).
  */
 
 import type { Reply } from '../../resp/reply.js';
@@ -37,23 +42,34 @@ import type { Router } from './router.js';
 import { trackingSessionName } from './wire.js';
 
 type RequestState =
-  /** Waits for the answers to the session's earlier requests: keys have moved since those were sent, or one of them runs alone. */
+  /**
+   * Waiting for the session's earlier requests to complete, because keys have moved since they were sent or
+   * one of them runs exclusively.
+   */
   | 'held'
-  /** Waits in its lane for a leader, or for the end of requests that are in flight to another one. */
+  /**
+   * Waiting in its slot queue for a leader, or for the requests in flight to a different leader to complete.
+   */
   | 'queued'
-  /** Waits for the leader's reply. */
+  /** Waiting for the leader's reply. */
   | 'sent'
-  /** Was refused, or is a read whose reply was lost. Waits at the front of its lane until nothing of the lane is in flight. */
+  /**
+   * Rejected, or a read whose reply was lost. Waiting at the front of its slot queue until that queue has no
+   * requests in flight.
+   */
   | 'retry'
-  /** Its keys have left the slot. Waits until nothing of the lane is in flight. */
+  /** Its keys have moved to another slot. Waiting until its slot queue has no requests in flight. */
   | 'moved'
-  /** Waits for its turn to follow its keys. */
+  /** Waiting for its turn to be rerouted. */
   | 'rerouting'
-  /** Waits for the answers to the new requests that stand for it. */
+  /** Waiting for its replacement requests to complete. */
   | 'rerouted'
   | 'answered';
 
-/** Whether a request may go from `state` to `next`. A switch, not a table: where `next` is a constant, one or two comparisons remain. */
+/**
+ * Returns whether a request may go from `state` to `next`. This is a switch rather than a table so that,
+ * where `next` is a constant, it compiles to one or two comparisons.
+ */
 function isValidTransition(next: RequestState, state: RequestState): boolean {
   switch (next) {
     case 'held':
@@ -75,47 +91,71 @@ function isValidTransition(next: RequestState, state: RequestState): boolean {
   }
 }
 
-/** With this many lanes, a session drops its idle ones before it opens another. */
+/** A session that has this many slot queues drops the idle ones before it creates another. */
 const SLOT_QUEUES_MAX = 256;
-/** How often a lane without a leader checks whether its group still exists. */
+/** How often a slot queue without a leader checks whether its group still exists. */
 const GROUP_EXISTS_CHECK_MS = 200;
 const NO_LEADER: RouteOutcome = { kind: 'refused', reason: 'noLeader' };
 const NOT_SENT: Leadership = { nodeId: 0, term: 0 };
 
-/** The part of a queue that sends requests. */
+/** The subset of `SessionQueue` that is needed to send requests. */
 export type RequestSender = Pick<SessionQueue, 'execute' | 'afterPendingRequests'>;
 
 export class SessionQueue {
-  /** Log position of the session's newest write in each group, for WAIT. Bounded by the number of groups that the largest table can have. */
+  /**
+   * The log position of the session's latest write in each group, for WAIT. The size is limited to the number
+   * of groups that the largest table can have.
+   */
   readonly writes = new Map<number, LogPosition>();
-  /** Number of requests so far, including those answered synchronously, without those that skip the hold. */
+  /**
+   * Number of requests so far, including those served synchronously and excluding those that bypass the hold.
+   */
   requestCount = 0;
-  /** Sends requests past the hold. It is for requests that the held ones wait for, which would otherwise deadlock. */
+  /**
+   * Sends requests that bypass the hold. Use it for requests that the held requests are waiting for, which
+   * would otherwise deadlock.
+   */
   readonly bypassHold: RequestSender = {
     execute: (groupId, request) => this.execute(groupId, { ...request, skipsHold: true }),
     afterPendingRequests: (run) => run(),
   };
-  /** `arrivals` numbers requests as they arrive, for barriers; `sequence` as they enter a lane, where those that skip the hold come first. */
+  /**
+   * `arrivals` numbers requests in arrival order, for barriers. `sequence` numbers them as they enter a slot
+   * queue, where requests that bypass the hold come first.
+   */
   private arrivals = 0;
   private sequence = 0;
   private pendingCount = 0;
   /** This node's id, if the session's client uses client tracking. */
   private trackingNodeId: number | undefined;
-  /** The topology's `layout` at the last request: it changes whenever keys may have moved to other slots. */
+  /**
+   * The topology's `layout` at the time of the last request. It changes whenever keys may have moved to other
+   * slots.
+   */
   private layout: number;
-  /** Each barrier waits for `left` more answers to requests numbered up to `upTo`. */
+  /**
+   * Each barrier waits until `remaining` more requests with an arrival number up to `upTo` have completed.
+   */
   private readonly barriers: { readonly upTo: number; remaining: number; readonly run: () => void }[] = [];
-  /** The requests of the newest hold; undefined: new requests are not held. */
+  /** The requests in the most recent hold, or undefined if new requests are not being held. */
   private held: QueuedRequest[] | undefined;
   private readonly slotQueues = new Map<number, SlotQueue>();
-  /** The requests in state `rerouting`, of all lanes. One that must wait blocks those behind it. */
+  /**
+   * The requests in state `rerouting`, across all slot queues. A request that must wait blocks those behind
+   * it.
+   */
   private readonly rerouting: QueuedRequest[] = [];
-  /** True while `reroute` runs, its first request pauses, or a rerouted command runs as a unit. */
+  /**
+   * True while `reroute` is running, while its first request is pausing, or while a rerouted command runs as
+   * a cross-slot transaction.
+   */
   private isReroutingBusy = false;
-  /** Number of requests that stand for rerouted ones, and are neither answered nor being rerouted themselves. */
+  /** Number of replacement requests that have not completed and are not being rerouted themselves. */
   private replacementCount = 0;
 
-  /** `name`, by which slots' leaders know the session, must be unique in the cluster and across restarts. */
+  /**
+   * `name` identifies the session to slot leaders. It must be unique across the cluster and across restarts.
+   */
   constructor(
     readonly router: Router,
     public name: string,
@@ -123,14 +163,20 @@ export class SessionQueue {
     this.layout = router.node.topology().layout;
   }
 
-  /** Makes replicas track the keys that the session reads. Call it only while no request is under way: it changes the session's name. */
+  /**
+   * Makes replicas track the keys that the session reads, for CLIENT TRACKING. This changes the session's
+   * name, so call it only while no request is in flight.
+   */
   enableTracking(): void {
     if (this.trackingNodeId !== undefined) return;
     this.trackingNodeId = this.router.nodeId;
     this.name = trackingSessionName(this.trackingNodeId, this.name);
   }
 
-  /** Sends a request, trying `readNow` first. For a lone command `meant` defaults to the group's interval in this node's topology. */
+  /**
+   * Sends a request, trying `readNow` first. For a non-atomic command, `expectedRange` defaults to the
+   * group's key range in this node's topology.
+   */
   execute(groupId: number, request: RouteRequest): void {
     const { kind, waits, body } = request;
     const expectedRange =
@@ -142,7 +188,10 @@ export class SessionQueue {
     else this.add(groupId, expectedRange === request.expectedRange ? request : { ...request, expectedRange });
   }
 
-  /** Answers a read synchronously; undefined unless this node leads the slot, the session's lane to it is idle, and the read need not wait. */
+  /**
+   * Serves a read synchronously. Returns undefined unless this node leads the slot, the session's queue for
+   * the slot is idle, and the read does not have to wait.
+   */
   readNow(groupId: number, body: RequestBody, expectedRange: Interval | undefined): ReadReplies {
     this.holdIfKeysMoved();
     const slotQueue = this.slotQueues.get(groupId);
@@ -159,7 +208,7 @@ export class SessionQueue {
     return replies;
   }
 
-  /** Takes a request without trying `readNow`. */
+  /** Queues a request without trying `readNow`. */
   add(groupId: number, source: RouteRequest): void {
     if (!source.skipsHold) this.requestCount++;
     this.holdIfKeysMoved();
@@ -170,17 +219,20 @@ export class SessionQueue {
     else this.held.push(request);
   }
 
-  // --- held: behind the session's earlier requests ---------------------------------------------------------
+  // --- held: waiting for the session's earlier requests ---
 
-  /** Calls `run` when all requests made so far are answered; later ones don't delay it. Callbacks run in the order of these calls. */
+  /**
+   * Calls `run` when all requests submitted so far have completed. Later requests do not delay it. Callbacks
+   * run in the order in which they were registered.
+   */
   afterPendingRequests(run: () => void): void {
     if (this.pendingCount === 0) run();
     else this.barriers.push({ upTo: this.arrivals, remaining: this.pendingCount, run });
   }
 
   /**
-   * Calls `run` once all earlier requests are answered, and holds later ones until it resolves. `run` must send its own requests through
-   * `bypassHold`. The whole counts as one request.
+   * Calls `run` after all earlier requests have completed, and holds later requests until it resolves. `run`
+   * must send its own requests through `bypassHold`. The whole operation counts as one request.
    */
   async runExclusive(run: () => Promise<void>): Promise<void> {
     const held: QueuedRequest[] = [];
@@ -199,7 +251,10 @@ export class SessionQueue {
     return this.held !== undefined;
   }
 
-  /** A token for the current hold while no request waits in it, else undefined. An unchanged token shows that no request was added since. */
+  /**
+   * A token for the current hold if no request is waiting in it, and otherwise undefined. An unchanged token
+   * shows that no request has been added since.
+   */
   get emptyHold(): object | undefined {
     return this.held?.length === 0 ? this.held : undefined;
   }
@@ -211,7 +266,7 @@ export class SessionQueue {
     if (this.pendingCount > 0) this.hold();
   }
 
-  /** Holds future requests until all earlier ones are answered, including those that an earlier hold still holds. */
+  /** Holds future requests until all earlier requests have completed, including those in an earlier hold. */
   private hold(): void {
     const held: QueuedRequest[] = [];
     this.held = held;
@@ -223,7 +278,7 @@ export class SessionQueue {
     for (const request of held) this.enqueue(request);
   }
 
-  // --- queued, sent, retry: in the lane of its group -------------------------------------------------------
+  // --- queued, sent, retry: in the slot queue of the request's group ---
 
   private enqueue(request: QueuedRequest): void {
     const { groupId } = request;
@@ -259,7 +314,10 @@ export class SessionQueue {
     }
   }
 
-  /** Where to send the request. Term 0 addresses this node's own replica, leader or not: a read marked `here` goes there first. */
+  /**
+   * Returns where to send the request. Term 0 addresses the local replica, whether or not it is the leader. A
+   * read with `allowFollowerRead` goes there first.
+   */
   private chooseTarget({ groupId, allowFollowerRead }: QueuedRequest): Leadership | undefined {
     const { leaders, local, node } = this.router;
     const leader = leaders.get(groupId);
@@ -280,7 +338,10 @@ export class SessionQueue {
     else forwarder.send(leader.nodeId, slotQueue.groupId, leader.term, request);
   }
 
-  /** Ends an attempt at a local replica. A refusal gets the leader that this replica knows and its range, as a peer's refusal would. */
+  /**
+   * Handles the outcome of an attempt on a local replica. Like a peer's rejection, a local rejection includes
+   * the leader known to the replica and the replica's key range.
+   */
   onLocalOutcome(request: QueuedRequest, outcome: Outcome<Reply>): void {
     if (outcome.kind !== 'refused') return this.onAttemptOutcome(request, outcome);
     const { local } = this.router;
@@ -288,18 +349,20 @@ export class SessionQueue {
     this.onAttemptOutcome(request, { ...outcome, leader: local.leadership(request.groupId), range });
   }
 
-  /** Ends an attempt: the request is answered, waits for a retry, or has moved. */
+  /** Handles the outcome of an attempt: the request completes, waits for a retry, or waits to be rerouted. */
   onAttemptOutcome(request: QueuedRequest, outcome: ForwardOutcome): void {
     const { slotQueue, state, sequence } = request;
     invariant(state === 'sent' && slotQueue !== undefined, 'a request attempt completed twice', {
       state,
       sequence,
     });
-    // News of a leader may wake this very lane. The request still counts as in flight then, so that no later one can overtake it.
+    // Updating the leader cache may wake this same slot queue. The request must still count as in flight at
+    // that point, so that no later request can overtake it.
     if (outcome.kind !== 'done') this.updateLeaderCache(request, outcome);
     slotQueue.inFlight--;
     if (request.allowFollowerRead) {
-      // A retry goes to the leader, with a fresh no-leader timeout: time spent at the local replica doesn't count.
+      // A retry goes to the leader with a fresh no-leader timeout. Time spent on the local replica does not
+      // count.
       request.allowFollowerRead = false;
       request.noLeaderDeadlineMs = undefined;
     }
@@ -317,7 +380,9 @@ export class SessionQueue {
     this.advance(slotQueue);
   }
 
-  /** Tells the node what the outcome says about the leader that the request was sent to. */
+  /**
+   * Updates the leader cache with what the outcome reveals about the leader to which the request was sent.
+   */
   private updateLeaderCache({ groupId, leader }: QueuedRequest, outcome: ForwardOutcome): void {
     const { leaders } = this.router;
     if (outcome.kind === 'unknown') leaders.invalidate(groupId, leader);
@@ -336,7 +401,10 @@ export class SessionQueue {
     return request.kind === 'read' && request.retryUntilMs > nowMs;
   }
 
-  /** Waits for a leader, and refuses what has waited too long. If the group no longer exists, all its keys have moved. */
+  /**
+   * Waits for a leader, and rejects requests that have waited too long. If the group no longer exists, all
+   * its keys have moved.
+   */
   private waitForLeader(slotQueue: SlotQueue): void {
     const { env, leaders } = this.router;
     const { groupId } = slotQueue;
@@ -369,7 +437,7 @@ export class SessionQueue {
     );
   }
 
-  /** When the request gives up finding a leader. The first call starts that timeout. */
+  /** Returns the time at which the request stops waiting for a leader. The first call starts the timeout. */
   private noLeaderDeadline(request: QueuedRequest): number {
     const { env, settings } = this.router;
     request.noLeaderDeadlineMs ??=
@@ -377,11 +445,12 @@ export class SessionQueue {
     return request.noLeaderDeadlineMs;
   }
 
-  // --- moved, rerouting, rerouted: after a split or merge --------------------------------------------------
+  // --- moved, rerouting, rerouted: after a split or merge ---
 
   /**
-   * Takes the moved requests out of their lane, in order, with the queued commands behind them, whose keys may have moved too. Does nothing while
-   * an older request is still queued for this group.
+   * Removes the moved requests from their slot queue and reroutes them in order, together with the commands
+   * queued behind them, whose keys may also have moved. Does nothing while an older request is still queued
+   * for this group.
    */
   private rerouteMoved(slotQueue: SlotQueue): void {
     invariant(slotQueue.requests[0]?.state !== 'retry', 'moved requests would overtake a retry', {
@@ -390,7 +459,7 @@ export class SessionQueue {
     if (slotQueue.requests[0] !== undefined && !isBehindMoved(slotQueue, slotQueue.requests[0])) return;
     const all = [...slotQueue.moved.splice(0), ...takeFromQueue(slotQueue, isReroutable)];
     const overtakenRequests = findOvertaken(all, slotQueue.executedSinceMoved.splice(0));
-    // Their stand-ins are new requests, so the session's later ones must wait for them.
+    // The replacements are new requests, so the session's later requests must wait for them.
     this.hold();
     for (const request of all.sort(bySequence)) {
       if (overtakenRequests.has(request) || isOvertaken(request, slotQueue.executedBeforeMoved))
@@ -405,14 +474,18 @@ export class SessionQueue {
     const { rerouting } = this;
     request.transitionTo('rerouting');
     if (request.isReplacement) {
-      // A stand-in that moved again goes before the newer requests that moved once. If it stayed in `standIns`, it could deadlock with a unit.
+      // A replacement that has moved again goes ahead of newer requests that have moved only once. If it
+      // still counted in `replacementCount`, it could deadlock with a cross-slot transaction.
       this.replacementCount--;
       rerouting.splice(rerouting.filter(({ isReplacement }) => isReplacement).length, 0, request);
     } else rerouting.push(request);
     this.reroute();
   }
 
-  /** Sends commands to their keys' new slots, in order. A transaction, or a command whose keys were split up, runs alone, as a unit. */
+  /**
+   * Sends commands to the slots that now own their keys, in order. A transaction, or a command whose keys now
+   * span slots, runs exclusively as a cross-slot transaction.
+   */
   private reroute(hasPaused = false): void {
     if (this.isReroutingBusy) return;
     this.isReroutingBusy = true;
@@ -439,12 +512,12 @@ export class SessionQueue {
     this.reroute(hasPaused);
   }
 
-  // --- answered --------------------------------------------------------------------------------------------
+  // --- answered ---
 
   private complete(request: QueuedRequest, outcome: RouteOutcome): void {
     const wasRerouted = request.state === 'rerouted';
     request.transitionTo('answered');
-    // A rerouted write is in another group's log, and its stand-in has recorded that position.
+    // A rerouted write is in another group's log, and its replacement has already recorded that position.
     if (outcome.kind === 'done' && outcome.logPosition !== undefined && !wasRerouted)
       this.recordWrite(request.groupId, outcome.logPosition);
     request.trace?.ended(outcome.kind);
@@ -458,7 +531,10 @@ export class SessionQueue {
     if (this.writes.size > HASH_SLOTS) this.writes.delete(this.writes.keys().next().value!);
   }
 
-  /** Counts the answer to the request of this number, and runs the barriers that have waited for nothing else. */
+  /**
+   * Records that the request with this arrival number has completed, and runs the barriers that were waiting
+   * only for it.
+   */
   private releaseBarriers(arrival: number): void {
     const { barriers, replacementCount } = this;
     const pendingCount = --this.pendingCount;
@@ -478,11 +554,14 @@ export class SessionQueue {
   }
 }
 
-/** A local slot or the forwarder receives this very object, and retries reuse it, so only one attempt may be in flight at a time. */
+/**
+ * A request in a session's queue. The local slot or the forwarder receives this same object, and retries
+ * reuse it, so only one attempt may be in flight at a time.
+ */
 class QueuedRequest implements ForwardedRequest {
   state: RequestState = 'held';
   slotQueue: SlotQueue | undefined;
-  /** Its place in the session's order; 0 while it is held. */
+  /** The request's position in the session's order, or 0 while it is held. */
   sequence = 0;
   readonly kind: 'read' | 'write';
   allowFollowerRead: boolean;
@@ -490,14 +569,17 @@ class QueuedRequest implements ForwardedRequest {
   readonly blockingPart: number | undefined;
   readonly expectedRange: Interval | undefined;
   trace: SlotRequestTrace | undefined;
-  /** Whether it was made to take a rerouted command, or a part of one, to its new slot. */
+  /** Whether this request was created to send a rerouted command, or part of one, to its new slot. */
   readonly isReplacement: boolean;
-  /** The leader that it was last sent to. */
+  /** The leader to which the request was last sent. */
   leader = NOT_SENT;
-  /** The epoch of this node's topology at that time. */
+  /** The epoch of this node's topology when the request was last sent. */
   epoch = 0;
   deadlineMs = Number.POSITIVE_INFINITY;
-  /** When to give up finding a leader; undefined until a leader is first missing or refuses. */
+  /**
+   * When to stop waiting for a leader. Undefined until the first time that a leader is missing or rejects the
+   * request.
+   */
   noLeaderDeadlineMs: number | undefined;
   /** A read whose reply was lost is retried until this time. */
   retryUntilMs: number | undefined;
@@ -529,7 +611,7 @@ class QueuedRequest implements ForwardedRequest {
     this.state = next;
   }
 
-  /** Called by a slot of this node. */
+  /** Called by a local slot with the outcome of an attempt. */
   done(outcome: Outcome<Reply>): void {
     this.queue.onLocalOutcome(this, outcome);
   }
@@ -539,20 +621,21 @@ class QueuedRequest implements ForwardedRequest {
   }
 }
 
-/** A session's requests to one group. */
+/** A session's requests to one Raft group. */
 class SlotQueue {
-  /** Requests in state `retry`, then those in state `queued`. */
+  /** The requests in state `retry`, followed by those in state `queued`. */
   requests: QueuedRequest[] = [];
-  /** Number of requests in state `sent`. All of them went to `target`. */
+  /** Number of requests in state `sent`. All of them were sent to `target`. */
   inFlight = 0;
   target: Leadership | undefined;
   readonly moved: QueuedRequest[] = [];
-  /** Sequence numbers of the newest read and write that ran, or may have. */
+  /** The sequence numbers of the newest read and write that have run or may have run. */
   readonly executed: LatestSequences = { ...NO_SEQUENCES };
-  /** `ran` as it was when the first of `moved` came back, and the requests that ran since. */
+  /** The value of `executed` when the first request in `moved` was rejected. */
   executedBeforeMoved = NO_SEQUENCES;
+  /** The requests that have run since the first request in `moved` was rejected. */
   readonly executedSinceMoved: QueuedRequest[] = [];
-  /** Set while the lane waits for a leader. */
+  /** Set while this queue is waiting for a leader. */
   leaderTimer: Timer | undefined;
 
   constructor(readonly groupId: number) {}
@@ -566,7 +649,10 @@ function isReroutable({ source }: QueuedRequest): boolean {
   return source.command !== undefined || source.retryAsDistTxn !== undefined;
 }
 
-/** Whether an earlier request has moved. This one must then wait: it may need the same keys, wherever they are now. */
+/**
+ * Returns whether an earlier request has moved. If so, this request must wait, because it may need the same
+ * keys in their new slot.
+ */
 function isBehindMoved({ moved }: SlotQueue, { sequence }: QueuedRequest): boolean {
   return moved.length > 0 && moved.some((other) => other.sequence < sequence);
 }
@@ -587,7 +673,10 @@ function recordExecuted(slotQueue: SlotQueue, request: QueuedRequest): void {
   if (slotQueue.moved.length > 0) slotQueue.executedSinceMoved.push(request);
 }
 
-/** Queues the retries in their original order, before all newer requests. Returns those that were overtaken and must be refused instead. */
+/**
+ * Queues the retries in their original order, ahead of all newer requests. Returns the retries that were
+ * overtaken and must be rejected instead.
+ */
 function queueRetries(slotQueue: SlotQueue): readonly QueuedRequest[] {
   const retries = takeFromQueue(slotQueue, ({ state }) => state === 'retry').sort(bySequence);
   const inOrder = retries.filter((request) => !isOvertaken(request, slotQueue.executed));
@@ -609,14 +698,17 @@ function bySequence(a: QueuedRequest, b: QueuedRequest): number {
   return a.sequence - b.sequence;
 }
 
-/** The outcome that the session sees: a final `notLeader` becomes `noLeader`, and a read of unknown outcome becomes a timeout. */
+/**
+ * Returns the outcome that the session sees: a final `notLeader` becomes `noLeader`, and a read with an
+ * unknown outcome becomes a timeout.
+ */
 function finalOutcome({ kind }: QueuedRequest, outcome: ForwardOutcome): RouteOutcome {
   if (outcome.kind === 'unknown' && kind === 'read') return { kind: 'refused', reason: 'timeout' };
   if (outcome.kind !== 'refused') return outcome;
   return { kind: 'refused', reason: outcome.reason === 'notLeader' ? 'noLeader' : outcome.reason };
 }
 
-// Sends one request to a group's slot, and returns its outcome as a promise.
+// Sends one request to a group's slot, and resolves to its outcome.
 
 export function sendToSlot(
   queue: Pick<SessionQueue, 'execute'>,

@@ -1,9 +1,11 @@
 /**
- * WAIT: how many other members have a connection's last writes on their disks, asked of the leader of each group that it wrote to.
+ * Implements WAIT: counts how many other members have persisted a connection's latest writes, by querying the
+ * leader of each group that the connection wrote to.
  *
- * A leader holds the question until enough members have the write, for a second at most: so a closed connection or a change of leader is
- * noticed within that time, however long the client waits. Over several groups the lowest count is the answer. If a write was lost with its
- * leader, no replica will ever have it, and the wait ends at once.
+ * The leader holds a query until enough members have the write, but for at most one second. A closed
+ * connection or a leader change is therefore noticed within that time, however long the client waits. With
+ * several groups, the result is the lowest count. If a write was lost together with its leader, no replica
+ * will ever have it, and the wait ends immediately.
  */
 
 import type { Env } from '../../runtime/env.js';
@@ -19,23 +21,26 @@ export interface WaitDeps {
   readonly local: LocalSlots;
   readonly forwarder: Forwarder;
   readonly leaders: LeaderCache;
-  /** Whether the group no longer exists, because another one has taken over its keys. */
+  /** Returns whether the group no longer exists because another group has taken over its keys. */
   isGroupGone(groupId: number): boolean;
 }
 
 export interface WaitOptions {
   readonly needed: number;
-  /** Infinity: wait until enough members have the writes, or the connection closes. */
+  /** Infinity waits until enough members have the writes or the connection closes. */
   readonly timeoutMs: number;
-  /** Whether the client's connection has closed. */
+  /** Returns whether the client's connection has closed. */
   isClientClosed(): boolean;
 }
 
 const ROUND_MS = 1000;
-/** Longest wait for a leader before the next attempt. */
+/** Maximum time to wait for a leader before the next attempt. */
 const RETRY_MS = 50;
 
-/** Resolves to the lowest count over all groups, once it is enough, a write is lost, or the time is over. */
+/**
+ * Resolves to the lowest acknowledgment count across all groups, as soon as that count is high enough, a
+ * write is lost, or the timeout expires.
+ */
 export function waitForAcks(
   deps: WaitDeps,
   writes: ReadonlyMap<number, LogPosition>,
@@ -69,7 +74,7 @@ class AckWait {
 
   private async pollGroup(groupId: number, at: LogPosition): Promise<void> {
     while (!this.isDone) {
-      // The group was merged away, and its members had its whole log before that.
+      // The group was merged into another, and its members had its entire log before the merge.
       if (this.deps.isGroupGone(groupId)) return void this.counts.set(groupId, this.options.needed);
       const leader = this.deps.leaders.get(groupId);
       const result = leader === undefined ? REJECTED : await this.queryLeader(leader, groupId, at);
@@ -93,7 +98,7 @@ class AckWait {
     });
   }
 
-  /** Resolves when a leader is known, or after RETRY_MS. */
+  /** Resolves when a leader is known, or after `RETRY_MS`. */
   private async waitForLeader(groupId: number): Promise<void> {
     const { env, leaders } = this.deps;
     await new Promise<void>((resolve) => {

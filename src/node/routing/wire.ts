@@ -1,28 +1,31 @@
 /**
- * The messages on the request and reply lanes between nodes: forwarded client requests, and queries for a group's leader, for whether a group has
- * removed a member, and for how many members have an entry on disk (WAIT).
+ * Wire format of the `request` and `reply` streams between nodes. They carry forwarded client requests, and
+ * queries for a group's leader, for whether a group has removed a member, and for how many members have
+ * persisted an entry (WAIT).
  *
- *   request  u8 version (1) | u8 kind | varint requestId | varint groupId | ...
- *     execute  varint expectedTerm | varint remainingMs | text session | u8 read/write | u8 form | commands | if form 3: varint part
- *              form: 0 lone, 1 atomic, 2 lone and its reply may come in parts, 3 like 2 for a blocking command
- *              flag 32 in form: the interval of keys that the request is meant for follows (slot/model/position.ts)
- *              flag 16 in form: 24 bytes of trace context come last (node/stats/tracer.ts)
- *     leader   nothing more
- *     removalProof  varint memberId | varint term, the member's own
- *     acks     varint index | varint term, of an entry | varint needed | varint remainingMs
- *     leave    text session | varint part: a blocked client has stopped waiting
- *   reply    u8 version (1) | u8 kind | varint requestId | ...
- *     part     bytes: a piece of a request's single, large reply; `done` brings the last piece
- *     done     varint replies | each: bytes, RESP3 | for a write: varint index | varint term of its log entry
- *     refused  u8 why | varint leaderNodeId | varint term | for `moved`: the slot's interval, which releases before level 7 omit and ignore
- *     unknown  nothing more
- *     leader   varint leaderNodeId | varint term
- *     removalProof  u8 verdict | varint term
- *     acks     varint count | u8 lost
- *     woken    varint groupId | text session | varint part: a blocked client may now succeed; with an empty session, all of the receiver's
- *              clients blocked in that group must register again. It answers no request: requestId is 0
+ *     request  u8 version (1) | u8 kind | varint requestId | varint groupId | ...
+ *       execute  varint expectedTerm | varint remainingMs | text session | u8 read/write | u8 form | commands | if form 3: varint part
+ *                form: 0 non-atomic, 1 atomic, 2 non-atomic and accepts a multi-part reply, 3 like 2 for a blocking command
+ *                flag 32 in form: the expected key range follows (`slot/model/position.ts`)
+ *                flag 16 in form: 24 bytes of trace context come last (`node/stats/tracer.ts`)
+ *       leader   no further fields
+ *       removalProof  varint memberId | varint term (the member's own)
+ *       acks     varint index | varint term (of the entry) | varint needed | varint remainingMs
+ *       leave    text session | varint part: a blocked client has stopped waiting
+ *     reply    u8 version (1) | u8 kind | varint requestId | ...
+ *       part     bytes: one part of a single large reply; `done` carries the last part
+ *       done     varint replies | each: bytes, RESP3 | for a write: varint index | varint term of its log entry
+ *       refused  u8 reason | varint leaderNodeId | varint term | for `moved`: the slot's key range, which releases
+ *                before feature level 7 omit and ignore
+ *       unknown  no further fields
+ *       leader   varint leaderNodeId | varint term
+ *       removalProof  u8 verdict | varint term
+ *       acks     varint count | u8 lost
+ *       woken    varint groupId | text session | varint part: a blocked client may now succeed. With an empty session,
+ *                all of the receiver's clients that are blocked in that group must register again. requestId is 0.
  *
- * A request is executed where it arrives or refused: it is never forwarded again, so hops are bounded by construction.
+ * The receiving node either executes a request or rejects it. It never forwards the request again, so a
+ * request takes at most one hop.
  */
 
 import { FOREIGN_KEYS, FUNCTION_NOT_FOUND, NO_SCRIPT } from '../../commands/core/errors.js';
@@ -37,7 +40,10 @@ import { CONTEXT_BYTES } from '../stats/tracer.js';
 import { decodePayload, encodePayload, isAtomic, type Payload } from './payload.js';
 
 const VERSION = 1;
-/** The forms of an `execute`, and the flags added to them for a trace and for an interval. */
+/**
+ * The forms of an `execute` request, and the flags that are added for a trace context and an expected key
+ * range.
+ */
 const [PIPELINED, ATOMIC, MULTIPART, BLOCKING, HAS_TRACE, HAS_RANGE] = [0, 1, 2, 3, 16, 32] as const;
 const REASONS: readonly RejectionReason[] = [
   'notLeader',
@@ -59,12 +65,19 @@ export type WireRequest =
       readonly remainingMs: number;
       readonly session: string;
       readonly access: 'read' | 'write';
+      /** The request body. This field is unrelated to `groupId`, which identifies the Raft group. */
       readonly body: Payload;
-      /** The sender accepts a reply in parts. A version without parts reads this form as an ordinary lone command. */
+      /**
+       * Whether the sender accepts a multi-part reply. A release without that feature reads this form as an
+       * ordinary non-atomic command.
+       */
       readonly acceptsMultipartReply?: true;
-      /** Set for a blocking command: the number of this part of the client's call. */
+      /** Set for a blocking command: the index of this part of the client's call. */
       readonly waits?: number | undefined;
-      /** Set for a table that has been split (slot/requests/request.ts). */
+      /**
+       * The key range that the sender believes the slot owns. Set only for a table that has been split
+       * (`slot/requests/request.ts`).
+       */
       readonly expectedRange?: Interval | undefined;
       readonly trace?: Buffer | undefined;
     }
@@ -131,7 +144,7 @@ export type WireReply =
       readonly term: number;
     };
 
-/** What a node can say of a member: see removal-proof.ts. */
+/** A node's verdict on whether a group has removed a member (`node/replicas/removal-proof.ts`). */
 export type RemovalVerdict = 'unknown' | 'member' | 'removed';
 
 const REQUEST_KINDS: readonly WireRequest['kind'][] = ['execute', 'leader', 'removalProof', 'acks', 'leave'];
@@ -208,7 +221,10 @@ export function decodeRequest(bytes: Buffer): WireRequest {
   return request;
 }
 
-/** A mutable request, filled in place: spreading it into a new object costs over a microsecond more (docs/performance.md). */
+/**
+ * A mutable request that is filled in place. Spreading it into a new object would cost over a microsecond
+ * more (docs/performance.md).
+ */
 type MutableExecuteRequest = { -readonly [Name in keyof ExecuteRequest]: ExecuteRequest[Name] };
 type ExecuteRequest = WireRequest & { kind: 'execute' };
 
@@ -305,7 +321,7 @@ export function decodeReplyMessage(bytes: Buffer): WireReply {
     case 'leader':
       return { kind, requestId, leaderNodeId: input.varint(), term: input.varint() };
     case 'removalProof': {
-      // A verdict that only a later version knows counts as `unknown`.
+      // Treat a verdict that only a later release defines as `unknown`.
       const verdict = VERDICTS[input.u8()] ?? 'unknown';
       return { kind, requestId, verdict, term: input.varint() };
     }
@@ -329,8 +345,9 @@ function openMessage(bytes: Buffer): ByteReader {
   return input;
 }
 
-// Errors that decide what the client's node does next (resp/reply.ts, ErrorKind). Between nodes an error travels as text only, because
-// release 859279b compares the text; this is the one place that restores its kind.
+// The errors that determine what the client's node does next (`ErrorKind` in `resp/reply.ts`). Between nodes,
+// an error is sent only as text, because older releases compare the text. This table is the only place that
+// maps the text back to its kind.
 
 const ERROR_KINDS: ReadonlyMap<string, ErrorKind> = new Map([
   [FOREIGN_KEYS, 'foreignKeys'],
@@ -344,14 +361,18 @@ export function restoreErrorKind(reply: Reply): Reply {
   return errorKind === undefined || reply.kind !== 'error' ? reply : error(reply.text, errorKind);
 }
 
-// The name of a session that uses client tracking: `@`, its node's id, a colon, and its former name. Leaders of release 859279b have only this
-// name to find the node that must get invalidations, so it is used between nodes; inside a node the field `reader` carries the id.
+// Returns the name of a session that uses client tracking: `@`, its node's id, a colon, and its original
+// name. Leaders that run an older release have only this name to find the node that must receive
+// invalidations, so it is used between nodes. Within a node, the request carries the node id in a field.
 
 export function trackingSessionName(nodeId: number, name: string): string {
   return `@${nodeId}:${name}`;
 }
 
-/** The node id in such a name; undefined if the session doesn't use client tracking. */
+/**
+ * Returns the node id in a name created by `trackingSessionName`, or undefined if the session does not use
+ * client tracking.
+ */
 export function parseTrackingNodeId(session: string): number | undefined {
   return session.startsWith('@') ? Number.parseInt(session.slice(1), 10) : undefined;
 }

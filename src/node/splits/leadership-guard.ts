@@ -1,4 +1,7 @@
-/** Waits for the steps of a split or merge: for a limited time, and only while this node leads the slots in the same terms. */
+/**
+ * Waits for the steps of a split or merge, with a timeout, and only as long as this node leads the slots in
+ * the terms in which the attempt began.
+ */
 import { type Env, pause } from '../../runtime/env.js';
 import type { NodeSlot } from '../node-slot.js';
 
@@ -22,7 +25,10 @@ export class LeadershipGuard {
     );
   }
 
-  /** Waits until `condition` holds. False: the time ran out, the leadership was lost, or the node stops. */
+  /**
+   * Waits until `condition` returns true. Resolves to false on a timeout, on loss of leadership, or when the
+   * node shuts down.
+   */
   async waitUntil(condition: () => boolean, timeoutMs: number): Promise<boolean> {
     const deadlineMs = this.env.monotonicMs() + timeoutMs;
     while (this.isValid && !condition()) {

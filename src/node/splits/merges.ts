@@ -1,15 +1,19 @@
 /**
- * Merges two neighbouring slots of a table (cluster/topology.ts, Merge), on the node that leads both. A node that leads only the source hands
+ * Runs the merge of two adjacent slots of a table (`Merge` in `cluster/topology.ts`) on the node that leads
+ * both. The source slot is merged into the target slot. A node that leads only the source first transfers
  * that leadership to the target's leader.
  *
- * 1. Both slots make new units wait, and the units that hold locks finish.
- * 2. Writes to both wait until all logged entries are applied. Then the target logs which source it expects. From now on the members of both
- *    are frozen: a target replica without a source replica on its node could not merge.
- * 3. The source logs `leave`, naming the target. It never changes after that, and requests for its keys wait.
- * 4. The target logs the merge. Each replica carries it out with the source's replica on its node (split-merge-applier.ts), and the waiting
- *    requests are rerouted.
+ * 1. Both slots make new cross-slot transactions wait, and the transactions that hold locks finish.
+ * 2. Writes to both slots wait until all logged entries are applied. The target then logs which source it
+ *    expects. From then on the membership of both groups is frozen, because a target replica cannot merge
+ *    without a source replica on its node.
+ * 3. The source logs a `leave` command that names the target. The source never changes after that, and
+ *    requests for its keys wait.
+ * 4. The target logs the merge. Each target replica applies it together with the source replica on its node
+ *    (`node/splits/split-merge-applier.ts`), and the waiting requests are rerouted.
  *
- * If a step can't be taken in time, the attempt ends; the node that leads later resumes from what the logs say.
+ * If a step times out, the attempt is aborted. A later leader resumes from the state recorded in the two
+ * logs.
  */
 
 import type { InternalCommand } from '../../slot/model/internal-commands.js';
@@ -21,10 +25,10 @@ import { hasCaughtUp } from '../topology/membership-plan.js';
 import type { LeadershipGuard } from './leadership-guard.js';
 import { APPLY_WAIT_MS_MAX, LOCK_WAIT_MS_MAX, WRITE_HOLD_MS_MAX } from './splits.js';
 
-/** The clock and the limit by which members count as alive. */
+/** The clock and the timeout that determine whether a member is live. */
 export interface LivenessClock {
   monotonicMs(): number;
-  /** A member whose newest answered heartbeat is older does not count as alive. */
+  /** A member is not live if the latest heartbeat that it acknowledged is older than this. */
   readonly aliveMs: number;
 }
 
@@ -37,8 +41,9 @@ export function isMerged({ state }: NodeSlot, source: NodeSlot): boolean {
 }
 
 /**
- * Whether a merge may begin: both groups' voters are on the same nodes, and all members are up and caught up, or clients would wait in vain. A
- * merge that has begun goes on without absent members.
+ * Returns whether a merge may start. The voters of both groups must be on the same nodes, and all members
+ * must be live and caught up, or clients would be blocked for nothing. A merge that has already started
+ * continues without members that are down.
  */
 export function canMerge(slot: NodeSlot, source: NodeSlot, clock: LivenessClock): boolean {
   if (!areMergeable(slot, source)) return false;
@@ -46,7 +51,10 @@ export function canMerge(slot: NodeSlot, source: NodeSlot, clock: LivenessClock)
   return areCompatible(slot, source) && [slot, source].every((replica) => areMembersCaughtUp(replica, clock));
 }
 
-/** Whether the two logs allow the merge: the ranges are adjacent, and neither slot takes part in another merge. PM's metadata may disagree. */
+/**
+ * Returns whether the two logs allow the merge: the key ranges are adjacent, and neither slot is part of
+ * another merge. The placement manager's metadata may disagree with the logs.
+ */
 function areMergeable(slot: NodeSlot, source: NodeSlot): boolean {
   const [targetRecords, sourceRecords] = [slot.state.ownership, source.state.ownership];
   const [targetId, sourceId] = [slot.descriptor.groupId, source.descriptor.groupId];
@@ -60,12 +68,15 @@ function areMergeable(slot: NodeSlot, source: NodeSlot): boolean {
 
 function areMembersCaughtUp(slot: NodeSlot, { aliveMs, monotonicMs }: LivenessClock): boolean {
   const { lastIndex } = slot.status;
-  // The members of an idle group send no replies, and would count as down.
+  // Wake the group. The members of a quiesced group send no replies and would be considered down.
   slot.unquiesce();
   return slot.raft.peers.every((peer) => hasCaughtUp(peer, { lastIndex, aliveMs, nowMs: monotonicMs() }));
 }
 
-/** A slot whose time is about to be set back would pass the wrong time on to the other slot's keys. */
+/**
+ * Returns whether the slots are on the same nodes and neither clock is ahead. A slot whose time is about to
+ * be set back would apply the wrong time to the other slot's keys.
+ */
 function areCompatible(slot: NodeSlot, source: NodeSlot): boolean {
   return areColocated(slot, source) && !slot.clock.isAhead && !source.clock.isAhead;
 }
@@ -80,7 +91,7 @@ function areColocated(slot: NodeSlot, source: NodeSlot): boolean {
   return nodes === sourceNodes;
 }
 
-/** One attempt to merge `source` into `slot`, the target. */
+/** Makes one attempt to merge `source` into `slot`, the target. */
 export async function runMerge(
   slot: NodeSlot,
   source: NodeSlot,
@@ -98,9 +109,9 @@ export async function runMerge(
       both.every(({ splitMerge }) => splitMerge.isStable) && haveNoTransactions();
     const areFullyReplicated = (): boolean => both.every(({ splitMerge }) => splitMerge.lagEntries === 0);
     const { groupId } = source.descriptor;
-    // Clients of both wait from here on.
+    // Clients of both slots are blocked from here on.
     for (const { splitMerge } of both) splitMerge.pauseWrites();
-    // First apply what an earlier leader has logged: it may have completed the merge.
+    // First apply the entries of any previous leader, which may have completed the merge.
     if (!(await leading.waitUntil(areFullyApplied, WRITE_HOLD_MS_MAX)) || !areMergeable(slot, source)) return;
     const canStart = (): boolean =>
       areFullyApplied() && areFullyReplicated() && canMerge(slot, source, clock);
@@ -112,7 +123,8 @@ export async function runMerge(
     }
     if (sourceRecords.mergeTarget === undefined) {
       if (!(await leading.waitUntil(areFullyApplied, WRITE_HOLD_MS_MAX))) return;
-      // The source's members were changed by a leader that didn't know of the merge. Cancel it until both groups are on the same nodes again.
+      // A leader that did not know about the merge has changed the source's members. Cancel the merge until
+      // both groups are on the same nodes again.
       if (!areCompatible(slot, source))
         return void slot.splitMerge.propose({ kind: 'expectMerge', groupId: undefined });
       const target = { groupId: slot.descriptor.groupId, isComplete: false };
@@ -137,13 +149,16 @@ export async function runMerge(
   }
 }
 
-/** Whether the slot keeps no committed unit whose effects other slots still lack: a merge would lose that record. */
+/**
+ * Returns whether the slot has no record of a committed transaction that other slots have yet to apply. A
+ * merge would lose such a record.
+ */
 function hasNoTxnRecords({ state }: NodeSlot): boolean {
   return listTxnRecords(state.internal).length === 0;
 }
 
 function createMergeCommand(slot: NodeSlot, source: NodeSlot): InternalCommand {
-  // The source's keys must expire neither later nor earlier than they would have there.
+  // The source's keys must expire neither earlier nor later than they would have in the source.
   slot.clock.observe(source.clock.lastStampMs);
   const [targetRecords, sourceRecords] = [slot.state.ownership, source.state.ownership];
   const { index } = source.appliedPosition;

@@ -1,18 +1,24 @@
 /**
- * Moves rows between slots when a split or merge entry is applied. Each replica does so locally, without messages and without copying a row.
+ * Applies a split or merge to a node's storage by reassigning rows between slots. Every replica does this
+ * locally when it applies the log entry, without sending messages or copying any rows.
  *
- * **Split:**
- * 1. One synced engine batch writes the slot's checkpoint at the split, two new states that refer to the rows where they lie, and the pointers
- *    to both. After a crash before this, the log replays the split.
- * 2. The slot switches to its new state and goes on.
- * 3. The new slot's local replica, created empty and without a vote, gets its state like a snapshot: its log begins after the split. Until the
- *    binlog records that, the pointer marks the state as made by a split, so that a start after a crash can finish this step.
+ * Split:
  *
- * If the new slot has no member on this node, or one that is already ahead because the node was away, its half becomes garbage here.
+ * 1. One synced engine batch writes the slot's checkpoint as of the split, two new states that refer to the
+ *    existing rows, and the pointers to both states. After a crash before this batch, the split is replayed
+ *    from the log.
+ * 2. The slot switches to its new state and resumes.
+ * 3. The local replica of the new (right-hand) slot, which was created empty and as a non-voter, installs its
+ *    state like a snapshot, so its log starts after the split. Until the binlog records the installation, the
+ *    pointer marks the state as created by a split, so that startup can complete this step after a crash.
  *
- * **Merge:** the source's local replica must also have applied its `leave` step (slot/model/range-records.ts, MERGE_TARGET), after which it never changes. One
- * synced batch writes the target's checkpoint, a state with the rows of both, and an empty state that the source keeps until the topology drops
- * it.
+ * If the new slot has no member on this node, or its member is already ahead because the node was down, the
+ * right half becomes garbage on this node.
+ *
+ * Merge: the local replica of the source slot must first have applied its `leave` command (see
+ * `MERGE_TARGET`), after which it never changes. One synced batch then writes the target's checkpoint, a
+ * state that contains the rows of both slots, and an empty state that the source keeps until the topology
+ * drops it.
  */
 
 import type { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
@@ -43,7 +49,10 @@ export interface ReassignRowsDeps {
   readonly checkpointer: Checkpointer;
 }
 
-/** Carries out a split on this node. `newReplica`: the new slot's local replica. False: not possible yet; try again. */
+/**
+ * Applies a split on this node. `newReplica` is the local replica of the new slot. Resolves to false if the
+ * split cannot be applied yet and the caller must retry.
+ */
 export function applySplit(
   { engine, checkpointer }: ReassignRowsDeps,
   slot: NodeSlot,
@@ -52,7 +61,8 @@ export function applySplit(
   return checkpointer.exclusive(async () => {
     const { newSlot, interval } = slot.state.ownership;
     if (newSlot === undefined || interval === undefined) return true;
-    // No snapshot can be installed after this check: an installation takes the checkpointer's lock too.
+    // No snapshot can be installed after this check, because an installation also takes the checkpointer's
+    // lock.
     const isNew = newReplica?.stored === undefined && newReplica?.status.commitIndex === 0;
     const rightReplica = isNew ? newReplica : undefined;
     const parts = statePartsOf(engine, slot);
@@ -82,14 +92,18 @@ export function applySplit(
     );
     if (rightReplica === undefined) return true;
     await installState(engine, rightReplica, { stateId: right.stateId, meta: metas.right });
-    // Pass the slot time on, or the new slot's first leader would use its own wall clock, and keys could expire early.
+    // Pass on the slot time. Otherwise the new slot's first leader would use its own wall clock, and keys
+    // could expire early.
     const { sharedMs } = slot.clock;
     if (sharedMs !== undefined) rightReplica.clock.onPeerReport(sharedMs, true);
     return true;
   });
 }
 
-/** Installs the state in the new replica, and retries if its term changes meanwhile. If the node stops first, the next start finishes it. */
+/**
+ * Installs the state in the new replica, and retries if the replica's term changes in the meantime. If the
+ * node stops first, the next startup completes the installation.
+ */
 async function installState(
   engine: RangeMappedEngine,
   rightReplica: NodeSlot,
@@ -104,7 +118,10 @@ async function installState(
   }
 }
 
-/** Carries out a merge on this node. `source`: the source's local replica, which has applied `leave`. False: not possible yet; try again. */
+/**
+ * Applies a merge on this node. `source` is the local replica of the source slot, and must have applied
+ * `leave`. Resolves to false if the merge cannot be applied yet and the caller must retry.
+ */
 export function applyMerge(
   { engine, checkpointer }: ReassignRowsDeps,
   slot: NodeSlot,
@@ -145,7 +162,8 @@ export function applyMerge(
       await loadResidentState(engine, merged.stateId),
       await loadResidentState(engine, empty.stateId),
     ];
-    // Target first: a request that the emptied source refuses must find its keys in the target.
+    // Switch the target first, so that a request which the emptied source rejects finds its keys in the
+    // target.
     slot.splitMerge.completeHandover({ stateId: merged.stateId, meta: mergedMeta }, mergedResident);
     source.splitMerge.completeHandover(empty, emptyResident);
     return true;
@@ -164,7 +182,10 @@ function splitMetas(meta: StateMeta, { keys, members }: NewSlot): SplitMetas {
   };
 }
 
-/** Writes of the rows that lie under a state's own id: its metadata, and the internal records that `shouldInclude` selects. */
+/**
+ * Returns the writes for the rows that are stored under a state's own id: its metadata, and the internal
+ * records that `shouldInclude` selects.
+ */
 function putStateRows(
   { state: { internal } }: NodeSlot,
   stateId: number,
@@ -178,14 +199,20 @@ function putStateRows(
   ];
 }
 
-/** Deletes the old state's own rows. Its data rows stay, as parts of the new states. */
+/**
+ * Returns the deletes for the old state's metadata and internal records. Its data rows remain, as parts of
+ * the new states.
+ */
 function deleteStateRows(slot: NodeSlot, meta: StateMeta): readonly EngineWrite[] {
   const { stateId } = slot.state;
   const rows = putStateRows(slot, stateId, meta, () => true);
   return [...rows.map(({ key }) => del(key)), del(nodeKey('parts', stateId))];
 }
 
-/** The internal records that both halves of a split get: functions, scripts, and the bound that keeps generation numbers from being reused. */
+/**
+ * Returns whether both halves of a split get this internal record. They share functions, scripts, and the
+ * counter that prevents the reuse of generation numbers.
+ */
 function isCopiedToBothHalves(name: string): boolean {
   return name === 'functions' || name.startsWith('script/') || name === GENERATION_OFFSET;
 }
@@ -194,7 +221,7 @@ function statePartsOf(engine: RangeMappedEngine, { state }: NodeSlot): readonly 
   return engine.mappingsOf(state.stateId, state.order.tableInterval);
 }
 
-/** The parts of both slots, in key order. The target's interval already covers both. */
+/** Returns the state parts of both slots, in key order. The target's key range already covers both slots. */
 function mergedParts(engine: RangeMappedEngine, slot: NodeSlot, source: NodeSlot): readonly RangeMapping[] {
   const [mergedRange, sourceRange] = [slot, source].map(({ state }) => state.ownership.currentInterval!) as [
     Interval,

@@ -1,6 +1,7 @@
 /**
- * The best place to split a slot of a table by range: the middle of its data on disk. If the slot is written to at one end only, as by ascending
- * keys, the place is that end: then the old slot gets no more writes, and the new slot takes the new keys.
+ * Chooses the split key for a slot of a range-partitioned table. The key is normally the midpoint of the
+ * slot's data on disk. If writes go to only one end of the slot, as with ascending keys, the split key is at
+ * that end, so the old slot gets no more writes and the new slot gets the new keys.
  */
 
 import {
@@ -15,21 +16,24 @@ import type { Engine, EngineRange } from '../../storage/engine/engine.js';
 import { readFirstRows } from '../../storage/engine/rows.js';
 import { toLatin1 } from '../../util/bytes.js';
 
-/** Below this size LevelDB may know no size, because the data is in memory. Then keys are counted. */
+/**
+ * Below this size, the data may still be in LevelDB's memtable, where its size cannot be estimated. Keys are
+ * counted instead.
+ */
 const MEASURABLE_BYTES = 32 * 1024 * 1024;
-/** The most keys that are walked to find the middle one. */
+/** Maximum number of keys to scan when looking for the middle key. */
 const SCANNED_KEYS_MAX = 100_000;
 const SCAN_BATCH_KEYS = 1000;
-/** Most steps of the binary search between two names: more than a good place needs. */
+/** Maximum number of steps in the binary search between two key names. A good split key needs fewer. */
 const SEARCH_STEPS_MAX = 64;
-/** Bytes of a name that one step of the search treats as a number. */
+/** Number of bytes of a key name that one search step treats as a number. */
 const PREFIX_BYTES = 6;
-/** The search ends when the two sides differ by less than this share of the slot's bytes. */
+/** The search ends when the two halves differ by less than this fraction of the slot's size. */
 const BALANCE_TOLERANCE = 1 / 32;
 
 type RowSource = Pick<Engine, 'iterate' | 'approximateSize'>;
 
-/** The key name at which to split; undefined: there is no good place, or none yet. */
+/** Returns the key name at which to split the slot, or undefined if there is currently no good split key. */
 export async function computeSplitKey(
   engine: RowSource,
   { stateId, keys, order, ownership }: Pick<SlotState, 'stateId' | 'keys' | 'order' | 'ownership'>,
@@ -48,7 +52,7 @@ export async function computeSplitKey(
   const [low, high] = order.writeSampler?.percentileRange(
     ownership.currentInterval ?? order.tableInterval,
   ) ?? [middle, middle];
-  // A prefix of a name is a valid place too.
+  // A prefix of a key name is also a valid split key.
   return (minPosition(maxPosition(middle, low), high) as string).slice(0, SPLIT_KEY_BYTES_MAX);
 }
 
@@ -96,7 +100,7 @@ async function middleByBytes(
     else high = midpoint;
     if (Math.abs(bytesBefore * 2 - bytes) < bytes * BALANCE_TOLERANCE) break;
   }
-  // The name of a real key, not a computed one.
+  // Return the name of an existing key rather than the computed midpoint.
   const from = recordRangeStart(stateId, nearest);
   const [first] = await readFirstRows(engine, { ...allRecords, from }, 1, nameOfRow);
   return first;
@@ -106,7 +110,7 @@ function nameOfRow(row: Buffer): string {
   return toKeyName(parseRecordKey(row).key);
 }
 
-/** A name half-way between two names; undefined: there is next to nothing between them. */
+/** Returns a name halfway between two names, or undefined if they are too close together. */
 function midpointName(low: string, high: string): string | undefined {
   let at = 0;
   while (low[at] === high[at]) at++;

@@ -1,6 +1,7 @@
 /**
- * The effects of splits and merges on this node's replicas. A split creates the new slot's replica beside the old one. A merge moves the source's
- * keys to the target; the emptied replica is removed when the topology drops its slot.
+ * Applies committed splits and merges to this node's replicas. A split creates a replica of the new slot on
+ * the same node as the old one. A merge moves the source's keys to the target, and the emptied source replica
+ * is removed when the topology drops its slot.
  */
 import type { Cut } from '../../cluster/topology.js';
 import type { MemberId } from '../../raft/message.js';
@@ -15,29 +16,35 @@ import type { TopologyView } from '../topology/topology-view.js';
 import { applyMerge, applySplit, type ReassignRowsDeps } from './reassign-rows.js';
 import { isSplit } from './splits.js';
 
-/** The part of the node's replicas that is needed here. */
+/** The part of `Replicas` (`node/replicas/replicas.ts`) that splits and merges use. */
 export interface ReplicaStore {
   readonly all: Iterable<NodeSlot>;
   get(groupId: number): NodeSlot | undefined;
-  /** Whether the member may be created: it was never here, and no other member of its group is here now. */
+  /**
+   * Returns whether the member may be created: it has never existed on this node, and the node has no other
+   * member of its group.
+   */
   mayCreate(groupId: number, memberId: MemberId): boolean;
   create(descriptor: ReplicaDescriptor): Promise<void>;
   quarantine(slot: NodeSlot, reason: string): void;
-  /** Runs `work` in the queue of all work that creates or destroys replicas. */
+  /** Runs `work` in the serial queue for all work that creates or destroys replicas. */
   enqueueWork(work: () => Promise<void>): Promise<void>;
 }
 
-/** Pause between two attempts at a split, a merge, or the new slot's first election. */
+/** Interval between attempts to apply a split or merge, or to win the new slot's first election. */
 const RETRY_INTERVAL_MS = 20;
 const CAMPAIGN_ATTEMPTS_MAX = 50;
 /**
- * How long a merge waits for the source's local replica to apply `leave`. After that the replica is taken to have missed the end of its log for
- * good, and the target's replica is shut as damaged.
+ * How long a merge waits for the local source replica to apply `leave`. After that, the source is assumed to
+ * have permanently missed the end of its log, and the target replica is quarantined as corrupt.
  */
 const SOURCE_WAIT_MS_MAX = 10_000;
 
 export class SplitMergeApplier {
-  /** Slots that asked for a split or merge during startup. They wait, because the replica that they need may not be open yet. */
+  /**
+   * The slots that reached a split or merge during startup. They are deferred because the other replica that
+   * they need may not be open yet.
+   */
   private deferred: NodeSlot[] | undefined = [];
   private isClosed = false;
 
@@ -46,20 +53,23 @@ export class SplitMergeApplier {
     private readonly replicas: ReplicaStore,
   ) {}
 
-  /** To be called when all stored replicas are open again. */
+  /** Applies the deferred splits and merges. Must be called after all stored replicas have been reopened. */
   start(): void {
     const deferred = this.deferred ?? [];
     this.deferred = undefined;
     for (const slot of deferred) this.apply(slot);
   }
 
-  /** Starts no more work. Work under way ends, or the next start resumes it. */
+  /** Stops starting new work. Work in progress either finishes or is resumed at the next startup. */
   close(): void {
     this.isClosed = true;
     for (const { installer } of this.replicas.all) installer.close();
   }
 
-  /** Carries out the split or merge that the slot has applied. The slot waits until that is done. */
+  /**
+   * Applies the split or merge whose log entry the slot has reached. The slot is blocked until this
+   * completes.
+   */
   readonly apply = (slot: NodeSlot): void => {
     if (this.deferred !== undefined) return void this.deferred.push(slot);
     const { mergeSource } = slot.state.ownership;
@@ -75,13 +85,17 @@ export class SplitMergeApplier {
     if (slot.isLeader && newReplica !== undefined) this.campaignForNewSlot(newReplica);
   }
 
-  /** The new slot's local replica, created if necessary and allowed; undefined if the new group has none on this node. */
+  /**
+   * Returns the local replica of the new slot, and creates it if that is necessary and allowed. Returns
+   * undefined if the new group has no member on this node.
+   */
   private async getOrCreateRightReplica(
     { descriptor }: NodeSlot,
     newSlot: NewSlot,
   ): Promise<NodeSlot | undefined> {
     const { groupId, members } = newSlot;
-    // Take the node id from the descriptor: when a start resumes a split, the node's own may not be known yet.
+    // Take the node id from the descriptor, because the node's own id may not be known yet when a split
+    // resumes at startup.
     const nodeId = nodeIdOf(descriptor.memberId);
     const memberId = members.find((member) => nodeIdOf(member) === nodeId);
     if (memberId === undefined) return undefined;
@@ -91,8 +105,9 @@ export class SplitMergeApplier {
   }
 
   /**
-   * Called when a candidate of the new group asks for a vote. If the old slot's replica here skipped the split by a snapshot, the node has no member
-   * of the new group, so an empty one is created. That member never campaigns, and may vote because it has never promised anything.
+   * Handles a vote request from a candidate in the new group. If the old slot's local replica skipped the
+   * split by installing a snapshot, this node has no member of the new group, so an empty one is created.
+   * That member never campaigns, and it may vote because it has never voted or acknowledged anything.
    */
   onVoteRequest(split: Cut, memberId: MemberId): void {
     const { groupId, sisterId: rightId } = split;
@@ -109,9 +124,10 @@ export class SplitMergeApplier {
   }
 
   /**
-   * Makes this node, which led the old slot, the new slot's first leader. No other node may lead it yet: until the old replica here has given up the
-   * keys, it may still answer reads of them under its lease. In a table by range the leadership then moves on, or ascending keys would always stay on
-   * one node.
+   * Makes this node, which led the old slot, the first leader of the new slot. No other node may lead the new
+   * slot yet, because the old replica on this node may serve reads of the moved keys under its lease until it
+   * has given them up. In a range-partitioned table, the leadership is then transferred, because ascending
+   * keys would otherwise always be written on the same node.
    */
   private campaignForNewSlot(newReplica: NodeSlot, attempts = CAMPAIGN_ATTEMPTS_MAX): void {
     const { env } = this.deps;
@@ -139,7 +155,10 @@ export class SplitMergeApplier {
     }
   }
 
-  /** Whether a merged-away replica can be removed: the topology has dropped its slot, and no local replica still needs its rows. */
+  /**
+   * Returns whether the source replica of a merge can be removed: the topology has dropped its slot, and no
+   * local replica still needs its rows.
+   */
   isLeftover({ descriptor, state }: NodeSlot, view: TopologyView): boolean {
     const { groupId } = descriptor;
     if (!view.isGroupGone(groupId)) return false;
@@ -153,14 +172,17 @@ export class SplitMergeApplier {
   }
 }
 
-/** The next node after this one, in a ring by node id, that has a voter of the slot. */
+/** Returns the next node that has a voter of the slot, in a ring ordered by node id. */
 export function nextVoterNode({ descriptor, status }: NodeSlot): number | undefined {
   const ownNodeId = nodeIdOf(descriptor.memberId);
   const nodeIds = status.configuration.voters.map(nodeIdOf).filter((nodeId) => nodeId !== ownNodeId);
   return nodeIds.sort((a, b) => ringDistance(ownNodeId, a) - ringDistance(ownNodeId, b))[0];
 }
 
-/** Starts the log of a replica created by a split, if a crash came before the binlog recorded its state. */
+/**
+ * Initializes the log of a replica that a split created, if the node crashed before the binlog recorded the
+ * replica's state.
+ */
 export async function initializeSplitLog(
   binlog: Pick<Binlog, 'append'>,
   recovered: RecoveredReplica,

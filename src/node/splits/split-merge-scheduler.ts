@@ -1,7 +1,8 @@
 /**
- * Starts the splits and merges that the topology asks for (cluster/topology.ts, Cut and Merge), in slots that this node leads: splits.ts, merges.ts.
+ * Starts the splits and merges that the topology requests (`cluster/topology.ts`), in the slots that this
+ * node leads. The protocols are in `node/splits/splits.ts` and `node/splits/merges.ts`.
  *
- * An aborted attempt leaves nothing in memory: this node or another leader tries again later.
+ * An aborted attempt leaves no state in memory. This node or a later leader retries it.
  */
 import type { Cut, Merge } from '../../cluster/topology.js';
 import { every, type Timer } from '../../runtime/env.js';
@@ -15,12 +16,15 @@ import { canSplit, isSplit, runSplit, type SplitDeps } from './splits.js';
 export interface SplitMergeSchedulerDeps extends SplitDeps {
   readonly replicas: { get(groupId: number): NodeSlot | undefined };
   topology(): Pick<TopologyView, 'changingGroupIds' | 'plannedSplit' | 'plannedMerge'>;
-  /** How recently a member must have answered to count as alive. */
+  /** A member counts as live if it has replied within this time. */
   readonly aliveMs: number;
 }
 
 const CHECK_INTERVAL_MS = 200;
-/** After an aborted attempt, the next one waits this many times as long as that one took: it may have blocked clients. */
+/**
+ * An aborted attempt may have blocked clients, so the next attempt waits this many times as long as the
+ * aborted one took.
+ */
 const BACKOFF_FACTOR = 10;
 const BACKOFF_MS_MAX = 3000;
 
@@ -81,7 +85,10 @@ export class SplitMergeScheduler {
     }
   }
 
-  /** The slot expects a source that has no replica here any more. Hands the leadership on: another node may lead both, and cancel the merge. */
+  /**
+   * Transfers the leadership of a slot that expects a merge source which no longer has a replica on this
+   * node. Another node may lead both slots, and can then cancel the merge.
+   */
   private transferToNextVoter(slot: NodeSlot, { guestId: sourceId }: Merge): void {
     if (slot.state.ownership.expectedSource !== sourceId || !this.canStart(slot)) return;
     this.backOff(slot, BACKOFF_MS_MAX);

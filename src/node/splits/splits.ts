@@ -1,13 +1,14 @@
 /**
- * Splits a slot that this node leads, as the topology asks (cluster/topology.ts, Cut).
+ * Runs the split of a slot that this node leads, as requested by the topology (`cluster/topology.ts`).
  *
- * 1. A survey counts the keys that will move, while the slot goes on serving. Large values whose pages lie on the other side of the cut get
- *    their pages copied.
- * 2. The slot makes new units wait, and the units that hold locks finish.
- * 3. Writes wait, not yet logged, until all logged entries are applied; then the split is logged. Each replica hands the rows over
- *    (reassign-rows.ts), and the waiting requests are rerouted.
+ * 1. The keys that will move are counted while the slot keeps serving requests. If the pages of a large value
+ *    are stored on the other side of the split key, they are copied to the key's side.
+ * 2. The slot makes new cross-slot transactions wait, and the transactions that hold locks finish.
+ * 3. New writes wait, without being logged, until all logged entries are applied. Then the split is logged.
+ *    Each replica reassigns the rows (`node/splits/reassign-rows.ts`), and the waiting requests are rerouted.
  *
- * If a step can't be taken in time or the leader dies, everything is released, and a later attempt starts over (split-merge-scheduler.ts).
+ * If a step times out or the leader fails, everything is released and a later attempt starts over
+ * (`node/splits/split-merge-scheduler.ts`).
  */
 import type { Cut } from '../../cluster/topology.js';
 import { type Env, pause } from '../../runtime/env.js';
@@ -28,13 +29,13 @@ export interface SplitDeps {
   readonly checkpointer: Checkpointer;
 }
 
-/** How long to wait for units to release their locks. Then the attempt ends, and another follows (split-merge-scheduler.ts). */
+/** How long to wait for cross-slot transactions to release their locks before the attempt is aborted. */
 export const LOCK_WAIT_MS_MAX = 2000;
-/** Limit on each wait for the log to be applied, during which clients' writes are held. */
+/** Timeout for each wait for the log to be applied. Client writes are held during these waits. */
 export const WRITE_HOLD_MS_MAX = 1000;
-/** Most keys whose pages one step copies (`relocatePages`). */
+/** Maximum number of keys whose pages one command copies (see `relocatePages`). */
 const RELOCATE_BATCH_KEYS = 16;
-/** Limit on the wait for a proposed step of a split or merge to be carried out. */
+/** Timeout for a proposed split or merge command to be applied. */
 export const APPLY_WAIT_MS_MAX = 30_000;
 
 export function isSplit({ state }: NodeSlot, { at }: Cut): boolean {
@@ -42,7 +43,10 @@ export function isSplit({ state }: NodeSlot, { at }: Cut): boolean {
   return interval !== undefined && !isBefore(at, interval.to);
 }
 
-/** Whether the slot's own log allows the split. PM's metadata may disagree with it, for example after it was restored from a backup. */
+/**
+ * Returns whether the slot's own log allows the split. The placement manager's metadata may disagree with the
+ * log, for example after a restore from a backup.
+ */
 export function canSplit({ state }: NodeSlot, { at }: Cut): boolean {
   const { ownership, range } = state;
   const isMerging = (ownership.expectedSource ?? ownership.mergeTarget) !== undefined;
@@ -84,7 +88,10 @@ export async function runSplit(
   }
 }
 
-/** Surveys the slot's keys. It starts at a checkpoint, when the engine equals the state, and follows every later change. */
+/**
+ * Counts the keys that the split will move. The count starts at a checkpoint, when the engine matches the
+ * state, and then tracks every later change.
+ */
 async function countMovingKeys(
   { env, engine, checkpointer }: SplitDeps,
   slot: NodeSlot,
@@ -105,7 +112,10 @@ async function countMovingKeys(
   return isComplete ? keyCounter : undefined;
 }
 
-/** A renamed key's pages may lie on the other side of the cut: copies them to the key's side. False if a copy failed, or this node leads no more. */
+/**
+ * Copies the pages of renamed keys, which may be stored on the other side of the split key, to their key's
+ * side. Resolves to false if a copy failed or this node is no longer the leader.
+ */
 async function relocatePages(
   env: Env,
   slot: NodeSlot,
@@ -129,7 +139,7 @@ function executeCommand(env: Env, slot: NodeSlot, command: InternalCommand): Pro
   });
 }
 
-/** The new slot's first members are on the nodes of those that vote here. */
+/** Creates the split command. The new slot's initial members are on the same nodes as this slot's voters. */
 function createSplitCommand(
   { state, status }: NodeSlot,
   { at, sisterId: rightId }: Cut,

@@ -1,6 +1,6 @@
 /**
- * Refused logins and commands, for ACL LOG and INFO: the newest `acllog-max-len`. Names and keys are kept, passwords
- * never get here.
+ * The log of failed logins and denied commands, for ACL LOG and INFO. It keeps the newest `acllog-max-len`
+ * entries. Entries contain user names and keys, but never passwords.
  */
 import type { DeniedAccess, DeniedAccesses } from '../../commands/server/node-admin.js';
 
@@ -16,13 +16,16 @@ interface Entry extends DeniedAccess {
   client: string;
 }
 
-/** A repetition within this time is counted in the existing entry, if that is among the newest LOOKED_AT. */
+/**
+ * A repeated denial within this time is counted in the existing entry, if that is among the newest
+ * `GROUPING_ENTRIES_MAX`.
+ */
 const GROUPING_WINDOW_MS = 60_000;
 const GROUPING_ENTRIES_MAX = 10;
 const OBJECT_LENGTH_MAX = 1024;
 
 export class AclLog implements DeniedAccesses {
-  /** Entries, the newest first. */
+  /** The entries, newest first. */
   private entries: Entry[] = [];
   private nextId = 0;
   private readonly counts = { auth: 0, command: 0, key: 0, channel: 0 };
@@ -64,7 +67,7 @@ export class AclLog implements DeniedAccesses {
     this.entries = [entry, ...others].slice(0, this.settings.acllogMaxLen);
   }
 
-  /** Counts since the start, for INFO's Stats. */
+  /** Denial counts since startup, for the Stats section of INFO. */
   get stats(): Readonly<Record<string, number>> {
     const { auth, command, key, channel } = this.counts;
     return {

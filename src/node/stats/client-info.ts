@@ -1,5 +1,6 @@
 /**
- * A connection as CLIENT LIST and CLIENT INFO show it: Redis' fields in Redis' order, zeros for what has no meaning here.
+ * Formats a connection for CLIENT LIST and CLIENT INFO. The fields and their order match Redis, and fields
+ * that have no meaning in Talus are zero.
  */
 import type { Args } from '../../commands/core/command-spec.js';
 import type { ChannelKind, TrackingView } from '../../commands/server/session.js';
@@ -11,7 +12,7 @@ export interface Subscription {
   readonly isPattern: boolean;
 }
 
-/** The parts of a session that other sessions may see. */
+/** The parts of a session that are visible to other sessions. */
 export interface ClientInfo {
   readonly connection: Connection;
   readonly name: string;
@@ -26,7 +27,7 @@ export interface ClientInfo {
     readonly isUserDeleted: boolean;
     mayUseSubscriptions(subscriptions: readonly Subscription[]): boolean;
   };
-  /** `queued`: number of commands in the open transaction; undefined outside MULTI. */
+  /** `queuedCount` is the number of commands in the open transaction, or undefined outside MULTI. */
   readonly transaction: {
     readonly queuedCount: number | undefined;
     readonly watched: readonly { readonly groupId: number; readonly keys: readonly Buffer[] }[];
@@ -41,11 +42,14 @@ export interface ClientInfo {
     readonly counts: Readonly<Record<ChannelKind, number>>;
     readonly tracking: Pick<TrackingView, 'state'>;
   };
-  /** Makes the session recompute its active gates (node/clients/request-checks.ts). */
+  /** Makes the session recompute its active pre-dispatch checks (node/clients/request-checks.ts). */
   invalidateChecks(): void;
 }
 
-/** The client's line. `asking`: its request for this line, which is still in its buffer, as Redis counts. */
+/**
+ * Returns the client's line in CLIENT LIST. `currentArgs` is the request that asked for it, which Redis
+ * counts as still being in the client's query buffer.
+ */
 export function formatClientInfo(client: ClientInfo, nowMs: number, currentArgs: Args = []): string {
   const { connection, context, transaction } = client;
   const { channel, pattern, shard } = client.pubsub.counts;
@@ -86,7 +90,7 @@ export function formatClientInfo(client: ClientInfo, nowMs: number, currentArgs:
   return fields.map(([field, value]) => `${field}=${value}`).join(' ');
 }
 
-/** The distinct keys that the client watches, each prefixed with its slot's group. */
+/** Returns the distinct keys that the client watches, each prefixed with the Raft group id of its slot. */
 export function watchedKeys({ transaction }: ClientInfo): readonly string[] {
   const names = transaction.watched.flatMap(({ groupId, keys }) =>
     keys.map((key) => `${groupId} ${key.toString('latin1')}`),
@@ -94,7 +98,7 @@ export function watchedKeys({ transaction }: ClientInfo): readonly string[] {
   return [...new Set(names)];
 }
 
-/** Bytes of a request as clients write it; 0: there is none. */
+/** Returns the size of a request in RESP encoding, or 0 if `argv` is empty. */
 export function requestBytes(argv: Args): number {
   if (argv.length === 0) return 0;
   const headerBytes = (count: number): number => `*${count}\r\n`.length;

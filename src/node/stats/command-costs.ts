@@ -1,12 +1,14 @@
 /**
- * Costs of clients' commands in the slots that this node leads: by hash slot (CLUSTER SLOT-STATS), and by key (HOTKEYS). While measuring is off, a
- * command only checks one boolean.
+ * Measures the cost of client commands in the slots that this node leads, by hash slot (CLUSTER SLOT-STATS)
+ * and by key (HOTKEYS). While measurement is off, the overhead per command is one boolean check.
  *
- * Costs are counted where a command runs, whichever node it was sent through: the time that it used the event loop, on the leader alone, and the
- * bytes of request and reply as RESP2 writes them. A run that was aborted to load data counts too. A script counts as one command, with the keys
- * that it declares; its calls are counted for INFO and shown to MONITOR, once more each time the script is rerun.
+ * Costs are counted on the leader that runs a command, regardless of which node the client sent it to. They
+ * consist of the event loop time and of the request and reply sizes in RESP2. An attempt that is aborted in
+ * order to load data also counts. A script counts as one command on its declared keys. The commands that it
+ * calls are counted for INFO and reported to MONITOR, again on each rerun of the script.
  *
- * While the node is busy it also samples which keys are used together (load-split-sampler.ts).
+ * While the node is busy, this file also samples which keys are accessed together, for load-based splitting
+ * (node/stats/load-split-sampler.ts).
  */
 import type { Args, CommandSpec } from '../../commands/core/command-spec.js';
 import { isRead, resolveCommand } from '../../commands/core/command-table.js';
@@ -19,12 +21,12 @@ import { requestBytes } from './client-info.js';
 import { LoadSplitSampler } from './load-split-sampler.js';
 
 export interface CommandCost {
-  /** undefined for a unit over several slots. */
+  /** Undefined for a cross-slot transaction. */
   readonly tableId: number | undefined;
   /** The command's keys; at least one. */
   readonly keys: readonly Buffer[];
   readonly micros: number;
-  /** Both are 0 for a run that produced no reply to send. */
+  /** Both sizes are 0 for an attempt that produced no reply to send. */
   readonly bytesIn: number;
   readonly bytesOut: number;
 }
@@ -34,12 +36,12 @@ export interface CostWatcher {
   record(cost: CommandCost): void;
 }
 
-/** The slot that commands run in. */
+/** Describes the slot in which commands run. */
 export interface CostScope {
   readonly tableId: number | undefined;
-  /** undefined for a unit over several slots. */
+  /** Undefined for a cross-slot transaction. */
   readonly groupId?: number;
-  /** True if the table keeps its keys in the order of their names. */
+  /** True if the table is range-partitioned, so that its keys are ordered by name. */
   readonly isByRange?: boolean;
   /** Costs are counted on the leader only. */
   isLeader(): boolean;
@@ -47,19 +49,22 @@ export interface CostScope {
 
 const CROSS_SLOT_SCOPE: CostScope = { tableId: undefined, isLeader: () => true };
 
-/** Commands that a replica has run, as a leader or not. */
+/** Counts the commands that a replica has run, whether as leader or as follower. */
 export interface RunCount {
   runs: number;
-  /** Samples of keys that the commands used together. */
+  /** Samples the keys that the commands accessed together. */
   readonly sampler?: LoadSplitSampler;
 }
 
 export class CommandCosts {
-  /** Whether costs are measured: either of the two below is on. Checked for each command. */
+  /** True if `isWatched` or `isSampling` is set. Checked for every command. */
   private isOn = false;
   private isWatched = false;
   private isSampling = false;
-  /** Runs by group. node/admin/activity.ts removes groups that have no replica here any more. */
+  /**
+   * Command counts by Raft group. node/admin/activity.ts removes the groups that no longer have a replica on
+   * this node.
+   */
   readonly runCounts = new Map<number, RunCount>();
 
   constructor(
@@ -72,19 +77,19 @@ export class CommandCosts {
     ) => ReturnType<ScriptCallObserver['onCall']>,
   ) {}
 
-  /** To be called when a watcher begins or ends. */
+  /** Must be called when a watcher is turned on or off. */
   watchersChanged(): void {
     this.isWatched = this.watchers.some(({ isOn }) => isOn);
     this.isOn = this.isWatched || this.isSampling;
   }
 
-  /** Whether to note which keys are used together. */
+  /** Enables or disables sampling of the keys that are accessed together. */
   setSampling(isSampling: boolean): void {
     this.isSampling = isSampling;
     this.watchersChanged();
   }
 
-  /** The same machine, which also counts the costs of its commands, and of scripts' calls. */
+  /** Wraps a state machine so that it also measures its commands and the calls that scripts make. */
   instrument(stateMachine: StateMachine<Reply>, scope = CROSS_SLOT_SCOPE): StateMachine<Reply> {
     const sampler = new LoadSplitSampler(scope.isByRange === true);
     const watcher: ScriptCallObserver = {
@@ -122,12 +127,13 @@ export class CommandCosts {
         runInternalCommand(command, () => stateMachine.applyInternal(txn, command)),
       read: (view, argv, context) => {
         count.runs++;
-        // Set for each command, measured or not: if it is a script, INFO counts its calls.
+        // Set for every command, even if it is not measured, because INFO counts the calls of all scripts.
         scriptCalls.observer = watcher;
         if (!this.isOn || !scope.isLeader()) return stateMachine.read(view, argv, context);
         const isSampled = this.isSampling && sampler.beginCommand();
         if (!isSampled && !this.isWatched) return stateMachine.read(view, argv, context);
-        // A command that may write is only tried here, to see whether it would change anything. The reply of such a trial isn't counted.
+        // A command that may write only runs here on the read-only fast path, to find out whether it would
+        // change anything. The reply of that attempt is not counted.
         const getReply = (reply: Reply): Reply | undefined => (isReadCommand(argv) ? reply : undefined);
         return runMeasured(isSampled, argv, () => stateMachine.read(view, argv, context), getReply);
       },
@@ -168,7 +174,7 @@ export class CommandCosts {
     const micros = (this.monotonicMs() - startMs) * 1000;
     const request = resolveCommand(argv);
     if (request.kind !== 'request' || request.keys.length === 0) return;
-    // A blocking command that finds nothing returns null, which isn't sent while its client waits.
+    // A blocking command that finds no data returns null, which is not sent to the blocked client.
     const isReplySent =
       reply !== undefined && !(request.spec.blocking !== undefined && reply.kind === 'null');
     const cost = {

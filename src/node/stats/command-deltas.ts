@@ -1,6 +1,9 @@
 /**
- * Changes of the command counters since the last call, computed from the counters of INFO: so the commands themselves pay nothing for it.
- * When the counters are reset (CONFIG RESETSTAT), what they had counted since the last call is lost.
+ * Computes how the command counters have changed since the previous call, for metrics and activity reports.
+ * The deltas are derived from the INFO counters, so they add no cost to the commands themselves.
+ *
+ * If the counters are reset (CONFIG RESETSTAT), anything counted between the previous call and the reset is
+ * lost.
  */
 import type { CommandActivity, ErrorActivity } from '../../cluster/activity.js';
 import type { CommandSpec } from '../../commands/core/command-spec.js';
@@ -14,7 +17,7 @@ interface ReportedTotals {
 }
 
 export interface CommandDelta extends CommandActivity {
-  /** Time that all calls took together. */
+  /** Total duration of the calls. */
   readonly micros: number;
 }
 
@@ -60,8 +63,8 @@ export class CommandDeltaReader {
 }
 
 /**
- * New calls since `before`, as pairs of a histogram bucket and a count. A blocking command's bucket 0 is left out: its blocking calls count as 0
- * microseconds.
+ * Returns the calls since `before` as pairs of a histogram bucket and a count. Bucket 0 is omitted for
+ * blocking commands, because calls that may block are recorded as 0 microseconds.
  */
 function latenciesSince(current: CommandTotals, before: Uint32Array | undefined): readonly number[] {
   const pairs: number[] = [];

@@ -1,15 +1,17 @@
 /**
- * Prometheus metrics of clients' commands: how long each took, and the errors that were sent. CONFIG RESETSTAT doesn't reset them.
+ * Prometheus metrics for client commands: latency histograms, call counts and error counts. CONFIG RESETSTAT
+ * does not reset them.
  *
- * The histogram's bounds are powers of two, in microseconds, like those of the counters (util/latency-histogram.ts). prom-client's own histogram isn't used:
- * it must observe each call separately.
+ * The histogram's bucket boundaries are powers of two in microseconds, like those of the underlying counters
+ * (util/latency-histogram.ts). The histogram class of prom-client is not used, because it would have to
+ * observe each call individually.
  */
 import { Counter, type Metric, type Registry } from 'prom-client';
 import { bucketUpperBound, LATENCY_BUCKETS } from '../../util/latency-histogram.js';
 import { CommandDeltaReader } from './command-deltas.js';
 import type { CommandStats } from './command-stats.js';
 
-/** Exponent of the lowest bound: the bounds go from 128 microseconds to 16 seconds. */
+/** Exponent of the lowest bucket boundary. The boundaries range from 128 microseconds to 16 seconds. */
 const FIRST_POWER = 7;
 const LAST_POWER = 24;
 const BUCKET_BOUNDS = Array.from(
@@ -30,7 +32,7 @@ class CommandTimes {
   failed = 0;
 }
 
-/** `stats` is called when the metrics are first read. */
+/** Registers the command metrics. `stats` is called when they are first scraped. */
 export function commandMetrics(registry: Registry, stats: () => CommandStats): void {
   const times = new Map<string, CommandTimes>();
   const errors = new Map<string, number>();
@@ -96,7 +98,7 @@ function addDelta(
   totals.calls += command.calls;
   totals.failed += command.failed;
   totals.micros += command.micros;
-  // Pairs of numbers: a bucket of util/latency-histogram.ts, and how many calls it has.
+  // `latencies` holds pairs of numbers: a bucket index (util/latency-histogram.ts) and its call count.
   for (let at = 0; at < command.latencies.length; at += 2)
     totals.counts[command.latencies[at]!]! += command.latencies[at + 1]!;
 }

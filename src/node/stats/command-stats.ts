@@ -1,8 +1,13 @@
 /**
- * Counters of the commands that clients sent to this node, for INFO and LATENCY: calls, time until the reply, and errors.
+ * Per-command statistics for INFO and LATENCY: the number of calls that clients sent to this node, their
+ * latency, and their errors.
  *
- * The time is from the request to its reply, also when another node replied: what a client waits for, without the network to it. For a blocking
- * call it is 0. Bounds: a command's counters take about a kilobyte; error codes are counted up to `ERROR_CODES_MAX`.
+ * Latency is measured from the request to its reply, even if another node served the request. It is therefore
+ * what the client observes, minus the network between the client and this node. A blocking call is recorded
+ * with a latency of 0.
+ *
+ * Memory is limited: each command's counters take about a kilobyte, and at most `ERROR_CODES_MAX` error codes
+ * are counted.
  */
 import type { Args, CommandSpec } from '../../commands/core/command-spec.js';
 import { isLocal } from '../../commands/core/command-table.js';
@@ -19,7 +24,10 @@ import {
 } from '../../util/latency-histogram.js';
 import type { Caller } from './slow-log.js';
 
-/** Error codes that are counted one by one. Further ones are counted together: users' scripts can make up any. */
+/**
+ * Maximum number of error codes that are counted individually. Further codes share one counter, because
+ * scripts can return arbitrary codes.
+ */
 const ERROR_CODES_MAX = 128;
 const OTHER_CODES = 'OTHER';
 
@@ -28,26 +36,29 @@ export interface CommandTotals {
   readonly mayBlock: boolean;
   readonly calls: number;
   readonly micros: number;
-  /** Calls that were refused before they ran. */
+  /** Number of calls that were rejected before they ran. */
   readonly rejected: number;
   readonly failed: number;
-  /** Numbers of calls by duration, in the buckets of util/latency-histogram.ts. */
+  /** Call counts by duration, in the buckets of util/latency-histogram.ts. */
   readonly latencies: Uint32Array;
 }
 
 interface CommandCounters extends CommandTotals {
   calls: number;
-  /** Calls without a reply yet. */
+  /** Number of calls that have no reply yet. */
   running: number;
   micros: number;
   rejected: number;
   failed: number;
 }
 
-/** Observes calls: their start while `notifiesCallStart` is set, and their end if they took `slowMicros` or longer. */
+/**
+ * Observes calls. It is notified of their start while `notifiesCallStart` is set, and of their end if they
+ * took at least `slowMicros`.
+ */
 export interface CallWatcher {
   onCallStart(spec: CommandSpec, argv: Args, caller: Caller): void;
-  /** Called for an EXEC, after `onCallStart` was called for each of its commands. */
+  /** Called for an EXEC, after `onCallStart` has been called for each of its commands. */
   onExecStart(caller: Caller): void;
   onCallEnd(spec: CommandSpec, micros: number, argv: Args, caller: Caller): void;
 }
@@ -66,7 +77,7 @@ export class CommandStats {
   /** Filters for the watcher, checked here so that most calls never reach it. */
   notifiesCallStart = true;
   slowMicros = 0;
-  /** Number of resets. */
+  /** Number of times that the counters have been reset. */
   resets = 0;
 
   constructor(
@@ -85,7 +96,7 @@ export class CommandStats {
     this.resets++;
   }
 
-  /** Totals of each command that was called. The objects are live: they go on counting. */
+  /** The totals of each command that has been called. The objects are live and keep changing. */
   get totals(): ReadonlyMap<CommandSpec, CommandTotals> {
     return this.countersByCommand;
   }
@@ -94,13 +105,13 @@ export class CommandStats {
     return this.errors;
   }
 
-  /** Counts a command that is refused before it runs; `row`: its entry in the command table, if it has one. */
+  /** Counts a command that was rejected before it ran. `spec` is undefined for an unknown command. */
   recordRejection(spec: CommandSpec | undefined, reply: Reply): void {
     if (spec !== undefined) this.countersFor(spec).rejected++;
     this.countError(reply);
   }
 
-  /** Counts a call. Its reply must go through the returned function. */
+  /** Starts timing a call. The reply must be passed to the returned function. */
   startCall(
     spec: CommandSpec,
     respond: ReplyCallback,
@@ -121,7 +132,10 @@ export class CommandStats {
     };
   }
 
-  /** Counts a read that was answered synchronously. It reuses the time that the read has just taken, since reading the clock is costly. */
+  /**
+   * Counts a read that was served synchronously. Reuses the clock reading from that read, because reading the
+   * clock is expensive.
+   */
   recordSyncCall(spec: CommandSpec, reply: Reply, argv: Args, caller: Caller, startedAtMs: number): void {
     if (this.notifiesCallStart) this.watcher.onCallStart(spec, argv, caller);
     const micros = Math.max(0, Math.round((this.env.cachedMonotonicMs() - startedAtMs) * 1000));
@@ -129,7 +143,10 @@ export class CommandStats {
     if (micros >= this.slowMicros) this.watcher.onCallEnd(spec, micros, argv, caller);
   }
 
-  /** Counts the commands of a transaction. Its reply must go through the returned function. Each command gets an equal part of the time. */
+  /**
+   * Starts timing a transaction. The reply must be passed to the returned function, which attributes an equal
+   * share of the time to each command.
+   */
   startTransaction(
     calls: readonly { readonly spec: CommandSpec; readonly argv: Args }[],
     caller: Caller,
@@ -149,7 +166,10 @@ export class CommandStats {
     };
   }
 
-  /** Counts a script's call. Its error is counted only if the script returns it to the client. */
+  /**
+   * Starts timing a command that a script calls. Its error is counted only if the script returns it to the
+   * client.
+   */
   startScriptCall(spec: CommandSpec): (reply: Reply) => void {
     const startedAtMs = this.env.monotonicMs();
     return (reply) => {
@@ -170,7 +190,7 @@ export class CommandStats {
     if (completion?.kind === 'error') counters.failed++;
   }
 
-  /** Number of clients that wait for acknowledgements (WAIT). */
+  /** Number of clients that are blocked waiting for replica acknowledgements (WAIT). */
   get waitCommandCount(): number {
     let waitCommandCount = 0;
     for (const [spec, { running }] of this.countersByCommand)
@@ -198,7 +218,10 @@ export class CommandStats {
       });
   }
 
-  /** Latencies of these commands, or of all if `commands` is undefined. A name such as `config` stands for all its subcommands. */
+  /**
+   * Returns the latencies of the given commands, or of all commands if `commands` is undefined. A name such
+   * as `config` includes all its subcommands.
+   */
   callTimes(commands: readonly string[] | undefined): readonly CallTimes[] {
     const isWanted = (name: string): boolean =>
       commands === undefined ||
@@ -245,7 +268,7 @@ function byName([a]: readonly [string, unknown], [b]: readonly [string, unknown]
   return a < b ? -1 : 1;
 }
 
-/** Cumulative call counts at powers of two, leaving out those that add no calls. */
+/** Returns cumulative call counts at powers of two, omitting the boundaries that add no calls. */
 function cumulative(latencies: Uint32Array): [micros: number, calls: number][] {
   const below: [number, number][] = [];
   let calls = 0;

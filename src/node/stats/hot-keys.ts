@@ -1,6 +1,6 @@
 /**
- * HOTKEYS: the keys that cost this node the most since an operator started the measurement, in slots that it leads. Results stay until they are reset
- * or a new measurement starts.
+ * HOTKEYS: finds the most expensive keys in the slots that this node leads, from the time that an operator
+ * starts a measurement. The results are kept until they are reset or a new measurement starts.
  */
 import type { HotKeysOptions, HotKeysReport, HotKeysView } from '../../commands/server/node-admin.js';
 import type { Env, Timer } from '../../runtime/env.js';
@@ -22,7 +22,10 @@ interface Measurement {
   readonly startedAtMs: number;
   readonly startMonotonicMs: number;
   readonly cpuBefore: ReturnType<ProcessStats['cpu']>;
-  /** Sums over all commands with keys, over those in the chosen hash slots, and over the sampled ones among these. */
+  /**
+   * Totals for all commands with keys, for those in the selected hash slots, and for the sampled subset of
+   * the latter.
+   */
   readonly all: CostSum;
   readonly selected: CostSum;
   readonly sampled: CostSum;
@@ -32,14 +35,14 @@ interface Measurement {
 
 export class HotKeys implements CostWatcher, HotKeysView {
   private measurement: Measurement | undefined;
-  /** How long the measurement took; undefined while it runs. */
+  /** Duration of the measurement; undefined while it is running. */
   private durationMs: number | undefined;
   private timer: Timer | undefined;
 
   constructor(
     private readonly env: Pick<Env, 'after' | 'monotonicMs' | 'wallMs'>,
     private readonly stats: Pick<ProcessStats, 'cpu'>,
-    /** Called when a measurement has begun or ended. */
+    /** Called when a measurement starts or stops. */
     private readonly onToggle: () => void,
   ) {}
 
@@ -118,9 +121,11 @@ function add(sum: CostSum, micros: number, bytes: number): void {
   sum.bytes += bytes;
 }
 
-// The heaviest of any number of names, in bounded memory (Misra and Gries' frequent items, with weights): exact as long as there are no more
-// than `TRACKED_NAMES_MAX`. Beyond that, the median weight is subtracted from all. All subtractions (`cut`) are added back to a reported weight, so it is
-// never too low, and too high by less than the sum of all weights divided by half of `TRACKED_NAMES_MAX`.
+// `HeavyHitters` finds the names with the largest weights in bounded memory, using the weighted Misra-Gries
+// algorithm. It is exact for up to `TRACKED_NAMES_MAX` names. Beyond that, the median weight is subtracted
+// from all names. The total subtracted is added back to each reported weight, so a weight is never
+// underestimated, and is overestimated by less than the sum of all weights divided by half of
+// `TRACKED_NAMES_MAX`.
 
 const TRACKED_NAMES_MAX = 16_384;
 
@@ -133,7 +138,7 @@ export class HeavyHitters {
     if (this.weights.size > TRACKED_NAMES_MAX) this.evictLighterHalf();
   }
 
-  /** The heaviest names, in order. */
+  /** Returns the names with the largest weights, in descending order. */
   top(count: number): readonly (readonly [name: string, weight: number])[] {
     return [...this.weights]
       .sort(([nameA, weightA], [nameB, weightB]) => weightB - weightA || (nameA < nameB ? -1 : 1))

@@ -1,12 +1,13 @@
 /**
- * Calls that took `latency-monitor-threshold` or longer, for LATENCY: the longest of each class in each second, the newest `SPIKES_MAX`.
+ * The latency monitor behind LATENCY. It records calls that took at least `latency-monitor-threshold`,
+ * keeping the longest call per event class and second, and the newest `SPIKES_MAX` spikes per class.
  */
 import type { LatencyMonitorView, LatencySpike, SpikeSeries } from '../../commands/server/node-admin.js';
 
 const SPIKES_MAX = 160;
 
 export interface LatencySettings {
-  /** Milliseconds; 0: nothing is recorded. */
+  /** In milliseconds; 0 disables the monitor. */
   readonly latencyMonitorThreshold: number;
 }
 
@@ -35,7 +36,7 @@ export class LatencySpikes implements LatencyMonitorView {
     return events.filter((event) => this.events.delete(event)).length;
   }
 
-  /** Records a call if it was slow. `event`: one of a few classes. */
+  /** Records a call if it reached the threshold. `event` is one of a few fixed class names. */
   record(event: string, tookMs: number): void {
     if (this.thresholdMs === 0 || tookMs < this.thresholdMs) return;
     const ms = Math.round(tookMs);

@@ -1,19 +1,24 @@
 /**
- * The settings that CONFIG SET changes while the node runs, until it stops. Each is checked before any is changed.
+ * The settings that CONFIG SET can change at runtime. Changes last until the node stops. All values of a
+ * CONFIG SET are validated before any is applied.
  *
- * A setting that can't be changed may be "set" to its present value: tools that write a whole configuration do so.
+ * An immutable setting may be set to its current value, because tools that write an entire configuration do
+ * that.
  */
 import { CommandError } from '../../commands/core/command-spec.js';
 import { parseSize } from '../../runtime/config-parsing.js';
 import { KeyspaceEventConfig, parseEventClasses } from '../pubsub/keyspace-events.js';
 
-/** Checks a value and returns the function that sets it. Throws an Error with Redis' words for an invalid value. */
+/**
+ * Validates a value and returns the function that applies it. Throws an Error with Redis' message if the
+ * value is invalid.
+ */
 type Parse = (text: string) => () => void;
 
 export interface LiveSetting {
-  /** The value as CONFIG GET shows it. */
+  /** Returns the value as CONFIG GET shows it. */
   format(): string;
-  /** Checks a new value; the returned function sets it. */
+  /** Validates a new value and returns the function that applies it. */
   readonly parse: Parse;
 }
 
@@ -31,7 +36,7 @@ export class LiveSettings {
   maxClients = 10_000;
   acllogMaxLen = 128;
   trackingTableMaxKeys = 1_000_000;
-  /** Seconds after which idle clients are disconnected; 0: never. */
+  /** Seconds after which idle clients are disconnected; 0 disables the timeout. */
   timeout = 0;
   subscriberOutputBufferMax = 32 * MIB;
   snapshotBytesPerSecond = 64 * MIB;
@@ -40,11 +45,11 @@ export class LiveSettings {
   protectedMode = true;
   clusterSlotStatsEnabled = false;
   logLevel: (typeof LOG_LEVELS)[number] = 'info';
-  /** Classes of key events; CONFIG SET changes them for the whole cluster. */
+  /** The enabled keyspace event classes. CONFIG SET changes them for the entire cluster. */
   readonly keyEvents: KeyspaceEventConfig;
   private readonly byName: ReadonlyMap<string, LiveSetting>;
 
-  /** `start`: the node's configuration. `changed` runs after each change. */
+  /** `config` is the node's configuration at startup. `onChange` is called after each change. */
   constructor(
     config: Readonly<Record<string, unknown>>,
     private readonly onChange: () => void = () => {},
@@ -67,7 +72,7 @@ export class LiveSettings {
       ['tracking-table-max-keys', this.integerSetting('trackingTableMaxKeys', 1)],
       ['timeout', this.integerSetting('timeout', 0, 2 ** 31 - 1)],
       ['subscriber-output-buffer-max', this.sizeSetting('subscriberOutputBufferMax', 64 * 1024)],
-      // The pool can't grow beyond its size at the start: the process has no more memory.
+      // The buffer pool cannot grow beyond its size at startup, because the process has no more memory.
       ['pool-bytes', this.sizeSetting('poolBytes', MIB, this.poolBytes)],
       ['snapshot-bytes-per-second', this.sizeSetting('snapshotBytesPerSecond', MIB)],
       ['verify-bytes-per-second', this.sizeSetting('verifyBytesPerSecond', 0)],
@@ -86,12 +91,12 @@ export class LiveSettings {
     );
   }
 
-  /** Settings that CONFIG GET shows in place of the configuration's, and in addition to them. */
+  /** Returns the settings for CONFIG GET. They override and extend those of the static configuration. */
   entries(): readonly (readonly [string, string])[] {
     return [...this.byName].map(([name, setting]) => [name, setting.format()] as const);
   }
 
-  /** Changes settings. `known`: everything that CONFIG GET shows. */
+  /** Changes settings. `currentValues` holds everything that CONFIG GET returns. */
   change(
     changes: readonly (readonly [name: string, value: string])[],
     currentValues: ReadonlyMap<string, string>,
@@ -148,7 +153,7 @@ export class LiveSettings {
     };
   }
 
-  /** A setting in bytes, also written like `64mb`. */
+  /** Defines a setting in bytes, which also accepts values such as `64mb`. */
   private sizeSetting(field: (typeof NUMBER_SETTINGS)[number], min: number, max?: number): LiveSetting {
     const { format, parse } = this.integerSetting(field, min, max);
     return {

@@ -1,8 +1,10 @@
 /**
- * Samples which keys of a slot are used together: for some commands, transactions and scripts that its leader runs, the positions of the first
- * and the last key. So PM sees where the slot can be cut without separating keys that are used together (pm/slots/load-split-key.ts).
+ * Sampling for load-based splitting. For some of the requests that a slot's leader runs, this records the
+ * positions of the first and last key. PM uses the samples to choose a split key that does not separate keys
+ * that are accessed together (pm/slots/load-split-key.ts).
  *
- * A use is one command, transaction or script. Samples are taken only while the node is busy, since only then are slots split for their load.
+ * A request is one command, transaction or script. Samples are taken only while the node is busy, because
+ * only then are slots split by load.
  */
 
 import type { PossibleCut } from '../../cluster/activity.js';
@@ -20,9 +22,9 @@ import {
 } from '../../slot/model/position.js';
 import { fromLatin1 } from '../../util/bytes.js';
 
-/** Samples that are kept: the newest. */
+/** Number of most recent samples that are kept. */
 const SAMPLES_MAX = 512;
-/** Samples in a second, so that the kept ones cover some seconds. */
+/** Target sampling rate, chosen so that the retained samples cover several seconds. */
 const SAMPLES_PER_SECOND = 64;
 const SPLIT_CANDIDATES_MAX = 32;
 
@@ -34,23 +36,26 @@ export interface KeySpan {
 export class LoadSplitSampler {
   private readonly samples: KeySpan[] = [];
   private oldest = 0;
-  /** Uses since the last sampled one. */
+  /** Number of requests since the last sampled one. */
   private requestsSinceSample = 0;
-  /** One use in so many is sampled. */
+  /** One in this many requests is sampled. */
   private sampleInterval = 1;
-  /** Commands left in the current use; 0: the next command begins a new one. */
+  /** Commands left in the current request. If it is 0, the next command starts a new request. */
   private commandsLeft = 0;
   private isSampled = false;
   private currentSpan: KeySpan | undefined;
 
   constructor(private readonly isByRange: boolean) {}
 
-  /** Sets the interval between samples. It is odd, so that clients that repeat a few commands in turn are not always sampled at the same one. */
+  /**
+   * Sets the sampling interval from the current load. The interval is odd, so that a client that cycles
+   * through a few commands is not always sampled at the same one.
+   */
   adjustRate(commandsPerSecond: number): void {
     this.sampleInterval = Math.floor(commandsPerSecond / SAMPLES_PER_SECOND) | 1;
   }
 
-  /** Called when a transaction of `runs` commands begins, also when it has to begin again. */
+  /** Called when a transaction of `commandCount` commands starts or restarts. */
   beginRequest(commandCount: number): void {
     this.commandsLeft = commandCount;
     this.currentSpan = undefined;
@@ -59,7 +64,10 @@ export class LoadSplitSampler {
     if (this.isSampled) this.requestsSinceSample = 0;
   }
 
-  /** To be called before a command runs. False: it isn't sampled, and `ended` must not be called. */
+  /**
+   * Must be called before a command runs. Returns false if the command is not sampled, in which case
+   * `endCommand` must not be called.
+   */
   beginCommand(): boolean {
     if (this.commandsLeft === 0) this.beginRequest(1);
     if (this.isSampled) return true;
@@ -67,7 +75,10 @@ export class LoadSplitSampler {
     return false;
   }
 
-  /** Adds keys to the current sample: a command's own, or those of a call that a script makes. */
+  /**
+   * Adds keys to the current sample. They are either a command's own keys or those of a call that a script
+   * makes.
+   */
   addKeys(getKeys: () => readonly Buffer[]): void {
     if (!this.isSampled) return;
     for (const key of getKeys()) {
@@ -80,7 +91,7 @@ export class LoadSplitSampler {
     }
   }
 
-  /** To be called after a sampled command has run. */
+  /** Must be called after a sampled command has run. */
   endCommand(): void {
     this.commandsLeft--;
     if (this.commandsLeft > 0 || this.currentSpan === undefined) return;
@@ -89,7 +100,7 @@ export class LoadSplitSampler {
     this.currentSpan = undefined;
   }
 
-  /** Possible cuts of a slot that has this interval now. */
+  /** Returns the candidate split keys for a slot that currently covers `interval`. */
   splitCandidates(interval: Interval): readonly PossibleCut[] {
     const inOrder = [...this.samples.slice(this.oldest), ...this.samples.slice(0, this.oldest)];
     return findSplitCandidates(inOrder, interval);
@@ -97,16 +108,19 @@ export class LoadSplitSampler {
 }
 
 /**
- * Places to cut the interval, each with the number of uses left of it, right of it, and across it. Pure.
+ * Returns candidate split keys for the interval, each with the number of samples to its left, to its right,
+ * and across it. This is a pure function.
  *
- * The places come from the older half of the samples, and the newer half is counted. So with ascending keys all counted uses lie right of every
- * place, which shows that no cut would share the load. Uses outside the interval date from before a split, and are left out.
+ * The candidates come from the older half of the samples, and the counts from the newer half. With ascending
+ * keys, all counted samples are therefore to the right of every candidate, which shows that no split would
+ * divide the load. Samples outside the interval predate a split, and are ignored.
  */
 export function findSplitCandidates(inOrder: readonly KeySpan[], interval: Interval): readonly PossibleCut[] {
   const inRange = inOrder.filter(({ from, to }) => isWithin(from, interval) && isWithin(to, interval));
   const half = Math.floor(inRange.length / 2);
   const [older, counted] = [inRange.slice(0, half), inRange.slice(half)];
-  // Take both ends: if all uses begin with the same key, only a cut after it shows that they span more.
+  // Use both endpoints. If all samples start with the same key, only a candidate after that key reveals that
+  // they span more keys.
   const endpoints = older.flatMap(({ from, to }) => [from, to]).sort(comparePositions);
   const positions = new Set<Position>();
   for (let part = 1; part <= SPLIT_CANDIDATES_MAX; part++) {

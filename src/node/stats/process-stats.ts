@@ -1,28 +1,31 @@
-/** The types of a process' figures, for INFO and the metrics. system-stats.ts measures those of the operating system and V8. */
+/**
+ * The interface to process-level statistics, for INFO and the metrics. node/stats/system-stats.ts implements
+ * those that come from the operating system and V8.
+ */
 import type { Port } from '../config/port.js';
 import type { Counters } from './rates.js';
 
-/** Figures that the process knows and the node does not. */
+/** Statistics that belong to the process rather than to the `Node`. */
 export interface ProcessStats {
   readonly pid: number;
-  /** Name and version of the operating system, and the processor type. */
+  /** Name and version of the operating system, and the CPU architecture. */
   readonly system: string;
   wallMs(): number;
   readonly ports: Readonly<Record<Port, number>>;
   connections(): number;
   counters(): Counters;
   memoryBytes(): number;
-  /** The machine's memory, this process's peak use, and its use at the start. */
+  /** Returns the host's total memory, and this process's peak usage and usage at startup. */
   memoryLimits(): { readonly systemBytes: number; readonly peakBytes: number; readonly startBytes: number };
-  /** Bytes that V8 has allocated, and that it has reserved for that. */
+  /** Returns the bytes that V8 has allocated, and the bytes that it has reserved for allocation. */
   heap(): { readonly allocatedBytes: number; readonly activeBytes: number };
-  /** Turns of the event loop since the start, and how long it was busy in them. */
+  /** Returns the number of event loop iterations since startup, and the time that the loop was busy. */
   loop(): { readonly iterations: number; readonly busyMs: number };
-  /** Processor time used since the start, in microseconds. */
+  /** Returns the CPU time used since startup, in microseconds. */
   cpu(): { readonly user: number; readonly system: number };
-  /** Time that the machine's cores had nothing to do, all together, since it started. */
+  /** Returns the idle time of the host since boot, summed over all cores. */
   machineIdleMs(): number;
-  /** Traffic to peers since the start. */
+  /** Returns the traffic sent to peers since startup. */
   sent(): { readonly messages: number; readonly frames: number; readonly bytes: number };
   uptimeSeconds(): number;
 }

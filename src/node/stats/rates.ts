@@ -1,5 +1,8 @@
-/** Current rates of counters per second, measured between calls that are at least a second apart. It needs no timer. */
-/** Counts since the start. */
+/**
+ * Computes the current per-second rates of counters, for INFO. Rates are measured between calls that are at
+ * least one second apart, so no timer is needed.
+ */
+/** Totals since startup. */
 export interface Counters {
   readonly connectionsAccepted: number;
   readonly connectionsRejected: number;

@@ -1,9 +1,10 @@
 /**
- * Logs what the node waits for, whenever that changes: after a restart operators look into the log.
+ * Logs what the node is waiting for whenever that changes, because the log is where operators look after a
+ * restart.
  */
 import { type Env, every, type Timer } from '../../runtime/env.js';
 
-/** Interval between two checks, long enough that most elections are not logged. */
+/** Interval between checks. It is long enough that most elections are not logged. */
 const CHECK_INTERVAL_MS = 3000;
 
 export class ReadinessLog {
@@ -12,7 +13,7 @@ export class ReadinessLog {
 
   constructor(
     private readonly env: Env,
-    /** What the node waits for, in words; empty: nothing. */
+    /** Returns a description of what the node is waiting for, or an empty string if it is ready. */
     private readonly describeWait: () => string,
   ) {
     this.timer = every(env, CHECK_INTERVAL_MS, () => this.logChange());

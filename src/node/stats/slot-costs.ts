@@ -1,16 +1,17 @@
 /**
- * Costs by table and hash slot of what this node ran as leader, for CLUSTER SLOT-STATS. They are counted while `cluster-slot-stats-enabled` is on.
- * A command with keys in several hash slots is counted in none, as in Redis.
+ * Accumulates the cost of the commands that this node ran as leader, by table and hash slot, for CLUSTER
+ * SLOT-STATS. Costs are counted while `cluster-slot-stats-enabled` is on. As in Redis, a command with keys in
+ * several hash slots is not counted.
  */
 import type { HashSlotCost, HashSlotCosts } from '../../commands/server/node-admin.js';
 import { HASH_SLOTS, hash14 } from '../../slot/model/hash-slot.js';
 import type { CommandCost, CostWatcher } from './command-costs.js';
 
-/** Figures for each hash slot: microseconds, bytes in, bytes out. */
+/** Each hash slot has three counters: microseconds, bytes in and bytes out. */
 const COUNTERS_PER_HASH_SLOT = 3;
 
 export class SlotCosts implements CostWatcher, HashSlotCosts {
-  /** Figures by table: 384 KiB each. */
+  /** The counters by table id, 384 KiB per table. */
   private readonly tables = new Map<number, Float64Array>();
 
   constructor(private readonly settings: { readonly clusterSlotStatsEnabled: boolean }) {}

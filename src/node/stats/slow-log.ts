@@ -1,5 +1,6 @@
 /**
- * Slow commands of this node's clients, for SLOWLOG: the newest `slowlog-max-len`, each cut to a bounded size.
+ * The slow log of this node, for SLOWLOG. It keeps the newest `slowlog-max-len` slow commands, each truncated
+ * to a limited size.
  */
 import type { Args } from '../../commands/core/command-spec.js';
 import type { SlowCall, SlowCalls } from '../../commands/server/node-admin.js';
@@ -9,12 +10,12 @@ const ARGS_MAX = 32;
 const ARG_BYTES_MAX = 128;
 
 export interface SlowLogSettings {
-  /** Microseconds; negative: nothing is logged. */
+  /** In microseconds; a negative value disables the slow log. */
   readonly slowlogLogSlowerThan: number;
   readonly slowlogMaxLen: number;
 }
 
-/** The client that called. */
+/** The client that sent a command. */
 export interface Caller {
   readonly connection: { readonly remoteAddress: string };
   readonly name: string;
@@ -22,7 +23,10 @@ export interface Caller {
 }
 
 export class SlowLog implements SlowCalls {
-  /** Calls, the oldest first; up to twice as many as are shown, so that old ones are removed together. */
+  /**
+   * The calls, oldest first. Up to twice the configured number are kept, so that old calls can be removed in
+   * batches.
+   */
   private calls: SlowCall[] = [];
   private nextId = 0;
 
@@ -44,7 +48,7 @@ export class SlowLog implements SlowCalls {
     this.calls = [];
   }
 
-  /** Records a call that has ended, if it was slow. `name`: the command's name. */
+  /** Records a completed call if it was slow. `name` is the command's name. */
   record(name: string, micros: number, argv: Args, caller: Caller): void {
     const { slowlogLogSlowerThan: thresholdMicros, slowlogMaxLen: maxLength } = this.settings;
     if (thresholdMicros < 0 || micros < thresholdMicros || maxLength === 0) return;
@@ -60,7 +64,10 @@ export class SlowLog implements SlowCalls {
   }
 }
 
-/** The arguments, shortened as in Redis, with notes of how much is left out. They are copies, so that no large request is kept in memory. */
+/**
+ * Truncates the arguments as Redis does, noting how much was omitted. The result is a copy, so that it does
+ * not keep a large request in memory.
+ */
 function truncateArgs(argv: Args): Args {
   const retained = argv.length > ARGS_MAX ? argv.slice(0, ARGS_MAX - 1) : argv;
   const args = retained.map((arg) => {

@@ -1,7 +1,9 @@
 /**
- * Sends trace spans to a collector, by OTLP over HTTP in JSON, which every OpenTelemetry collector, Jaeger and Tempo accept.
+ * Exports trace spans to a collector using OTLP over HTTP with JSON encoding, which every OpenTelemetry
+ * collector, Jaeger and Tempo accept.
  *
- * When a collector is slow or can't be reached, only spans are lost: the queue is bounded, and is sent once a second.
+ * Spans are queued up to a limit and sent once per second. A slow or unreachable collector therefore causes
+ * spans to be dropped, but has no other effect.
  */
 import type { Env } from '../../runtime/env.js';
 import type { Span, TraceSink } from '../trace-sink.js';
@@ -12,7 +14,7 @@ const BATCH_SPANS_MAX = 2048;
 const REQUEST_TIMEOUT_MS = 5000;
 const NS_PER_MS = 1_000_000n;
 const TRACE_ID_BYTES = 16;
-/** OTLP's numbers for the kinds of spans. */
+/** The OTLP codes of the span kinds. */
 const KINDS = { internal: 1, server: 2, client: 3 } as const;
 const STATUS_ERROR = 2;
 
@@ -26,7 +28,7 @@ export class SpanExporter implements TraceSink {
   private queue: Span[] = [];
   private isScheduled = false;
   private dropped = 0;
-  /** The collector could not be reached at the last attempt; the log has said so once. */
+  /** Set if the last export failed, so that an outage is logged only once. */
   private isCollectorDown = false;
 
   constructor(
@@ -119,7 +121,9 @@ function encodeAttributes(values: Readonly<Record<string, string | number>>): re
   });
 }
 
-/** Nanoseconds as text: a JavaScript number is not exact enough. */
+/**
+ * Converts milliseconds to nanoseconds. Returns a string, because a JavaScript number is not precise enough.
+ */
 function nanoseconds(ms: number): string {
   const integerMs = Math.floor(ms);
   return String(BigInt(integerMs) * NS_PER_MS + BigInt(Math.round((ms - integerMs) * 1e6)));

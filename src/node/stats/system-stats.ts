@@ -1,4 +1,4 @@
-/** Figures of this process from the operating system and V8, for INFO and the metrics. */
+/** Reads this process's resource usage from the operating system and V8, for INFO and the metrics. */
 import { arch, cpus, release, totalmem, type } from 'node:os';
 import { performance } from 'node:perf_hooks';
 import type { ProcessStats } from './process-stats.js';
@@ -8,7 +8,7 @@ type SystemStats = Pick<
   'pid' | 'system' | 'memoryBytes' | 'memoryLimits' | 'heap' | 'loop' | 'cpu' | 'machineIdleMs'
 >;
 
-/** Must be called when the process begins. */
+/** Must be called at process startup, because it records the initial memory usage. */
 export function createSystemStats(): SystemStats {
   const startBytes = process.memoryUsage.rss();
   return {
@@ -25,7 +25,7 @@ export function createSystemStats(): SystemStats {
       return { allocatedBytes: heapUsed + external, activeBytes: heapTotal + external };
     },
     loop: () => ({
-      // Node.js counts the turns from 20.18 and 22.8 on.
+      // Node.js counts event loop iterations only since versions 20.18 and 22.8.
       iterations: performance.nodeTiming.uvMetricsInfo?.loopCount ?? 0,
       busyMs: performance.eventLoopUtilization().active,
     }),

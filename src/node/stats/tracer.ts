@@ -1,14 +1,19 @@
 /**
- * Traces of requests, as OpenTelemetry's spans: from the node that the client is connected to, to the leader, its log and its state.
+ * Distributed tracing with OpenTelemetry spans. A trace follows a request from the client's node to the
+ * leader, its Raft log and its state machine.
  *
- * A share of all requests is traced. The node that sends a request to a leader sends the trace's id with it, so that both spans belong to one trace.
- * A span records the command's name, and nothing else of the client's request.
+ * A configurable fraction of requests is traced. A node that forwards a request sends the trace id along with
+ * it, so that the spans of both nodes belong to one trace. A span records the command name, but nothing else
+ * from the client's request.
  *
- *   GET, SET ...     at the client's node, from the request's arrival to its reply
- *     slot           for each slot that is asked: until it has answered
- *       lead         at the leader, if that is another node
- *         log        for a write: from when the leader has put it into its log until a majority has it and its turn to be applied has come
- *         apply      until it is answered
+ * The spans of a request are:
+ * - The root span, named after the command (GET, SET, ...): on the client's node, from the arrival of the
+ *   request to its reply.
+ * - `slot`, a child of the root span: one for each slot that the request is sent to, until that slot replies.
+ * - `lead`, a child of `slot`: on the leader, if that is another node.
+ * - `log`, a child of `lead` (or of `slot` if the leader is local): for a write, from its append to the log
+ *   until it is committed and next to be applied.
+ * - `apply`, which follows `log`: until the reply is ready.
  */
 import { TRACES_LEVEL } from '../../cluster/features.js';
 import { lookupCommand } from '../../commands/core/command-table.js';
@@ -18,7 +23,7 @@ import type { Env } from '../../runtime/env.js';
 import type { WriteTrace } from '../../slot/requests/request.js';
 import type { Span, TraceSink } from '../trace-sink.js';
 
-/** Length of a span's context: the trace's id, then the span's own id. */
+/** Size of a span context, which is the trace id followed by the span id. */
 export const CONTEXT_BYTES = 24;
 const TRACE_ID_BYTES = 16;
 const WORD_BYTES = 4;
@@ -33,7 +38,7 @@ export class Tracer {
     private readonly featureLevel: () => number,
   ) {}
 
-  /** A tracer; undefined: nothing is traced. */
+  /** Returns a tracer, or undefined if tracing is disabled. */
   static create(
     { env, traces }: { readonly env: Env; readonly traces?: TraceSink | undefined },
     featureLevel: () => number,
@@ -41,7 +46,7 @@ export class Tracer {
     return traces && new Tracer(env, traces, featureLevel);
   }
 
-  /** Wraps a client's session, and traces some of its requests. */
+  /** Wraps a client session so that a sample of its requests is traced. */
   wrapSession(session: RequestHandler): RequestHandler {
     return {
       execute: (argv, respond) => {
@@ -63,7 +68,10 @@ export class Tracer {
     };
   }
 
-  /** Opens a span for a slot request of the current client request; undefined if that is not traced. */
+  /**
+   * Opens a span for a slot request of the current client request. Returns undefined if the client request is
+   * not traced.
+   */
   traceSlotRequest(groupId: number): SlotRequestTrace | undefined {
     const { current } = this;
     if (current === undefined) return undefined;
@@ -73,9 +81,9 @@ export class Tracer {
     );
   }
 
-  /** Goes on with the trace of a request that another node has sent. */
+  /** Continues the trace of a request that another node has forwarded. */
   traceForwardedRequest(context: Buffer, groupId: number): SlotRequestTrace {
-    // Copied, as the message may be part of much larger memory.
+    // Copy the context, because it may be a slice of a much larger buffer.
     return this.createRequestTrace(
       this.openSpan('lead', 'server', Buffer.from(context), { 'talus.group': groupId }),
     );
@@ -93,7 +101,10 @@ export class Tracer {
     kind: Span['kind'],
     parent: Buffer | undefined,
     attributes: Span['attributes'] = {},
-    /** Wall-clock time at the monotonic clock's zero, the same for all of a request: the wall clock may jump meanwhile. */
+    /**
+     * Wall-clock time at which the monotonic clock was zero. All spans of a request share it, because the
+     * wall clock may jump in the meantime.
+     */
     wallAtZeroMs = this.env.wallMs() - this.env.monotonicMs(),
   ): OpenSpan {
     const context = Buffer.alloc(CONTEXT_BYTES);
@@ -118,7 +129,10 @@ interface OpenSpan {
   end(error?: string): void;
 }
 
-/** A traced request to a slot: at the node that sends it and, if that is another one, at the leader. */
+/**
+ * The trace of one request to a slot. It exists on the sending node and, if the request is forwarded, also on
+ * the leader.
+ */
 export class SlotRequestTrace implements WriteTrace {
   private stage: OpenSpan | undefined;
 
@@ -128,7 +142,10 @@ export class SlotRequestTrace implements WriteTrace {
     private readonly sendsContext: boolean,
   ) {}
 
-  /** The trace context to send to the leader; undefined while some nodes' version doesn't support it. */
+  /**
+   * The trace context to send to the leader, or undefined while some nodes run a version that does not
+   * support it.
+   */
   get context(): Buffer | undefined {
     return this.sendsContext ? this.span.context : undefined;
   }
@@ -154,7 +171,10 @@ export class SlotRequestTrace implements WriteTrace {
 
 const CODE = /^[A-Z][A-Z0-9]*(?= |$)/;
 
-/** The error's code. The rest of its text is left out, because it may quote the client's data. */
+/**
+ * Returns the error code of a reply. The rest of the error text is omitted, because it may quote the client's
+ * data.
+ */
 function errorCode(completion: Completion): string | undefined {
   return completion.kind === 'error' ? (CODE.exec(completion.text)?.[0] ?? 'ERR') : undefined;
 }

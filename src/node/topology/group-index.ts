@@ -1,8 +1,10 @@
 /**
- * Finds groups in a topology. Successive topologies share one index, so that a change of one slot doesn't index ten thousand anew.
+ * An index from Raft group ids to their table and slot in a topology. Successive topologies share one index,
+ * so that a change to one slot does not reindex ten thousand.
  *
- * The index holds hints, which `TopologyView` checks against its own topology: a hint may come from an older or a newer one. A group never
- * changes its table, and its slot number changes only when slots are merged.
+ * The entries are only hints, because they may come from an older or a newer topology, so every lookup
+ * verifies them against the caller's topology. A group never moves to another table, and its slot number
+ * changes only when slots are merged.
  */
 import type { GroupInfo, TableInfo } from '../../cluster/topology.js';
 import { slotOfGroup } from '../../slot/model/table-layout.js';
@@ -30,13 +32,16 @@ export class GroupIndex {
     this.hints.set(group.groupId, { tableId: table.tableId, slot });
   }
 
-  /** Notes the table's slots from `firstSlot` on, whose numbers went down with a merge. */
+  /** Reindexes the table's slots from `firstSlot` onward, after a merge has lowered their numbers. */
   renumber({ tableId, groups }: TableInfo, firstSlot: number): void {
     for (let slot = firstSlot; slot < groups.length; slot++)
       this.hints.set(groups[slot]!.groupId, { tableId, slot });
   }
 
-  /** `tables`: a topology's tables by id. All their groups must have been noted. */
+  /**
+   * Looks up a group in `tables`, a topology's tables by id. All their groups must have been added to the
+   * index.
+   */
   find(groupId: number, tables: ReadonlyMap<number, TableInfo>): GroupLocation | undefined {
     const hint = this.hints.get(groupId);
     const table = hint && tables.get(hint.tableId);

@@ -1,4 +1,7 @@
-/** A group's members as this node knows them: those that the newest topology desires, and those in the local replica's configuration. Pure. */
+/**
+ * Helpers for the members of a Raft group. A node has two views of them: the members that the latest topology
+ * desires, and the members in the local replica's Raft configuration.
+ */
 
 import { latestAtEachAddress } from '../../cluster/addresses.js';
 import { desiredMembers, desiredNodeIds } from '../../cluster/group-members.js';
@@ -12,12 +15,18 @@ export function desiredMemberIds(group: GroupInfo): readonly MemberId[] {
   return desiredMembers(group).map(({ nodeId, incarnation }) => toMemberId(nodeId, incarnation));
 }
 
-/** Whether the node has a desired replica of the group, or is to have one as an initial voter. A member added later counts only once it exists. */
+/**
+ * Returns whether the node has a desired replica of the group, or is due to create one as an initial voter. A
+ * member that was added later counts only once it exists.
+ */
 export function hasDesiredReplica(group: GroupInfo, nodeId: number, slot: NodeSlot | undefined): boolean {
   return desiredMemberIds(group).includes(slot?.descriptor.memberId ?? toMemberId(nodeId, 0));
 }
 
-/** The nodes that have a replica of the group or are about to, and so may know its leader. Sorted. */
+/**
+ * Returns the sorted ids of the nodes that have a replica of the group or are about to get one, and may
+ * therefore know its leader.
+ */
 export function memberNodeIds(
   group: GroupInfo | undefined,
   configuration: Configuration | undefined,
@@ -28,7 +37,7 @@ export function memberNodeIds(
   return [...nodes].sort((a, b) => a - b);
 }
 
-/** The peers that a node connects to, with their addresses. */
+/** Returns the addresses of the peers that a node connects to. */
 export function peerAddresses(nodes: readonly NodeInfo[], self: number): readonly PeerAddress[] {
   return latestAtEachAddress(nodes)
     .filter(({ nodeId }) => nodeId !== self)
@@ -45,7 +54,10 @@ export function toReportedConfiguration(configuration: Configuration): ReportedC
   };
 }
 
-/** Starts a transfer of the slot's leadership, unless one is under way or no other voter can be reached. */
+/**
+ * Starts a transfer of the slot's leadership, unless one is already in progress or no other voter is
+ * reachable.
+ */
 export function startLeadershipTransfer(
   slot: NodeSlot,
   desired: readonly MemberId[] | undefined,
@@ -56,7 +68,10 @@ export function startLeadershipTransfer(
   if (nodeId !== undefined) slot.transferLeadershipTo(nodeId);
 }
 
-/** The next leader's node, if one can be reached. Desired voters are preferred; the slot's number picks among them, to spread the load. */
+/**
+ * Returns a reachable node to transfer the leadership to, if there is one. Desired voters are preferred. The
+ * slot number selects among them, to spread the load.
+ */
 function chooseSuccessor(
   { descriptor, status }: NodeSlot,
   desired: readonly MemberId[] | undefined,

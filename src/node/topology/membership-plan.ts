@@ -1,17 +1,22 @@
 /**
- * Plans a leader's next step from its group's present members to the desired ones; node/replicas/membership-changer.ts takes the step. Pure.
+ * Plans Raft membership changes: computes the leader's next step from the group's current configuration
+ * toward its desired members. It performs no I/O; `node/replicas/membership-changer.ts` executes the step.
  *
- *   1. An undesired leader hands over to a desired voter that has caught up, if there is one: the log then goes on without a gap.
- *   2. Desired members that are missing become learners; learners that are not desired are removed.
- *   3. When every learner has caught up, one change makes voters of them and removes the undesired: joint if more than one voter
- *      changes, and the core leaves the joint configuration by itself.
+ * 1. A leader that is no longer desired transfers its leadership to a desired voter that has caught up, if
+ *    there is one, so that writes continue without interruption.
+ * 2. Missing desired members are added as learners, and learners that are not desired are removed.
+ * 3. When every learner has caught up, a single change promotes the learners and removes the undesired
+ *    voters. If more than one voter changes, this uses joint consensus, and Raft leaves the joint
+ *    configuration automatically.
  *
- * Invariants: one change at a time; none is proposed unless a majority of the voters that it ends with is alive and has caught up,
- * so that the change itself can't be what stops the group. Every step follows from what is there and what is desired, so a new
- * leader goes on where another one stopped.
+ * Invariants: only one change is in progress at a time. A change is proposed only if a majority of the
+ * resulting voters are live and caught up, so the change itself cannot make the group unavailable. Every step
+ * is derived from the current and the desired members, so a new leader resumes where the previous one
+ * stopped.
  *
- * A node holds one replica of a group. Where a desired member's node still votes as an earlier incarnation, that one is removed first,
- * one node at a time, then the new member is added: the group lacks at most one live voter meanwhile.
+ * A node has at most one replica of a group. If the node of a desired member still has an earlier incarnation
+ * as a voter, that voter is removed first and the new member is added afterward. This happens one node at a
+ * time, so the group is never short of more than one live voter.
  */
 import type { Configuration, MemberId } from '../../raft/message.js';
 import type { PeerProgress } from '../../raft/progress.js';
@@ -19,29 +24,32 @@ import type { ConfigurationChange } from '../../raft/ready.js';
 import { incarnationOf, nodeIdOf } from '../../slot/model/replica-descriptor.js';
 
 export interface GroupProgress {
-  /** The leader. */
+  /** The leader's own member id. */
   readonly self: MemberId;
   readonly configuration: Configuration;
   readonly desired: readonly MemberId[];
   readonly lastIndex: number;
-  /** Leadership is being handed over. */
+  /** Whether a leadership transfer is in progress. */
   readonly transferring: boolean;
-  /** False after handovers have failed: an undesired leader then removes itself, and Raft hands over after that. */
+  /**
+   * False after leadership transfers have failed. An undesired leader then removes itself, and Raft transfers
+   * the leadership afterward.
+   */
   readonly mayTransfer: boolean;
   readonly peers: readonly PeerProgress[];
   readonly nowMs: number;
-  /** A peer whose newest answered heartbeat is older does not count as alive. */
+  /** A peer is not live if the latest heartbeat that it acknowledged is older than this. */
   readonly aliveMs: number;
 }
 
 export type MembershipStep =
   | { readonly kind: 'done' }
-  /** `isUnsafe`: going on now could cost the group its majority. */
+  /** `isUnsafe` means that proceeding now could cost the group its quorum. */
   | { readonly kind: 'wait'; readonly reason: string; readonly isUnsafe: boolean }
   | { readonly kind: 'handOver'; readonly to: MemberId }
   | { readonly kind: 'change'; readonly change: ConfigurationChange };
 
-/** A member at most this many entries behind counts as caught up. */
+/** A member that is at most this many entries behind counts as caught up. */
 export const LAG_ENTRIES_MAX = 1000;
 
 export function planMembershipStep(group: GroupProgress): MembershipStep {
@@ -54,14 +62,14 @@ export function planMembershipStep(group: GroupProgress): MembershipStep {
   return planLearnerChange(group) ?? planVoterChange(group);
 }
 
-/** Whether the configuration has exactly the desired voters, no learners, and is not joint. */
+/** Returns whether the configuration has exactly the desired voters, has no learners, and is not joint. */
 export function isAsDesired(configuration: Configuration, desired: readonly MemberId[]): boolean {
   const { voters, votersOutgoing, learners } = configuration;
   if (votersOutgoing.length > 0 || learners.length > 0 || voters.length !== desired.length) return false;
   return desired.every((member) => voters.includes(member));
 }
 
-/** For an undesired leader: the desired voter that has most of the log. */
+/** If the leader is not desired, returns the caught-up desired voter with the longest log. */
 function chooseSuccessor({ self, configuration, desired, ...group }: GroupProgress): MemberId | undefined {
   if (desired.includes(self)) return undefined;
   const ready = group.peers.filter(
@@ -70,7 +78,10 @@ function chooseSuccessor({ self, configuration, desired, ...group }: GroupProgre
   return ready.sort((a, b) => b.match - a.match || a.id - b.id)[0]?.id;
 }
 
-/** Adds missing members as learners, and removes learners that are no longer desired. The voters stay the same. */
+/**
+ * Adds missing members as learners, and removes learners that are no longer desired. The voters do not
+ * change.
+ */
 function planLearnerChange({ configuration, desired }: GroupProgress): MembershipStep | undefined {
   const { voters, learners } = configuration;
   const remove = learners.filter((member) => !desired.includes(member));
@@ -98,7 +109,10 @@ function planVoterChange(group: GroupProgress): MembershipStep {
   return waitStep(`too many of the new voters are down or far behind: ${missing}`, true);
 }
 
-/** The undesired voters to remove now: all, unless some occupy the node of a desired member. Then only one of those, and any that lag. */
+/**
+ * Returns the undesired voters to remove now. Normally that is all of them. If some occupy the node of a
+ * desired member, it is only one of those, plus any that lag.
+ */
 function votersToRemove(
   { configuration: { voters }, desired, self }: GroupProgress,
   caughtUp: ReadonlySet<MemberId>,
@@ -111,7 +125,7 @@ function votersToRemove(
   return undesired.filter((member) => member === first || !caughtUp.has(member));
 }
 
-/** Whether the peer has answered recently, is being sent entries, and is not far behind. */
+/** Returns whether the peer has replied recently, is receiving entries, and is not far behind. */
 export function hasCaughtUp(
   { state, match, ackedSentAtMs }: PeerProgress,
   { lastIndex, nowMs, aliveMs }: Pick<GroupProgress, 'lastIndex' | 'nowMs' | 'aliveMs'>,
@@ -128,7 +142,7 @@ function waitStep(reason: string, isUnsafe = false): MembershipStep {
   return { kind: 'wait', reason, isUnsafe };
 }
 
-/** For people: the node, and its incarnation after a dot. */
+/** Formats a member id as `<node id>.<incarnation>`. */
 function formatMember(member: MemberId): string {
   return `${nodeIdOf(member)}.${incarnationOf(member)}`;
 }

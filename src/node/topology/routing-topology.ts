@@ -1,10 +1,12 @@
 /**
- * The topology by which this node routes requests: the one that PM has published, plus the planned splits and merges that have already
- * happened. PM may publish those much later, for example while it is down.
+ * The topology that this node uses to route requests: the one that the placement manager (PM) has published,
+ * plus the planned splits and merges that have already completed. PM may publish those much later, for
+ * example if it is down.
  *
- * The node never guesses. It applies a split or merge only when a slot has reported its real range in a rejection, and it withdraws one
- * when a later report contradicts it. Even so the result is only a hint: slots check every key themselves (slot/requests/range-check.ts), and
- * everything that affects safety, or drives splits and merges, uses `published`.
+ * The node never guesses. It applies a split or merge only when a slot has reported its actual key range in a
+ * rejection, and reverts it when a later report contradicts it. Even so, the result is only a hint. Slots
+ * check every key themselves (`slot/requests/range-check.ts`), and all code that affects safety or drives
+ * splits and merges uses `published`.
  */
 import { desiredMembers } from '../../cluster/group-members.js';
 import type { TableInfo } from '../../cluster/topology.js';
@@ -20,9 +22,9 @@ import { TopologyView } from './topology-view.js';
 export class RoutingTopology {
   published = TopologyView.empty;
   view = TopologyView.empty;
-  /** Completed splits that PM has not published, by the id of the new group. */
+  /** Completed splits that PM has not published, identified by the id of the new group. */
   private readonly completedSplits = new Set<number>();
-  /** Completed merges that PM has not published, by the id of the source group. */
+  /** Completed merges that PM has not published, identified by the id of the source group. */
   private readonly completedMerges = new Set<number>();
 
   adopt(published: TopologyView): void {
@@ -35,8 +37,9 @@ export class RoutingTopology {
   }
 
   /**
-   * Records the range that a group's replica reported. `epoch` is that of the topology when the request was sent: an older report may
-   * describe the slot before an earlier split or merge, and says nothing about the one that is planned now.
+   * Records the key range that a group's replica has reported. `epoch` is the topology's epoch when the
+   * request was sent. A report from an older epoch is ignored, because it may describe the slot before an
+   * earlier split or merge and reveals nothing about the one that is planned now.
    */
   rangeReported(groupId: number, range: Interval, epoch: number): void {
     const { published } = this;

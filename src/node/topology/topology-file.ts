@@ -1,11 +1,13 @@
 /**
- * The topology on a node's disk: `topology.json`, and the changes since it was written, so that a change of one slot doesn't rewrite ten thousand.
+ * Persists the topology on a node's disk as `topology.json` plus the changes made since that file was
+ * written, so that a change to one slot does not rewrite ten thousand.
  *
- * Each change is a file of its own, named after the epoch that it changes, and is written atomically. A reader follows the epochs from
- * `topology.json` on, and so never opens a file that is left from before. The topology is written whole when its changes would take more room than it
- * does itself: a small one always is.
+ * Each change is a separate file, named after the epoch that it applies to, and is written atomically. A
+ * reader follows the chain of epochs from `topology.json`, so it never opens a leftover file. The full
+ * topology is rewritten when its changes would use more space than the topology itself, which is always the
+ * case for a small topology.
  *
- * Earlier versions read `topology.json` alone. A node that stops writes it whole for them.
+ * Earlier releases read only `topology.json`, so a node writes the full topology when it shuts down.
  */
 
 import type { Topology } from '../../cluster/topology.js';
@@ -16,14 +18,14 @@ import { invariant } from '../../util/assert.js';
 import { TOPOLOGY_CHANGES_DIRECTORY, TOPOLOGY_FILE } from '../identity/data-directory.js';
 import { encodeJson, readJson } from '../identity/json-files.js';
 
-/** A file takes at least one block of the disk. */
+/** A file uses at least one disk block. */
 const FILE_BYTES_MIN = 4096;
 
 function changeFilePath(fromEpoch: number): string {
   return `${TOPOLOGY_CHANGES_DIRECTORY}/${fromEpoch}.json`;
 }
 
-/** The newest topology in a data folder; undefined: there is none. Reads only. */
+/** Returns the latest topology in a data directory, or undefined if there is none. Writes nothing. */
 export async function readTopology(files: Files): Promise<Topology | undefined> {
   return (await readChain(files))?.topology;
 }
@@ -46,9 +48,12 @@ async function readChain(files: Files): Promise<{ topology: Topology; changes: n
 /** Reads and saves the topology. Calls must not overlap. */
 export class TopologyFile {
   private saved: Topology | undefined;
-  /** Files of changes that lead from `topology.json` to `saved`. */
+  /** Number of change files that lead from `topology.json` to `saved`. */
   private changes = 0;
-  /** Room for further changes. After a start there is none, so the first save clears away what a crash has left. */
+  /**
+   * The space left for further change files. It is 0 after startup, so the first save removes any files that
+   * a crash left behind.
+   */
   private changeBudgetBytes = 0;
 
   constructor(private readonly files: Files) {}
@@ -60,13 +65,17 @@ export class TopologyFile {
     return this.saved;
   }
 
-  /** Durable when it resolves. May be called again after it has found the disk full. */
+  /**
+   * Saves the topology, which is durable when the promise resolves. May be called again after it has failed
+   * on a full disk.
+   */
   async save(topology: Topology): Promise<void> {
     const { files, saved, changeBudgetBytes } = this;
-    // `saved === topology` on a retry: the last call wrote the topology, then found the disk full while it removed old changes.
+    // `saved === topology` on a retry: the previous call wrote the topology, but then ran out of disk space
+    // while removing old change files.
     if (saved === undefined || saved === topology || changeBudgetBytes < FILE_BYTES_MIN)
       return this.saveFull(topology);
-    // The next start would take a change that doesn't raise the epoch for damage.
+    // The next startup would treat a change that does not increase the epoch as corruption.
     invariant(topology.epoch > saved.epoch, 'a topology was saved after a newer one', {
       epoch: topology.epoch,
       saved: saved.epoch,
@@ -83,7 +92,7 @@ export class TopologyFile {
     this.changeBudgetBytes -= Math.max(bytes.length, FILE_BYTES_MIN);
   }
 
-  /** Folds the changes into `topology.json`, unless the disk is full. */
+  /** Merges the change files into `topology.json`, unless the disk is full. */
   async close(): Promise<void> {
     if (this.changes === 0) return;
     await this.saveFull(this.saved!).catch((reason) => {

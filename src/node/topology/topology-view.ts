@@ -1,7 +1,9 @@
 /**
- * A topology, arranged for look-ups. The node replaces its view when a topology with a higher epoch arrives.
+ * An immutable view of the cluster topology (its nodes, tables, slots and their desired members), indexed for
+ * fast lookups. The node replaces its view when it receives a topology with a higher epoch.
  *
- * A view never changes. One that follows another takes over its index (group-index.ts), and looks only at the slots that differ.
+ * A new view takes over the group index of the previous view (`node/topology/group-index.ts`), and processes
+ * only the slots that differ.
  */
 
 import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
@@ -36,27 +38,36 @@ export type { GroupLocation };
 export class TopologyView {
   private readonly byId = new Map<number, TableInfo>();
   private readonly byName = new Map<string, TableInfo>();
-  /** Unlike `byId`, this includes the manager's table. */
+  /** Unlike `byId`, this includes the placement manager's metadata table. */
   private readonly allById: ReadonlyMap<number, TableInfo>;
   private readonly nodesById: ReadonlyMap<number, NodeInfo>;
   private readonly index: GroupIndex;
   private readonly droppedTableIds: ReadonlySet<number>;
-  /** Groups that an operator has recovered (`talus slot recover`): nearly always none. */
+  /**
+   * The groups for which an operator has requested unsafe recovery (`talus slot recover`). Almost always
+   * empty.
+   */
   private readonly recoveries = new Map<number, RecoveryView>();
 
-  /** A cache for `groupsOnNode`: groups that are or were desired on the node. Later views add to the same set. */
+  /**
+   * A cache for `groupsOnNode`: the groups that have or had a desired member on the node. Later views add to
+   * the same set.
+   */
   private candidates: { readonly nodeId: number; readonly groupIds: Set<number> } | undefined;
   private desiredOn: { readonly nodeId: number; readonly locations: readonly GroupLocation[] } | undefined;
 
-  /** Groups that are new since the previous view, or may have changed. */
+  /** The groups that are new since the previous view, or may have changed. */
   readonly differingGroupIds: readonly number[];
-  /** Groups whose desired members have changed since the previous view. */
+  /** The groups whose desired members have changed since the previous view. */
   readonly changedGroupIds: readonly number[];
 
   /** A hash of the tables' slot boundaries. When it changes, keys may belong to other slots. */
   readonly layout: number;
 
-  /** Users by name; undefined if there are none, and then no rights are limited. Read for each request. */
+  /**
+   * The users by name, or undefined if there are none, in which case no permissions are enforced. Read on
+   * every request.
+   */
   readonly users: ReadonlyMap<string, UserInfo> | undefined;
 
   constructor(
@@ -73,7 +84,7 @@ export class TopologyView {
       this.byId.set(table.tableId, table);
       this.byName.set(table.name, table);
     }
-    // A new index is built once most groups of the old one no longer exist.
+    // Build a new index once most groups in the old index no longer exist.
     const slots = tables.reduce((sum, { groups }) => sum + groups.length, 0);
     const base =
       previous !== undefined && previous.index.size > 0 && previous.index.size <= 2 * slots
@@ -112,7 +123,7 @@ export class TopologyView {
 
   static readonly empty = new TopologyView({ clusterId: '', epoch: 0, nodes: [], tables: [] });
 
-  /** The feature level that all nodes understand. An older PM doesn't publish one. */
+  /** The feature level that all nodes support. An older placement manager does not publish one. */
   get featureLevel(): number {
     return this.topology.featureLevel ?? FIRST_LEVEL;
   }
@@ -121,7 +132,10 @@ export class TopologyView {
     return this.topology.epoch;
   }
 
-  /** True until the first topology is known. The node can't tell yet that a table is missing or a password is wrong. */
+  /**
+   * True until the first topology is known. Until then, the node cannot tell whether a table is missing or a
+   * password is wrong.
+   */
   get isUnknown(): boolean {
     return this.epoch === 0;
   }
@@ -130,7 +144,10 @@ export class TopologyView {
     return this.isUnknown ? undefined : this.topology;
   }
 
-  /** The group's interval of positions; undefined if it is its table's only slot, or is not in the topology. */
+  /**
+   * Returns the group's key range, or undefined if the group is its table's only slot or is not in the
+   * topology.
+   */
   intervalOf(groupId: number): Interval | undefined {
     const location = this.locate(groupId);
     return location === undefined || location.table.slots === 1
@@ -138,13 +155,19 @@ export class TopologyView {
       : intervalOf(location.table, location.slot);
   }
 
-  /** The interval that a request to the group is meant for; undefined if its table was never split or merged. */
+  /**
+   * Returns the key range to send with a request to the group, so that the slot can detect a stale route.
+   * Returns undefined if the table was never split or merged.
+   */
   expectedRange(groupId: number): Interval | undefined {
     const location = this.locate(groupId);
     return location && expectedRangeOfSlot(location.table, location.slot);
   }
 
-  /** Whether the group was merged into another, or its table was dropped. False if this topology may be too old to know the group. */
+  /**
+   * Returns whether the group was merged into another or its table was dropped. Returns false if this
+   * topology may be too old to know the group.
+   */
   isGroupGone(groupId: number): boolean {
     if (this.locate(groupId) !== undefined) return false;
     return (
@@ -157,12 +180,12 @@ export class TopologyView {
     return this.byId.get(tableId);
   }
 
-  /** Finds a table by name, or by id as SELECT's clients write it. */
+  /** Finds a table by name, or by the number that a client passes to SELECT. */
   table(nameOrId: string): TableInfo | undefined {
     const named = this.byName.get(nameOrId);
     if (named !== undefined || !/^\d{1,9}$/.test(nameOrId)) return named;
     const table = this.byId.get(Number(nameOrId));
-    // A database is selected only by its number, which may differ from its table id.
+    // A numbered database can be selected only by its number, which may differ from its table id.
     const number = table && databaseNumber(table);
     return number === undefined || number === Number(nameOrId) ? table : undefined;
   }
@@ -171,7 +194,9 @@ export class TopologyView {
     return this.nodesById.get(nodeId);
   }
 
-  /** Where admin and placement calls reach the node; undefined: it doesn't carry the manager. */
+  /**
+   * Returns the address of the node's built-in placement manager, or undefined if the node does not run one.
+   */
   managerAddress(nodeId: number): string | undefined {
     const node = this.nodesById.get(nodeId);
     return node && managerAddress(node);
@@ -181,36 +206,38 @@ export class TopologyView {
     return this.index.find(groupId, this.allById);
   }
 
-  /** Groups whose slots are to be split or merged. */
+  /** Returns the groups that have a planned split or merge. */
   changingGroupIds(): readonly number[] {
     return this.topology.tables.flatMap((table) => [...splittingOrMergingGroups(table)]);
   }
 
-  /** The planned split of the group's slot, if any. */
+  /** Returns the planned split of the group's slot, if any. */
   plannedSplit(groupId: number): Cut | undefined {
     const cuts = this.locate(groupId)?.table.cuts;
     return cuts?.find((split) => split.groupId === groupId);
   }
 
-  /** The planned split that will create the group, if any. */
+  /** Returns the planned split that will create the group, if any. */
   splitCreating(rightId: number): Cut | undefined {
     const all = this.topology.tables.flatMap(({ cuts = [] }) => cuts);
     return all.find((split) => split.sisterId === rightId);
   }
 
-  /** The planned merge in which the group is the target or the source, if any. */
+  /** Returns the planned merge in which the group is the target or the source, if any. */
   plannedMerge(groupId: number): Merge | undefined {
     const merges = this.locate(groupId)?.table.merges;
     return merges?.find((merge) => merge.groupId === groupId || merge.guestId === groupId);
   }
 
-  /** Desired members of the group; undefined where these are its initial voters, or the group is not known. */
+  /**
+   * Returns the group's desired members, or undefined if they are its initial voters or the group is unknown.
+   */
   desired(groupId: number): readonly MemberId[] | undefined {
     const group = this.locate(groupId)?.group;
     return group?.members && desiredMemberIds(group);
   }
 
-  /** Groups that are to have a member on the node. */
+  /** Returns the groups that have a desired member on the node. */
   groupsOnNode(nodeId: number): readonly GroupLocation[] {
     if (this.desiredOn?.nodeId === nodeId) return this.desiredOn.locations;
     const isDesired = ({ group }: GroupLocation): boolean => desiredNodeIds(group).includes(nodeId);
@@ -232,17 +259,23 @@ export class TopologyView {
       for (const [slot, group] of table.groups.entries()) yield { table, slot, group };
   }
 
-  /** Groups that an operator has recovered, each with the member that goes on alone. */
+  /** Returns the groups under unsafe recovery, each with the member that becomes its only voter. */
   survivors(): Iterable<readonly [groupId: number, member: MemberId]> {
     return [...this.recoveries].map(([groupId, { survivor }]) => [groupId, survivor] as const);
   }
 
-  /** Whether the replica's table was dropped, or the member was given up. It is then destroyed without a removal proof. */
+  /**
+   * Returns whether the replica's table was dropped or the member was abandoned in an unsafe recovery. Such a
+   * replica is destroyed without a removal proof.
+   */
   isObsolete({ tableId, groupId, memberId }: ReplicaDescriptor): boolean {
     return this.droppedTableIds.has(tableId) || this.isAbandoned(groupId, memberId);
   }
 
-  /** Whether an operator has declared the member lost for good: its messages are ignored. Called for each message. */
+  /**
+   * Returns whether an operator has declared the member permanently lost, in which case its messages are
+   * ignored. Called for every Raft message.
+   */
   isAbandoned(groupId: number, member: MemberId): boolean {
     return this.recoveries.size > 0 && this.recoveries.get(groupId)?.abandoned.has(member) === true;
   }
@@ -255,7 +288,10 @@ function hashLayout({ tables }: Topology): number {
   return sum;
 }
 
-/** A table that has not changed keeps its list of starts, and so its hash. */
+/**
+ * Caches the hash of each table's slot boundaries. An unchanged table keeps the same array, and therefore its
+ * cached hash.
+ */
 const hashes = new WeakMap<readonly Position[], number>();
 
 function hashSlotBoundaries(starts: readonly Position[]): number {

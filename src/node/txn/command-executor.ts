@@ -1,8 +1,10 @@
 /**
- * Runs a unit's commands in order, in the memory of its home's leader, on the keys that the unit has locked.
+ * Executes the commands of a cross-slot transaction in order, in the memory of the coordinator's leader, on
+ * the keys that the transaction has locked.
  *
- * When a command misses data, that is loaded and only this command runs again, so the cost stays linear in the number of commands. The run yields
- * to the event loop between commands, so that other clients are served during a large unit.
+ * When a command needs data that is not loaded, the data is loaded and only that command runs again, so the
+ * cost stays linear in the number of commands. The executor yields to the event loop between commands, so
+ * that other clients are served during a large transaction.
  */
 
 import { error, type Reply } from '../../resp/reply.js';
@@ -21,15 +23,18 @@ export interface CommandExecutorDeps {
   readonly env: Pick<Env, 'defer' | 'loopIterationMs'>;
   readonly stateMachine: Pick<StateMachine<Reply>, 'apply'>;
   readonly coordinator: number;
-  /** Slot time of the home. */
+  /** The slot time of the coordinator. */
   readonly nowMs: number;
-  /** Seeds the unit's random numbers. Each run must draw the same ones, or it could need other keys each time. */
+  /**
+   * Seeds the transaction's random numbers. Every attempt must draw the same numbers, or each attempt could
+   * need different keys.
+   */
   readonly seed: number;
   /** The cluster's feature level. Every replica must be able to read what the commands write. */
   readonly featureLevel: number;
   /** Whether keyspace events must be recorded. */
   readonly keyspaceEventsEnabled: boolean;
-  /** Reads an internal record of the home slot, such as a script. */
+  /** Reads an internal record of the coordinator slot, such as a script. */
   readInternal(name: string): Buffer | undefined;
 }
 
@@ -38,9 +43,12 @@ export interface ExecutionResult {
   readonly txns: TableTxns;
 }
 
-/** Keys loaded between two checks of the turn's time. */
+/** Number of keys loaded between two checks of the event loop's time budget. */
 const LOAD_BATCH_KEYS = 256;
-/** When a command misses data, at most this many later commands are tried to find what they miss. */
+/**
+ * When a command needs data that is not loaded, up to this many later commands are run speculatively to find
+ * out what they need.
+ */
 const LOOKAHEAD_COMMANDS_MAX = 32;
 
 export class CommandExecutor {
@@ -50,7 +58,7 @@ export class CommandExecutor {
 
   constructor(
     private readonly tables: DistTxnTables,
-    /** undefined: the cluster's feature level doesn't allow reading whole slots. */
+    /** Undefined if the cluster's feature level does not support reading whole slots. */
     private readonly wholeSlotReader: WholeSlotReader | undefined,
     private readonly deps: CommandExecutorDeps,
   ) {
@@ -68,7 +76,10 @@ export class CommandExecutor {
     });
   }
 
-  /** `locked`: the keys to preload. Resolves to a single error instead of the replies if the unit can't run over several slots. */
+  /**
+   * Executes the commands, after preloading the keys in `locked`. Resolves to a single error reply if the
+   * transaction cannot run across slots.
+   */
   async run(commands: readonly TableCommand[], locked: LocksByGroup): Promise<ExecutionResult | Reply> {
     await this.loadLocked(locked);
     const replies: Reply[] = [];
@@ -81,7 +92,10 @@ export class CommandExecutor {
     return { replies, txns: this.txns };
   }
 
-  /** Runs a command and adds its reply. If it misses data, it is rolled back and the fault is returned. */
+  /**
+   * Executes a command and appends its reply. If the command needs data that is not loaded, rolls it back and
+   * returns the fault.
+   */
   private runOne(command: TableCommand, replies: Reply[]): TableFault | undefined {
     const { result, rollback } = this.attempt(command, replies.length);
     if (result instanceof TableFault || result.failed) rollback();
@@ -90,7 +104,7 @@ export class CommandExecutor {
     return undefined;
   }
 
-  /** Runs a command; `back` rolls it back. */
+  /** Executes a command. Returns its result and a function that rolls it back. */
   private attempt(
     { tableId, argv, user }: TableCommand,
     at: number,
@@ -123,8 +137,9 @@ export class CommandExecutor {
   }
 
   /**
-   * Loads what the fault names, and with it the records that the next commands miss in a trial run, to save round trips. Looking ahead stops for
-   * good once it finds nothing, as when each command depends on the one before. Returns the result of `load`.
+   * Loads the data that caused the fault. To save round trips, also prefetches the records that the next
+   * commands need in a speculative run. Prefetching stops permanently once it finds nothing, as happens when
+   * each command depends on the previous one. Returns the result of `load`.
    */
   private async loadWithPrefetch(
     fault: TableFault,
@@ -150,7 +165,7 @@ export class CommandExecutor {
     return this.load(fault);
   }
 
-  /** Loads what a command missed. False if that can't be had from several slots. */
+  /** Loads the data that a command needs. Resolves to false if that data cannot be read across slots. */
   private async load({ tableId, needs }: TableFault): Promise<boolean> {
     const state = this.getState(tableId);
     await state.load(needs.flatMap((need) => (need.kind === 'record' ? [need.key] : [])));

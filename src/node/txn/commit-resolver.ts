@@ -1,11 +1,15 @@
-/** Delivers a committed unit's effects to the slots other than its home, with retries. When all have them, the home forgets the unit. */
+/**
+ * Resolves committed cross-slot transactions (the second phase of the commit protocol): delivers each
+ * participant slot's write set, with retries. Once all participants have applied theirs, the coordinator
+ * deletes the transaction record.
+ */
 import type { Env } from '../../runtime/env.js';
 import type { InternalCommand, ParticipantWriteSet } from '../../slot/model/internal-commands.js';
 import { internalBatch } from '../../slot/model/request-body.js';
 import type { SessionQueue } from '../routing/session-queue.js';
 import { sendToSlot } from '../routing/session-queue.js';
 
-/** Pause before a failed write is retried. */
+/** Delay before a failed write is retried. */
 const RETRY_INTERVAL_MS = 200;
 
 export class CommitResolver {
@@ -15,9 +19,15 @@ export class CommitResolver {
   constructor(
     private readonly env: Env,
     private readonly session: () => SessionQueue,
-    /** Whether this node leads the home. If not, the next leader finds the unfinished units in the home's log. */
+    /**
+     * Returns whether this node leads the coordinator slot. If it does not, the next leader finds the
+     * unresolved transactions in that slot's log.
+     */
     private readonly isLeader: (coordinator: number) => boolean,
-    /** Whether the group was merged into another. A merge waits for all units, so nothing is left to deliver there. */
+    /**
+     * Returns whether the group was merged into another. A merge waits for all transactions, so nothing
+     * remains to be delivered to such a group.
+     */
     private readonly isGroupGone: (groupId: number) => boolean,
   ) {}
 
@@ -25,7 +35,7 @@ export class CommitResolver {
     this.closed = true;
   }
 
-  /** Does nothing if the unit is already being finished. */
+  /** Starts resolving a transaction, unless it is already being resolved. */
   resolve(txnId: string, coordinator: number, participants: readonly ParticipantWriteSet[]): void {
     if (this.inProgress.has(txnId)) return;
     this.inProgress.add(txnId);
@@ -46,7 +56,10 @@ export class CommitResolver {
       await this.writeWithRetry(coordinator, coordinator, { kind: 'forget', txnId });
   }
 
-  /** Retries a step until it is done; steps are idempotent. False: this node stops or no longer leads the home, and the next leader goes on. */
+  /**
+   * Retries an idempotent command until it succeeds. Resolves to false if this node is shutting down or no
+   * longer leads the coordinator slot, in which case the next leader takes over.
+   */
   private async writeWithRetry(
     coordinator: number,
     groupId: number,

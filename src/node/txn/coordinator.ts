@@ -1,8 +1,15 @@
 /**
- * One unit over several slots, driven by the leader of its home (docs/units.md): lock, run, commit.
+ * The two-phase commit coordinator for one cross-slot transaction (docs/units.md). It runs on the leader of
+ * the coordinator slot, which is the slot that has most of the transaction's keys.
  *
- * Until its commit is proposed nothing has happened, and whatever goes wrong is a refusal. The commit is one entry in the log of the
- * home: from then on only that log knows whether the unit was done. commit-resolver.ts delivers the effects to the other slots.
+ * 1. Prepare: lock the keys in every participating slot, and read their values (`node/txn/lock-set.ts`).
+ * 2. Execute: run the commands in memory, which produces a write set for each slot
+ *    (`node/txn/command-executor.ts`).
+ * 3. Commit: append one entry that contains all write sets to the coordinator slot's log.
+ *    `node/txn/commit-resolver.ts` then delivers the write sets to the other slots.
+ *
+ * Until the commit is proposed, the transaction has had no effect, and any failure is reported as a
+ * rejection. After that, only the coordinator slot's log determines whether the transaction committed.
  */
 
 import { READ_VALIDATION_LEVEL } from '../../cluster/features.js';
@@ -38,38 +45,48 @@ export interface TxnCoordinatorDeps {
   readonly env: Env;
   readonly stateMachine: StateMachine<Reply>;
   readonly id: string;
+  /** The group id of the coordinator slot. */
   readonly coordinator: number;
-  /** The topology at the start of the unit. */
+  /** The topology at the start of the transaction. */
   readonly topology: TopologyView;
   readonly distTxn: DistTxn;
-  /** The keys that it has declared. */
+  /** The locks for the keys that the transaction has declared. */
   readonly locks: LocksByGroup;
-  /** On the monotonic clock. */
+  /** The deadline, on the monotonic clock. */
   readonly deadlineMs: number;
-  /** Slot time of the home. */
+  /** Returns the slot time of the coordinator. */
   nowMs(): number;
-  /** Reads an internal record of the home slot, such as a script. */
+  /** Reads an internal record of the coordinator slot, such as a script. */
   readInternal(name: string): Buffer | undefined;
-  /** Sends a request to a group; requests to one group keep their order. The home accepts them only in the term in which the unit began. */
+  /**
+   * Sends a request to a group. Requests to the same group stay in order. The coordinator slot accepts them
+   * only in the term in which the transaction began.
+   */
   send(kind: 'read' | 'write', groupId: number, body: RequestBody): Promise<RouteOutcome>;
-  /** Writes the commit to the home, and waits without a deadline for its outcome. */
+  /** Proposes the commit in the coordinator slot, and waits for its outcome without a deadline. */
   commit(command: CommitCommand): Promise<Outcome<Reply>>;
   /** Whether keyspace events must be recorded. */
   readonly keyspaceEventsEnabled: boolean;
-  /** Publishes the unit's messages and keyspace events once it is done. `groupId`: any group of the table that they concern. */
+  /**
+   * Publishes the transaction's Pub/Sub messages and keyspace events after it has succeeded. `groupId` is any
+   * group of the table that they belong to.
+   */
   publish(notices: readonly Notice[], groupId: number): void;
-  /** Hands the committed unit's effects on other slots to the finisher. */
+  /** Passes the write sets of the other slots to the commit resolver, after the transaction has committed. */
   resolve(participants: readonly ParticipantWriteSet[]): void;
 }
 
 /**
- * A unit that finds it needs more keys locks them and runs again; each run locks more, so this ends. After this many runs the unit's deadline
- * applies as well.
+ * A transaction that turns out to need more keys locks them and runs again. Each attempt locks more keys, so
+ * this terminates. After this many attempts, the transaction's deadline also applies.
  */
 const ATTEMPTS_BEFORE_DEADLINE = 8;
-/** Runs of a unit that reads whole slots before it makes other writes wait: one to find the keys to lock, and one with those locks. */
+/**
+ * Number of attempts after which a transaction that reads whole slots makes other writes wait: one attempt to
+ * find the keys to lock, and one with those locks.
+ */
 const ATTEMPTS_BEFORE_WRITE_HOLD = 2;
-/** Pause before a run is repeated because slots have changed. */
+/** Delay before an attempt is repeated because a slot has changed. */
 const RETRY_DELAY_MS = 5;
 const KEYS_KEEP_CHANGING = error('TRYAGAIN the keys that the command needs keep changing');
 const READ_LIMIT_EXCEEDED = error('ERR cross-slot transaction exceeds the 64 MiB read limit');
@@ -77,14 +94,23 @@ const READ_LIMIT_EXCEEDED = error('ERR cross-slot transaction exceeds the 64 MiB
 export class TxnCoordinator {
   private readonly locks: LockSet;
   private readonly tables: DistTxnTables;
-  /** The locks known to be needed so far. The home is always among them, even without keys: a commit requires the unit's lock there. */
+  /**
+   * The locks known to be needed so far. They always include the coordinator slot, even with no keys, because
+   * a commit requires the transaction to hold a lock there.
+   */
   private requiredLocks: LocksByGroup;
-  /** What the newest run has read of whole slots. */
+  /** Tracks the whole-slot reads of the latest attempt. */
   private wholeSlotReader: WholeSlotReader | undefined;
   private holdsWrites = false;
-  /** Set when a read was refused because its slot was split or merged: the unit must start over with a newer topology. */
+  /**
+   * Set when a read was rejected because its slot was split or merged. The transaction must then start over
+   * with a newer topology.
+   */
   private staleRouteFailure: Failure | undefined;
-  /** Time and seed stay the same for all runs under one set of locks; otherwise each run could need other keys. */
+  /**
+   * The time and the random seed stay the same for all attempts under one set of locks. Otherwise each
+   * attempt could need different keys.
+   */
   private timeAndSeed: { readonly nowMs: number; readonly seed: number } | undefined;
 
   constructor(private readonly deps: TxnCoordinatorDeps) {
@@ -129,7 +155,10 @@ export class TxnCoordinator {
     return this.locks.acquireAll(this.requiredLocks);
   }
 
-  /** Keys that the run read without a lock, or changed without an exclusive one. If there are any, its result is discarded. */
+  /**
+   * Returns the keys that the attempt read without a lock, or modified without an exclusive lock. If there
+   * are any, the attempt's result is discarded.
+   */
   private findUnlockedKeys(result: ExecutionResult | undefined): readonly GroupKey[] {
     const changed = result?.txns.changedKeys ?? [];
     return [...this.tables.takeUnlocked(), ...changed.filter((key) => !this.hasExclusiveLock(key))];
@@ -139,7 +168,10 @@ export class TxnCoordinator {
     return this.locks.lockMode(groupId, toKeyName(key)) === 'exclusive';
   }
 
-  /** Runs the commands once. undefined: they must run again, because keys must be locked first or a slot has changed. */
+  /**
+   * Executes the commands once. Resolves to undefined if they must run again, because keys must be locked
+   * first or a slot has changed.
+   */
   private async executeCommands(): Promise<ExecutionResult | Outcome<Reply> | undefined> {
     const { deps, tables } = this;
     const { env, stateMachine, coordinator, keyspaceEventsEnabled, readInternal, distTxn } = deps;
@@ -182,7 +214,8 @@ export class TxnCoordinator {
       { id, home: coordinator, groups },
     );
     const lost = [...writeSets.keys()].filter((groupId) => !groups.includes(groupId));
-    // Effects go only to locked slots, so a change in any other would be lost while the rest commits.
+    // Write sets go only to locked slots, so a change in any other slot would be lost while the rest of the
+    // transaction commits.
     invariant(lost.length === 0, 'a transaction modified keys in slots that it has not locked', { id, lost });
     const writeSetOf = (groupId: number): Buffer => writeSets.get(groupId) ?? EMPTY_WRITE_SET;
     const participants = groups
@@ -195,7 +228,7 @@ export class TxnCoordinator {
       participants,
     });
     if (outcome.kind === 'refused') return this.releaseAndReturn(outcome);
-    // Keep the locks: the home's next leader finishes the unit or releases them.
+    // Keep the locks. The coordinator slot's next leader will either resolve the transaction or release them.
     if (outcome.kind === 'unknown') return outcome;
     const [reply] = outcome.replies;
     if (reply?.kind === 'error') return this.releaseAndReturn(singleReply(reply));
@@ -205,8 +238,9 @@ export class TxnCoordinator {
   }
 
   /**
-   * Ends a unit that changed nothing. Its reads are consistent only if none of its locks was released as an orphan, which holds while this node
-   * still leads the home in the unit's term.
+   * Completes a transaction that modified nothing. Its reads are consistent only if none of its locks was
+   * released as an orphan. That is guaranteed if this node still leads the coordinator slot in the
+   * transaction's term.
    */
   private async finishReadOnly(done: Outcome<Reply>, txns: TableTxns): Promise<Outcome<Reply>> {
     const { send, coordinator, id: txnId } = this.deps;
@@ -218,7 +252,7 @@ export class TxnCoordinator {
     return this.releaseAndReturn(done);
   }
 
-  /** Releases the locks of a unit that commits nothing, and returns its outcome. */
+  /** Releases the locks of a transaction that commits nothing, and returns its outcome. */
   private releaseAndReturn(outcome: Outcome<Reply> | Failure): Outcome<Reply> {
     this.locks.releaseAll();
     if (outcome.kind !== 'refused') return outcome.kind === 'unknown' ? TIMED_OUT : outcome;
@@ -232,7 +266,10 @@ export class TxnCoordinator {
   }
 }
 
-/** Also stands for a lock or read of unknown outcome: without a commit the unit certainly had no effect. */
+/**
+ * Also used for a lock or read with an unknown outcome, because a transaction that was not committed
+ * definitely had no effect.
+ */
 const TIMED_OUT = { kind: 'refused', reason: 'timeout' } as const;
 const EMPTY_WRITE_SET = Buffer.alloc(0);
 
@@ -247,18 +284,18 @@ export function createWholeSlotReader(
     : new WholeSlotReader(txnId, read, holdsWrites);
 }
 
-/** The unit's outcome when a slot that it needs has refused a request. */
+/** Returns the transaction's outcome when one of its slots has rejected a request. */
 export function toRejection(reason: Extract<RouteOutcome, { kind: 'refused' }>['reason']): Outcome<Reply> {
   return { kind: 'refused', reason: reason === 'noLeader' ? 'timeout' : reason };
 }
 
-/** Publishes the unit's messages and keyspace events, table by table. */
+/** Publishes the transaction's Pub/Sub messages and keyspace events, table by table. */
 export function publishNotices({ notices }: TableTxns, publish: TxnCoordinatorDeps['publish']): void {
   for (const { table, notices: tableNotices } of notices)
     if (tableNotices.length > 0) publish(tableNotices, table.groups[0]!.groupId);
 }
 
-/** An outcome with one reply in place of those of all commands. */
+/** Returns an outcome that has a single reply instead of one reply per command. */
 function singleReply(reply: Reply): Outcome<Reply> {
   return { kind: 'done', replies: [reply] };
 }

@@ -1,8 +1,11 @@
 /**
- * This node's part in units over several slots: it drives those whose home it leads, and releases orphaned locks.
+ * Manages the cross-slot transactions on this node. It accepts, queues and runs the transactions whose
+ * coordinator slot this node leads, and it releases orphaned locks. The commit protocol itself is in
+ * `node/txn/coordinator.ts`.
  *
- * No slot runs a unit, so the node's replicas hand such requests over (replicas/replicas.ts). All that a unit's safety needs is in the logs. This
- * node's memory only says which units may still commit in the term that it leads.
+ * No slot can execute a cross-slot transaction on its own, so `node/replicas/replicas.ts` passes these
+ * requests here. All state that safety depends on is in the Raft logs. This node's memory only records which
+ * transactions may still commit in the term in which it is the leader.
  */
 
 import { READ_VALIDATION_LEVEL, SHARED_LOCKS_LEVEL } from '../../cluster/features.js';
@@ -52,37 +55,42 @@ export interface DistTxnManagerDeps {
   fatal(reason: unknown): void;
 }
 
-/** A unit as it came from a client's node. */
+/** A transaction as it was received from a client's node. */
 interface PendingDistTxn extends QueuedDistTxn {
   readonly distTxn: DistTxn;
-  /** The topology by which `locks` assigns keys to groups. */
+  /** The topology that was used to assign the keys in `locks` to groups. */
   readonly topology: TopologyView;
   readonly deadlineMs: number;
   complete(outcome: Outcome<Reply>): void;
 }
 
-/** Units whose home this node leads in this term. */
+/** The state of one coordinator slot during a term in which this node leads it. */
 interface CoordinatorState {
   readonly slot: NodeSlot;
   readonly term: number;
   readonly queue: DistTxnQueue<PendingDistTxn>;
 }
 
-/** Attempts at a read-only unit without locks. */
+/** Maximum number of attempts to run a read-only transaction without locks. */
 const OPTIMISTIC_ATTEMPTS_MAX = 3;
-/** Units that this node drives or queues at a time; more are refused. */
+/**
+ * Maximum number of transactions that this node runs or queues at a time. Further transactions are rejected.
+ */
 const PENDING_TXNS_MAX = 4096;
 const NOT_LEADER = { kind: 'refused', reason: 'notLeader' } as const;
 const TIMED_OUT = { kind: 'refused', reason: 'timeout' } as const;
-/** The reply to `checkTxnStatus` for a unit that may still commit. */
+/** The reply to a status check for a transaction that may still commit. */
 const MAY_STILL_COMMIT = integer(1);
 
 export class DistTxnManager implements DistTxnDriver {
-  /** Ids of the units that may still commit in the term in which this node leads their home. */
+  /**
+   * The ids of the transactions that may still commit in the term in which this node leads their coordinator
+   * slot.
+   */
   private readonly inProgress = new Set<string>();
-  /** Key: the home's group. */
+  /** Keyed by the group id of the coordinator slot. */
   private readonly coordinators = new Map<number, CoordinatorState>();
-  /** Remembers which commands and scripts wrote when they were tried as reads. */
+  /** Remembers which commands and scripts turned out to write when they were tried as reads. */
   private readonly readOnlyFastPath = new ReadOnlyFastPath();
   private readonly resolver: CommitResolver;
   private readonly orphans: OrphanLocks;
@@ -97,7 +105,8 @@ export class DistTxnManager implements DistTxnDriver {
       sessionQueue ??= new SessionQueue(node.router, `${node.incarnation}:units`);
       return sessionQueue;
     };
-    // Locks and effects are dropped for a group that is gone, so a routing hint is not enough here.
+    // Locks and write sets for a group that no longer exists are dropped, so use the published topology
+    // rather than the routing hint.
     const isGone = (groupId: number): boolean => node.publishedTopology().isGroupGone(groupId);
     const isLeader = (groupId: number): boolean => replicas.get(groupId)?.isLeader === true;
     this.resolver = new CommitResolver(env, session, isLeader, isGone);
@@ -125,7 +134,10 @@ export class DistTxnManager implements DistTxnDriver {
     this.resolver.close();
   }
 
-  /** Answers whether a unit may still commit. Memory is checked before the log, so a unit that has committed in between is not missed. */
+  /**
+   * Replies with whether a transaction may still commit. Memory is checked before the log, so a transaction
+   * that commits in between is not missed.
+   */
   checkTxnStatus(groupId: number, request: SlotRequest<Reply>, txnId: string, expectedTerm: number): void {
     if (this.inProgress.has(txnId)) return request.done({ kind: 'done', replies: [MAY_STILL_COMMIT] });
     const done: typeof request.done = (outcome) => request.done(outcome);
@@ -159,8 +171,9 @@ export class DistTxnManager implements DistTxnDriver {
   }
 
   /**
-   * The names in `trials` of the unit's commands that may or may not write, such as scripts. undefined: the unit isn't tried as a read,
-   * because it writes, is expected to, or has watched keys.
+   * Returns the names under which `readOnlyFastPath` tracks those of the transaction's commands that may or
+   * may not write, such as scripts. Returns undefined if the transaction should not be tried as a read,
+   * because it writes, is expected to write, or has watched keys.
    */
   private findFastPathNames(
     { watched, commands }: DistTxn,
@@ -178,7 +191,10 @@ export class DistTxnManager implements DistTxnDriver {
     return fastPathNames.every((name) => this.readOnlyFastPath.shouldTry(name)) ? fastPathNames : undefined;
   }
 
-  /** Tries the unit as a read without locks. Queues it for locks if it writes, or if its keys keep changing. */
+  /**
+   * Tries the transaction as an optimistic read without locks. Queues it for the locking path if it writes,
+   * or if its keys keep changing.
+   */
   private async tryOptimisticRead(
     coordinator: CoordinatorState,
     pending: PendingDistTxn,
@@ -186,7 +202,8 @@ export class DistTxnManager implements DistTxnDriver {
   ): Promise<void> {
     for (let attempt = 0; attempt < OPTIMISTIC_ATTEMPTS_MAX; attempt++) {
       const coordinatorDeps = this.createCoordinatorDeps(coordinator, [pending]);
-      // While the coordinator's time is ahead, other slots' keys would look expired. Locks wait until it is corrected.
+      // While the coordinator's slot time is ahead, keys in other slots would appear expired. The locking
+      // path waits until the time is corrected.
       if (coordinatorDeps === undefined || coordinator.slot.clock.isAhead) break;
       const outcome = await new OptimisticRead({
         ...coordinatorDeps,
@@ -198,7 +215,7 @@ export class DistTxnManager implements DistTxnDriver {
         break;
       }
       if ('kind' in outcome) {
-        // A unit with locks may still succeed: it fetches rows in parts.
+        // The locking path may still succeed, because it fetches rows in several requests.
         if (outcome.reason === 'replyTooLarge') break;
         return pending.complete(toRejection(outcome.reason));
       }
@@ -232,7 +249,10 @@ export class DistTxnManager implements DistTxnDriver {
     return coordinator;
   }
 
-  /** Refuses the queued units whose deadline has passed, or all of them if this node no longer leads the home in that term. */
+  /**
+   * Rejects the queued transactions whose deadline has passed, or all of them if this node no longer leads
+   * the coordinator slot in that term.
+   */
   private rejectExpired(coordinator: CoordinatorState): void {
     const nowMs = this.deps.env.monotonicMs();
     const isLeader = isStillLeader(coordinator);
@@ -241,7 +261,10 @@ export class DistTxnManager implements DistTxnDriver {
       complete(isLeader ? TIMED_OUT : NOT_LEADER);
   }
 
-  /** Runs a batch as one unit and splits the replies. If the batch fails as a whole, for example by its size, each unit runs alone. */
+  /**
+   * Runs a batch as one transaction and distributes the replies. If the batch fails as a whole, for example
+   * because of its size, each transaction is retried separately.
+   */
   private async runBatch(coordinator: CoordinatorState, txns: readonly PendingDistTxn[]): Promise<void> {
     const outcome = await this.runAsOneTxn(coordinator, txns);
     if (txns.length > 1 && isBatchFailure(outcome, txns)) {
@@ -258,9 +281,11 @@ export class DistTxnManager implements DistTxnDriver {
   }
 
   /**
-   * Resolves when the unit's outcome is known, or with `unknown` if its commit takes longer than the request timeout.
+   * Runs the transactions as one. Resolves when the outcome is known, or with `unknown` if the commit takes
+   * longer than the request timeout.
    *
-   * Locks and effects use one topology: a change to a key that was locked in one slot and assigned to another would be lost.
+   * Locks and write sets must use the same topology. A change to a key that was locked in one slot but
+   * assigned to another would be lost.
    */
   private runAsOneTxn(
     coordinator: CoordinatorState,
@@ -276,7 +301,8 @@ export class DistTxnManager implements DistTxnDriver {
       const txnCoordinator = new TxnCoordinator({
         ...coordinatorDeps,
         commit: (command) => {
-          // A deposed leader may learn the outcome much later. The unit stays under way until then, but its client gets `unknown` on time.
+          // A deposed leader may learn the outcome much later. The transaction stays in progress until then,
+          // but its client gets `unknown` on time.
           commitTimer = env.after(node.router.settings.requestTimeoutMs, () => complete({ kind: 'unknown' }));
           return sender.sendToCoordinator('write', internalBatch(command), Number.POSITIVE_INFINITY);
         },
@@ -291,7 +317,10 @@ export class DistTxnManager implements DistTxnDriver {
     });
   }
 
-  /** The parts for running these units as one; undefined if this node doesn't know all their tables. */
+  /**
+   * Builds the dependencies for running these transactions as one. Returns undefined if this node does not
+   * know all their tables.
+   */
   private createCoordinatorDeps(
     { slot, term }: CoordinatorState,
     txns: readonly PendingDistTxn[],
@@ -331,7 +360,8 @@ export class DistTxnManager implements DistTxnDriver {
       readInternal: (name) => slot.state.internal.get(name),
       send: (kind, groupId, body) => {
         const table = topology.locate(groupId)?.table;
-        // A step on a whole slot names no key, so it carries the slot's interval: the slot refuses it after a split or merge.
+        // A whole-slot command has no keys, so it carries the slot's expected key range. The slot then
+        // rejects it after a split or merge.
         const isWholeSlotCommand =
           table?.starts !== undefined && body.kind === 'step' && coversWholeSlot(body.command);
         return sender.send(
@@ -359,21 +389,24 @@ function isStillLeader({ slot, term }: CoordinatorState): boolean {
   return slot.isLeader && slot.raft.term === term;
 }
 
-/** Whether the batch failed as a whole, with a refusal or one error for all commands, which may be due to only one of its units. */
+/**
+ * Returns whether the batch failed as a whole, with a rejection or a single error for all commands. Just one
+ * of its transactions may have caused that.
+ */
 function isBatchFailure(outcome: Outcome<Reply>, txns: readonly PendingDistTxn[]): boolean {
   if (outcome.kind === 'refused') return outcome.reason !== 'notLeader';
   const commands = txns.reduce((sum, { distTxn }) => sum + distTxn.commands.length, 0);
   return outcome.kind === 'done' && outcome.replies.length !== commands;
 }
 
-/** Sends one unit's requests to the slots. */
+/** Sends the requests of one transaction to its slots. */
 class DistTxnSender {
   constructor(
     private readonly queue: SessionQueue,
     private readonly coordinator: NodeSlot,
     private readonly term: number,
     private readonly deadlineMs: number,
-    /** The deadline of a request that is made now. */
+    /** Returns the deadline for a request that is sent now. */
     private readonly nextDeadlineMs: () => number,
   ) {}
 
@@ -385,7 +418,8 @@ class DistTxnSender {
   ): Promise<RouteOutcome> {
     if (groupId !== this.coordinator.descriptor.groupId)
       return sendToSlot(this.queue, groupId, kind, body, expectedRange);
-    // A large unit may be past its deadline by now. Each request still gets the usual timeout, as it would at any other slot.
+    // A large transaction may already be past its deadline. Each request still gets the normal timeout, as it
+    // would in any other slot.
     const outcome = await this.sendToCoordinator(
       kind,
       body,
@@ -398,7 +432,10 @@ class DistTxnSender {
     return outcome;
   }
 
-  /** Sends a request to the local home replica, which refuses it outside the term in which the unit began. */
+  /**
+   * Sends a request to the local replica of the coordinator slot, which rejects it outside the term in which
+   * the transaction began.
+   */
   sendToCoordinator(
     kind: 'read' | 'write',
     body: RequestBody,

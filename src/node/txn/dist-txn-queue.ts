@@ -1,22 +1,25 @@
 /**
- * Queues the units of one home, in one term. Units that want the same keys run as a batch: in order, under the same locks, with one commit.
+ * Queues the cross-slot transactions of one coordinator slot during one leader term. Transactions that need
+ * the same keys run as a batch: in order, under the same locks, and with a single commit.
  *
- * A unit without conflicts starts at once. Units that conflict with running ones wait, and form the next batch. So under contention batches grow
- * instead of queues, as a slot's entries do.
+ * A transaction without conflicts starts immediately. Transactions that conflict with running ones wait, and
+ * form the next batch. Contention therefore makes batches larger instead of queues longer, as with group
+ * commit.
  *
- * Left out: conflicts with units of other homes, and on undeclared keys. Those wait in the slots (slot/requests/lock-queue.ts).
+ * This queue does not handle conflicts with transactions of other coordinators, or conflicts on undeclared
+ * keys. Those transactions wait in the slots (`slot/requests/lock-queue.ts`).
  */
 import { type KeyLockSet, type LockMode, LockTable } from '../../slot/model/lock-table.js';
 import { type LocksByGroup, mergeLocks } from '../routing/dist-txn.js';
 
 export interface QueuedDistTxn {
-  /** The keys that it has declared. */
+  /** The locks for the keys that the transaction has declared. */
   readonly locks: LocksByGroup;
-  /** The unit depends on watched keys and may fail because of them, so it is never batched. */
+  /** Whether the transaction has watched keys. It may fail because of them, so it is never batched. */
   readonly isUnbatchable: boolean;
 }
 
-/** Units in one batch; the rest wait for a later one. */
+/** Maximum number of transactions in one batch. The rest wait for a later batch. */
 const BATCH_MAX = 64;
 
 export class DistTxnQueue<Item extends QueuedDistTxn> {
@@ -39,7 +42,7 @@ export class DistTxnQueue<Item extends QueuedDistTxn> {
     return txn.isUnbatchable || !hasConflict(this.running, txn);
   }
 
-  /** Removes and returns the matching units that have not started. */
+  /** Removes and returns the waiting transactions that match `predicate`. */
   takeWaiting(predicate: (txn: Item) => boolean): readonly Item[] {
     const removed = this.queue.filter(predicate);
     this.queue = this.queue.filter((txn) => !predicate(txn));
@@ -71,7 +74,7 @@ function hasConflict<Owner>(table: LockTable<Owner>, { locks }: QueuedDistTxn): 
   return false;
 }
 
-/** Merges the locks of all groups into one, prefixing each key with its group id. */
+/** Combines the locks of all groups into one map, prefixing each key with its group id. */
 function flattenLocks(locks: LocksByGroup): KeyLockSet {
   const all = [...locks].flatMap(([groupId, lock]) =>
     [...lock].map(([name, mode]): [string, LockMode] => [`${groupId}/${name}`, mode]),

@@ -1,8 +1,10 @@
 /**
- * The tables (Redis' databases) that a unit uses, each with the rows that the unit has read there.
+ * The per-table state of a cross-slot transaction: the tables (Redis databases) that it uses, the rows that
+ * it has read from each, and its uncommitted changes.
  *
- * A key belongs to its table: the same name may be in several. A command runs on the transaction of its own table; what it does to another
- * one, as MOVE does, goes to that table's transaction. The transactions of one run are committed together.
+ * A key belongs to its table, so the same name may exist in several tables. A command runs in the storage
+ * transaction of its own table. If it also changes another table, as MOVE does, that change goes to the other
+ * table's storage transaction. All storage transactions of one attempt are committed together.
  */
 
 import type { TableInfo } from '../../cluster/topology.js';
@@ -18,9 +20,9 @@ import type { TopologyView } from '../topology/topology-view.js';
 import { type RemoteRowsDeps, RemoteRowsEngine } from './remote-rows-engine.js';
 import { TableTxn, type TableTxnDeps } from './table-txn.js';
 
-/** Limit on the bytes that one unit fetches from slots. */
+/** Limit on the bytes that one transaction fetches from slots. */
 const FETCHED_BYTES_MAX = 67_108_864;
-/** The unit has fetched more than SEEN_BYTES_MAX. */
+/** Thrown when the transaction has fetched more than `FETCHED_BYTES_MAX`. */
 export class ReadLimitExceeded extends Error {}
 
 export class DistTxnTables {
@@ -33,7 +35,10 @@ export class DistTxnTables {
     private readonly deps: Pick<RemoteRowsDeps, 'isLocked' | 'readRows'>,
   ) {}
 
-  /** A unit names only tables that its home knows (dist-txn-manager.ts). */
+  /**
+   * Returns a table. A transaction is started only if the coordinator's node knows all its tables
+   * (`node/txn/dist-txn-manager.ts`).
+   */
   get(tableId: number): TableInfo {
     return this.topology.tableById(tableId)!;
   }
@@ -46,19 +51,19 @@ export class DistTxnTables {
     return keys.map((key) => ({ groupId: groupIdOfKey(this.get(tableId), key), key }));
   }
 
-  /** Caches a record that came with the reply to a lock. */
+  /** Caches a record that was returned in the reply to a lock request. */
   cacheRecord(groupId: number, key: Buffer, row: Buffer | undefined): void {
     const table = this.tableOfGroup(groupId);
     if (table !== undefined) this.getEngine(table.tableId).cacheRow(rowName(key, isByRange(table)), row);
   }
 
-  /** Drops all cached rows, after the unit has released its locks. */
+  /** Drops all cached rows. Called after the transaction has released its locks. */
   clearCache(): void {
     for (const engine of this.engines.values()) engine.clearCache();
     this.fetchedBytes = 0;
   }
 
-  /** The keys that were read without a lock since the last call. */
+  /** Returns the keys that were read without a lock since the previous call. */
   takeUnlocked(): readonly GroupKey[] {
     return [...this.engines].flatMap(([tableId, engine]) =>
       this.keysIn(tableId, engine.takeUnlocked().map(fromKeyName)),
@@ -87,7 +92,7 @@ export class DistTxnTables {
   }
 }
 
-/** The transactions of one run, by table. */
+/** The storage transactions of one attempt, by table. */
 export class TableTxns {
   private readonly txns = new Map<number, TableTxn>();
 
@@ -96,7 +101,10 @@ export class TableTxns {
     private readonly deps: Pick<TableTxnDeps, 'nowMs' | 'keyspaceEventsEnabled' | 'readInternal'> & {
       isCounted(tableId: number): boolean;
       getState(tableId: number): SlotState;
-      /** The home's table: the only one whose scripts and functions the unit can read. */
+      /**
+       * The table of the coordinator slot. The transaction can read scripts and functions only from this
+       * table.
+       */
       readonly coordinatorTableId: number | undefined;
     },
   ) {}
@@ -120,7 +128,10 @@ export class TableTxns {
     return txn;
   }
 
-  /** Returns a function that rolls all tables back to this point: one command may change two. */
+  /**
+   * Returns a function that rolls all tables back to this point. It covers all tables because one command may
+   * change two.
+   */
   savepoint(): () => void {
     const rollbacks = new Map([...this.txns.values()].map((txn) => [txn, txn.savepoint()]));
     return () => {
@@ -138,7 +149,7 @@ export class TableTxns {
     );
   }
 
-  /** The encoded changes of each group, for its slot to apply. */
+  /** Returns the encoded write set of each group, for its slot to apply. */
   writeSets(): ReadonlyMap<number, Buffer> {
     const writeSets = new Map<number, Buffer>();
     for (const [tableId, txn] of this.txns)
@@ -157,7 +168,7 @@ interface MutableChanges {
   readonly generations: GenerationChanges[];
 }
 
-/** Splits changes by group. A generation's pages go to the group of their key. */
+/** Splits changes by group. The pages of a large value go to the group that owns its key. */
 function splitChangesByGroup(
   { records, generations }: WriteSet,
   table: TableInfo,

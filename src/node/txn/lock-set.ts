@@ -1,9 +1,12 @@
 /**
- * Takes one unit's locks in several slots without deadlock.
+ * Acquires the locks of one cross-slot transaction without deadlock. This is the prepare phase of the commit
+ * protocol (`node/txn/coordinator.ts`).
  *
- * All slots are asked at once, without waiting. If one refuses because another unit has a key, this unit keeps only its locks in groups with
- * lower ids, waits at that slot, and then asks the remaining slots at once again. A waiting unit thus holds no lock in a later group, so a
- * conflict costs a few more rounds and never a deadlock.
+ * The locks are first requested from all slots in parallel, without waiting. If a slot rejects the request
+ * because another transaction holds a key, this transaction keeps only its locks in groups with lower ids,
+ * waits at that slot, and then requests the remaining locks in parallel again. A waiting transaction
+ * therefore holds no lock in a group with a higher id, so a conflict costs a few extra round trips but never
+ * causes a deadlock.
  */
 
 import type { Reply } from '../../resp/reply.js';
@@ -24,15 +27,15 @@ export type Failure = Exclude<RouteOutcome, { kind: 'done' }>;
 
 export interface LockSetDeps {
   readonly watched: readonly Watched[];
-  /** Writes to a group. Writes to the same group keep their order. */
+  /** Sends a write to a group. Writes to the same group stay in order. */
   write(groupId: number, body: RequestBody): Promise<RouteOutcome>;
-  /** Receives the record of a key that is now locked; undefined if the key doesn't exist. */
+  /** Receives the record of a key that is now locked. `value` is undefined if the key does not exist. */
   onRecord(groupId: number, row: Buffer, value: Buffer | undefined): void;
 }
 
 export class LockSet {
   private readonly held = new Map<number, KeyLockSet>();
-  /** Groups that may have a lock of this unit. */
+  /** The groups in which this transaction may hold a lock. */
   private readonly lockedGroups = new Set<number>();
 
   constructor(
@@ -48,7 +51,7 @@ export class LockSet {
     return this.held.get(groupId)?.get(name);
   }
 
-  /** Takes all wanted locks, waiting where necessary. The unit must hold none yet. */
+  /** Acquires all `wanted` locks, waiting where necessary. The transaction must not hold any lock yet. */
   async acquireAll(wanted: LocksByGroup): Promise<Failure | undefined> {
     invariant(this.lockedGroups.size === 0, 'a transaction started locking while it already held locks', {
       unit: this.txnId,
@@ -77,7 +80,10 @@ export class LockSet {
     return undefined;
   }
 
-  /** Takes further locks without waiting, which could deadlock. False: that failed, all locks were released, and the unit must start over. */
+  /**
+   * Acquires additional locks without waiting, because waiting could deadlock. On failure, releases all locks
+   * and resolves to false, and the transaction must start over.
+   */
   async tryAcquireMore(wanted: LocksByGroup): Promise<boolean> {
     const more = [...wanted].filter(([groupId, lock]) => lock.size > 0 || !this.lockedGroups.has(groupId));
     const failures = await this.tryAcquireInParallel(more);
@@ -86,7 +92,10 @@ export class LockSet {
     return false;
   }
 
-  /** Releases all locks, also those of unknown outcome. If a release is lost, the slot's leader clears the lock later (orphan-locks.ts). */
+  /**
+   * Releases all locks, including those whose request had an unknown outcome. If a release is lost, the
+   * slot's leader clears the lock later (`node/txn/orphan-locks.ts`).
+   */
   releaseAll(): void {
     for (const groupId of this.lockedGroups) this.release(groupId);
   }

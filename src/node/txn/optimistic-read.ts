@@ -1,8 +1,11 @@
 /**
- * One unit that only reads, over several slots, without locks and without an entry in any log (docs/units.md).
+ * An optimistic read-only transaction across slots, which takes no locks and writes no log entries
+ * (docs/units.md).
  *
- * The run reads each slot's keys at a different moment, and then asks each slot whether they are unchanged. If so, all values were current at one
- * moment: after the last read, and before the first check. A read that ran alone, after all others, needs no check: its own time is that moment.
+ * The transaction reads each slot's keys at a different time, and then validates with each slot that the keys
+ * are unchanged. If they are, all values were current at a single point in time, after the last read and
+ * before the first validation. If the last read overlapped no other read, it needs no validation, because its
+ * own time is that point.
  */
 import { error, type Reply } from '../../resp/reply.js';
 import type { InternalCommand, ReadSet } from '../../slot/model/internal-commands.js';
@@ -31,29 +34,32 @@ export type OptimisticReadDeps = Pick<
   | 'keyspaceEventsEnabled'
   | 'send'
 > & {
-  /** The unit has a command, such as a script, that may turn out to write. */
+  /** Whether the transaction contains a command, such as a script, that may turn out to write. */
   readonly mayWrite: boolean;
 };
 
-/** `changed`: keys changed during the run. `writes`: the unit needs locks, for example because a script changed keys. */
+/**
+ * `changed` means that keys were modified during the attempt. `writes` means that the transaction needs
+ * locks, for example because a script modified keys.
+ */
 export type ReadOutcome = ExecutionResult | 'changed' | 'writes' | Extract<RouteOutcome, { kind: 'refused' }>;
 
-/** Ends the run when a slot refuses a read or reports a change. */
+/** Aborts the attempt when a slot rejects a read or reports a change. */
 class ReadAborted extends Error {
   constructor(readonly outcome: Extract<ReadOutcome, 'changed' | { kind: 'refused' }>) {
     super();
   }
 }
 
-/** Keys in one request. */
+/** Maximum number of keys in one request. */
 const KEYS_PER_REQUEST_MAX = 4096;
 
 export class OptimisticRead {
   private readonly readSet = new Map<number, ReadSet[]>();
-  /** Reads started so far, and how many of them are under way. */
+  /** Number of reads started so far. */
   private readsStarted = 0;
   private readsInFlight = 0;
-  /** The last read, if it overlapped no other. */
+  /** The last read, if it overlapped no other read. */
   private lastSoloRead: ReadSet | undefined;
   private readonly tables: DistTxnTables;
 
@@ -89,7 +95,7 @@ export class OptimisticRead {
         distTxn.commands,
         locks,
       );
-      // A command needs a whole table in one slot. The run with locks reports that error.
+      // A command needs the whole table in one slot. Fall back to the locking path, which reports that error.
       if (!('txns' in result)) return 'writes';
       if (this.deps.mayWrite && result.txns.changedKeys.length > 0) return 'writes';
       const [isValid] = await Promise.all([
@@ -105,7 +111,10 @@ export class OptimisticRead {
     }
   }
 
-  /** Reads the declared keys. With one remote slot, that one is read last and alone, which saves the round trip of its check. */
+  /**
+   * Reads the declared keys. If there is only one remote slot, it is read last and on its own, which saves
+   * the round trip to validate it.
+   */
   private async readAllDeclaredKeys(locks: LocksByGroup): Promise<void> {
     const { coordinator } = this.deps;
     const coordinatorLock = locks.get(coordinator);
@@ -143,7 +152,7 @@ export class OptimisticRead {
     return rows;
   }
 
-  /** Reads records, or pages of keys whose records were read before. */
+  /** Reads either records, or pages of keys whose records were read earlier. */
   private async readRows(groupId: number, rows: readonly Buffer[]): Promise<Reply> {
     if (!isPageRow(rows[0]!)) {
       const keys = rows.map((row) => parseRecordKey(keyInState(0, row)).key);
@@ -156,7 +165,10 @@ export class OptimisticRead {
     };
   }
 
-  /** Throws NotSeen if a key has changed since it was read. `skipLast`: skip the check of the last read. */
+  /**
+   * Throws `ReadAborted` if a key has changed since it was read. If `skipLast` is set, the last read is not
+   * validated.
+   */
   private async validateReads(skipLast: boolean): Promise<void> {
     const validations = [...this.readSet].map(async ([groupId, all]) => {
       const seen = skipLast ? all.filter((read) => read !== this.lastSoloRead) : all;

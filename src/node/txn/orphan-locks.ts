@@ -1,9 +1,11 @@
 /**
- * Cleans up after units that no node drives any more, because their home's leader has changed or a message was lost.
+ * Recovers cross-slot transactions that no node is running anymore, because the leader of the coordinator
+ * slot has changed or a message was lost.
  *
- * A home's leader finishes the units that its log shows as committed. The leader of any slot with an old lock asks the unit's home: if neither
- * the home's log nor its leader's memory knows the unit, it can never commit, and the lock is released. A home releases its own locks in the same
- * way, which rules out a later commit.
+ * The leader of a coordinator slot resolves the transactions that its log shows as committed. The leader of
+ * any slot that has an old lock queries the transaction's coordinator. If the transaction is neither in the
+ * coordinator's log nor in its leader's memory, it can never commit, and the lock is released. A coordinator
+ * releases its own locks in the same way, which rules out a later commit.
  */
 
 import { type InternalCommand, releaseLocksCommand } from '../../slot/model/internal-commands.js';
@@ -17,11 +19,11 @@ import type { SessionQueue } from '../routing/session-queue.js';
 import { sendToSlot } from '../routing/session-queue.js';
 import type { CommitResolver } from './commit-resolver.js';
 
-/** Interval between two checks. A lock that is present at both counts as old. */
+/** Interval between sweeps. A lock is considered old if two consecutive sweeps find it. */
 export const SWEEP_INTERVAL_MS = 300;
 
 export class OrphanLocks {
-  /** Locks present at the last check, as `groupId/unit`. */
+  /** The locks found by the previous sweep, as `groupId/txnId`. */
   private seen = new Set<string>();
 
   constructor(
@@ -30,7 +32,10 @@ export class OrphanLocks {
     private readonly resolver: CommitResolver,
     private readonly session: () => SessionQueue,
     private readonly isInProgress: (txnId: string) => boolean,
-    /** Whether the group was merged into another, which implies that it had no unit left to finish. */
+    /**
+     * Returns whether the group was merged into another, which implies that it had no unresolved
+     * transactions.
+     */
     private readonly isGroupGone: (groupId: number) => boolean,
   ) {}
 
@@ -38,7 +43,8 @@ export class OrphanLocks {
     const seen = new Set<string>();
     for (const slot of this.activeReplicas.take()) {
       if (!slot.isLeader) continue;
-      // Until a leader has applied an entry of its own term, its state may lack entries of former leaders.
+      // Until a leader has applied an entry from its own term, its state may be missing entries from previous
+      // leaders.
       const isCaughtUp = slot.appliedPosition.term === slot.raft.term;
       if (!isCaughtUp || !slot.state.locks.hasNoLockHolders) this.activeReplicas.markActive(slot);
       if (!isCaughtUp) continue;
@@ -71,7 +77,8 @@ export class OrphanLocks {
       !this.isGroupGone(coordinator) &&
       !this.isUnknownToMergingCoordinator(coordinator, txnId)
     ) {
-      // Sent as a write: the home's leader also knows units that are in no log yet (dist-txn-manager.ts).
+      // Send the query as a write, so that the coordinator's leader also checks the transactions that are not
+      // in any log yet (`node/txn/dist-txn-manager.ts`).
       const outcome = await this.write(coordinator, { kind: 'isOpen', txnId });
       const [reply] = outcome.kind === 'done' ? outcome.replies : [];
       if (reply?.kind !== 'integer' || Number(reply.value) !== 0) return;
@@ -80,8 +87,10 @@ export class OrphanLocks {
   }
 
   /**
-   * Whether the home is being merged away and has no trace of the unit. Such a home answers no request until the merge ends, and the merge waits
-   * for all locks, so the local replica is read instead. The home logs nothing more: a unit that it doesn't know can never commit.
+   * Returns whether the coordinator is being merged into another slot and has no trace of the transaction.
+   * Such a slot replies to no request until the merge completes, and the merge waits for all locks, so this
+   * reads the local replica instead. The coordinator appends nothing more to its log, so a transaction that
+   * it does not know can never commit.
    */
   private isUnknownToMergingCoordinator(coordinator: number, txnId: string): boolean {
     const state = this.replicas.get(coordinator)?.state;
@@ -94,7 +103,7 @@ export class OrphanLocks {
   }
 }
 
-/** A unit's id begins with the group id of its home. */
+/** Returns the group id of a transaction's coordinator, which is the prefix of the transaction id. */
 function parseCoordinatorId(txnId: string): number {
   return Number(txnId.slice(0, txnId.indexOf('.')));
 }

@@ -1,8 +1,11 @@
 /**
- * The read-only engine under a unit's state: it fetches a table's rows from the leaders of their slots.
+ * A read-only storage engine for cross-slot transactions. It fetches a table's rows from the leaders of the
+ * slots that own them, so that commands can run on the coordinator as if all keys were local.
  *
- * A locked key's rows don't change until the unit releases it. The record of an unlocked key may be read too, so that the run goes on and shows
- * what else it needs; that run's result is discarded. Pages of an unlocked key may vanish at any moment, and are never fetched.
+ * The rows of a locked key do not change until the transaction releases the lock. The record of an unlocked
+ * key may also be read, so that the attempt can continue and reveal which other keys it needs, but the result
+ * of such an attempt is discarded. The pages of an unlocked key may be deleted at any time, so they are never
+ * fetched.
  */
 
 import type { Reply } from '../../resp/reply.js';
@@ -16,21 +19,24 @@ import { groupBy } from '../../util/group-by.js';
 import { chunk } from './chunk.js';
 
 export interface RemoteRowsDeps {
-  /** `name`: the row's engine key without the state id. */
+  /** Returns the group that owns a row. `name` is the row's engine key without the state id. */
   groupOf(name: Buffer): number;
   isLocked(groupId: number, name: string): boolean;
-  /** Counts fetched bytes; throws when the unit exceeds its limit. */
+  /** Counts fetched bytes. Throws when the transaction exceeds its read limit. */
   onBytesFetched(bytes: number): void;
-  /** Reads rows from the group's leader. `unit` holds the locks on their keys; undefined: the rows are records of unlocked keys. */
+  /**
+   * Reads rows from the group's leader. `txnId` is the transaction that holds the locks on their keys, or
+   * undefined if the rows are records of unlocked keys.
+   */
   readRows(groupId: number, txnId: string | undefined, rows: readonly Buffer[]): Promise<Reply>;
 }
 
-/** Keys must be locked before the run can go on. */
+/** Thrown when keys must be locked before the attempt can continue. */
 export class LocksRequired extends Error {}
-/** A slot's leader did not return the rows. */
+/** Thrown when a slot's leader did not return the requested rows. */
 export class RowsUnavailable extends Error {}
 
-/** Rows in one request. The slot can serve other clients between two requests. */
+/** Maximum number of rows in one request. The slot can serve other clients between two requests. */
 const ROWS_PER_REQUEST_MAX = 256;
 
 interface MissingRow {
@@ -40,7 +46,7 @@ interface MissingRow {
 
 export class RemoteRowsEngine implements Engine {
   private readonly unlocked = new Set<string>();
-  /** Generations of the unlocked keys, by which their pages are recognized. */
+  /** The generations of the unlocked keys, which identify their pages. */
   private readonly unlockedGenerations = new Set<string>();
   private readonly cache = new Map<string, Buffer | undefined>();
 
@@ -49,18 +55,18 @@ export class RemoteRowsEngine implements Engine {
     private readonly deps: RemoteRowsDeps,
   ) {}
 
-  /** Caches a row that came with the reply to a lock. */
+  /** Caches a row that was returned in the reply to a lock request. */
   cacheRow(name: Buffer, row: Buffer | undefined): void {
     this.cache.set(toKeyName(name), row);
   }
 
-  /** Drops all cached rows, after the unit has released its locks. */
+  /** Drops all cached rows. Called after the transaction has released its locks. */
   clearCache(): void {
     this.cache.clear();
     this.takeUnlocked();
   }
 
-  /** Names of the keys that were read without a lock since the last call. */
+  /** Returns the names of the keys that were read without a lock since the previous call. */
   takeUnlocked(): readonly string[] {
     const names = [...this.unlocked];
     this.unlocked.clear();
@@ -101,7 +107,10 @@ export class RemoteRowsEngine implements Engine {
 
   async close(): Promise<void> {}
 
-  /** A page is fetched after its key's record, so it belongs to a locked key unless an unlocked record has named its generation. */
+  /**
+   * Returns whether the row belongs to a locked key. A page is fetched after its key's record, so it belongs
+   * to a locked key unless the record of an unlocked key referred to its generation.
+   */
   private isLocked(groupId: number, key: Buffer, name: Buffer): boolean {
     if (isPageRow(name)) {
       if (this.unlockedGenerations.has(generationOfPageKey(key).name)) throw new LocksRequired();
@@ -113,7 +122,7 @@ export class RemoteRowsEngine implements Engine {
     return false;
   }
 
-  /** Sends one read to each slot, or several if many of its rows are missing. */
+  /** Sends one read to each slot, or several if many of the slot's rows are missing. */
   private fetchAll(
     missing: readonly MissingRow[],
     txnId: string | undefined,

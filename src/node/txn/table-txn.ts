@@ -1,8 +1,10 @@
 /**
- * The transaction that a unit runs on: keys of several slots as if they were in one slot.
+ * The storage transaction on which a cross-slot transaction runs its commands for one table. It presents the
+ * keys of several slots as if they were in one slot.
  *
- * It is never applied to a local state; its changes go to the slots that own the keys. A value's pages must lie in the slot of its key,
- * so a value that is moved to a key of another slot or table is copied to new pages there.
+ * It is never applied to a local state. Its changes are sent to the slots that own the keys. A value's pages
+ * must be stored in the same slot as its key, so a value that moves to a key in another slot or table is
+ * copied to new pages there.
  */
 import { CommandError } from '../../commands/core/command-spec.js';
 import type { Position } from '../../slot/model/position.js';
@@ -22,13 +24,16 @@ import { copyRecord } from '../../slot/state/values/copy-key.js';
 import type { PageWriter } from '../../slot/state/values/paged-collections.js';
 import { WriteTxn } from '../../slot/state/write-txn.js';
 
-/** The log index of generations that a unit creates: they belong to no entry yet (slot/state/write-set.ts). */
+/**
+ * The log index used for generations that a cross-slot transaction creates, which belong to no log entry yet
+ * (`slot/state/write-set.ts`).
+ */
 const NO_ENTRY = 0;
-/** The error of a command that can't run on parts of several slots, because it needs all of the table. */
+/** The error for a command that cannot run in a cross-slot transaction because it needs the whole table. */
 export const NEEDS_WHOLE_TABLE =
   'ERR the command needs the whole database and cannot run in a cross-slot transaction';
 
-/** A walk that returns no keys, only the number of all keys. */
+/** A scan that returns no keys, only the total number of keys. */
 export const COUNT_SCAN: ScanRange = { from: 0, count: 0 };
 const CLEAR_BATCH_KEYS = 1000;
 
@@ -36,19 +41,19 @@ export interface TableTxnDeps {
   readonly tableId: number;
   readonly state: SlotState;
   readonly nowMs: number;
-  /** Whether the table's number of keys has been loaded into the state. */
+  /** Returns whether the table's key count has been loaded into the state. */
   isCounted(): boolean;
   groupOf(position: Position): number;
   groupOfKey(key: Buffer): number;
   /** Whether keyspace events must be recorded. */
   readonly keyspaceEventsEnabled: boolean;
-  /** Reads an internal record of the home slot, such as a script. */
+  /** Reads an internal record of the coordinator slot, such as a script. */
   readInternal(name: string): Buffer | undefined;
-  /** The transaction of the same run in another table. */
+  /** Returns the storage transaction of the same attempt for another table. */
   txnForTable(tableId: number): TableTxn;
 }
 
-/** A page fault that names the table in which data is missing. */
+/** A page fault that identifies the table whose data is not loaded. */
 export class TableFault extends PageFault {
   constructor(
     readonly tableId: number,
@@ -77,7 +82,9 @@ export class TableTxn extends WriteTxn {
     super.put(key, isInOtherSlot ? copyRecord(this, record, key) : record);
   }
 
-  /** Calls `run`, which uses this transaction. A page fault in it becomes a TableFault, which names this table. */
+  /**
+   * Calls `run`, which uses this transaction, and rethrows any page fault as a `TableFault` for this table.
+   */
   withTableFaults<Result>(run: () => Result): Result {
     try {
       return run();
@@ -103,20 +110,26 @@ export class TableTxn extends WriteTxn {
     return this.deps.readInternal(name);
   }
 
-  /** Does nothing: a script may name any key, as the unit locks each one that its run turns out to need. */
+  /**
+   * Does nothing. A script may access any key, because the transaction locks every key that an attempt turns
+   * out to need.
+   */
   override claimKeys(): void {}
 
   override putInternal(): never {
     throw new CommandError(NEEDS_WHOLE_TABLE);
   }
 
-  /** The table's number of keys. Faults until the slots' counts are loaded. */
+  /** Returns the table's key count. Throws a page fault until the counts of the slots are loaded. */
   override size(): number {
     if (!this.deps.isCounted()) throw new PageFault([{ kind: 'range', scanRange: COUNT_SCAN }]);
     return super.size();
   }
 
-  /** Deletes each key by itself, not the table's keys as a whole: keys that others add while the unit is committed must stay. */
+  /**
+   * Deletes the keys one by one instead of clearing the table, because keys that other clients add while the
+   * transaction commits must survive.
+   */
   override clear(): void {
     const start = this.isByRange ? '' : 0;
     for (let from: ScanPosition | undefined = start; from !== undefined; ) {
@@ -129,7 +142,7 @@ export class TableTxn extends WriteTxn {
   }
 }
 
-/** Reads one table's pages and writes the other's. */
+/** Returns a page handle that reads from one table and writes to another. */
 function crossTablePageHandle(from: PageWriter, to: PageWriter): PageWriter {
   return {
     limits: to.limits,

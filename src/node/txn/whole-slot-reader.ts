@@ -1,8 +1,10 @@
 /**
- * Reads key counts and key names of whole slots for a unit. For KEYS, SCAN, DBSIZE, RANDOMKEY and FLUSHDB over several slots.
+ * Reads the key counts and key names of whole slots for a cross-slot transaction that contains KEYS, SCAN,
+ * DBSIZE, RANDOMKEY or FLUSHDB.
  *
- * No slot is locked for it. Each reply carries a version mark, and once the unit has all its locks each slot is asked whether it has changed
- * since. If slots keep changing, they are asked to delay other writes for a moment.
+ * These reads are optimistic and lock no slot. Each reply includes a read version. Once the transaction holds
+ * all its locks, it validates with each slot that nothing has changed since that version. If the slots keep
+ * changing, the transaction has them delay other writes briefly.
  */
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Reply } from '../../resp/reply.js';
@@ -14,25 +16,25 @@ import type { ScanPosition, ScanRange } from '../../slot/model/txn.js';
 import type { ScanEntry } from '../../slot/state/scan/scan-index-block.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
 
-/** A slot has changed, or another unit is about to change it. */
+/** Thrown when a slot has changed, or another transaction is about to change it. */
 export class SlotsChanged extends Error {}
 
-/** Key names asked for in one request, unless the walk wants more. */
+/** Number of key names to fetch in one request, unless the scan needs more. */
 const NAMES_PER_REQUEST = 10_000;
-/** The longest that a slot delays other writes. */
+/** Maximum time for which a slot delays other writes. */
 const WRITE_HOLD_MS = 100;
 const POSITIONS_PER_HASH = 4294967296;
 
 export class WholeSlotReader {
-  /** The version mark from the first read of each group. */
+  /** The read version from the first read of each group. */
   private readonly readVersions = new Map<number, string>();
   private readonly countedTables = new Set<number>();
 
   constructor(
     private readonly txnId: string | undefined,
-    /** Sends a step to the group's leader, and resolves to its reply. */
+    /** Sends an internal command to the group's leader, and resolves to its reply. */
     private readonly read: (groupId: number, command: InternalCommand) => Promise<Reply>,
-    /** Whether slots are asked to delay other writes, because earlier runs did not succeed without that. */
+    /** Whether to have the slots delay other writes, because earlier attempts failed without that. */
     private readonly holdsWrites: boolean,
   ) {}
 
@@ -40,7 +42,10 @@ export class WholeSlotReader {
     return this.countedTables.has(tableId);
   }
 
-  /** Loads the count or the names that a walk needs. False for a backward walk, which is not supported. */
+  /**
+   * Loads the key count or the key names that a scan needs. Resolves to false for a reverse scan, which is
+   * not supported.
+   */
   async load(state: SlotState, table: TableInfo, scan: ScanRange): Promise<boolean> {
     if (scan.isBackwards) return false;
     if (scan.count === 0) await this.loadKeyCount(state, table);
@@ -48,7 +53,10 @@ export class WholeSlotReader {
     return true;
   }
 
-  /** Whether all slots read so far are unchanged. Call it only after the unit has locked or read everything else. */
+  /**
+   * Resolves to whether all slots read so far are unchanged. Call it only after the transaction has locked or
+   * read everything else.
+   */
   async validate(): Promise<boolean> {
     const { txnId } = this;
     const validations = [...this.readVersions].map(([groupId, readVersion]) =>
@@ -118,7 +126,7 @@ function decodeListedKey(key: Reply, kind: Reply, byName: boolean): ScanEntry {
     position: byName ? toKeyName(key.bytes) : hashPosition(keyHashesOf(key.bytes)),
     key: key.bytes,
     kind: kind.bytes.toString() as ScanEntry['kind'],
-    // Expired keys were left out, and time stands still while a unit runs.
+    // Expired keys were already excluded, and time does not advance while a transaction runs.
     expireAtMs: undefined,
   };
 }

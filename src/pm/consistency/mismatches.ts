@@ -1,10 +1,13 @@
-/** Describes diverged replicas to operators, in `talus status` and `talus verify`. Pure. */
+/** Formats the mismatches found by the replica consistency check for `talus status` and `talus verify`. */
 import type { Mismatch } from '../../cluster/consistency.js';
 import { slotOfGroup } from '../../slot/model/table-layout.js';
 import type { Risk } from '../health/risks.js';
 import type { State } from '../model.js';
 
-/** One risk for each slot of which a node reports a mismatch. A mismatch without a majority takes precedence. */
+/**
+ * Returns one risk for each slot for which a node reports a mismatch. A mismatch without an agreeing majority
+ * takes precedence.
+ */
 export function divergenceRisks(
   { nodes, tables }: Pick<State, 'nodes' | 'tables'>,
   view: { isAlive(nodeId: number): boolean; mismatchesOf(nodeId: number): readonly Mismatch[] },

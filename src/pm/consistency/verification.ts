@@ -1,8 +1,10 @@
 /**
- * Runs the replica consistency check over whole tables, for `talus verify`. The slots' leaders do the work (node/consistency/); this class
- * finds them, carries each pass across changes of leader, and adds up the progress.
+ * Runs the replica consistency check over entire tables, for `talus verify`. The slots' leaders compare the
+ * replicas. This class finds the leaders, resumes each pass after a leader change, and aggregates the
+ * progress.
  *
- * A slot counts as done for the keys that it had during its pass. After a split or a merge the resulting slots are checked from the start.
+ * A finished pass is valid only for the key range that the slot had during the pass. After a split or merge,
+ * the resulting slots are checked again from the beginning.
  */
 import { NEW_PASS, type Pass, type PassRequest } from '../../cluster/consistency.js';
 import { CONSISTENCY_CHECK_LEVEL } from '../../cluster/features.js';
@@ -20,7 +22,7 @@ export interface VerificationDeps {
   readonly env: Env;
   state(): State;
   leaderOf(groupId: number): number | undefined;
-  /** Rejects if the node cannot check the slot now. */
+  /** Continues a pass on the given node. Rejects if the node cannot check the slot now. */
   continuePass(node: NodeInfo, request: PassRequest): Promise<Pass>;
   report(progress: VerifyResponse): void;
   isCancelled(): boolean;
@@ -41,7 +43,7 @@ interface SlotLocation {
 }
 
 export class Verification {
-  /** The keys that each finished group had. */
+  /** The key range that each finished group had when it was checked, keyed by group id. */
   private readonly finished = new Map<number, string>();
   private readonly totals = { slots: 0, slotsDone: 0, slotsUnreplicated: 0, rows: 0, bytes: 0 };
   private readonly problems: VerifyProblem[] = [];
@@ -52,7 +54,10 @@ export class Verification {
     private readonly tableName: string,
   ) {}
 
-  /** Rejects with a PmError if the table does not exist, or some node is too old. */
+  /**
+   * Runs the check. Rejects with a `PmError` if the table does not exist or some node is too old to support
+   * the check.
+   */
   async run(): Promise<void> {
     const { deps, totals } = this;
     if (clusterFeatureLevel(deps.state()) < CONSISTENCY_CHECK_LEVEL)
@@ -68,7 +73,7 @@ export class Verification {
         pending = this.remaining()
       ) {
         totals.slots = totals.slotsDone + pending.length;
-        // The workers share one iterator.
+        // The workers share one iterator, so each slot is checked once.
         const targets = pending.values();
         const work = async (): Promise<void> => {
           for (const target of targets) await this.verifySlot(target);
@@ -104,7 +109,10 @@ export class Verification {
       .filter(({ groupId, keysOf }) => this.finished.get(groupId) !== keysOf);
   }
 
-  /** Returns undefined once the slot has been split, merged or dropped. */
+  /**
+   * Finds the target's table and slot number. Returns undefined if the slot has since been split, merged or
+   * dropped.
+   */
   private locate({ groupId, keysOf }: Target): SlotLocation | undefined {
     for (const table of this.tables) {
       const slot = slotOfGroup(table, groupId);

@@ -1,4 +1,7 @@
-/** The gRPC handler of the admin API's Verify call. A PM that does not lead relays the leading PM's stream. */
+/**
+ * The gRPC handler for the admin API's streaming `Verify` call (`talus verify`). A placement manager (PM)
+ * that is not the leader relays the leader's stream.
+ */
 import type { handleServerStreamingCall, ServerWritableStream, ServiceDefinition } from '@grpc/grpc-js';
 import type { VerifyRequest, VerifyResponse } from '../../rpc/admin/verify-wire.js';
 import { GrpcClient } from '../../rpc/grpc/grpc-client.js';
@@ -14,7 +17,7 @@ export interface VerifyCallDeps {
   readonly env: Env;
   readonly security: Security;
   readonly manager: Manager;
-  /** The admin API's definition, and its access control. */
+  /** The admin API's service definition, and (in `calls`) its access control. */
   readonly service: ServiceDefinition;
   readonly calls: CallDispatcher;
   otherLeader(): string | undefined;
@@ -56,7 +59,8 @@ async function verify({ env, security, manager }: VerifyCallDeps, call: Call): P
 }
 
 async function relay({ service, security }: VerifyCallDeps, call: Call, leader: string): Promise<void> {
-  // Two PMs that each take the other for the leader must not pass the call back and forth.
+  // Relay only once, so that two PMs that each consider the other the leader do not pass the call back and
+  // forth.
   if (call.request.relayed) throw new PmError('UNAVAILABLE', 'PM leadership is changing; try again');
   const client = new GrpcClient(service, leader, security);
   try {
@@ -72,7 +76,10 @@ async function relay({ service, security }: VerifyCallDeps, call: Call, leader: 
   }
 }
 
-/** Plain progress is dropped while the caller does not read, so that the stream's buffer stays small. */
+/**
+ * Sends a progress message. Messages without results are dropped while the caller is not reading, so that the
+ * stream's buffer stays small.
+ */
 function send(call: Call, progress: VerifyResponse): void {
   const isNeeded = progress.done || progress.problems.length > 0;
   if (!call.cancelled && (isNeeded || !call.writableNeedDrain)) call.write(progress);

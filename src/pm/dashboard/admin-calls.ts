@@ -1,6 +1,7 @@
 /**
- * The admin API as the board calls it: the same handlers, in this process, with the token that the user of the page has shown. So the page can do
- * what the command line can, with the same rights, checks and answers, also where another PM leads.
+ * In-process client of the admin API, used by the dashboard. It calls the gRPC handlers directly, with the
+ * cluster token that the dashboard user logged in with. Dashboard actions therefore get the same
+ * authorization, validation and responses as the CLI, even when another PM is the leader.
  */
 import {
   type Metadata,
@@ -10,7 +11,10 @@ import {
   type UntypedServiceImplementation,
 } from '@grpc/grpc-js';
 
-/** The admin methods that the page may call. None is a read: the page reads through the board's views. */
+/**
+ * The admin methods that the browser may call. All of them modify the cluster; the browser reads through the
+ * dashboard's views instead.
+ */
 const ALLOWED_ACTIONS: readonly string[] = [
   'ActivateNode',
   'CancelOperation',
@@ -35,7 +39,7 @@ const HTTP_STATUS: Readonly<Record<number, number>> = {
   [status.DEADLINE_EXCEEDED]: 504,
 };
 
-/** An error with an HTTP status, and a message for the user. */
+/** An error with an HTTP status and a message that is shown to the user. */
 export class HttpError extends Error {
   constructor(
     readonly status: number,
@@ -56,7 +60,10 @@ export class AdminCalls {
     private readonly handlers: UntypedServiceImplementation,
   ) {}
 
-  /** Rejects with an HttpError. */
+  /**
+   * Calls `method` on behalf of the browser. Rejects with an `HttpError` if the method is not allowed or the
+   * call fails.
+   */
   runAction(method: string, request: object, metadata: Metadata): Promise<object> {
     if (!ALLOWED_ACTIONS.includes(method)) return Promise.reject(new HttpError(404, 'unknown action'));
     return this.call(method, request, metadata);
@@ -73,7 +80,10 @@ export class AdminCalls {
     });
   }
 
-  /** Encodes and decodes the request as gRPC would: missing fields get their defaults, and the others their declared types. */
+  /**
+   * Serializes and deserializes the request as gRPC would, so that missing fields get their defaults and the
+   * others get their declared types.
+   */
   private normalizeRequest(method: string, request: object): object {
     const { requestSerialize, requestDeserialize } = this.service[method]!;
     try {

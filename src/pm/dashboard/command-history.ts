@@ -1,7 +1,9 @@
 /**
- * What commands did in the last hour, minute by minute, of all nodes together: calls, failures, latencies, errors by their code.
+ * Cluster-wide command statistics for the last hour, in one-minute buckets: calls, failures and latencies per
+ * command, and errors per error code. The dashboard's Commands page is built from them.
  *
- * Memory is bounded: `MINUTES` times `COMMANDS_MAX` histograms of a kilobyte, 6 MB at most. A typical cluster uses some twenty commands.
+ * Memory is limited to `MINUTES` times `COMMANDS_MAX` histograms of about 1 KB each, or 6 MB. A typical
+ * cluster uses about 20 distinct commands.
  */
 import type { Activity, CommandActivity } from '../../cluster/activity.js';
 import { LatencyHistogram } from './latency-histogram.js';
@@ -11,7 +13,7 @@ const MINUTE_MS = 60_000;
 export const MINUTES = HOUR_MS / MINUTE_MS;
 const COMMANDS_MAX = 100;
 const CODES_MAX = 64;
-/** The name under which commands and error codes beyond these bounds are counted. */
+/** Commands and error codes beyond the limits above are counted under this name. */
 const OVERFLOW_NAME = 'others';
 
 interface CommandStats {
@@ -46,7 +48,9 @@ export class CommandHistory {
     }
   }
 
-  /** Totals of the present minute and those before it, `minutes` in all; the most called first. */
+  /**
+   * Returns the totals of the last `minutes` minutes, including the current one, sorted by descending count.
+   */
   totals(
     nowMs: number,
     minutes: number,

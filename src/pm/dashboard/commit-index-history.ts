@@ -1,17 +1,19 @@
 /**
- * The commit indexes that a table's slots had a few seconds ago. Nodes report at different moments, so under load each follower's last report is
- * behind its leader's newest one. A follower lags if it is behind where the leader was some reports ago.
+ * Remembers the commit indexes that a table's slots had a few seconds ago, as the baseline for the
+ * replication lag that the dashboard shows (`detail-views.ts`).
  *
- * detail-views.ts computes the board's lag from it. Only the table that was viewed last is tracked, in two samples.
+ * Nodes report at different times, so under load a follower's last report always trails the leader's newest
+ * one. A follower therefore counts as lagging only if it is behind the commit index that the leader reported
+ * earlier. Only the most recently viewed table is tracked, with two samples.
  */
 import type { AdminSlot } from '../../rpc/admin/admin-wire.js';
 
-/** A little more than the time between two reports of a node. */
+/** Slightly longer than the interval between two reports of a node. */
 const SAMPLE_INTERVAL_MS = 2500;
 
 interface Sample {
   readonly atMs: number;
-  /** Commit indexes by group. */
+  /** Commit index by Raft group ID. */
   readonly commitIndexes: ReadonlyMap<number, number>;
 }
 
@@ -36,7 +38,7 @@ export class CommitIndexHistory {
     };
   }
 
-  /** The group's commit index in the older sample; 0 if it isn't known yet. */
+  /** Returns the group's commit index in the older sample, or 0 if it is not known yet. */
   earlierCommitIndex(groupId: number): number {
     return this.older.commitIndexes.get(groupId) ?? 0;
   }

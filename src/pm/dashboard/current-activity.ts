@@ -1,5 +1,6 @@
 /**
- * What the cluster does at this moment, the busiest first: the answer to GetActivity (`talus top`). A pure read of what nodes reported last.
+ * Builds the response to `GetActivity` (`talus top`) from the nodes' latest reports: the current load by
+ * node, slot, command and key, busiest first.
  */
 import type { AdminActivity, AdminCommandActivity, AdminSlotActivity } from '../../rpc/admin/admin-wire.js';
 import type { Manager } from '../manager.js';
@@ -65,7 +66,7 @@ function nodeActivity(manager: Manager, reports: ReportsByNode): AdminActivity['
   });
 }
 
-/** Only slots that had work: a cluster may have a hundred thousand. */
+/** Returns only the slots that executed commands, because a cluster may have 100,000 slots. */
 function slotActivity(manager: Manager, reports: ReportsByNode): AdminSlotActivity[] {
   const rates = new Map<number, { readonly leaderNodeId: number; readonly commandsPerSecond: number }>();
   for (const [leaderNodeId, { slots, spanMs }] of reports)

@@ -1,8 +1,10 @@
 /**
- * The board: the views and actions of the page that PM serves. sessions.ts decides which requests are allowed, http.ts speaks HTTP.
+ * The backend of the web dashboard that PM (the placement manager) serves: computes its views and runs its
+ * actions. `sessions.ts` authorizes requests, and `http.ts` is the HTTP layer.
  *
- * Views are the same for all users, so each is computed once for all of them, and less often the longer it takes. Only the leading PM has the
- * nodes' reports: the others get the views from there, so the board is the same at any address.
+ * Views are the same for all users, so each view is computed once and cached. The longer a view takes to
+ * compute, the longer it is cached. Only the PM leader receives node reports, so the other PMs fetch views
+ * from the leader, and the dashboard looks the same at every address.
  */
 import type { Activity } from '../../cluster/activity.js';
 import type { AdminNode } from '../../rpc/admin/admin-wire.js';
@@ -25,7 +27,7 @@ export interface DashboardOptions {
   readonly manager: Manager;
   readonly leadership: Pick<Leadership, 'isLeading' | 'otherLeader'>;
   readonly admin: AdminCalls;
-  /** Address of this PM's own board. */
+  /** Returns the URL of this PM's own dashboard. */
   readonly url: () => string;
 }
 
@@ -34,9 +36,12 @@ interface CachedView {
   readonly expiresAtMs: number;
 }
 
-/** A view is cached at least this long. */
+/** Minimum time for which a view is cached. */
 const CACHE_MS_MIN = 900;
-/** A view is cached for this many times as long as it took to compute: all open pages together take a fiftieth of a core at most. */
+/**
+ * A view is cached for this multiple of the time it took to compute. This limits the cost of a view to about
+ * 2% of a core, however many browsers poll it.
+ */
 const CACHE_COST_FACTOR = 50;
 const CACHE_MS_MAX = 10_000;
 const CACHED_VIEWS_MAX = 64;
@@ -50,13 +55,16 @@ export class Dashboard {
 
   constructor(private readonly options: DashboardOptions) {}
 
-  /** Called with the activity that a node reports. */
+  /** Adds a node's activity report to the history. */
   recordActivity(nodeId: number, activity: Activity): void {
     const { env, manager } = this.options;
     this.history.add(nodeId, env.monotonicMs(), activity, manager.catalog.state?.tables ?? []);
   }
 
-  /** Returns a view as JSON. `query` is the URL's query string. Throws an HttpError or a PmError. */
+  /**
+   * Returns a view as JSON, fetching it from the PM leader if necessary. `query` is the URL's query string.
+   * Throws an `HttpError` or a `PmError`.
+   */
   async view(name: string, query: string, { metadata }: Session): Promise<string> {
     const leader = this.options.leadership.otherLeader;
     if (leader === undefined) return this.localView(name, query);
@@ -65,12 +73,15 @@ export class Dashboard {
       return (response as { readonly json: string }).json;
     } catch (error) {
       if (error instanceof HttpError && error.status === 404) throw error;
-      // The leader can't be reached, or is of an earlier version.
+      // The leader is unreachable, or runs an older release.
       return JSON.stringify(await this.notLeaderView(leader, metadata));
     }
   }
 
-  /** A view as this PM sees the cluster, as JSON. Throws a PmError, also where another PM leads. */
+  /**
+   * Returns a view as JSON, computed from this PM's own state. Throws a `PmError` if the view cannot be
+   * computed or another PM is the leader.
+   */
   localView(name: string, query: string): string {
     const leader = this.options.leadership.otherLeader;
     if (leader !== undefined)
@@ -88,7 +99,7 @@ export class Dashboard {
     return text;
   }
 
-  /** Answers a POST: an action, or a read that carries a password. */
+  /** Handles a POST request: either an admin action, or a data read (which carries a password). */
   async handlePost(name: string, request: object, { metadata }: Session): Promise<object> {
     if (name === 'keys')
       return this.readFromNode(
@@ -104,7 +115,7 @@ export class Dashboard {
       );
     if (!name.startsWith('do/')) throw new HttpError(404, 'unknown API endpoint');
     const response = await this.options.admin.runAction(name.slice('do/'.length), request, metadata);
-    // The next overview must show what was just done.
+    // Invalidate the cache, so that the next overview reflects the action.
     this.cache.clear();
     return response;
   }
@@ -132,7 +143,8 @@ export class Dashboard {
   }
 
   private async notLeaderView(leader: string, metadata: Session['metadata']): Promise<NotLeaderView> {
-    // The call is forwarded to the leader. If the leader is unreachable, this PM answers with its own URL. A leader without a board refuses.
+    // The call is forwarded to the leader. If the leader is unreachable, this PM returns its own URL. A
+    // leader without a dashboard rejects the call.
     const response = await this.options.admin.call('GetBoard', {}, metadata).catch(() => ({ url: '' }));
     const { url } = response as { readonly url: string };
     return { leader, leadingBoard: url === this.options.url() ? '' : url };
@@ -155,7 +167,7 @@ export class Dashboard {
   }
 }
 
-/** Throws unless `fields`, and those of DataAccess, are strings in the request. */
+/** Returns the body as a `Request`. Throws unless `fields` and all fields of `DataAccess` are strings. */
 function requireStringFields<Request extends DataAccess>(
   body: object,
   fields: readonly (keyof Request & string)[],

@@ -1,6 +1,4 @@
-/**
- * What the board shows of slots and of commands. Pure reads of what PM knows.
- */
+/** Builds the dashboard's slot, heat map and command views from PM's metadata and the nodes' reports. */
 import type { AdminReplica, AdminSlot } from '../../rpc/admin/admin-wire.js';
 import { PmError } from '../errors.js';
 import { HealthView } from '../health/health-view.js';
@@ -95,7 +93,7 @@ export function buildHeatView(
     slotsPerRow: slotsPerRow(table.slots),
     stepMs: HEAT_STEP_MS,
     endMs: now.wallMs,
-    // The present step is included, so that new load shows at once.
+    // Include the current, incomplete step, so that new load appears immediately.
     rows: rows.map((row) => row.between(end + 1 - HEAT_STEPS, end + 1).map(Math.round)),
   };
 }
@@ -125,7 +123,7 @@ export function buildCommandsView(
   };
 }
 
-/** One character a byte: the page decides how bytes are shown. */
+/** Converts bytes to a string with one character per byte. The browser decides how to display them. */
 function toLatin1(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
 }

@@ -1,6 +1,10 @@
 /**
- * What nodes have reported of their work in the last hour, in memory: bounded whatever the number of slots and commands, and gone with the
- * process. Only the leading PM gets reports. Pure: the clock is handed in with each call.
+ * In-memory history of the activity that nodes have reported in the last hour. It feeds the dashboard and
+ * `talus top`.
+ *
+ * Memory use is limited regardless of the number of slots and commands, and the history is lost when the
+ * process exits. Only the PM leader receives reports. The class does no I/O; callers pass in the current
+ * time.
  */
 import type { Activity, HotKeysState, ProcessState, SlowCommand } from '../../cluster/activity.js';
 import type { TableInfo } from '../../cluster/topology.js';
@@ -9,21 +13,21 @@ import { LatencySeries } from './latency-histogram.js';
 import { SlotHeat } from './slot-heat.js';
 import { STEP_MS, splitSpanIntoSteps, TimeSeries } from './time-series.js';
 
-/** The most nodes with a history. Beyond that, the node that has been silent for longest is forgotten. */
+/** Maximum number of nodes with a history. Beyond it, the node with the oldest last report is evicted. */
 const NODES_MAX = 1000;
 const SLOW_COMMANDS_MAX = 256;
-/** Older reports say nothing about the present. */
+/** A report older than this no longer counts as current. */
 const REPORT_AGE_MS_MAX = 5000;
-/** Older hot keys are not shown. Nodes report them every few seconds while they look for them. */
+/** Hot keys older than this are not shown. A node reports them every few seconds while it tracks hot keys. */
 const HOT_KEYS_AGE_MS_MAX = 20_000;
 
 export interface NodeHistory {
-  /** The newest report, and when it came. */
+  /** The latest report. `lastMs` is the time at which it arrived. */
   last: Activity;
   lastMs: number;
   hotKeys: HotKeysState | undefined;
   hotKeysMs: number;
-  /** How many thousandths of the time its event loop was at work. */
+  /** Event loop utilization, in thousandths. */
   readonly utilization: TimeSeries;
 }
 
@@ -37,7 +41,7 @@ export class ActivityHistory {
   readonly latency = new LatencySeries();
   readonly commands = new CommandHistory();
   readonly heat = new SlotHeat();
-  /** The newest first. */
+  /** Slow commands of all nodes, newest first. */
   slow: readonly NodeSlowCommand[] = [];
   private readonly nodes = new Map<number, NodeHistory>();
 
@@ -49,7 +53,7 @@ export class ActivityHistory {
     for (const [step, fraction] of splitSpanIntoSteps(nowMs, spanMs)) {
       this.calls.add(step, calls * fraction);
       this.failed.add(step, failed * fraction);
-      // Adds the busy time that falls into this step, in thousandths of the step.
+      // Add the busy time that falls into this step, in thousandths of the step's length.
       node.utilization.add(step, ((process?.loopBusyMs ?? 0) * fraction * 1000) / STEP_MS);
     }
     this.latency.add(stepAt(nowMs), commands);
@@ -62,7 +66,7 @@ export class ActivityHistory {
     if (hotKeys) Object.assign(node, { hotKeys, hotKeysMs: nowMs });
   }
 
-  /** The node's newest report; undefined when it is too old. */
+  /** Returns the node's latest report, or undefined if there is no recent one. */
   recentReport(nodeId: number, nowMs: number): (Activity & { readonly process: ProcessState }) | undefined {
     const node = this.nodes.get(nodeId);
     if (node === undefined || nowMs - node.lastMs > REPORT_AGE_MS_MAX || !node.last.process) return undefined;
@@ -88,7 +92,7 @@ export class ActivityHistory {
       hotKeysMs: 0,
     };
     Object.assign(node, { last, lastMs: nowMs });
-    // Keeps the nodes sorted by their last report, the oldest first.
+    // Reinsert the node, so that the map stays ordered by last report, oldest first.
     this.nodes.delete(nodeId);
     this.nodes.set(nodeId, node);
     if (this.nodes.size > NODES_MAX) this.nodes.delete(this.nodes.keys().next().value!);

@@ -1,13 +1,15 @@
 /**
- * The board below `/board/` of PM's HTTP port: the page's files, its views, and its actions.
+ * HTTP layer of the dashboard. It serves static files, views and actions under `/board/` on PM's HTTP port:
  *
- *   GET  /board/, /board/*.js, *.css   the page, built into dist/board; open to all, as it holds no data
- *   GET  /board/api/session            whether to log in first
- *   POST /board/api/login, logout
- *   GET  /board/api/<view>             JSON
- *   POST /board/api/keys, value, do/*  JSON both ways
+ * - `GET /board/`, `/board/board.js`, `/board/board.css`: the web app, built into dist/board. These contain
+ *   no data and need no login.
+ * - `GET /board/api/session`: whether the user must log in.
+ * - `POST /board/api/login` and `/board/api/logout`.
+ * - `GET /board/api/<view>`: a view, as JSON.
+ * - `POST /board/api/keys`, `/board/api/value` and `/board/api/do/<method>`: JSON request and response.
  *
- * A GET changes nothing. Other sites can neither read an answer, as no CORS header allows it, nor frame the page.
+ * GET requests have no side effects. Other sites cannot read responses, because no CORS header allows it, and
+ * cannot embed the page in a frame.
  */
 import { readFileSync } from 'node:fs';
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -54,7 +56,7 @@ export class DashboardHttp {
     private readonly env: Pick<Env, 'log'>,
   ) {}
 
-  /** Handles the request if its path is the board's; returns false if not. */
+  /** Handles the request and returns true if its path belongs to the dashboard. Returns false otherwise. */
   tryHandle(request: IncomingMessage, response: ServerResponse): boolean {
     const [pathname = '', query = ''] = (request.url ?? '/').split('?', 2);
     if (pathname === '/' || pathname === '/board') {
@@ -135,7 +137,7 @@ async function readJsonBody(request: IncomingMessage): Promise<object> {
     const body: unknown = JSON.parse(Buffer.concat(chunks).toString());
     if (typeof body === 'object' && body !== null) return body;
   } catch {
-    // The body ended early or is not JSON: both are refused below.
+    // The body was truncated or is not JSON. Both cases are rejected below.
   }
   const isTooLarge = bytes > BODY_BYTES_MAX;
   throw new HttpError(

@@ -1,8 +1,10 @@
 /**
- * Reads keys and values for the board, with read-only commands, over a node's ordinary port and with the password that the user of the page gave: it
- * comes with each request, is handed to the node, and kept nowhere. So a user sees what any client with that password could.
+ * The dashboard's key browser: lists keys and reads values by sending read-only commands to a node's
+ * standalone port.
  *
- * Keys, elements of collections and bytes of strings are all read in pages of limited size.
+ * Each request carries the password that the user entered. The password is passed on to the node and never
+ * stored, so a user sees exactly what any client with that password could see. Keys, collection elements and
+ * string contents are all read in pages of limited size.
  */
 import { pushAll } from '../../util/lists.js';
 import { type PlainReply, RespClient, RespError } from './resp-client.js';
@@ -13,7 +15,10 @@ export interface DataNode {
   readonly respPort: number;
 }
 
-/** A page is complete with this many keys, or after `SCANS_MAX` scans: few of many keys may match. */
+/**
+ * A page of keys ends once it has this many keys, or after `SCANS_MAX` calls of `SCAN`, because a pattern may
+ * match very few keys.
+ */
 const KEYS_MIN = 50;
 const SCANS_MAX = 20;
 const SCAN_COUNT = '500';
@@ -45,7 +50,7 @@ export function listKeys(node: DataNode, request: KeysRequest): Promise<KeysPage
         return { key: toText(key), type: String(keyType), ttlMs: Number(ttlMs) };
       }),
     );
-    // Keys may have been deleted or have expired since the scan.
+    // Keys may have been deleted or may have expired since the scan.
     return { keys: keys.filter((key) => key.type !== 'none'), cursor };
   });
 }
@@ -119,7 +124,10 @@ const READERS: Readonly<Record<string, Reader>> = {
   'TDIS-TYPE': infoReader('TDIGEST.INFO'),
 };
 
-/** A row for each top-level member or element of a JSON document. For a large document only their types are read: a single one may be huge. */
+/**
+ * Returns one row per top-level member or element of a JSON document. For a large document, only their types
+ * are read, because a single member may be huge.
+ */
 async function readJsonDocument(client: RespClient, key: Buffer, cursor: string): Promise<ValueRows> {
   const from = parseOffset(cursor);
   const isSmall = Number(await client.send('JSON.DEBUG', 'MEMORY', key)) <= SMALL_DOCUMENT_BYTES_MAX;
@@ -143,7 +151,10 @@ async function readJsonDocument(client: RespClient, key: Buffer, cursor: string)
   return { size, rows, cursor: nextCursor(from + ELEMENTS_PER_PAGE, size) };
 }
 
-/** Filters and sketches keep no elements that could be listed, so their figures are shown. */
+/**
+ * Returns a reader that shows the output of an `*.INFO` command. Probabilistic types have no elements that
+ * could be listed.
+ */
 function infoReader(command: string): Reader {
   return async (client, key) => {
     const size = Number(await client.send('MEMORY', 'USAGE', key));
@@ -151,14 +162,16 @@ function infoReader(command: string): Reader {
   };
 }
 
-/** Runs `read` on a connection that has logged in, if there is a password, and has selected the table. */
+/**
+ * Runs `read` on a new connection, after authenticating (if a password was given) and selecting the table.
+ */
 function withTableConnection<T>(
   { host, respPort }: DataNode,
   { table, user, password }: DataAccess,
   read: (client: RespClient) => Promise<T>,
 ): Promise<T> {
   return RespClient.withConnection(host, respPort, async (client) => {
-    // The owner of a numbered database is the default user; that of a named table has the table's name.
+    // A numbered database is owned by the default user. A named table is owned by the user of the same name.
     const owner = /^\d+$/.test(table) ? 'default' : table;
     if (password !== '') await client.send('AUTH', user === '' ? owner : user, password);
     if (table !== 'default') await client.send('SELECT', table);
@@ -196,7 +209,7 @@ function toPairs(reply: PlainReply): readonly (readonly string[])[] {
   return items.flatMap((item, at) => (at % 2 === 0 ? [[item, items[at + 1]!]] : []));
 }
 
-/** One character for each byte, here and in `toBytes`. */
+/** Converts a reply to a Latin-1 string (one character per byte). `toBytes` is the inverse. */
 function toText(reply: PlainReply): string {
   return Buffer.isBuffer(reply) ? reply.toString('latin1') : String(reply ?? '');
 }

@@ -1,5 +1,6 @@
 /**
- * How long commands took, of all nodes together: a histogram with the buckets of util/latency-histogram.ts.
+ * Cluster-wide histograms of command latency, and the p50 and p99 time series derived from them. The buckets
+ * are defined in `util/latency-histogram.ts`.
  */
 import type { CommandActivity } from '../../cluster/activity.js';
 import { LATENCY_BUCKETS, latencyPercentile } from '../../util/latency-histogram.js';
@@ -12,7 +13,7 @@ export class LatencyHistogram {
   add({ latencies }: Pick<CommandActivity, 'latencies'>): void {
     for (let at = 0; at + 1 < latencies.length; at += 2) {
       const [bucket, count] = [latencies[at]!, latencies[at + 1]!];
-      // A node of a later version may use more buckets.
+      // A node that runs a newer release may use more buckets.
       if (bucket < 0 || bucket >= LATENCY_BUCKETS) continue;
       this.counts[bucket]! += count;
       this.total += count;
@@ -31,13 +32,16 @@ export class LatencyHistogram {
     this.total = 0;
   }
 
-  /** In microseconds; 0 where nothing was counted. */
+  /** Returns the percentile in microseconds, or 0 if the histogram is empty. */
   percentile(percent: number): number {
     return this.total === 0 ? 0 : latencyPercentile(this.counts, this.total, percent);
   }
 }
 
-/** Percentiles of each time step (time-series.ts). Only the present step has a histogram, so a late report counts toward that step. */
+/**
+ * The p50 and p99 latency of each time step (`time-series.ts`). Only the current step has a histogram, so a
+ * late report counts toward the current step.
+ */
 export class LatencySeries {
   readonly p50 = new TimeSeries();
   readonly p99 = new TimeSeries();
@@ -49,7 +53,10 @@ export class LatencySeries {
     for (const command of commands) this.current.add(command);
   }
 
-  /** To be called before the series are read. */
+  /**
+   * Writes the current step's percentiles to the series and advances to `step`. Must be called before the
+   * series are read.
+   */
   flush(step: number): void {
     this.p50.set(this.step, this.current.percentile(50));
     this.p99.set(this.step, this.current.percentile(99));

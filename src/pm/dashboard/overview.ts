@@ -1,6 +1,6 @@
 /**
- * What the board's first page shows: what is at risk, what the cluster does now, its nodes, tables and operations, and the last hour. Pure
- * reads of what PM knows.
+ * Builds the dashboard's Overview page from PM's metadata and the nodes' reports: health warnings, current
+ * load, nodes, tables, operations, and charts of the last hour.
  */
 
 import type { Activity, ProcessState } from '../../cluster/activity.js';
@@ -28,13 +28,13 @@ export interface ClockReading {
 
 export type NodeReport = Activity & { readonly process: ProcessState };
 
-/** The chart shows at most this many nodes, those with the lowest ids. */
+/** Maximum number of nodes in the chart. The nodes with the lowest IDs are included. */
 const CHARTED_NODES_MAX = 100;
 const TOP_COMMANDS_MAX = 6;
 /** Sorts node-2 before node-10. */
 const BY_NAME = new Intl.Collator('en', { numeric: true });
 
-/** `since` is the first step that the page doesn't have yet. */
+/** Builds the overview. `since` is the first chart step that the browser does not have yet. */
 export function buildOverview(
   manager: Manager,
   history: ActivityHistory,
@@ -58,7 +58,7 @@ export function buildOverview(
   };
 }
 
-/** Recent reports by node, of the nodes that are alive. */
+/** Returns the recent report of each live node, by node ID. */
 export function recentReports(
   manager: Manager,
   history: Pick<ActivityHistory, 'recentReport'>,
@@ -85,13 +85,19 @@ function lowDiskRisks(
   });
 }
 
-/** Errors that are the cluster's fault and no client's. */
+/**
+ * Error codes that indicate a problem in the cluster rather than in a client, with the text that follows "N
+ * commands" in the warning.
+ */
 const CLUSTER_ERRORS: Readonly<Record<string, string>> = {
   CLUSTERDOWN: 'rejected because the slot had no leader',
   MISCONF: 'rejected because disks are nearly full',
   UNCERTAIN: 'may or may not have been executed',
 };
-/** Minutes that are counted, with the present one, which may just have begun. */
+/**
+ * Number of one-minute buckets in which errors are counted. This includes the current minute, which may have
+ * only just started.
+ */
 const ERROR_WINDOW_MINUTES = 2;
 
 function clusterErrorRisks(history: ActivityHistory, { monotonicMs }: ClockReading): Overview['risks'] {
@@ -192,7 +198,7 @@ function tableRow(table: TableInfo, health: HealthView): TableRow {
   };
 }
 
-/** The newest first. */
+/** Returns the operations, newest first. */
 function listOperations(state: State, { operations }: Manager): Overview['operations'] {
   const views = state.operations.map((operation) =>
     operationView(state, operation, operations.remainingWork(operation)),
@@ -201,7 +207,7 @@ function listOperations(state: State, { operations }: Manager): Overview['operat
 }
 
 function buildChart(history: ActivityHistory, { nodes }: State, now: ClockReading, since: number): Chart {
-  // The present step is left out: it isn't complete yet.
+  // Exclude the current step, which is not complete yet.
   const end = stepAt(now.monotonicMs);
   const first = Math.min(end, Math.max(since, end - STEPS + 1, 0));
   history.latency.flush(end);
@@ -223,7 +229,7 @@ function buildChart(history: ActivityHistory, { nodes }: State, now: ClockReadin
   };
 }
 
-/** Rounds a rate, to keep the JSON short. */
+/** Rounds a rate to keep the JSON short. */
 function roundRate(value: number): number {
   return value < 100 ? Math.round(value * 10) / 10 : Math.round(value);
 }

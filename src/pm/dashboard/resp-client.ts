@@ -1,27 +1,31 @@
 /**
- * A short connection to a node's ordinary port, like any client's: commands out, replies back as plain values. Bounded in time and in bytes,
- * since a page of a collection may hold anything.
+ * A minimal RESP client for the dashboard's key browser. It opens a short-lived connection to a node's
+ * standalone port and returns replies as plain values. It limits both the wait for a reply and the reply's
+ * size, because collection elements can be arbitrarily large.
  */
 import { connect, type Socket } from 'node:net';
 import { DEFAULT_DECODER_LIMITS, ReplyDecoder } from '../../resp/decoder.js';
 import type { Reply } from '../../resp/reply.js';
 import { FormatError } from '../../util/bytes.js';
 
-/** Bulk strings are Buffers; errors are thrown by `RespClient.ask`. */
+/**
+ * A decoded reply. Bulk strings are Buffers. Error replies are not represented: `RespClient.send` rejects
+ * instead.
+ */
 export type PlainReply = Buffer | string | number | null | readonly PlainReply[];
 
 const IDLE_TIMEOUT_MS = 5000;
 const REPLY_BYTES_MAX = 4 * 1024 * 1024;
 const CRLF = Buffer.from('\r\n');
 
-/** An error for the user of the page: the node's own, or why it can't be asked. */
+/** An error that is shown to the dashboard user: an error reply from the node, or a connection failure. */
 export class RespError extends Error {}
 
 export class RespClient {
   private readonly decoder = new ReplyDecoder({ ...DEFAULT_DECODER_LIMITS, replyBytesMax: REPLY_BYTES_MAX });
-  /** Requests that have no answer yet, oldest first. */
+  /** Requests that are waiting for a reply, oldest first. */
   private readonly pending: { resolve(reply: PlainReply): void; reject(error: Error): void }[] = [];
-  /** Why the connection has ended; undefined while it is open. */
+  /** The error that closed the connection, or undefined while it is open. */
   private closeError: Error | undefined;
 
   private constructor(private readonly socket: Socket) {
@@ -38,7 +42,7 @@ export class RespClient {
     );
   }
 
-  /** Runs `withConnection` on a new connection, and closes that afterwards. */
+  /** Opens a connection, runs `use` on it, and closes it. */
   static async withConnection<T>(
     host: string,
     port: number,
@@ -52,7 +56,7 @@ export class RespClient {
     }
   }
 
-  /** Sends a command. Rejects with a RespError. Calls may be pipelined. */
+  /** Sends a command and returns its reply. Rejects with a `RespError`. Calls may be pipelined. */
   send(...args: readonly (string | Buffer)[]): Promise<PlainReply> {
     if (this.closeError !== undefined) return Promise.reject(this.closeError);
     const chunks = args.flatMap((arg) => {
@@ -88,7 +92,7 @@ export class RespClient {
   }
 }
 
-/** Nodes answer in RESP2 here. */
+/** Converts a reply to a plain value. Only RESP2 types occur, because this client never switches to RESP3. */
 function toPlainReply(reply: Reply): PlainReply {
   if ('items' in reply) return reply.items.map(toPlainReply);
   if (reply.kind === 'bulk') return reply.bytes;

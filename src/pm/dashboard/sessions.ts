@@ -1,12 +1,15 @@
 /**
- * Access to the board, by the same rule as for the admin API: where that requires the cluster token, the board asks for it once, and keeps a session
- * in memory. Each request checks that the token is still valid.
+ * Authentication and sessions for the dashboard. The dashboard follows the admin API's rule: if the API
+ * requires the cluster token, the user logs in with the token once and gets an in-memory session. Every
+ * request checks that the token is still valid.
  *
- * A browser lets other sites' pages send requests here. The defences are:
- *   Host       where no login is needed, only loopback names are answered, against DNS rebinding. Where one is needed, the browser sends the
- *              cookie only to the host name that set it.
- *   Origin     a request that changes something must come from a page of this origin, with a CSRF token that only such a page can have read.
- *   cookie     it is SameSite=Strict and HttpOnly. A cookie that was set over TLS is never sent without TLS.
+ * Browsers allow pages from other sites to send requests to this port. The defenses are:
+ *
+ * - Host header: if no login is required, only loopback host names are served, which prevents DNS rebinding.
+ *   If a login is required, the browser sends the cookie only to the host name that set it.
+ * - Origin header: a modifying request must come from a page of this origin, and must carry a CSRF token that
+ *   only such a page can read.
+ * - Cookie: it is SameSite=Strict and HttpOnly. A cookie that was set over TLS is never sent without TLS.
  */
 import { TLSSocket } from 'node:tls';
 import { Metadata } from '@grpc/grpc-js';
@@ -17,20 +20,23 @@ export interface SessionsOptions {
   readonly security: Pick<Security, 'isAuthorized'>;
   readonly needsLogin: boolean;
   readonly monotonicMs: () => number;
-  /** Makes a new secret that is hard to guess. */
+  /** Generates an unguessable random string. */
   readonly generateSecret: () => string;
-  /** Part of the cookie's name, since browsers send a cookie to all ports of a machine. */
+  /**
+   * Returns the HTTP port. It is part of the cookie's name, because browsers send a cookie to all ports of a
+   * host.
+   */
   readonly port: () => number;
 }
 
 export interface Session {
-  /** The CSRF token, which must come with every request that changes something. */
+  /** The CSRF token, which every modifying request must carry. */
   readonly token: string;
   /** Credentials for the admin API. */
   readonly metadata: Metadata;
 }
 
-/** The headers that matter here. */
+/** The parts of an HTTP request that are needed for access control. */
 export interface RequestHead {
   readonly method?: string | undefined;
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
@@ -44,16 +50,19 @@ const NO_TOKEN_MESSAGE =
   'the dashboard requires cluster-token-file: this PM authenticates clients only by certificate, and the dashboard does not support client certificates';
 
 export class Sessions {
-  /** Sorted by their last use, the latest last. */
+  /** Sessions by ID, least recently used first. */
   private readonly sessions = new Map<string, Session & { lastUsedMs: number }>();
-  /** The session of clients that have not logged in. */
+  /** The session shared by all clients that have not logged in. */
   private readonly anonymous: Session;
 
   constructor(private readonly options: SessionsOptions) {
     this.anonymous = { token: options.generateSecret(), metadata: new Metadata() };
   }
 
-  /** Why the request is refused, with or without a login; undefined: it isn't. */
+  /**
+   * Checks the Host header, the Origin header and the CSRF token. Returns the reason to reject the request,
+   * or undefined if it passes. These checks apply whether or not the user is logged in.
+   */
   rejectionReason(head: RequestHead): string | undefined {
     const host = getHeader(head, 'host') ?? '';
     const name = host.replace(/:\d*$/, '');
@@ -66,7 +75,7 @@ export class Sessions {
     return getHeader(head, TOKEN_HEADER) === token ? undefined : 'invalid CSRF token: reload the page';
   }
 
-  /** The request's session; undefined if the user has to log in first. */
+  /** Returns the request's session, or undefined if the user must log in first. */
   find(head: RequestHead): Session | undefined {
     if (!this.options.needsLogin) return this.anonymous;
     const id = this.sessionId(head);
@@ -92,7 +101,7 @@ export class Sessions {
     };
   }
 
-  /** Returns the cookie to set; undefined if the token is wrong. */
+  /** Creates a session and returns the cookie to set, or undefined if the token is invalid. */
   logIn(head: RequestHead, clusterToken: string): string | undefined {
     const metadata = tokenMetadata(clusterToken);
     if (metadata === undefined || this.hasNoClusterToken() || !this.options.security.isAuthorized(metadata))
@@ -112,7 +121,10 @@ export class Sessions {
     return `${this.cookie(head, '')}; Max-Age=0`;
   }
 
-  /** True when the cluster has no token: every caller is admitted then, which only client certificates make safe. */
+  /**
+   * Returns true if the cluster has no token. The token check then accepts every caller, which is only safe
+   * behind client certificates.
+   */
   private hasNoClusterToken(): boolean {
     return this.options.security.isAuthorized(new Metadata());
   }
@@ -121,7 +133,10 @@ export class Sessions {
     return `${this.cookieName(head)}=${id}; Path=/board; HttpOnly; SameSite=Strict${isOverTls(head) ? '; Secure' : ''}`;
   }
 
-  /** Browsers let no page without TLS replace a secure cookie, so the secure and the plain cookie have different names. */
+  /**
+   * Returns the cookie's name. Secure and plain cookies have different names, because browsers do not let a
+   * page without TLS replace a secure cookie.
+   */
   private cookieName(head: RequestHead): string {
     return `${isOverTls(head) ? '__Secure-' : ''}talus-board-${this.options.port()}`;
   }
@@ -141,7 +156,7 @@ function getHeader({ headers }: RequestHead, name: string): string | undefined {
   return typeof value === 'string' ? value : undefined;
 }
 
-/** The token as gRPC metadata; undefined if it is empty or has characters that no token has. */
+/** Returns the token as gRPC metadata, or undefined if it is empty or contains invalid characters. */
 function tokenMetadata(clusterToken: string): Metadata | undefined {
   if (!/^[\x21-\x7e]+$/.test(clusterToken)) return undefined;
   const metadata = new Metadata();

@@ -1,6 +1,4 @@
-/**
- * The board put together for one PM: its address, its access control, and the admin API behind it.
- */
+/** Sets up the dashboard for one PM: its URL, its access control, and its connection to the admin API. */
 import { randomBytes } from 'node:crypto';
 import type { ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js';
 import { reachableHost } from '../../rpc/placement/manager-addresses.js';
@@ -22,7 +20,10 @@ export interface DashboardSiteOptions {
   readonly security: Security;
   readonly manager: Manager;
   readonly leadership: Leadership;
-  /** The admin API: how its calls are served, their definition and their handlers. */
+  /**
+   * The admin API: `calls` wraps its handlers, `service` is its gRPC definition, and `handlers` implements
+   * it.
+   */
   readonly calls: CallDispatcher;
   readonly service: ServiceDefinition;
   readonly handlers: UntypedServiceImplementation;
@@ -32,9 +33,9 @@ export interface DashboardSiteOptions {
 export interface DashboardSite {
   readonly dashboard: Dashboard;
   readonly http: DashboardHttp;
-  /** The admin API's handlers, with the board's own calls added. */
+  /** The admin API's handlers, plus those of the RPCs that the dashboard implements. */
   readonly handlers: UntypedServiceImplementation;
-  /** The port that was bound; set before the first request. */
+  /** The bound HTTP port. It is set before the first request arrives. */
   httpPort: number;
 }
 
@@ -74,7 +75,8 @@ export function createDashboardSite(options: DashboardSiteOptions): DashboardSit
   });
   const sessions = new Sessions({
     security,
-    // Where gRPC asks for certificates, the token stands in for them: a browser shows none here.
+    // If gRPC requires client certificates, the dashboard requires the token instead, because browsers
+    // present no certificate on this port.
     needsLogin: options.tokenRequired || config.tlsCertFile !== undefined,
     monotonicMs: () => env.monotonicMs(),
     generateSecret: () => randomBytes(SECRET_BYTES).toString('base64url'),

@@ -1,6 +1,8 @@
 /**
- * How many commands each part of a table has run in the last hour: the board's heat map. A row is one slot, or several with consecutive numbers
- * if the table has more than `ROWS_MAX`. So a table takes at most 60 KiB, whatever its number of slots; `TABLES_MAX` tables are kept.
+ * Data for the dashboard's heat map: the number of commands that each slot executed over the last hour.
+ *
+ * A row covers one slot, or several consecutive slots if the table has more than `ROWS_MAX` slots. A table
+ * therefore takes at most 60 KiB regardless of its slot count. At most `TABLES_MAX` tables are tracked.
  */
 import type { SlotActivity } from '../../cluster/activity.js';
 import type { TableInfo } from '../../cluster/topology.js';
@@ -16,10 +18,13 @@ type TableGroups = Pick<TableInfo, 'tableId'> & { readonly groups: readonly { re
 export class SlotHeat {
   private readonly rows = new Map<number, readonly TimeSeries[]>();
   private tables: readonly TableGroups[] | undefined;
-  /** The row of each group, by group id. */
+  /** The row of each slot, by Raft group ID. */
   private rowByGroup = new Map<number, TimeSeries>();
 
-  /** `tables` are the present tables. The rows are reassigned whenever it is another array object. */
+  /**
+   * Records a node's report. `tables` is the current list of tables. Rows are reassigned whenever a different
+   * array object is passed.
+   */
   add(nowMs: number, spanMs: number, slots: readonly SlotActivity[], tables: readonly TableGroups[]): void {
     if (tables !== this.tables) this.reassignRows(tables);
     const fractions = splitSpanIntoSteps(nowMs, spanMs, HEAT_STEP_MS);
@@ -29,7 +34,10 @@ export class SlotHeat {
     }
   }
 
-  /** Rows from the first slot to the last; none until the next report after the table was made, or beyond `TABLES_MAX` tables. */
+  /**
+   * Returns the table's rows in slot order. Returns none if no report has arrived since the table was
+   * created, or if the table is beyond the `TABLES_MAX` limit.
+   */
   rowsForTable(tableId: number): readonly TimeSeries[] {
     return this.rows.get(tableId) ?? [];
   }
@@ -44,7 +52,8 @@ export class SlotHeat {
       const perRow = slotsPerRow(groups.length);
       const rows: TimeSeries[] = [];
       for (const [slot, { groupId }] of groups.entries()) {
-        // Splits and merges change the rows. Each goes on with the history of its first slot, unless another row has taken that.
+        // Splits and merges regroup the rows. Each row inherits the history of its first slot, unless another
+        // row has already inherited it.
         if (slot % perRow === 0) {
           const previous = previousRows.get(groupId);
           rows.push(previous === undefined || usedRows.has(previous) ? new TimeSeries(HEAT_STEPS) : previous);

@@ -1,15 +1,17 @@
 /**
- * One figure over the last hour, a number for each step of time, in a ring that never grows. Steps are counted on PM's monotonic clock.
+ * A time series of one metric over the last hour, stored in a fixed-size ring buffer with one value per time
+ * step. Steps are numbered by PM's monotonic clock. The dashboard's charts and heat map are built from these
+ * series.
  */
 
-/** How far back all series go. */
+/** Retention period of all series. */
 export const HOUR_MS = 3_600_000;
 export const STEP_MS = 5000;
 export const STEPS = HOUR_MS / STEP_MS;
 
 export class TimeSeries {
   private readonly values: Float32Array;
-  /** The latest step that was touched; those before it that weren't are 0. */
+  /** The latest step that was written. Earlier steps that were never written are 0. */
   private newest = 0;
 
   constructor(private readonly length = STEPS) {
@@ -24,18 +26,21 @@ export class TimeSeries {
     if (this.advanceTo(step)) this.values[step % this.length] = value;
   }
 
-  /** 0 for steps that are forgotten or still to come. */
+  /** Returns the value at `step`, or 0 if the step has expired or is in the future. */
   at(step: number): number {
     const isRetained = step >= 0 && step <= this.newest && step > this.newest - this.length;
     return isRetained ? this.values[step % this.length]! : 0;
   }
 
-  /** From `first` to before `end`. */
+  /** Returns the values of the steps in [`first`, `end`). */
   between(first: number, end: number): number[] {
     return Array.from({ length: Math.max(0, end - first) }, (_, at) => this.at(first + at));
   }
 
-  /** Advances the ring to `step`, zeroing the steps between. Returns false if the step is too old to be kept. */
+  /**
+   * Advances the ring to `step`, zeroing the steps in between. Returns false if `step` is too old to be
+   * stored.
+   */
   private advanceTo(step: number): boolean {
     if (step <= this.newest - this.length) return false;
     if (step - this.newest >= this.length) this.values.fill(0);
@@ -45,7 +50,10 @@ export class TimeSeries {
   }
 }
 
-/** Divides the last `spanMs`, an hour at most, among the steps that it overlaps: returns each step with its fraction of the span. */
+/**
+ * Splits the last `spanMs` (at most one hour) among the steps that it overlaps. Returns each step with its
+ * fraction of the span.
+ */
 export function splitSpanIntoSteps(
   nowMs: number,
   spanMs: number,

@@ -1,30 +1,31 @@
 /**
- * The JSON between the board's page and PM. The page (board/ at the root) is built from the same types. Text that users wrote
- * (keys, commands) comes with one character for each byte.
+ * Types of the dashboard's JSON API. They are shared by PM and the web app (`board/` in the repository root).
+ * Views also pass between PMs, which may run different releases, so property names must stay stable. User
+ * data such as keys and command arguments is encoded as Latin-1, one character per byte.
  */
 
 export interface SessionView {
-  /** The board asks for the cluster token before it shows anything. */
+  /** True if the user must log in with the cluster token before the dashboard shows anything. */
   readonly needsLogin: boolean;
   readonly isLoggedIn: boolean;
-  /** Goes with each request that is not a GET, in the header `x-talus-board`. */
+  /** The CSRF token. Every request other than a GET must send it in the `x-talus-board` header. */
   readonly token: string;
-  /** Why no login is possible; empty: it is. */
+  /** The reason why logging in is impossible, or empty if it is possible. */
   readonly trouble: string;
 }
 
-/** Sent instead of a view when this PM doesn't lead and can't get the view from the leading one. */
+/** Returned instead of a view if this PM is not the leader and cannot fetch the view from the leader. */
 export interface NotLeaderView {
-  /** Address of the leading PM's board; empty: no PM is known to lead, or it can't be asked. */
+  /** URL of the PM leader's dashboard. Empty if no leader is known or the leader is unreachable. */
   readonly leadingBoard: string;
   readonly leader: string;
 }
 
 export interface Overview {
-  /** Wall clock. */
+  /** Wall-clock time at which the view was computed. */
   readonly atMs: number;
   readonly clusterId: string;
-  /** Worst first; empty: all is well. */
+  /** Health warnings, most severe first. Empty if the cluster is healthy. */
   readonly risks: readonly { readonly kind: string; readonly text: string }[];
   readonly now: ClusterLoad;
   readonly nodes: readonly NodeRow[];
@@ -36,11 +37,11 @@ export interface Overview {
 export interface ClusterLoad {
   readonly callsPerSecond: number;
   readonly failedPerSecond: number;
-  /** Microseconds; 0: no calls. */
+  /** Latency percentiles in microseconds, or 0 if there were no calls. */
   readonly p50: number;
   readonly p99: number;
   readonly clients: number;
-  /** The most called ones. */
+  /** The most frequently called commands. */
   readonly commands: readonly { readonly name: string; readonly perSecond: number }[];
 }
 
@@ -50,30 +51,33 @@ export interface NodeRow {
   readonly address: string;
   readonly zone: string;
   readonly machine: string;
-  /** `disconnected`: the node is running, but has no session with PM. */
+  /** `disconnected` means that the node is running but has no session with PM. */
   readonly state: 'up' | 'down' | 'draining' | 'disconnected';
   /** Empty until the node has reported. */
   readonly version: string;
-  /** Wall clock; 0: the node has no certificate, or has not reported. */
+  /**
+   * Wall-clock expiry time of the node's certificate, or 0 if the node has no certificate or has not
+   * reported.
+   */
   readonly certificateEndsMs: number;
-  /** Slots that the node leads, and slots of which it has a copy. */
+  /** `leads` is the number of slots that the node leads. `copies` is the number of replicas on the node. */
   readonly leads: number;
   readonly copies: number;
-  /** Absent when the node has not reported lately. */
+  /** The node's current load. Absent if the node has not reported recently. */
   readonly now?: NodeLoad;
 }
 
 export interface NodeLoad {
   readonly callsPerSecond: number;
-  /** Thousandths of the time for which its event loop was at work. */
+  /** Event loop utilization, in thousandths. */
   readonly busy: number;
-  /** Thousandths of one core. */
+  /** CPU usage, in thousandths of one core. */
   readonly cpu: number;
   readonly memoryBytes: number;
   readonly clients: number;
   readonly diskFreeBytes: number;
   readonly diskBytes: number;
-  /** Why clients should not use the node now; empty: they may. */
+  /** The reason why the node is not ready for clients, or empty if it is ready. */
   readonly waitsFor: string;
 }
 
@@ -85,7 +89,10 @@ export interface TableRow {
   readonly mode: 'quorum' | 'async';
   readonly passwords: 0 | 1 | 2;
   readonly keys: number;
-  /** Slots without a leader, and slots in which a new member is still getting its copy. */
+  /**
+   * `leaderless` counts the slots without a leader. `changing` counts the slots in which a new replica is
+   * still catching up.
+   */
   readonly leaderless: number;
   readonly changing: number;
 }
@@ -95,23 +102,27 @@ export interface OperationRow {
   readonly kind: string;
   readonly state: string;
   readonly text: string;
+  /**
+   * `copies` is the total number of replicas that the operation moves, and `copiesLeft` the number that
+   * remain.
+   */
   readonly copies: number;
   readonly copiesLeft: number;
   readonly startedAtMs: number;
   readonly endedAtMs: number;
 }
 
-/** Series with one number for each completed step, from step `first` on. */
+/** Time series with one value per completed step, starting at step `first`. */
 export interface Chart {
   readonly stepMs: number;
   readonly first: number;
-  /** Wall clock at the end of the last step. */
+  /** Wall-clock time at the end of the last step. */
   readonly endMs: number;
   readonly callsPerSecond: readonly number[];
   readonly failedPerSecond: readonly number[];
   readonly p50: readonly number[];
   readonly p99: readonly number[];
-  /** Thousandths of the time at work, by node. */
+  /** Event loop utilization in thousandths, by node ID. */
   readonly busy: Readonly<Record<number, readonly number[]>>;
 }
 
@@ -122,30 +133,34 @@ export interface SlotsView {
 }
 
 export interface SlotRow {
-  /** The leader's node id; 0: there is none. */
+  /** The leader's node ID, or 0 if the slot has no leader. */
   readonly leader: number;
+  /** The slot's replicas. */
   readonly copies: readonly ReplicaRow[];
   readonly keys: number;
   readonly bytes: number;
-  /** Why the slot isn't split though it is overloaded, with a remedy. */
+  /** Set if the slot is overloaded but is not being split. Gives the reason and a remedy. */
   readonly full?: string;
 }
 
 export interface ReplicaRow {
   readonly nodeId: number;
-  /** `coming` and `leaving`: its members are being changed. `missing`: its node is down. */
+  /**
+   * `here` is a healthy replica. `coming` and `leaving` replicas are being added or removed by a membership
+   * change. `missing` means that the node is down, and `damaged` that the replica is corrupt.
+   */
   readonly state: 'here' | 'coming' | 'leaving' | 'missing' | 'damaged' | 'unreachable' | 'lagging';
-  /** Entries behind the leader. */
+  /** Number of log entries by which the replica trails the leader. */
   readonly lag: number;
 }
 
-/** Commands run, by slot and time. */
+/** The heat map: the number of commands executed, by slot and time step. */
 export interface HeatView {
   readonly table: string;
   readonly slotsPerRow: number;
   readonly stepMs: number;
   readonly endMs: number;
-  /** A list for each row, the oldest step first. */
+  /** The command counts of each row, oldest step first. */
   readonly rows: readonly (readonly number[])[];
 }
 
@@ -161,7 +176,7 @@ export interface CommandRow {
   readonly calls: number;
   readonly failed: number;
   readonly perSecondNow: number;
-  /** Microseconds; 0 for commands that only wait. */
+  /** Latency percentiles in microseconds, or 0 for commands that only block. */
   readonly p50: number;
   readonly p99: number;
 }
@@ -170,54 +185,55 @@ export interface SlowRow {
   readonly nodeId: number;
   readonly atMs: number;
   readonly micros: number;
+  /** The command's name and arguments. */
   readonly words: readonly string[];
   readonly address: string;
   readonly clientName: string;
 }
 
-/** The body of every refusal. */
+/** The body of every error response. */
 export interface ErrorResponse {
   readonly error: string;
 }
 
-/** The table that a request reads, and the credentials for it. */
+/** The table that a request reads, and the credentials for reading it. */
 export interface DataAccess {
-  /** A table's name, or a database's number. */
+  /** A table name or a database number. */
   readonly table: string;
-  /** A user of ACL SETUSER; empty: the table's owner. */
+  /** An ACL user name, or empty for the table's owner. */
   readonly user: string;
-  /** Empty: none is asked for. */
+  /** Empty if the table has no password. */
   readonly password: string;
 }
 
 export interface KeysRequest extends DataAccess {
   readonly pattern: string;
-  /** Empty: all. */
+  /** The key type to filter by, or empty for all types. */
   readonly type: string;
-  /** `0` first, then what the last answer gave. */
+  /** `0` for the first page, then the cursor of the previous response. */
   readonly cursor: string;
 }
 
 export interface KeysPage {
   readonly keys: readonly { readonly key: string; readonly type: string; readonly ttlMs: number }[];
-  /** `0`: that was the last page. */
+  /** The cursor for the next page, or `0` if this is the last page. */
   readonly cursor: string;
 }
 
 export interface ValueRequest extends DataAccess {
   readonly key: string;
-  /** `0` first, then what the last answer gave. */
+  /** `0` for the first page, then the cursor of the previous response. */
   readonly cursor: string;
 }
 
 export interface ValuePage {
   readonly type: string;
-  /** -1: it never expires. */
+  /** Remaining time to live, or -1 if the key does not expire. */
   readonly ttlMs: number;
-  /** Bytes of a string, filter or sketch; elements of everything else. */
+  /** Size in bytes for a string or a probabilistic type. Number of elements for all other types. */
   readonly size: number;
-  /** Rows of one, two or more cells: what they are depends on the type. */
+  /** Rows of one or more cells. Their meaning depends on the type. */
   readonly rows: readonly (readonly string[])[];
-  /** Empty: that was all. */
+  /** The cursor for the next page, or empty if this is the last page. */
   readonly cursor: string;
 }

@@ -1,11 +1,14 @@
 /**
- * The state of nodes and replicas as it is shown to operators. A session with the placement manager says little about whether a node does its
- * job, so this view adds what the nodes observe of each other (cluster/node-health.ts):
+ * The health of nodes and replicas as it is shown to operators. A session with the placement manager (PM)
+ * says little about whether a node is working, so this view adds the nodes' observations of each other
+ * (`cluster/node-health.ts`):
  *
- * - A replica is healthy only if its leader reaches it and it keeps up.
- * - A node without a session is *disconnected*, not down, as long as its peers reach it. The slots that it leads still have a leader.
+ * - A replica is healthy only if its leader can reach it and it keeps up with the log.
+ * - A node without a session is *disconnected*, not down, as long as its peers can reach it. The slots that
+ *   it leads still have a leader.
  *
- * Planners do not use this view, because they can only act through nodes that have a session. Create a new one for each request.
+ * Planners do not use this view, because they can only act through nodes that have a session. Create a new
+ * view for each request.
  */
 import { isUnreachable, type NodeHealth, type UnreachablePeer } from '../../cluster/node-health.js';
 import type { CorruptMember, ReplicaReport } from '../../cluster/topology.js';
@@ -13,11 +16,11 @@ import { type LeaderView, LIVENESS_TIMEOUT_MS, type NodeRegistry } from '../node
 import type { ReplicasView } from '../replicas/quorum.js';
 
 export class HealthView implements ReplicasView {
-  /** The observations of the nodes that have a session. Nodes of earlier versions send none. */
+  /** The observations of the nodes that have a session. Older versions do not send any. */
   readonly observations = new Map<number, NodeHealth>();
-  /** For each node, the observers that do not reach it. */
+  /** For each node, the observers that cannot reach it. */
   private readonly unreachableFrom = new Map<number, Map<number, UnreachablePeer>>();
-  /** Keyed by leader, group and follower. */
+  /** The lag of each lagging follower in milliseconds, keyed by leader, group and follower. */
   private readonly lags = new Map<string, number>();
 
   constructor(private readonly registry: NodeRegistry) {
@@ -35,29 +38,32 @@ export class HealthView implements ReplicasView {
     }
   }
 
-  /** Whether the node is running, with or without a session. */
+  /** Returns whether the node is running, with or without a session. */
   isAlive(nodeId: number): boolean {
     return this.registry.isAlive(nodeId) || this.isDisconnected(nodeId);
   }
 
   isDisconnected(nodeId: number): boolean {
-    // Right after a crash, the peers' last reports still say that they reach the node.
+    // Right after a crash, the peers' last reports still show the node as reachable.
     if (this.registry.silentForMs(nodeId) <= LIVENESS_TIMEOUT_MS) return false;
     return (this.unreachableFrom.get(nodeId)?.size ?? 0) < this.observations.size;
   }
 
-  /** What `observer` reports about `peer`, if it has been unable to reach it for longer than a reconnection takes. */
+  /**
+   * Returns what `observer` reports about `peer`, if `peer` has been unreachable for longer than a
+   * reconnection takes.
+   */
   failedLink(observer: number, peer: number): UnreachablePeer | undefined {
     const link = this.unreachableFrom.get(peer)?.get(observer);
     return link !== undefined && isUnreachable(link) ? link : undefined;
   }
 
-  /** Whether either node cannot reach the other. Raft needs both directions. */
+  /** Returns whether either node cannot reach the other. Raft needs both directions. */
   arePartitioned(a: number, b: number): boolean {
     return (this.failedLink(a, b) ?? this.failedLink(b, a)) !== undefined;
   }
 
-  /** The lag of a lagging follower; 0 for one that keeps up. */
+  /** Returns the lag of a lagging follower, or 0 if the follower keeps up. */
   lagMs(groupId: number, nodeId: number): number {
     if (this.lags.size === 0) return 0;
     return this.lags.get(`${this.leaderOf(groupId)?.nodeId}/${groupId}/${nodeId}`) ?? 0;
@@ -79,7 +85,10 @@ export class HealthView implements ReplicasView {
     return this.registry.nodesWithReplica(groupId);
   }
 
-  /** A disconnected leader is known from its followers, whose report stands in for its own. If all are disconnected, their last reports count. */
+  /**
+   * Infers a disconnected leader from a follower, whose report substitutes for the leader's. If all replicas
+   * are disconnected, their last reports are used.
+   */
   private findDisconnectedLeader(groupId: number): LeaderView | undefined {
     const holders = this.nodesWithReplica(groupId);
     const areAllDisconnected = holders.every((nodeId) => this.isDisconnected(nodeId));

@@ -1,8 +1,10 @@
 /**
- * Finds the leading placement manager through the manager ports while this node cannot learn it through the peer port.
+ * Discovers the placement manager (PM) leader through the other nodes' manager ports, for a node that cannot
+ * learn the leader through its peer port.
  *
- * Without the search, a node whose peer port is blocked would keep a session with its own leaderless manager. The leading manager would show
- * it as down, and `talus status` on that node would show all others as down and advise a recovery.
+ * Without this search, a node whose peer port is blocked would keep a session with its own leaderless
+ * built-in PM. The PM leader would show that node as down, and `talus status` on that node would show all
+ * other nodes as down and recommend a recovery.
  */
 import { desiredNodeIds } from '../../cluster/group-members.js';
 import { isManagerTable } from '../../cluster/manager-table.js';
@@ -20,7 +22,7 @@ export interface LeaderSearchDeps {
   readonly env: Pick<Env, 'after'>;
   readonly leadership: Pick<Leadership, 'knowsLeader' | 'setDiscoveredLeader'>;
   readonly catalog: { readonly state: State | undefined };
-  /** Asks the manager at an address. It forwards the call to the leading one, if it knows one. */
+  /** Queries the PM at the given address. That PM forwards the call to the leader, if it knows one. */
   queryLeader(address: string): Promise<Pick<AdminCluster, 'clusterId' | 'leaderAddress'>>;
 }
 

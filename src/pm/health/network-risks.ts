@@ -1,6 +1,7 @@
 /**
- * Network failures between running nodes, as risks that name who cannot connect to which address. Nodes that are down are left out: the risks
- * of their slots already name them.
+ * Reports network failures between running nodes as risks for `talus status`. Each risk states which nodes
+ * cannot connect to which address. Nodes that are down are omitted, because the risks for their slots already
+ * mention them.
  */
 import type { NodeInfo } from '../../cluster/topology.js';
 import { hostPort } from '../../rpc/security/credentials.js';
@@ -12,7 +13,7 @@ const LISTED_NODES_MAX = 8;
 export interface FailedLink {
   readonly from: NodeInfo;
   readonly to: NodeInfo;
-  /** `silent`: the connection to the peer port is open, but no heartbeats arrive. */
+  /** `silent` means that the connection to the peer port is open, but no heartbeats arrive. */
   readonly kind: 'peer-port' | 'manager-port' | 'silent';
 }
 
@@ -35,7 +36,8 @@ function peerFailure(from: number, to: number, view: HealthView): FailedLink['ki
   const link = view.failedLink(from, to);
   if (link === undefined) return undefined;
   if (!link.isConnected) return 'peer-port';
-  // A peer sends heartbeats on the connection that it opens. If it reports that it cannot connect, that is the cause.
+  // A peer sends heartbeats on the connection that it opens itself. If the peer reports that it cannot
+  // connect, that already explains the silence.
   return view.failedLink(to, from)?.isConnected === false ? undefined : 'silent';
 }
 
@@ -52,7 +54,10 @@ export function networkRisks(nodes: readonly NodeInfo[], view: HealthView): read
   return [...risks, { kind: 'disconnected', text }];
 }
 
-/** Merges the targets that the same nodes cannot reach, so that one firewall rule makes one line. */
+/**
+ * Groups the targets that are unreachable from the same set of nodes, so that one bad firewall rule produces
+ * one line.
+ */
 function groupBySources(links: readonly FailedLink[]): { sources: NodeInfo[]; targets: NodeInfo[] }[] {
   const sourcesOf = new Map<NodeInfo, NodeInfo[]>();
   for (const { from, to } of links) {

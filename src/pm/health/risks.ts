@@ -1,6 +1,7 @@
 /**
- * What is at risk, worst first, in sentences for operators: slots without a leader, slots with too few copies, and certificates that
- * end soon. Pure reads of the metadata and of what nodes report.
+ * Risks: the warnings that the placement manager (PM) shows to operators in `talus status` and on the
+ * dashboard. This file defines the `Risk` type and detects slots without a leader, under-replicated slots and
+ * expiring certificates. It only reads the metadata and the nodes' reports.
  */
 
 import { desiredMembers, hasMember } from '../../cluster/group-members.js';
@@ -33,7 +34,10 @@ export interface Risk {
   readonly text: string;
 }
 
-/** Why a desired copy isn't there. */
+/**
+ * The reason why a desired replica is unavailable. `describeProblem` turns it into the text after the node's
+ * name in a risk message.
+ */
 type MissingReason =
   | 'is down'
   | 'has a corrupt replica'
@@ -41,7 +45,10 @@ type MissingReason =
   | 'gets its copy'
   | 'is lagging behind the leader';
 
-/** The nodes' reports. Without the observations of a HealthView, every replica on a live node counts as reachable and caught up. */
+/**
+ * The nodes' reports. Without the extra observations of a `HealthView`, every replica on a live node is
+ * assumed to be reachable and caught up.
+ */
 type RiskView = ReplicasView & Partial<Pick<HealthView, 'arePartitioned' | 'lagMs'>>;
 
 interface MissingReplica {
@@ -49,30 +56,36 @@ interface MissingReplica {
   readonly missingReason: MissingReason;
 }
 
-/** What is wrong with a slot. Slots of a table with the same trouble share a sentence. */
+/**
+ * Describes what is wrong with a slot. Slots of one table that have the same problem are reported in a single
+ * risk.
+ */
 interface SlotProblem {
   readonly hasLeader: boolean;
   readonly hasMajority: boolean;
-  /** How many of the `copies` can be counted on now. */
+  /** The number of replicas, out of `total`, that are currently usable. */
   readonly available: number;
   readonly total: number;
   readonly missing: readonly MissingReplica[];
-  /** Whether the slot has no majority, but a copy that it can be recovered from. */
+  /** True if the slot has lost quorum but has a replica from which it can be recovered. */
   readonly isRecoverable: boolean;
-  /** Whether the slot has no leader, and some of its running voters cannot reach each other. */
+  /** True if the slot has no leader and some of its live voters cannot reach each other. */
   readonly isPartitioned?: boolean;
 }
 
 const LISTED_RANGES_MAX = 8;
 
-/** Desired copies that can't be counted on now. */
+/** Returns the desired replicas that are currently unusable, sorted by node id. */
 export function missingReplicas(group: GroupInfo, view: RiskView): readonly MissingReplica[] {
   const voters = view.leaderOf(group.groupId)?.report.configuration?.voters;
   const missing = desiredMembers(group).flatMap((member) => checkReplica(group, member, voters, view));
   return missing.sort((a, b) => a.nodeId - b.nodeId);
 }
 
-/** `voters` are those that the slot's leader reports; undefined without a leader. Empty when the copy is there. */
+/**
+ * Returns the reason why the replica is unusable, or an empty list if it is healthy. `voters` are the voters
+ * that the slot's leader reports, or undefined if there is no leader.
+ */
 function checkReplica(
   { groupId }: GroupInfo,
   member: GroupMember,
@@ -91,13 +104,17 @@ function checkReplica(
   return view.lagMs?.(groupId, nodeId) ? [{ nodeId, missingReason: 'is lagging behind the leader' }] : [];
 }
 
+/** Returns the risks that concern leaders and replicas, the most severe first. */
 export function replicationRisks(state: State, view: RiskView): readonly Risk[] {
   const problems = state.tables.flatMap((table) => tableRisks(state, table, view));
   const ofKind = (kind: Risk['kind']): readonly Risk[] => problems.filter((risk) => risk.kind === kind);
   return [...ofKind('no-leader'), ...ofKind('few-copies'), ...tooFewMachinesRisks(state, view)];
 }
 
-/** Tables that have fewer copies than were asked for: they get the others by themselves (pm/replicas/replica-count.ts). */
+/**
+ * Returns a risk for each table that has fewer replicas than requested. PM adds the rest automatically as
+ * machines join (`pm/replicas/up-replicate.ts`).
+ */
 function tooFewMachinesRisks({ tables, nodes }: State, view: Pick<ReplicasView, 'isAlive'>): readonly Risk[] {
   const downNodes = nodes
     .filter(({ nodeId }) => !view.isAlive(nodeId))
@@ -115,10 +132,16 @@ function tooFewMachinesRisks({ tables, nodes }: State, view: Pick<ReplicasView, 
 }
 
 const DAY_MS = 86_400_000;
-/** A certificate is a risk from this many days before it expires. Talus renews its own certificates earlier than that. */
+/**
+ * A certificate is reported as a risk this many days before it expires. Talus renews the certificates that it
+ * manages earlier than that.
+ */
 const CERTIFICATE_DAYS = 30;
 
-/** A risk for each node whose certificate expires soon: other processes refuse its connections from then on. */
+/**
+ * Returns a risk for each node whose certificate expires soon. Other processes reject the node's connections
+ * once it has expired.
+ */
 export function expiringCertificateRisks(
   { nodes }: Pick<State, 'nodes'>,
   view: { certificateEndsMs(nodeId: number): number | undefined },
@@ -153,7 +176,10 @@ function tableRisks(state: State, table: TableInfo, view: RiskView): readonly Ri
   });
 }
 
-/** Undefined for a healthy slot. For one without leader and majority it counts the actual voters, not the desired members. */
+/**
+ * Returns the slot's problem, or undefined if the slot is healthy. For a slot with neither a leader nor a
+ * quorum, counts the actual voters instead of the desired members.
+ */
 function diagnoseSlot(table: TableInfo, group: GroupInfo, view: RiskView): SlotProblem | undefined {
   const { voters, liveVoters, hasMajority } = quorumStatus(group, view);
   const hasLeader = view.leaderOf(group.groupId) !== undefined;
@@ -223,7 +249,7 @@ function nodeLabel(nodes: readonly NodeInfo[], nodeId: number): string {
   return `${nodes.find((node) => node.nodeId === nodeId)?.name ?? 'node'} (${nodeId})`;
 }
 
-/** `slot 4`, `slots 0-7, 9`. */
+/** Formats slot numbers as ranges, such as `slot 4` or `slots 0-7, 9`. */
 function formatSlotRanges(slots: readonly number[]): string {
   const ranges: [first: number, last: number][] = [];
   for (const slot of slots) {

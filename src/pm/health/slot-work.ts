@@ -1,6 +1,7 @@
 /**
- * Lists the unfinished work on slots, requested or automatic: splits, merges, membership changes and rebuilds of damaged replicas. It is derived
- * from the metadata and the nodes' reports, so it also covers work that no node has picked up.
+ * Lists the unfinished work on slots, whether requested or automatic: splits, merges, membership changes and
+ * rebuilds of corrupt replicas. `pm/health/stalled-operations.ts` uses the list to detect stalls. It is
+ * derived from the metadata and the nodes' reports, so it also includes work that no node has started.
  */
 import { desiredMembers, hasMember, matchesDesiredMembers } from '../../cluster/group-members.js';
 import type { GroupInfo, TableInfo } from '../../cluster/topology.js';
@@ -12,11 +13,14 @@ export interface SlotWork {
   readonly kind: 'split' | 'merge' | 'membership change' | 'rebuild';
   readonly table: TableInfo;
   readonly slot: number;
-  /** The slot's group; for a merge, both groups. */
+  /** The slot's Raft group, or both groups of a merge. */
   readonly groupIds: readonly number[];
-  /** Changes with each completed step. Undefined while the group has no leader to report it. */
+  /**
+   * An opaque value that changes with each completed step. Undefined while the group has no leader to report
+   * it.
+   */
   readonly stage: string | undefined;
-  /** Log entries that the new members still lack. */
+  /** The number of log entries that the new members are still missing. */
   readonly backlog: number;
   /** The nodes that send and receive snapshots for this work. */
   readonly nodeIds: readonly number[];

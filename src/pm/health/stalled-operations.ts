@@ -1,10 +1,12 @@
 /**
- * Detects operations that make no progress. The leading placement manager observes them once a second and keeps the times in memory, so a
- * newly elected one starts counting again.
+ * Detects stalled operations, such as splits, merges and replica moves that make no progress. The placement
+ * manager (PM) leader samples them once per second and keeps the timestamps in memory, so a newly elected
+ * leader starts counting from zero.
  *
- * Duration alone proves nothing, because a large replica takes hours to copy. Progress is a completed step, a new member that gets closer to
- * its leader, or a snapshot that gets further than any earlier attempt. Snapshots queue up, so work also counts as progressing while other work
- * on its nodes does. An operator's request progresses when the work on its slots does.
+ * A long duration alone does not indicate a stall, because copying a large replica can take hours. Progress
+ * means a completed step, a new member that gets closer to its leader, or a snapshot that gets further than
+ * any previous attempt. Snapshots are queued, so work also counts as progressing while other work on the same
+ * nodes progresses. An operator's request progresses when the work on its slots does.
  */
 import { maxOf } from '../../util/lists.js';
 import { plural } from '../../util/plural.js';
@@ -18,11 +20,14 @@ import { type SlotWork, unfinishedWork } from './slot-work.js';
 export const STALLED_AFTER_MS = 60_000;
 /** The limit for splits and merges is shorter, because clients may be waiting for them. */
 export const SPLIT_MERGE_STALLED_AFTER_MS = 30_000;
-/** A leader counts the keys before it splits a slot, and reports no progress meanwhile. It is assumed to count at least this fast. */
+/**
+ * A leader counts the keys of a slot before splitting it, and reports no progress during that time. It is
+ * assumed to count at least this fast.
+ */
 const KEYS_COUNTED_PER_MS = 10;
-/** How long the furthest point of a snapshot is remembered after its last attempt. */
+/** How long the furthest offset of a snapshot is remembered after its last attempt. */
 const SNAPSHOT_PROGRESS_TTL_MS = 2 * STALLED_AFTER_MS;
-/** Stalled operations that are listed one by one. */
+/** The maximum number of stalled operations that are listed individually. */
 const LISTED_MAX = 16;
 
 interface TrackedWork {
@@ -39,9 +44,9 @@ interface Stall {
 export class StalledOperations {
   private tracked = new Map<string, TrackedWork>();
   private requests = new Map<number, { readonly stage: number; readonly progressMs: number }>();
-  /** When work that involves a node last progressed. */
+  /** For each node, the last time that any work involving the node made progress. */
   private readonly nodeProgressMs = new Map<number, number>();
-  /** The furthest point of each snapshot, keyed by receiver and group. */
+  /** The furthest offset that each snapshot has reached, keyed by receiving node and group. */
   private readonly snapshots = new Map<string, { readonly bytes: number; readonly seenMs: number }>();
   private stalls: readonly Stall[] = [];
 
@@ -62,7 +67,7 @@ export class StalledOperations {
     return texts.map((text) => ({ kind: 'stalled', text }));
   }
 
-  /** Called while this manager does not lead. */
+  /** Discards all observations. Called while this PM is not the leader. */
   reset(): void {
     for (const map of [this.tracked, this.requests, this.nodeProgressMs, this.snapshots]) map.clear();
     this.stalls = [];
@@ -108,7 +113,8 @@ export class StalledOperations {
   }
 
   private advance(before: TrackedWork | undefined, work: SlotWork, nowMs: number): TrackedWork | undefined {
-    // An election is not progress, and a slot without a leader is not work: it is a risk of its own.
+    // An election does not count as progress. A slot without a leader is not tracked as new work, because it
+    // is reported as a separate risk.
     if (work.stage === undefined) return before;
     const isSameStage = before !== undefined && before.work.stage === work.stage;
     if (isSameStage && work.backlog >= before.minBacklog) return { ...before, work };
@@ -120,7 +126,10 @@ export class StalledOperations {
     for (const nodeId of nodeIds) this.nodeProgressMs.set(nodeId, nowMs);
   }
 
-  /** The time of the last progress of each piece of work, including the progress of what it waits for. */
+  /**
+   * Returns the time at which each piece of work last made progress, counting progress in the work that it is
+   * waiting for.
+   */
   private progressOfWork(): ReadonlyMap<SlotWork, number> {
     const progress = new Map<SlotWork, number>();
     const membersProgressMs = new Map<number, number>();
@@ -184,7 +193,9 @@ function isPartOf(work: SlotWork, { kind, groupId, tableId }: Operation): boolea
   return kind === 'slots' ? work.table.tableId === tableId : !isSplitOrMerge(work);
 }
 
-/** A number that changes with each step of a request, also if the step's work is over before the next observation. */
+/**
+ * Returns a number that changes with each step of a request, even if the step finishes between two samples.
+ */
 function operationStage(operation: Operation, state: State): number {
   if (isSplitOrMergeOperation(operation))
     return state.tables.find(({ tableId }) => tableId === operation.tableId)?.slots ?? 0;

@@ -1,5 +1,6 @@
 /**
- * `talus pm move` on real stores and sockets (steps.ts has its steps). Rejects with one sentence for the operator.
+ * Runs a metadata migration (`talus pm move`) against real stores and network connections. The migration
+ * steps are in `pm/migration/steps.ts`. Failures reject with a one-sentence message for the operator.
  */
 import { accessSync, constants, existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
@@ -28,19 +29,25 @@ import {
 } from './steps.js';
 
 export interface MigrationReport extends MigrationOutcome {
-  /** Describes the new home to the operator. */
+  /** A description of the destination, for the operator. */
   readonly description: string;
-  /** One line for each setting that differs between the old manager's configuration and the new one's. */
+  /**
+   * One line for each setting that differs between the configurations of the old and the new placement
+   * manager (PM).
+   */
   readonly differences: readonly string[];
 }
 
-/** What a dry run sees of a store that doesn't exist yet. */
+/** Substitutes in a dry run for a store that does not exist yet. */
 const EMPTY_STORE: DestinationPm['store'] = {
   list: async () => ({ revision: 0, records: [] }),
   txn: () => Promise.reject(new StoreError('cannot write to the store during a dry run', true)),
 };
 
-/** Moves the metadata into the nodes. `old` says how to reach the present manager. */
+/**
+ * Moves the metadata into the nodes, which then run the built-in PM. `source` specifies how to reach the
+ * current PM.
+ */
 export function moveIntoNodes(source: AdminClientOptions, dryRun: boolean): Promise<MigrationReport> {
   const { security, env } = source;
   const clientOptionsFor = (node: NodeInfo) => ({ ...source, addresses: [managerAddress(node)!] });
@@ -69,7 +76,10 @@ export function moveIntoNodes(source: AdminClientOptions, dryRun: boolean): Prom
   });
 }
 
-/** Moves the metadata to the PM process that `config` describes. With embedded metadata this runs on that PM's machine, before it starts. */
+/**
+ * Moves the metadata to the standalone PM that `config` describes. With an embedded store, this must run on
+ * that PM's machine before the PM starts.
+ */
 export function moveToProcess(
   source: AdminClientOptions,
   config: PmConfig,
@@ -86,7 +96,8 @@ export function moveToProcess(
       const after = new Map([['the new PM', comparableSettings(config)]]);
       return { ...outcome, description, differences: differences(before, after) };
     };
-    // Opening a store creates it. So the checks run without one first: a dry run or a refused move leaves no folder behind.
+    // Opening a store creates it. Run the checks without a store first, so that a dry run or a rejected
+    // migration leaves no directory behind.
     if (isEmbedded && !existsSync(embeddedDirectory(config))) {
       requireWritable(dataDir);
       await rejectIfDirectoryLocked(dataDir);
@@ -101,7 +112,7 @@ async function withStore<T>(
   config: PmConfig,
   use: (store: MetadataStore, env: Env) => Promise<T>,
 ): Promise<T> {
-  // With etcd the folder isn't needed, and the old PM may still use it.
+  // With etcd the data directory is not needed, and the old PM may still be using it.
   const isEmbedded = config.metadata === 'embedded';
   const directory = isEmbedded ? await openProcessDirectory({ ...config, process: 'pm' }) : undefined;
   const env = systemEnv(directory?.log ?? silentLog);
@@ -117,12 +128,12 @@ async function withStore<T>(
   }
 }
 
-/** Throws if the folder can't be written or, where it doesn't exist, can't be created. */
+/** Throws if the directory is not writable, or if it does not exist and cannot be created. */
 function requireWritable(dataDir: string): void {
   let nearest = resolve(dataDir);
   while (!existsSync(nearest)) nearest = dirname(nearest);
   try {
-    // The slash makes the check fail for a file.
+    // The trailing slash makes the check fail if the path is a regular file.
     accessSync(`${nearest}/`, constants.W_OK);
   } catch (error) {
     throw new Error(`data-dir ${dataDir} is not writable: ${(error as NodeJS.ErrnoException).code}`);
@@ -141,7 +152,7 @@ async function withClient<T>(
   }
 }
 
-/** `after`: the settings of each new manager, by its name. */
+/** Describes the settings that will change. `after` has the settings of each new PM, keyed by its name. */
 export function differences(before: Settings, after: ReadonlyMap<string, Settings>): readonly string[] {
   const display = (value: string | undefined): string => value || 'not set';
   return Object.entries(before).flatMap(([key, value]) => {

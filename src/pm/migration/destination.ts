@@ -1,8 +1,10 @@
 /**
- * What `talus pm move` does to the destination store (the new home, see migration-state.ts): it reserves the store, then fills it.
+ * The destination side of a metadata migration (`talus pm move`): reserves the destination store, and then
+ * copies the metadata into it. See `pm/migration/migration-state.ts` for the protocol.
  *
- * The metadata may be larger than one transaction. So each record is written by itself, on the condition that the mark is still there, and the
- * cluster record replaces the mark last. Until then no manager looks at the other records.
+ * The metadata may be too large for one transaction. Each record is therefore written separately, on the
+ * condition that the reservation is still in place, and the cluster record replaces the reservation last. No
+ * placement manager reads the other records until then.
  */
 import { invariant } from '../../util/assert.js';
 import { PmError } from '../errors.js';
@@ -11,11 +13,11 @@ import type { MetadataStore, StoreCompare, StoreRecord, StoreWrite } from '../st
 
 type Store = Pick<MetadataStore, 'list' | 'txn'>;
 
-/** What a store holds. */
+/** The contents of a metadata store. */
 export interface StoreContents {
   readonly state: State | undefined;
   readonly records: readonly StoreRecord[];
-  /** A compare that holds until the cluster record changes. */
+  /** A comparison that holds until the cluster record changes. */
   readonly unchangedCompare: StoreCompare;
 }
 
@@ -30,7 +32,10 @@ export function reservedState(clusterId: string, id: string): State {
   return { ...empty, cluster: { ...empty.cluster, commitId: id, move: { kind: 'awaited', id } } };
 }
 
-/** The new home's first state: the old home's last one without its mark, under the next epoch. */
+/**
+ * Returns the destination's first state, which is the source's final state with the migration marker removed
+ * and the epoch incremented.
+ */
 export function migratedState(sourceState: State): State {
   const { move, ...cluster } = sourceState.cluster;
   invariant(move?.kind === 'left', 'migrated metadata must come from a finalized source store', {
@@ -39,19 +44,28 @@ export function migratedState(sourceState: State): State {
   return { ...sourceState, cluster: { ...cluster, epoch: cluster.epoch + 1, commitId: `after-${move.id}` } };
 }
 
-/** Whether `there` is the live metadata of the same cluster, and at least as new as `state`. */
+/**
+ * Returns whether `existing` is the live metadata of the same cluster, and is at least as recent as the given
+ * state.
+ */
 export function isSuccessor(existing: State | undefined, { cluster }: State): boolean {
   if (existing?.cluster.clusterId !== cluster.clusterId) return false;
   return existing.cluster.move === undefined && existing.cluster.epoch >= cluster.epoch;
 }
 
-/** The id in the store's `awaited` mark; undefined unless the store is reserved for this cluster. */
+/**
+ * Returns the migration id of the store's `awaited` marker, or undefined if the store is not reserved for
+ * this cluster.
+ */
 export function reservationId(existing: State | undefined, { cluster }: State): string | undefined {
   const move = existing?.cluster.clusterId === cluster.clusterId ? existing.cluster.move : undefined;
   return move?.kind === 'awaited' ? move.id : undefined;
 }
 
-/** Throws unless this cluster may take the store: it must be empty, have a cluster without nodes and tables, or have a mark of this cluster. */
+/**
+ * Throws unless this cluster may use the store. The store must be empty, contain a cluster without nodes and
+ * tables, or have a migration marker of this cluster.
+ */
 export function rejectIfStoreInUse(
   existing: State | undefined,
   { cluster }: State,
@@ -79,7 +93,10 @@ export async function reserveDestination(
   await writeIf(store, contents.unchangedCompare, encodeState(reservedState(clusterId, id))[0]!);
 }
 
-/** Copies the metadata into the store reserved for this move, and makes it live. Resumes an interrupted attempt; does nothing if that is done. */
+/**
+ * Copies the metadata into the store that is reserved for this migration, and makes it live. Resumes an
+ * interrupted attempt, and does nothing if the copy is already complete.
+ */
 export async function fillDestination(store: Store, sourceState: State): Promise<void> {
   const migrated = migratedState(sourceState);
   const { state, records, unchangedCompare } = await readStore(store);
@@ -98,7 +115,8 @@ export async function fillDestination(store: Store, sourceState: State): Promise
     if (!isUpToDate) await writeIf(store, unchangedCompare, write);
     existing.delete(write.key);
   }
-  // A store that was this cluster's home before still has the records of that time: delete those that are obsolete.
+  // A store that this cluster used in the past still has the records from that time. Delete those that are
+  // obsolete.
   for (const key of existing.keys())
     if (key !== CLUSTER_KEY) await writeIf(store, unchangedCompare, { kind: 'delete', key });
   await writeIf(store, unchangedCompare, cluster);

@@ -1,7 +1,10 @@
 /**
- * The last commit in the old home of a move: it sets the `left` mark (migration-state.ts). Also the checks that may refuse the move. Pure.
+ * Computes the final commit to the source store of a metadata migration (`talus pm move`), which sets the
+ * `left` marker (`pm/migration/migration-state.ts`). This file also has the checks that can reject the
+ * migration.
  *
- * The same change makes the manager's own table, or drops it. The old home sends that topology to no node: the new one does.
+ * The same commit creates or drops the metadata table of the built-in placement manager (PM). The source
+ * never publishes the resulting topology. The destination does.
  */
 
 import { BUILT_IN_PM_LEVEL, FIRST_LEVEL } from '../../cluster/features.js';
@@ -28,8 +31,9 @@ export function finalizeSourceForPm(state: State, { moveId, description, address
 }
 
 /**
- * Undefined if the metadata is in the nodes already. The manager's slot is created with all its replicas, so one of three or more machines may die
- * during the move.
+ * Returns the final commit for a migration into the nodes, or undefined if the metadata is already there. The
+ * metadata slot is created with all of its replicas, so with three or more machines the migration tolerates
+ * the failure of one.
  */
 export function finalizeSourceForNodes(state: State, view: PlacementView): Change | undefined {
   if (state.tables.some(isManagerTable)) return undefined;
@@ -95,7 +99,7 @@ function describeNodeProblem(
     : [`some nodes ${problem} (${nodes.map(({ name }) => name).join(', ')}): ${remedy}`];
 }
 
-/** Names all reasons at once, so that one round of restarts can fix them all. */
+/** Throws an error that lists all problems at once, so that one round of restarts can fix them all. */
 function rejectIfAny(reasons: readonly string[]): void {
   if (reasons.length > 0)
     throw new PmError('FAILED_PRECONDITION', `nothing was changed: ${reasons.join('; also, ')}`);

@@ -1,6 +1,7 @@
 /**
- * What a manager does for `talus pm move` (steps.ts): in the old home it sets the `left` mark; in the nodes it writes the moved metadata into the slot
- * that is reserved for it.
+ * The placement manager's side of a metadata migration (`talus pm move`, see `pm/migration/steps.ts`). As the
+ * source, it finalizes its store by setting the `left` marker. As the destination in the nodes, it writes the
+ * migrated metadata into the slot that was reserved for it.
  */
 import { isManagerTable } from '../../cluster/manager-table.js';
 import type { LeaveRequest, Records } from '../../rpc/admin/move-client.js';
@@ -22,8 +23,9 @@ export class MetadataMigration {
   ) {}
 
   /**
-   * Marks this home as left, and resolves with its metadata. Changes nothing in a dry run, if the mark is set already, or if a move into the nodes is
-   * asked for and the metadata is there already.
+   * Finalizes this store as the source of a migration, and resolves with its metadata. Changes nothing in a
+   * dry run, if the store is already finalized, or if the destination is the nodes and the metadata is
+   * already there.
    */
   async leave({ toPm, dryRun }: LeaveRequest): Promise<Records> {
     const { storedState } = this.catalog;

@@ -1,20 +1,24 @@
 /**
- * The mark that `talus pm move` puts into the cluster record. A home is where the metadata is stored: the store of a PM process, or the manager's
- * slot in the nodes. A manager whose home has a mark changes nothing and serves no node; one with metadata and no mark is live.
+ * The state of a metadata migration, which `talus pm move` stores as a marker in the cluster record. A
+ * migration moves the metadata of the placement manager (PM) from one store to another. Each store belongs to
+ * a standalone PM, or is the metadata slot in the nodes.
  *
- *   old home   live ──▶ left, for good
- *   new home   empty, or left earlier ──▶ awaited ──▶ live
+ * A store with metadata and no marker is live. A PM whose store has a marker makes no changes and serves no
+ * nodes. The transitions are:
+ * - Source: from live to `left`, permanently.
+ * - Destination: from empty (or `left` by an earlier migration) to `awaited`, and then to live.
  *
- * A new home becomes live only with the metadata of a home that was left with the same id. So at most one home is live, and each id is used once.
+ * A destination becomes live only with the metadata of a source that was finalized with the same migration
+ * id. At most one store is therefore live at any time, and each id is used only once.
  */
 import { PmError } from '../errors.js';
 
 export interface SourceFinalized {
   readonly kind: 'left';
   readonly id: string;
-  /** Describes the new home to the operator. */
+  /** A description of the destination, for the operator. */
   readonly to: string;
-  /** `host:port` of the new home's managers, as far as they are known. */
+  /** The `host:port` of the destination's PMs, as far as they are known. */
   readonly addresses: readonly string[];
 }
 
@@ -25,7 +29,10 @@ export interface DestinationReserved {
 
 export type MigrationState = SourceFinalized | DestinationReserved;
 
-/** The id of a move into the nodes. It is unique: each such move creates a new slot, and no group id is used twice. */
+/**
+ * Returns the id of a migration into the nodes. It is unique, because each such migration creates a new slot
+ * and group ids are never reused.
+ */
 export function slotMigrationId(groupId: number): string {
   return `slot-${groupId}`;
 }
@@ -40,7 +47,10 @@ export function describeMigration(migration: MigrationState): string {
   return `the cluster metadata has moved to ${migration.to}: ${advice}; if talus pm move was interrupted, run the same command again`;
 }
 
-/** The code is UNAVAILABLE, because to a starting node FAILED_PRECONDITION means that its data folder is refused. Nodes then try the new home. */
+/**
+ * Returns the error for a request to a marked store. The code is `UNAVAILABLE`, which makes nodes try the
+ * destination. A starting node would take `FAILED_PRECONDITION` to mean that its data directory was rejected.
+ */
 export function migrationError(migration: MigrationState): PmError {
   return new PmError(
     'UNAVAILABLE',

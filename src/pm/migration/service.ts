@@ -1,7 +1,9 @@
 /**
- * The gRPC handlers of `talus pm move` (talus.placement.v1.MoveService), which moves the cluster's metadata between a PM process and the nodes.
+ * The gRPC handlers of `talus.placement.v1.MoveService`, which `talus pm move` calls to migrate the cluster
+ * metadata between a standalone placement manager (PM) and the nodes.
  *
- * The place where the metadata is kept is its *home*. `Leave` retires the old home and returns its records; `Arrive` writes them into the new one.
+ * `Leave` finalizes the source store and returns its records. `Arrive` writes those records into the
+ * destination store.
  */
 import type { UntypedServiceImplementation } from '@grpc/grpc-js';
 import { managerSettings } from '../../cluster/manager-settings.js';
@@ -14,9 +16,12 @@ import type { MetadataMigration } from './manager-side.js';
 
 type ManagerKey = keyof ReturnType<typeof managerSettings>;
 
-/** The manager's settings that a move compares. Those of the table `default` are left out: most matter only when it is made, and one is a secret. */
+/**
+ * Returns the PM settings that a migration compares between source and destination. Settings of the default
+ * table are omitted, because most of them matter only when the table is created, and one is a secret.
+ */
 export function comparableSettings(config: Pick<PmConfig, ManagerKey>): Settings {
-  // Only the names of the settings are needed, so the argument's value doesn't matter.
+  // Only the names of the settings are needed, so the value of the argument is irrelevant.
   const keys = Object.keys(managerSettings({ replaceAfterSeconds: 0 })) as ManagerKey[];
   const comparedKeys = keys.filter((key) => !key.startsWith('defaultTable'));
   return Object.fromEntries(comparedKeys.map((key) => [toKebabCase(key), String(config[key] ?? '')]));
@@ -26,7 +31,10 @@ export interface MigrationServiceDeps {
   readonly migration: MetadataMigration;
   readonly calls: CallDispatcher;
   readonly settings: Settings;
-  /** Set in a node's manager. Returns the address of the PM process that manages the cluster; undefined if none does. */
+  /**
+   * Set only in a built-in PM. Returns the address of the standalone PM that manages the cluster, or
+   * undefined if there is none.
+   */
   readonly pmProcess?: (() => string | undefined) | undefined;
 }
 
@@ -37,8 +45,9 @@ export function migrationHandlers({
   pmProcess,
 }: MigrationServiceDeps): UntypedServiceImplementation {
   const leave = calls.unary('Leave', WRITE, (request: LeaveRequest) => migration.leave(request));
-  // A node refuses `Leave` instead of forwarding it to the PM process. The move closes the node's stream to that process, after which the node no
-  // longer knows its address: an interrupted move could not be repeated through the node.
+  // A node rejects `Leave` instead of forwarding it to the standalone PM. The migration closes the node's
+  // session with that PM, after which the node no longer knows its address, so an interrupted migration could
+  // not be resumed through the node.
   const rejectLeave = calls.unary<LeaveRequest, Records>('Leave', LOCAL, () => {
     const reason = `nothing was changed: a standalone PM manages this cluster; connect to it directly with --pm ${pmProcess?.()}`;
     throw new PmError('FAILED_PRECONDITION', reason);

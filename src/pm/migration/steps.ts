@@ -1,11 +1,16 @@
 /**
- * The steps of `talus pm move`. Stores and connections are handed in (command.ts has the real ones).
+ * The steps of a metadata migration (`talus pm move`), which moves the metadata of the placement manager (PM)
+ * between a standalone PM and the nodes. Stores and connections are injected, and `pm/migration/command.ts`
+ * supplies the real ones.
  *
- *   to a PM process   check ─▶ reserve its store ─▶ leave the old home ─▶ fill the store
- *   into the nodes    check ─▶ leave the old home ─▶ nodes make the manager's slot, whose leader reserves it ─▶ fill the slot
+ * - To a standalone PM: check the preconditions, reserve the destination store, finalize the source, and fill
+ *   the destination.
+ * - Into the nodes: check the preconditions, finalize the source, have the nodes create the metadata slot
+ *   (whose leader reserves it), and fill the slot.
  *
- * The command keeps no state of its own: the marks in the two homes (migration-state.ts) record its progress, so repeating it resumes at any step. Between
- * leaving and filling the metadata can't be changed, but clients are served.
+ * The command keeps no state of its own. The markers in the two stores (`pm/migration/migration-state.ts`)
+ * record its progress, so running it again resumes from any step. Between finalizing the source and filling
+ * the destination, the metadata cannot be changed, but clients are still served.
  */
 import { isManagerTable } from '../../cluster/manager-table.js';
 import type { NodeInfo, Topology } from '../../cluster/topology.js';
@@ -34,9 +39,12 @@ export interface DestinationPm extends Omit<PmHome, 'moveId'> {
 }
 
 export interface DestinationNodes {
-  /** Rejects, before anything is changed, unless the two calls below can reach these nodes. */
+  /** Rejects unless `sendTopology` and `arrive` can reach these nodes. Called before anything is changed. */
   check(nodes: readonly NodeInfo[]): Promise<void>;
-  /** Sends a node the topology that contains the manager's slot. Also rejects if the node has that topology already. */
+  /**
+   * Sends a node the topology that contains the metadata slot. Also rejects if the node already has that
+   * topology.
+   */
   sendTopology(node: NodeInfo, topology: Topology): Promise<void>;
   arrive(node: NodeInfo, records: Records): Promise<void>;
 }
@@ -47,12 +55,15 @@ export interface MoveOptions {
 }
 
 export interface MigrationOutcome {
-  /** `possible`: a dry run found nothing in the way. `there`: the metadata was in the new home already. */
+  /**
+   * `possible` means that a dry run found no obstacles. `there` means that the metadata was already at the
+   * destination.
+   */
   readonly kind: 'moved' | 'possible' | 'there';
   readonly state: State;
 }
 
-/** How long `fillSlot` keeps trying: enough for many elections. */
+/** How long `fillSlot` keeps retrying, which is long enough for many elections. */
 const FILL_TIMEOUT_MS = 60_000;
 const RETRY_MS = 200;
 
@@ -68,7 +79,7 @@ export async function moveToPm(
   const before = await leave(freshId, true);
   const destination = await readStore(store);
   if (isSuccessor(destination.state, before)) return { kind: 'there', state: destination.state! };
-  // Reuse the id of an earlier attempt: its Leave call may still be in flight.
+  // Reuse the id of an earlier attempt, because its `Leave` call may still be in flight.
   const id = reservationId(destination.state, before) ?? freshId;
   rejectIfMovedElsewhere(before, ({ cluster }) => cluster.move?.id === id);
   rejectIfStoreInUse(destination.state, before, description);
@@ -92,7 +103,7 @@ export async function moveToNodes(
   rejectIfMovedElsewhere(before, isForNodes);
   const isFinalized = before.cluster.move !== undefined;
   if (!isFinalized && isForNodes(before)) return { kind: 'there', state: before };
-  // When a move is resumed, only a majority of the slot's nodes has to be reachable.
+  // When a migration is resumed, only a majority of the slot's nodes must be reachable.
   if (!isFinalized) await nodes.check(before.nodes);
   if (dryRun) return { kind: 'possible', state: before };
   const finalized = await withRetryAdvice(leave(false));
@@ -125,7 +136,10 @@ async function fillSlot(nodes: DestinationNodes, finalized: State, env: Env): Pr
   }
 }
 
-/** Throws if the old home was left for another destination: a second new home would be a second manager. */
+/**
+ * Throws if the source was finalized for a different destination. A second destination would result in two
+ * active PMs.
+ */
 function rejectIfMovedElsewhere(state: State, isThisMove: (state: State) => boolean): void {
   const { move } = state.cluster;
   if (move?.kind !== 'left' || isThisMove(state)) return;
@@ -134,7 +148,10 @@ function rejectIfMovedElsewhere(state: State, isThisMove: (state: State) => bool
   );
 }
 
-/** If the step fails, other than by a refusal, adds to its error that the move is unfinished and must be repeated. */
+/**
+ * Awaits a step. If it fails for any reason other than a rejection, extends the error to say that the
+ * migration is incomplete and must be run again.
+ */
 async function withRetryAdvice<T>(step: Promise<T>): Promise<T> {
   try {
     return await step;

@@ -1,8 +1,10 @@
 /**
- * Rejects a clone of a running node: a process that was started from a copy of the node's data directory.
+ * Rejects a clone of a running node, that is, a process that was started from a copy of the node's data
+ * directory.
  *
- * A clone looks exactly like a restart, since it has the node's key and the next start number. So before a new start or address is recorded, the
- * manager asks the recorded address whether the node is still running there. If that address doesn't answer, the newcomer is accepted.
+ * A clone looks exactly like a restart, because it has the node's registration key and the next boot counter.
+ * Before recording a new start or address, the placement manager therefore checks whether the node is still
+ * running at its recorded address. If nothing responds there, the registration is accepted.
  */
 
 import { hostPort } from '../../rpc/security/credentials.js';
@@ -12,7 +14,7 @@ import { PmError } from '../errors.js';
 import type { State } from '../model.js';
 import type { Registration } from './registration.js';
 
-/** Returns the identity of the node that answers at a peer address, if any. */
+/** Returns the identity of the node that responds at a peer address, if any. */
 export type IdentifyNode = (address: string) => Promise<ExchangeResponse | undefined>;
 
 export async function rejectClone(
@@ -28,7 +30,9 @@ export async function rejectClone(
   const recorded = hostPort(node.host, node.peerPort);
   const running = await identify(recorded);
   if (running?.clusterId !== state.cluster.clusterId || running.nodeId !== node.nodeId) return;
-  // A process that listens on all interfaces also answers at its former address. A node that has not started yet names its previous start.
+  // The responder may be the registering process itself, because a process that listens on all interfaces
+  // also responds at its former address. A node that has not finished starting reports the id of its previous
+  // start.
   const isCaller = running.bootId === boot?.id && (isSameAddress || boot.id !== node.boot?.id);
   if (!isCaller) throw new PmError('DATA_LOSS', formatCloneRejection(node.nodeId, node.name, recorded));
 }

@@ -1,9 +1,12 @@
 /**
- * Keeps a PM with new, empty metadata from starting a second cluster beside an existing one.
+ * Prevents a placement manager (PM) with new, empty metadata from accidentally bootstrapping a second cluster
+ * next to an existing one.
  *
- * Embedded metadata belongs to one PM. So a PM that lost its folder, or was started beside another one, founds a second cluster by mistake, and nodes
- * that joined it would be missing in the first. PM can detect the first in two ways: nodes of that cluster connect here, and a new node names all
- * PMs that it knows. While this PM has no nodes of its own, it then refuses to register any.
+ * An embedded metadata store belongs to a single PM. A PM that has lost its data directory, or was started
+ * alongside another PM, therefore initializes a new cluster, and any nodes that joined it would be missing
+ * from the original cluster. PM can detect the original cluster in two ways: nodes of that cluster try to
+ * register, or a new node lists another PM that already has a cluster. In either case, this PM rejects all
+ * registrations for as long as it has no nodes of its own.
  */
 
 import type { AdminCluster } from '../../rpc/admin/admin-wire.js';
@@ -14,13 +17,13 @@ import type { State } from '../model.js';
 export interface ForeignClusterGuardOptions {
   readonly env: Env;
   state(): State;
-  /** Asks another PM about its cluster; rejects when that one doesn't answer. */
+  /** Queries another PM for its cluster. Rejects if that PM does not respond. */
   readonly queryPm?: (address: string) => Promise<AdminCluster>;
 }
 
-/** How long another cluster is remembered. Refused nodes ask again every few seconds. */
+/** How long a detected foreign cluster is remembered. Rejected nodes retry every few seconds. */
 const SIGHTING_TTL_MS = 60_000;
-/** How many of the PMs that a node names are asked. */
+/** The maximum number of PMs to query from the list that a node provides. */
 const QUERIED_PMS_MAX = 8;
 
 export class ForeignClusterGuard {
@@ -28,14 +31,14 @@ export class ForeignClusterGuard {
 
   constructor(private readonly options: ForeignClusterGuardOptions) {}
 
-  /** Why this PM takes no nodes; undefined: it does. */
+  /** The reason why this PM rejects all registrations. Undefined if it accepts them. */
   get notice(): string | undefined {
     const { sighting, options } = this;
     const isRecent = sighting !== undefined && options.env.monotonicMs() - sighting.atMs < SIGHTING_TTL_MS;
     return isRecent && options.state().nodes.length === 0 ? sighting.text : undefined;
   }
 
-  /** Refuses a node of another cluster. */
+  /** Throws if the registering node belongs to another cluster. */
   rejectForeignNode(clusterId: string | undefined): void {
     const { cluster, nodes } = this.options.state();
     if (!clusterId || clusterId === cluster.clusterId) return;
@@ -49,7 +52,7 @@ export class ForeignClusterGuard {
     throw new PmError('FAILED_PRECONDITION', `${reason}, which is new and empty: ${remedy}`);
   }
 
-  /** Refuses a new node if another PM has a cluster already. */
+  /** Throws if this PM must not register a new node because another PM already has a cluster. */
   async rejectIfOtherClusterExists(pmAddresses: readonly string[]): Promise<void> {
     const { queryPm } = this.options;
     const addresses = queryPm === undefined ? [] : pmAddresses.slice(0, QUERIED_PMS_MAX);
@@ -65,7 +68,10 @@ export class ForeignClusterGuard {
       throw new PmError('FAILED_PRECONDITION', `this PM is not accepting nodes: ${notice}`);
   }
 
-  /** Whether this PM must refuse nodes: it has none, and the other cluster has some. If both are empty, the smaller cluster id wins. */
+  /**
+   * Returns whether this PM must yield to the other cluster, which is the case if this PM has no nodes and
+   * the other has some. If neither has nodes, the smaller cluster id wins.
+   */
   private yieldsTo({ clusterId, nodes }: AdminCluster): boolean {
     const own = this.options.state();
     if (clusterId === own.cluster.clusterId || own.nodes.length > 0) return false;

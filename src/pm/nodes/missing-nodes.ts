@@ -1,6 +1,8 @@
 /**
- * Sends PM's address to nodes of this cluster that have no session here: after PM was moved, or recovered on another machine, their configuration
- * names the old address. A node that has a session with another PM keeps it, unless that PM's metadata is older.
+ * Sends the address of the placement manager (PM) to nodes of this cluster that have no session with it.
+ * After PM has been moved, or recovered on another machine, the nodes' configuration still has the old
+ * address. A node that has a session with another PM keeps that session, unless the other PM's metadata is
+ * older.
  */
 import { latestAtEachAddress } from '../../cluster/addresses.js';
 import type { NodeInfo } from '../../cluster/topology.js';
@@ -8,7 +10,7 @@ import type { Env } from '../../runtime/env.js';
 import type { ClusterRecord, State } from '../model.js';
 import type { NodeRegistry } from './registry.js';
 
-/** A node is sent the address once it has been missing for this long, and again at this interval. */
+/** The address is sent once a node has been missing for this long, and then repeatedly at this interval. */
 const RESEND_INTERVAL_MS = 5000;
 const NODES_PER_TICK_MAX = 16;
 
@@ -18,11 +20,11 @@ export class MissingNodes {
   constructor(
     private readonly env: Pick<Env, 'monotonicMs'>,
     private readonly nodeRegistry: Pick<NodeRegistry, 'isAlive'>,
-    /** Sends the address to one node. Rejects if the node can't be reached. */
+    /** Sends the address to one node. Rejects if the node is unreachable. */
     private readonly sendAddress: (node: NodeInfo, cluster: ClusterRecord) => Promise<void>,
   ) {}
 
-  /** Called by each tick; `state` is undefined while this PM doesn't lead. */
+  /** Called on every PM tick. `state` is undefined while this PM is not the leader. */
   tick(state: State | undefined): void {
     if (state === undefined) return this.dueMs.clear();
     const nowMs = this.env.monotonicMs();
@@ -35,7 +37,7 @@ export class MissingNodes {
     const due = missing.filter(({ nodeId }) => this.dueMs.get(nodeId)! <= nowMs).slice(0, NODES_PER_TICK_MAX);
     for (const node of due) {
       this.dueMs.set(node.nodeId, nowMs + RESEND_INTERVAL_MS);
-      // The call fails when the node is down or of an earlier version.
+      // The call fails if the node is down or runs an older version.
       void this.sendAddress(node, state.cluster).catch(() => {});
     }
   }

@@ -1,5 +1,7 @@
 /**
- * What operators do to nodes: give a node's replicas to others, and take it out of the cluster. removal.ts decides.
+ * Implements `talus node replace` and `talus node remove` in the placement manager (PM): reassigns a node's
+ * replicas to other nodes, and removes a node from the cluster. `pm/nodes/removal.ts` computes the metadata
+ * changes.
  */
 
 import type { NodeInfo } from '../../cluster/topology.js';
@@ -16,7 +18,7 @@ import { dependsOnNode, planNextReplacement, planNodeRemoval } from './removal.j
 
 export interface Replacement {
   readonly node: NodeInfo;
-  /** Slots that get another member in this node's place. */
+  /** The number of slots in which another member replaces this node. */
   readonly slots: number;
 }
 
@@ -28,7 +30,10 @@ export class NodeChanges {
     private readonly metadataGuard: Pick<StaleMetadataGuard, 'check'>,
   ) {}
 
-  /** Moves the replicas of node `word` (a name or an id) to node `replacementRef` where possible, else to nodes that PM picks. `replacementRef` may be empty. */
+  /**
+   * Reassigns the replicas of a node, identified by name or id. They go to the node `replacementRef` where
+   * possible, and otherwise to nodes that PM chooses. `replacementRef` may be empty.
+   */
   async replace(nodeRef: string, replacementRef: string): Promise<Replacement> {
     await this.metadataGuard.check();
     const node = this.findNode(nodeRef, 'down');
@@ -51,9 +56,10 @@ export class NodeChanges {
     return { node, slots };
   }
 
-  /** Removes the node for good. Its tombstone makes PM refuse it should it come back. */
+  /** Permanently removes the node. Its tombstone makes PM reject the node if it comes back. */
   async remove(nodeRef: string): Promise<NodeInfo> {
-    // To a newly elected PM, living nodes look down until they have reported: `check` waits for their reports.
+    // To a newly elected PM, live nodes appear to be down until they have reported. `check` waits for their
+    // reports.
     await this.metadataGuard.check();
     const node = this.findNode(nodeRef, 'down');
     await this.catalog.commit((state) => planNodeRemoval(state, node, this.nodeRegistry, this.env.wallMs()));
@@ -62,7 +68,10 @@ export class NodeChanges {
     return node;
   }
 
-  /** Finds a node by its id or name. `meant` only chooses among nodes that share the name: the node need not be alive, or down. */
+  /**
+   * Finds a node by id or name. `preference` only chooses among nodes with the same name, so the result may
+   * be either alive or down.
+   */
   findNode(nodeRef: string, preference: LivenessPreference): NodeInfo {
     return findNodeByNameOrId(this.catalog.requireState(), nodeRef, preference, (nodeId) =>
       this.nodeRegistry.isAlive(nodeId),

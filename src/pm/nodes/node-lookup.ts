@@ -1,12 +1,16 @@
 /**
- * Finds the node that an operator means, by name or by id. A lost node and its replacement may share a name. Pure.
+ * Resolves a node name or id that an operator typed. A failed node and its replacement may have the same
+ * name.
  *
- * Ids follow the order of registration, and numbers in names need not: `2` counts as an id only if it can't mean a name such as `node-2`. `id:2` is
- * always an id.
+ * Ids follow the order of registration, which need not match the numbers in node names. `2` is therefore
+ * treated as an id only if it cannot be confused with a name such as `node-2`. `id:2` is always an id.
  */
 import { PmError } from '../errors.js';
 
-/** Which node to prefer when several share a name: the living one (say, as a move's target), or the one that is down (say, for removal). */
+/**
+ * Selects which node to prefer when several have the same name: the live one (for example, as the target of a
+ * move) or the one that is down (for example, for removal).
+ */
 export type LivenessPreference = 'alive' | 'down';
 
 export interface NamedNode {
@@ -49,7 +53,7 @@ function findById<Node extends NamedNode>({ nodes }: Nodes<Node>, nodeRef: strin
   );
 }
 
-/** The number at the end of a name, without leading zeros: `2` for `node-02`. */
+/** Returns the number at the end of a name, without leading zeros. For `node-02` this is `2`. */
 function trailingNumber(name: string): string | undefined {
   return /0*(\d+)$/.exec(name)?.[1];
 }

@@ -1,5 +1,6 @@
 /**
- * How nodes register. PM recognizes a node by its key, and an older copy of its data folder by its start number.
+ * Node registration in the placement manager (PM). PM recognizes a node by its registration key, and detects
+ * a stale copy of the node's data directory by its boot counter.
  */
 
 import { FIRST_LEVEL, SPLITS_LEVEL, USERS_LEVEL } from '../../cluster/features.js';
@@ -11,21 +12,22 @@ import { type Change, type NodeRecord, needsSplitSupport, type RemovedNode, type
 
 export interface Registration {
   readonly registrationKey: string;
-  /** What an earlier registration gave, if any. */
+  /** The identity assigned by a previous registration, if any. */
   readonly nodeId?: number;
   readonly clusterId?: string;
   readonly address: Omit<NodeInfo, 'nodeId' | 'boot' | 'registeredEpoch'>;
-  /** Number and id of the data folder's present start. */
+  /** The boot counter and random id of the node's current start. */
   readonly boot?: Boot;
-  /** Feature level of the node's build. Absent: the first. */
+  /** The feature level of the node's build. Defaults to `FIRST_LEVEL`. */
   readonly featureLevel?: number;
-  /** Addresses of all PMs that the node knows. */
+  /** The addresses of all PMs that the node knows. */
   readonly pmAddresses?: readonly string[];
 }
 
 /**
- * The record of the node that registers; undefined for a new one. Throws when it can't be that node. Recovered metadata (pm/initial-metadata.ts) has no
- * keys: there a node is recognized by its id, and its first registration supplies the key.
+ * Returns the record of the registering node, or undefined for a new node. Throws if the node cannot be the
+ * one that it claims to be. Recovered metadata (`pm/initial-metadata.ts`) has no registration keys, so a node
+ * is then recognized by its id, and its first registration supplies the key.
  */
 export function lookupRegisteredNode(
   state: State,
@@ -50,7 +52,10 @@ export function lookupRegisteredNode(
   return byKey;
 }
 
-/** The change that saves a new node, or a known node's new address, feature level or start number; undefined when nothing is new. */
+/**
+ * Returns the change that saves a new node, or a known node's new address, feature level or boot counter.
+ * Returns undefined if nothing has changed.
+ */
 export function planRegistration(state: State, registration: Registration): Change | undefined {
   const { address, registrationKey } = registration;
   const node = lookupRegisteredNode(state, registration);
@@ -88,7 +93,7 @@ export function planRegistration(state: State, registration: Registration): Chan
   return node ? { putNode } : { putNode, cluster: { nextNodeId: nodeId + 1 } };
 }
 
-/** Whether the registration matches the record. Only the start number (`boot`) may differ. */
+/** Returns whether the registration matches the record, ignoring the boot counter. */
 export function isSameNode(node: NodeRecord, registration: Registration): boolean {
   const { address, registrationKey, featureLevel = FIRST_LEVEL } = registration;
   if (node.registrationKey !== registrationKey) return false;
@@ -111,14 +116,20 @@ export function isBootRecorded(node: NodeRecord, boot: Boot | undefined): boolea
   return boot === undefined || boot.number === node.boot?.number;
 }
 
-/** DATA_LOSS makes the node stop: its replicas have been given to others. */
+/**
+ * Returns the error for a removed node. `DATA_LOSS` makes the node stop, because its replicas have been
+ * reassigned to other nodes.
+ */
 function removedError({ nodeId, name, removedAtMs }: RemovedNode): PmError {
   const when = new Date(removedAtMs).toISOString();
   const reason = `node ${nodeId} (${name}) was removed from the cluster at ${when}; to join as a new node, start it with an empty data-dir`;
   return new PmError('DATA_LOSS', reason);
 }
 
-/** An older copy of a data folder lacks the votes and entries that the node has acknowledged since. */
+/**
+ * Throws if the node started from a stale copy of its data directory. Such a copy lacks the votes and log
+ * entries that the node has acknowledged since.
+ */
 export function rejectStaleDataDirectory(
   { nodeId, name, boot: recorded }: NodeRecord,
   boot: Boot | undefined,

@@ -1,9 +1,11 @@
 /**
- * What nodes report to PM: sessions and last reports. Memory only, rebuilt within a second or two after PM starts; nothing
- * durable depends on it.
+ * The node registry of the placement manager (PM). It tracks node liveness, sessions and the last report of
+ * each node. The registry exists only in memory, and is rebuilt within a second or two after PM starts. No
+ * durable state depends on it.
  *
- * A node is alive when its session is up and it reported within `LIVENESS_TIMEOUT_MS`. A group's leader is the replica that reports the role of leader with the
- * highest term. A report is kept after its session ended, so that status can show what was last known.
+ * A node is alive if its session is open and it has reported within `LIVENESS_TIMEOUT_MS`. A Raft group's
+ * leader is the replica that reports the leader role with the highest term. A node's last report is kept
+ * after its session ends, so that `talus status` can show the last known state.
  */
 
 import type { Activity } from '../../cluster/activity.js';
@@ -22,16 +24,19 @@ import { UtilizationTracker } from '../slots/utilization.js';
 import { SlotLoads, SustainedLoads } from './slot-loads.js';
 
 export const LIVENESS_TIMEOUT_MS = 5000;
-/** The longest wait for nodes to report a new topology's epoch. */
+/** The maximum time to wait for the nodes to report the epoch of a new topology. */
 const PROPAGATION_TIMEOUT_MS = 2000;
 const PROPAGATION_POLL_MS = 10;
 
-/** PM's end of one node's session. */
+/** PM's side of the session with one node. */
 export interface NodeSession {
   readonly nodeId: number;
   sendTopology(topology: Topology): void;
   sendTransfers(orders: readonly TransferOrder[]): void;
-  /** Sends the text that says what the cluster is waiting for; empty if it waits for nothing. */
+  /**
+   * Sends a description of the condition that the cluster is waiting for, or an empty string once the wait is
+   * over.
+   */
   sendNotice(text: string): void;
   end(reason: string): void;
 }
@@ -39,19 +44,19 @@ export interface NodeSession {
 export interface LeaderView {
   readonly nodeId: number;
   readonly report: ReplicaReport;
-  /** When PM first saw this node lead in this term, on the monotonic clock. */
+  /** The monotonic time at which PM first saw this node as the leader in this term. */
   readonly sinceMs: number;
 }
 
 interface KnownNode {
   session: NodeSession | undefined;
   report: NodeReport | undefined;
-  /** group -> replica of the last report. */
+  /** The replicas in the last report, keyed by group id. */
   replicas: ReadonlyMap<number, ReplicaReport>;
-  /** group -> what is wrong with this node's member of it. */
+  /** The node's corrupt replicas, keyed by group id. */
   corrupt: ReadonlyMap<number, CorruptMember>;
   lastSeenMs: number;
-  /** When the session began. */
+  /** The time at which the session was opened. */
   upSinceMs: number;
   /** True once the node has reported in this session. */
   hasReported: boolean;
@@ -61,14 +66,20 @@ interface KnownNode {
 export class NodeRegistry {
   readonly loads = new SlotLoads();
   readonly utilization = new UtilizationTracker();
-  /** The rollback warning of the node that carries this PM, which may have no session here while no PM leads. Empty for other nodes. */
+  /**
+   * Returns the disk rollback warning of the node that runs this built-in PM, which may have no session while
+   * there is no PM leader. Returns an empty string for other nodes.
+   */
   ownRollbackWarning: (nodeId: number) => string = () => '';
   private readonly sustainedLoads = new SustainedLoads();
   private readonly nodes = new Map<number, KnownNode>();
-  /** Nodes whose last report names a damaged member. A planner needs them after each report: this set saves a scan of all nodes. */
+  /**
+   * The nodes whose last report lists a corrupt replica. A planner needs them after every report, and this
+   * set avoids scanning all nodes.
+   */
   private readonly corruptNodes = new Set<number>();
   private readonly leaders = new Map<number, LeaderView>();
-  /** group -> nodes whose last report has a replica of it. */
+  /** The nodes whose last report includes a replica of each group, keyed by group id. */
   private readonly holders = new Map<number, Set<number>>();
 
   constructor(private readonly env: Env) {}
@@ -88,7 +99,7 @@ export class NodeRegistry {
     return this.sustainedLoads.rate(groupId, this.env.monotonicMs());
   }
 
-  /** A newer session of a node replaces the older one. */
+  /** Registers a node's session, replacing any previous session of the same node. */
   attach(session: NodeSession): void {
     const node = this.getOrCreateEntry(session.nodeId);
     node.session?.end('replaced by a newer session from the same node');
@@ -107,7 +118,8 @@ export class NodeRegistry {
 
   report(report: NodeReport): void {
     const node = this.getOrCreateEntry(report.nodeId);
-    // A report without changes of replicas has the same array object as the last one (rpc/placement/report-delta.ts).
+    // If no replica changed, the report has the same array object as the previous one
+    // (`rpc/placement/report-delta.ts`).
     const replicasChanged = !node.hasReported || node.report?.replicas !== report.replicas;
     node.report = report;
     node.hasReported = true;
@@ -133,17 +145,20 @@ export class NodeRegistry {
     return node?.session !== undefined && this.env.monotonicMs() - node.lastSeenMs <= LIVENESS_TIMEOUT_MS;
   }
 
-  /** The node is alive and has reported in this session. */
+  /** Returns whether the node is alive and has reported in its current session. */
   hasReportedInSession(nodeId: number): boolean {
     return this.isAlive(nodeId) && this.nodes.get(nodeId)!.hasReported;
   }
 
-  /** Milliseconds since the session came up; 0 for a node that is not alive. */
+  /** Returns the time since the node's session was opened, or 0 if the node is not alive. */
   upForMs(nodeId: number): number {
     return this.isAlive(nodeId) ? this.env.monotonicMs() - this.nodes.get(nodeId)!.upSinceMs : 0;
   }
 
-  /** Time since the node's last report or the start of its session; infinite if this PM has never heard from it. */
+  /**
+   * Returns the time since the node's last report or the start of its session. Returns infinity if the node
+   * has never contacted this PM.
+   */
   silentForMs(nodeId: number): number {
     return this.env.monotonicMs() - (this.nodes.get(nodeId)?.lastSeenMs ?? Number.NEGATIVE_INFINITY);
   }
@@ -172,7 +187,7 @@ export class NodeRegistry {
     this.getOrCreateEntry(nodeId).rollbackWarning = warning;
   }
 
-  /** The node's last report about a rollback of its disk; empty if nothing. */
+  /** Returns the node's last warning about a rollback of its disk, or an empty string if there is none. */
   rollbackWarningOf(nodeId: number): string {
     return this.ownRollbackWarning(nodeId) || (this.nodes.get(nodeId)?.rollbackWarning ?? '');
   }
@@ -185,23 +200,26 @@ export class NodeRegistry {
     return [...this.corruptNodes];
   }
 
-  /** What the node last reported as wrong with its own member. */
+  /** Returns the corruption that the node last reported for its replica of the group, if any. */
   getCorruption(nodeId: number, groupId: number): CorruptMember | undefined {
     return this.nodes.get(nodeId)?.corrupt.get(groupId);
   }
 
-  /** Nodes that last reported a replica of the group, by id. */
+  /** Returns the nodes whose last report included a replica of the group, sorted by id. */
   nodesWithReplica(groupId: number): readonly number[] {
     return [...(this.holders.get(groupId) ?? [])].sort((a, b) => a - b);
   }
 
-  /** A node that is not alive leads nothing, whatever its last report says. */
+  /**
+   * Returns the group's leader. A node that is not alive is never considered a leader, regardless of its last
+   * report.
+   */
   leaderOf(groupId: number): LeaderView | undefined {
     const leader = this.leaders.get(groupId);
     return leader && this.isAlive(leader.nodeId) ? leader : undefined;
   }
 
-  /** The voters that the group's leader reports; undefined while it has no leader. */
+  /** Returns the voters that the group's leader reports, or undefined if the group has no leader. */
   votersOf(groupId: number): readonly GroupMember[] | undefined {
     return this.leaderOf(groupId)?.report.configuration?.voters;
   }
@@ -214,7 +232,7 @@ export class NodeRegistry {
     this.corruptNodes.delete(nodeId);
   }
 
-  /** The highest epoch that any node has reported. */
+  /** Returns the highest epoch that any node has reported. */
   maxReportedEpoch(): number {
     return maxOf(
       [...this.nodes.values()].map((node) => node.report?.epoch ?? 0),
@@ -222,7 +240,9 @@ export class NodeRegistry {
     );
   }
 
-  /** Resolves when all living nodes know this topology or a newer one, or after `PROPAGATION_TIMEOUT_MS`. */
+  /**
+   * Resolves when all live nodes have reported this epoch or a later one, or after `PROPAGATION_TIMEOUT_MS`.
+   */
   async waitForEpoch(epoch: number): Promise<void> {
     const isBehind = ([nodeId, { report }]: [number, KnownNode]): boolean =>
       this.hasReportedInSession(nodeId) && report!.epoch < epoch;
@@ -269,7 +289,10 @@ export class NodeRegistry {
     this.leaders.set(report.groupId, { nodeId, report, sinceMs });
   }
 
-  /** Forgets the node as leader of the groups that `shouldForget` picks. Call it before `replicas` is replaced: it searches only those groups. */
+  /**
+   * Clears the node's leadership of the groups that `shouldForget` selects. Only the groups in the node's
+   * `replicas` are searched, so call this before replacing that map.
+   */
   private forgetLeadership(nodeId: number, shouldForget: (groupId: number) => boolean): void {
     for (const groupId of this.nodes.get(nodeId)?.replicas.keys() ?? []) {
       if (this.leaders.get(groupId)?.nodeId === nodeId && shouldForget(groupId)) this.leaders.delete(groupId);

@@ -1,8 +1,10 @@
 /**
- * Taking a node out of the cluster: first its replicas go to others, then its record is marked as removed. Pure.
+ * Computes the metadata changes that decommission a node. First its replicas are reassigned to other nodes,
+ * and then its record is replaced with a tombstone.
  *
- * PM changes only the desired members: the groups' leaders add the new ones, fill them and remove the old ones, as for any other
- * change of members. A group that has lost its majority could not follow: that is refused (pm/replicas/quorum.ts).
+ * The placement manager (PM) changes only the desired members. As in any membership change, each group's
+ * leader adds the new member, waits for it to catch up, and removes the old one. A group that has lost quorum
+ * cannot do that, so such a request is rejected (`pm/replicas/quorum.ts`).
  */
 
 import { desiredNodeIds } from '../../cluster/group-members.js';
@@ -18,24 +20,30 @@ import { type ReplicasView, rejectIfQuorumLost, survivingReplicas } from '../rep
 import { planResize } from '../replicas/resize.js';
 import { withMembers } from '../tables.js';
 
-/** What nodes have reported. */
+/** The state of nodes, replicas and load according to the nodes' reports. */
 export interface NodesView extends ReplicasView {
-  /** The node's process id; 0 if it has not reported to this PM. */
+  /** Returns the node's process id, or 0 if the node has not reported to this PM. */
   pidOf(nodeId: number): number;
-  /** A slot's commands a second, averaged over some minutes. */
+  /** Returns a slot's load in commands per second, averaged over several minutes. */
   loadOf(groupId: number): number;
 }
 
-/** The most slots that an error message lists. */
+/** The maximum number of slots that an error message lists. */
 const LISTED_SLOTS_MAX = 8;
 const LISTED_TABLES_MAX = 3;
 
-/** Whether the group may still need the node: it is a desired or an actual member, or may be one for all that PM knows. */
+/**
+ * Returns whether the group may still need the node, because the node is a desired or actual member, or PM
+ * cannot rule that out.
+ */
 export function dependsOnNode(group: GroupInfo, nodeId: number, view: NodesView): boolean {
   return nodesNeededBy(group, view.pidOf(nodeId) === 0 ? [nodeId] : [], view).has(nodeId);
 }
 
-/** All nodes that the group may still need (see `dependsOnNode`). `unreported` lists the nodes that have not reported to this PM. */
+/**
+ * Returns all nodes that the group may still need (see `dependsOnNode`). `unreported` lists the nodes that
+ * have not reported to this PM.
+ */
 export function nodesNeededBy(
   group: GroupInfo,
   unreported: readonly number[],
@@ -48,11 +56,16 @@ export function nodesNeededBy(
     for (const { nodeId } of [...voters, ...learners]) needed.add(nodeId);
     return needed;
   }
-  // Without a leader, or in the middle of a change, the nodes' own last reports count. A node that has not reported to this PM may hold anything.
+  // Without a leader, or during a membership change, rely on each node's own last report. A node that has not
+  // reported to this PM might hold any replica.
   for (const nodeId of [...unreported, ...view.nodesWithReplica(group.groupId)]) needed.add(nodeId);
   return needed;
 }
 
+/**
+ * Returns the change that replaces the node's record with a tombstone. Throws if the node is alive or some
+ * slot still depends on it.
+ */
 export function planNodeRemoval(state: State, node: NodeInfo, view: NodesView, removedAtMs: number): Change {
   const { nodeId, name } = node;
   const label = `node ${nodeId} (${name})`;
@@ -84,7 +97,7 @@ export function planNodeRemoval(state: State, node: NodeInfo, view: NodesView, r
   return { removeNode: { nodeId, name, registrationKey: record.registrationKey, removedAtMs } };
 }
 
-/** Whether some slot needs this node and has no living copy elsewhere. */
+/** Returns whether some slot depends on this node and has no surviving replica on any other node. */
 function holdsLastReplica(state: State, nodeId: number, view: NodesView): boolean {
   return allGroups(state).some(
     (group) => survivingReplicas(group, view).length === 0 && dependsOnNode(group, nodeId, view),
@@ -92,8 +105,9 @@ function holdsLastReplica(state: State, nodeId: number, view: NodesView): boolea
 }
 
 /**
- * The change for the first table in which the node is desired: its copies go to the replacement `by` where that can hold them, else to nodes
- * that the planner picks. Undefined when no table is left: call it again after each change.
+ * Returns the change that reassigns the node's replicas in the first table that is still placed on it. The
+ * replicas go to `replacementId` where possible, and otherwise to nodes that the planner chooses. Call this
+ * again after each commit, until it returns undefined.
  */
 export function planNextReplacement(
   state: State,
@@ -109,7 +123,10 @@ export function tablesPlacedOn({ tables }: State, nodeId: number): readonly Tabl
   return tables.filter(({ groups }) => groups.some((group) => desiredNodeIds(group).includes(nodeId)));
 }
 
-/** The end of an error message for a node whose replicas have no other place: the commands that make room by shrinking the cluster. */
+/**
+ * Returns the end of the error message for a node whose replicas cannot be placed anywhere else. It suggests
+ * the commands that lower the replica counts to fit a smaller cluster.
+ */
 export function shrinkAdvice(state: State, nodeId: number): string {
   const machineCount = countMachines(state.nodes.filter((node) => node.nodeId !== nodeId && !node.draining));
   const overReplicated = userTables(state.tables).filter(({ replicas }) => replicas > machineCount);
@@ -125,7 +142,10 @@ export function shrinkAdvice(state: State, nodeId: number): string {
   return `, or lower the replica count to fit a smaller cluster: ${commands.join('; ')}${more}`;
 }
 
-/** The same change for one table. Throws when one of its slots has no machine for the copy. */
+/**
+ * Returns the change that reassigns the node's replicas in one table. Throws if some slot has no machine
+ * available for its replica.
+ */
 export function planReplacementInTable(
   table: TableInfo,
   state: State,
@@ -150,12 +170,13 @@ export function planReplacementInTable(
         replicaSetWithout(group, nodeId, replacementId, nodes) ??
         rejectNoTargetNode(state, table, slot, nodeId),
       nonVoters: [],
-      // Slots that lack copies for want of machines keep as many as they have.
+      // Slots that are under-replicated because there are too few machines keep their current replica count.
       replicas: desiredNodeIds(group).length,
     })),
     replicas: table.replicas,
   });
-  // Callers repeat until no table desires the node.
+  // Callers loop until no table is placed on the node, so this change must remove it from the table
+  // completely.
   const isRemoved = members.every((set) => !set.includes(nodeId));
   invariant(isRemoved, 'replaced node is still a desired member', { nodeId, table: table.name });
   return { putTable: withReplicaSets(table, members) };
@@ -169,7 +190,10 @@ function withReplicaSets(table: TableInfo, members: readonly (readonly number[])
   return { ...table, groups };
 }
 
-/** The group's nodes without the one that goes, and with `by` in its place where that can be. Undefined if no node can take the replica. */
+/**
+ * Returns the group's nodes without the departing node, and with `replacementId` in its place if that node is
+ * eligible. Returns undefined if no node can take the replica.
+ */
 function replicaSetWithout(
   group: GroupInfo,
   nodeId: number,

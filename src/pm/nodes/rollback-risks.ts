@@ -1,4 +1,6 @@
-/** The risks that follow from a rolled-back disk, for `talus status`. Pure. */
+/**
+ * Reports the risks that result from a node's disk being rolled back to an earlier state, for `talus status`.
+ */
 import { isLostCommits } from '../../cluster/lost-commits.js';
 import { plural } from '../../util/plural.js';
 import type { Risk } from '../health/risks.js';

@@ -1,22 +1,30 @@
 /**
- * Each slot's commands a second, from the nodes' reports, in two forms that both ignore short bursts: an average and a sustained minimum. Pure.
+ * Tracks each slot's load in commands per second, from the nodes' reports. There are two measures, both of
+ * which ignore short bursts: a moving average and a sustained minimum. The placement manager uses them to
+ * balance replicas and leaders, and to decide on splits.
  */
 import type { Activity } from '../../cluster/activity.js';
 import { minOf } from '../../util/lists.js';
 
-/** Time constant of the average: commands that were reported this long ago count about a third. */
+/**
+ * The time constant of the moving average. Commands reported this long ago have about a third of their
+ * original weight.
+ */
 const TIME_CONSTANT_MS = 300_000;
-/** A slot with fewer commands a second is forgotten: it may be gone. */
+/** A slot with fewer commands per second than this is no longer tracked, because it may not exist anymore. */
 const NEGLIGIBLE_RATE = 0.001;
 const SWEEP_INTERVAL_MS = 60_000;
 
 interface Load {
-  /** Number of commands, decayed up to `atMs`. */
+  /** The exponentially decayed number of commands as of `atMs`. */
   sum: number;
   atMs: number;
 }
 
-/** An exponential moving average over some minutes: a short burst should move no data. */
+/**
+ * An exponential moving average of each slot's load over several minutes. A short burst should not cause any
+ * data to move.
+ */
 export class SlotLoads {
   private readonly loads = new Map<number, Load>();
   private sweptMs = 0;
@@ -35,12 +43,15 @@ export class SlotLoads {
       if (this.currentRate(groupId, nowMs) < NEGLIGIBLE_RATE) this.loads.delete(groupId);
   }
 
-  /** Commands a second. */
+  /** Returns the slot's average load in commands per second. */
   rate(groupId: number, nowMs: number): number {
     return this.frozen === undefined ? this.currentRate(groupId, nowMs) : (this.frozen.get(groupId) ?? 0);
   }
 
-  /** Freezes the loads that `of` returns until `release`: a rebalance that followed changing loads would never finish. */
+  /**
+   * Freezes the values that `rate` returns until `release` is called. A rebalance that chased changing loads
+   * would never finish.
+   */
   hold(nowMs: number): void {
     this.frozen ??= new Map(
       [...this.loads.keys()].map((groupId) => [groupId, this.currentRate(groupId, nowMs)]),
@@ -62,12 +73,15 @@ function decayedSum({ sum, atMs }: Load, nowMs: number): number {
 }
 
 const WINDOW_MS = 60_000;
-/** Consecutive spans in which a load must be seen. */
+/** The number of consecutive windows over which a load must be sustained. */
 const WINDOW_COUNT = 5;
 
-/** The lowest rate in any of the last few spans of time: a short burst says nothing about the next minutes. */
+/**
+ * Tracks the lowest rate of each slot over the last few time windows. A short burst does not predict the load
+ * of the next minutes.
+ */
 export class SustainedLoads {
-  /** Commands of each slot in each span, newest first. The newest span is still running. */
+  /** The number of commands per slot in each window, newest first. The newest window is still open. */
   private windows: readonly Map<number, number>[];
   private windowStartMs = 0;
 
@@ -84,7 +98,7 @@ export class SustainedLoads {
     for (const { groupId, commands } of slots) newest.set(groupId, (newest.get(groupId) ?? 0) + commands);
   }
 
-  /** The slot's lowest rate in the completed spans, in commands a second. */
+  /** Returns the slot's lowest rate over the completed windows, in commands per second. */
   rate(groupId: number, nowMs: number): number {
     this.advanceTo(nowMs);
     const min = minOf(this.windows.slice(1).map((window) => window.get(groupId) ?? 0));

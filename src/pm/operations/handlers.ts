@@ -1,5 +1,6 @@
 /**
- * The calls of talus.admin.v1.AdminService that move copies of slots.
+ * The gRPC handlers of `talus.admin.v1.AdminService` for long-running operations: draining nodes, moving and
+ * rebalancing replicas, and splitting and merging slots.
  */
 
 import type { UntypedServiceImplementation } from '@grpc/grpc-js';

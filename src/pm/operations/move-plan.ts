@@ -1,11 +1,15 @@
 /**
- * Plans moves of copies: off nodes that are being drained, and from full nodes to empty ones. Pure and deterministic; once its moves are made,
- * planning again yields none.
+ * The replica rebalancing algorithm. It plans replica moves off draining nodes, and from overloaded nodes to
+ * underloaded ones. It is deterministic and performs no I/O. Once the planned moves are complete, planning
+ * again yields no further moves.
  *
- * - A copy never goes to a node or machine that has another copy of its slot. Nor does it go where it shares a zone or a host with more of the slot's
- *   copies than before, unless it leaves a draining node and there is no better place.
- * - The caller decides what a copy weighs. Nodes within `BALANCE_TOLERANCE` of the average are even enough: moving data costs more than it brings.
- * - Each move that evens brings two nodes closer together and so makes the sum of the squared loads smaller: planning terminates.
+ * - A replica never moves to a node or machine that has another replica of the same slot. It also never moves
+ *   where it would share a zone or host with more of the slot's replicas than before, unless it is leaving a
+ *   draining node and there is no better target.
+ * - The caller assigns each replica a weight. Nodes within `BALANCE_TOLERANCE` of the average load are
+ *   considered balanced, because moving more data would cost more than it gains.
+ * - Each balancing move narrows the gap between two nodes, which reduces the sum of the squared loads, so
+ *   planning terminates.
  */
 import { invariant } from '../../util/assert.js';
 import type { MachineLocation } from '../replica-placement.js';
@@ -14,14 +18,17 @@ export interface MoveNode extends MachineLocation {
   readonly nodeId: number;
   readonly host: string;
   readonly zone: string;
-  /** `takes`: alive, and new copies may come. `leaves`: all its copies go. `stays`: neither, as while it is down. */
+  /**
+   * `takes` means that the node is alive and accepts replicas. `leaves` means that all of its replicas must
+   * move away. `stays` means neither, for example because the node is down.
+   */
   readonly role: 'takes' | 'leaves' | 'stays';
 }
 
 export interface MoveGroup {
   readonly groupId: number;
   readonly nodeIds: readonly number[];
-  /** Weight of each copy. */
+  /** The weight of each of the group's replicas. */
   readonly weight: number;
 }
 
@@ -32,10 +39,16 @@ export interface Move {
 }
 
 const BALANCE_TOLERANCE = 0.05;
-/** Each move takes the best of this many copies: comparing all of a node's copies for each move would take quadratic time. */
+/**
+ * Each move picks the best of this many replicas. Comparing all of a node's replicas for every move would
+ * take quadratic time.
+ */
 const CANDIDATES_MAX = 32;
 
-/** A node while the plan is made. Its machine, host and zone are numbers, not names: a large plan compares them a hundred million times. */
+/**
+ * A node during planning. Its machine, host and zone are interned as numbers, because a large plan compares
+ * them a hundred million times.
+ */
 interface DraftNode {
   readonly nodeId: number;
   readonly role: MoveNode['role'];
@@ -44,18 +57,24 @@ interface DraftNode {
   readonly zone: number;
   load: number;
   readonly groups: Set<DraftGroup>;
-  /** Where in `groups` the last search for a copy ended. The next one goes on there, so that each copy gets its turn. */
+  /**
+   * The position in `groups` where the last search for a replica ended. The next search resumes there, so
+   * that every replica is considered.
+   */
   cursor?: Iterator<DraftGroup>;
 }
 
-/** A group while the plan is made. */
+/** A Raft group during planning. */
 interface DraftGroup {
   readonly groupId: number;
   readonly weight: number;
   readonly draftNodes: DraftNode[];
 }
 
-/** Zones and nodes that can take none of a node's copies. That stays true while the node gives copies away, so each is searched once. */
+/**
+ * Zones and nodes that cannot take any of a node's replicas. This remains true as the node gives replicas
+ * away, so each is searched only once.
+ */
 interface ExcludedTargets {
   readonly zones: Set<number>;
   readonly nodes: Set<DraftNode>;
@@ -63,11 +82,14 @@ interface ExcludedTargets {
 
 export interface MovePlan {
   readonly moves: readonly Move[];
-  /** Copies that should leave and have no other place. */
+  /** The number of replicas that must leave a draining node but have no possible target. */
   readonly stuck: number;
 }
 
-/** With `even`, copies also move from full nodes to empty ones. */
+/**
+ * Plans the moves that empty the draining nodes. If `even` is true, also plans moves from overloaded to
+ * underloaded nodes.
+ */
 export function planMoves(
   nodes: readonly MoveNode[],
   groups: readonly MoveGroup[],
@@ -96,11 +118,11 @@ function draftNodeFactory(): (node: MoveNode) => DraftNode {
 
 class MovePlanner {
   private readonly draftNodes: readonly DraftNode[];
-  /** Nodes that take copies, sorted by load, the emptiest first. */
+  /** The nodes that accept replicas, sorted by ascending load. */
   private readonly targets: DraftNode[];
   private readonly drafts: readonly DraftGroup[];
   private readonly minWeight: number;
-  /** For each moved copy the node that it came from: moving it again only changes where it goes. */
+  /** The original node of each moved replica. Moving a replica a second time only changes its destination. */
   private readonly origins = new Map<DraftGroup, Map<DraftNode, DraftNode>>();
 
   constructor(nodes: readonly MoveNode[], groups: readonly MoveGroup[]) {
@@ -120,7 +142,9 @@ class MovePlanner {
     this.targets.sort((a, b) => a.load - b.load || a.nodeId - b.nodeId);
   }
 
-  /** Moves all copies off the nodes that are being drained. Returns how many have nowhere to go. */
+  /**
+   * Moves all replicas off the draining nodes. Returns the number of replicas that have no possible target.
+   */
   drainNodes(): number {
     let stuck = 0;
     for (const from of this.draftNodes.filter(({ role }) => role === 'leaves')) {
@@ -155,7 +179,10 @@ class MovePlanner {
     );
   }
 
-  /** Moves one copy to the emptiest node that can take one. Returns false if no move would improve the balance enough. */
+  /**
+   * Moves one replica to the least loaded node that can take one. Returns false if no move would improve the
+   * balance enough.
+   */
   private moveOneReplica(from: DraftNode, average: number, excluded: ExcludedTargets): boolean {
     const isOverloaded = from.load > average * (1 + BALANCE_TOLERANCE);
     for (const to of this.targets) {
@@ -189,7 +216,7 @@ class MovePlanner {
     if (origin !== to) origins.set(to, origin);
   }
 
-  /** Restores the order of `targets` after this node's load has changed. */
+  /** Restores the sort order of `targets` after this node's load has changed. */
   private restoreOrder(target: DraftNode): void {
     let at = this.targets.indexOf(target);
     if (at < 0) return;
@@ -204,8 +231,9 @@ class MovePlanner {
 }
 
 /**
- * The copy whose weight is closest to `weight`, among the next `CANDIDATES_MAX` that may go to `to` and would narrow the gap between the nodes' loads.
- * Undefined only if there is no such copy at all.
+ * Returns the replica whose weight is closest to `weight`, among the next `CANDIDATES_MAX` replicas that may
+ * move to `to` and would narrow the gap between the two nodes. Returns undefined only if there is no such
+ * replica at all.
  */
 function pickReplica(from: DraftNode, to: DraftNode, weight: number): DraftGroup | undefined {
   const gap = from.load - to.load;
@@ -224,7 +252,7 @@ function pickReplica(from: DraftNode, to: DraftNode, weight: number): DraftGroup
   return best;
 }
 
-/** The node's copies in turn, round and round. It must have one. */
+/** Returns the node's replicas in round-robin order. The node must have at least one replica. */
 function nextReplica(draftNode: DraftNode): DraftGroup {
   const next = draftNode.cursor?.next();
   if (next?.done === false) return next.value;
@@ -232,7 +260,10 @@ function nextReplica(draftNode: DraftNode): DraftGroup {
   return draftNode.cursor.next().value!;
 }
 
-/** Whether every copy on `from`, if moved to `zone`, would share its zone with more copies of its slot than it does now. */
+/**
+ * Returns whether every replica on `from` would share its zone with more replicas of its slot if it moved to
+ * `zone`.
+ */
 function isZoneCrowded(from: DraftNode, zone: number): boolean {
   if (zone === from.zone) return false;
   for (const { draftNodes } of from.groups) {
@@ -247,7 +278,10 @@ function isZoneCrowded(from: DraftNode, zone: number): boolean {
   return true;
 }
 
-/** The node where the copy is furthest apart from the group's others; of equal ones the emptiest. */
+/**
+ * Returns the target that is best separated from the group's other replicas. Ties go to the least loaded
+ * node.
+ */
 function bestTarget(
   draft: DraftGroup,
   from: DraftNode,
@@ -267,8 +301,8 @@ function bestTarget(
 }
 
 /**
- * A penalty for putting a copy on `one`, given the group's copies other than that on `from`. A shared machine is forbidden; a shared zone weighs more
- * than all shared hosts.
+ * Returns the penalty for placing a replica on `node`, given the group's replicas other than the one on
+ * `from`. A shared machine is forbidden, and one shared zone outweighs all shared hosts.
  */
 function colocationPenalty(node: DraftNode, { draftNodes }: DraftGroup, from: DraftNode): number {
   let sum = 0;

@@ -1,8 +1,10 @@
 /**
- * Which copies move next, for the running operations and the present state. Pure.
+ * Decides which replica moves start next, given the running operations and the current metadata. These
+ * functions perform no I/O, and `pm/operations/replica-mover.ts` commits their results.
  *
- * A move only replaces a desired member: the group's leader adds the new one, lets it catch up and removes the old one, as for any other change of
- * members. So a group never has fewer copies during a move, and one that has lost its majority stays as it is.
+ * A move only replaces one desired member with another. As in any membership change, the group's leader adds
+ * the new member, waits for it to catch up, and then removes the old one. A group therefore never has fewer
+ * replicas during a move, and a group that has lost quorum is left unchanged.
  */
 import {
   desiredMembers,
@@ -19,16 +21,25 @@ import { withMembers } from '../tables.js';
 import { type Move, type MoveGroup, type MoveNode, type MovePlan, planMoves } from './move-plan.js';
 import type { Operation } from './operation.js';
 
-/** Copies that a node receives at once. */
+/** The maximum number of replicas that a node receives concurrently. */
 const INCOMING_REPLICAS_MAX = 2;
-/** A change covers one table of any size, plus further tables with at most this many slots in all: their records must fit into one transaction. */
+/**
+ * One change covers one table of any size, plus additional tables with at most this many slots in total.
+ * Their records must fit in one transaction.
+ */
 const ADDITIONAL_SLOTS_MAX = 64;
-/** While the average slot is smaller than this, size adds little to a copy's weight (see `shares`). */
+/**
+ * While the average slot is smaller than this, size contributes little to a replica's weight (see
+ * `normalize`).
+ */
 const SIGNIFICANT_BYTES = 16 * 1024 * 1024;
-/** While the average slot runs fewer commands a second than this, load adds little to a copy's weight. */
+/**
+ * While the average slot serves fewer commands per second than this, load contributes little to a replica's
+ * weight.
+ */
 const SIGNIFICANT_LOAD = 100;
 
-/** All moves that these operations still need. */
+/** Returns all moves that these operations still require. */
 export function planOperationMoves(
   operations: readonly Operation[],
   state: State,
@@ -46,7 +57,7 @@ export function planOperationMoves(
   return { moves: [...single, ...plan.moves], stuck: plan.stuck };
 }
 
-/** Whether nothing is left to do for the operation, by what the leaders report. */
+/** Returns whether the operation is complete, according to the leaders' reports. */
 export function isOperationDone(operation: Operation, state: State, view: NodesView): boolean {
   const groups = allGroups(state);
   if (operation.kind === 'drain')
@@ -61,7 +72,7 @@ export function isOperationDone(operation: Operation, state: State, view: NodesV
   return group === undefined || (isStable(group, view) && singleMove(operation, state).length === 0);
 }
 
-/** The planned moves that have not begun and are still possible. */
+/** Returns the planned moves that have not started and are still possible. */
 export function pendingMoves(moves: readonly Move[], state: State, view: NodesView): readonly Move[] {
   if (moves.length === 0) return moves;
   const locations = locationsByGroup(state);
@@ -72,7 +83,7 @@ export function pendingMoves(moves: readonly Move[], state: State, view: NodesVi
   });
 }
 
-/** The change that begins the moves that can begin now. Undefined if all must wait. */
+/** Returns the change that starts every move that can start now, or undefined if all of them must wait. */
 export function startMoves(moves: readonly Move[], state: State, view: NodesView): Change | undefined {
   const incoming = incomingReplicasByNode(allGroups(state), view);
   const nodes = nodesById(state);
@@ -107,7 +118,7 @@ function nodesById({ nodes }: State): ReadonlyMap<number, NodeRecord> {
   return new Map(nodes.map((node) => [node.nodeId, node]));
 }
 
-/** Whether the move is still possible: nodes and members may have changed since it was planned. */
+/** Returns whether the move is still possible. Nodes and members may have changed since it was planned. */
 function isPossible(
   { fromNodeId, toNodeId }: Move,
   group: GroupInfo,
@@ -121,7 +132,7 @@ function isPossible(
   return desired.includes(fromNodeId) && !desired.includes(toNodeId) && !sharesMachineWithAny(to, staying);
 }
 
-/** Whether the group has a leader, exactly the desired members, and a majority of them alive. */
+/** Returns whether the group has a leader, exactly the desired members, and a live quorum. */
 function isStable(group: GroupInfo, view: NodesView): boolean {
   const configuration = view.leaderOf(group.groupId)?.report.configuration;
   return (
@@ -141,7 +152,10 @@ function singleMove({ kind, groupId, nodeId, toNodeId }: Operation, state: State
   return isPending ? [{ groupId: groupId!, fromNodeId: nodeId!, toNodeId: toNodeId! }] : [];
 }
 
-/** Leaves out the source of each merge, whose copies follow the target's (slots/merges.ts). A rebalance (`even`) leaves out the target, too. */
+/**
+ * Returns the groups whose replicas may move. Excludes the source of each merge, whose replicas follow the
+ * target's (`pm/slots/merges.ts`). A rebalance (`even`) excludes the target too.
+ */
 function movableGroups(state: State, even: boolean): readonly GroupInfo[] {
   const merges = state.tables.flatMap((table) => table.merges ?? []);
   if (merges.length === 0) return allGroups(state);
@@ -151,7 +165,7 @@ function movableGroups(state: State, even: boolean): readonly GroupInfo[] {
   return allGroups(state).filter(({ groupId }) => !excluded.has(groupId));
 }
 
-/** Leaves out groups whose copies an operator moves one by one. */
+/** Excludes the groups for which an operator has requested an individual move. */
 function withoutManualMoves(
   operations: readonly Operation[],
   groups: readonly GroupInfo[],
@@ -162,7 +176,10 @@ function withoutManualMoves(
   return manuallyMoved.size === 0 ? groups : groups.filter(({ groupId }) => !manuallyMoved.has(groupId));
 }
 
-/** Each copy weighs 1, plus its share of bytes and of load. Where all slots are small and quiet, nodes get equally many copies. */
+/**
+ * Gives each replica a weight of 1, plus its normalized size and load. If all slots are small and idle, every
+ * node gets the same number of replicas.
+ */
 function withWeights(groups: readonly GroupInfo[], view: NodesView): readonly MoveGroup[] {
   const bytes = normalize(
     groups.map(({ groupId }) => view.leaderOf(groupId)?.report.bytes ?? 0),
@@ -179,14 +196,17 @@ function withWeights(groups: readonly GroupInfo[], view: NodesView): readonly Mo
   }));
 }
 
-/** Each amount as a multiple of the average, or of `minUnit` where that is more. */
+/** Expresses each amount as a multiple of the average, or of `minUnit` if that is larger. */
 function normalize(amounts: readonly number[], minUnit: number): readonly number[] {
   const average = amounts.reduce((sum, value) => sum + value, 0) / Math.max(1, amounts.length);
   const unit = Math.max(average, minUnit);
   return amounts.map((amount) => amount / unit);
 }
 
-/** How many copies each node is receiving: its desired members that are not voters yet. */
+/**
+ * Returns the number of replicas that each node is receiving, that is, its desired members that are not
+ * voters yet.
+ */
 function incomingReplicasByNode(groups: readonly GroupInfo[], view: NodesView): Map<number, number> {
   const incoming = new Map<number, number>();
   for (const group of groups) {

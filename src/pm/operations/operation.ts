@@ -1,38 +1,53 @@
 /**
- * An operator's request that takes a while. It is saved in the metadata before anything moves, so that the next leading PM continues it. It holds
- * only the goal: the next steps are planned from the present state (move-plan.ts). Plain data.
+ * The stored record of a long-running operation that an operator requested, such as draining a node. It is
+ * saved in the metadata before any data moves, so that the next placement manager (PM) leader can continue
+ * it. The record contains only the goal. The next steps are always planned from the current state
+ * (`pm/operations/move-plan.ts`).
  */
 export interface Operation {
   readonly id: number;
   /**
-   * `move`: move one copy of a slot. `drain`: move all copies off a node. `rebalance`: move copies until nodes hold about equally much. `split`:
-   * split one slot in two. `merge`: merge a slot with the next one. `slots`: split or merge until the table has `slots` slots.
+   * The type of operation:
+   * - `move` moves one replica of a slot.
+   * - `drain` moves all replicas off a node.
+   * - `rebalance` moves replicas until the nodes are about equally loaded.
+   * - `split` splits one slot in two.
+   * - `merge` merges a slot with the next one.
+   * - `slots` splits or merges until the table has `slots` slots.
    */
   readonly kind: 'move' | 'drain' | 'rebalance' | 'split' | 'merge' | 'slots';
   readonly state: 'running' | 'done' | 'cancelled';
-  /** The node that copies leave. Set for `move` and `drain`. */
+  /** The node from which replicas are moved. Set for `move` and `drain`. */
   readonly nodeId?: number;
   /** Set for `split`, `merge` and `slots`. */
   readonly tableId?: number;
-  /** How many slots the table is to have. Set for `slots`. */
+  /** The target number of slots. Set for `slots`. */
   readonly slots?: number;
   /** Set for `move`, `split` and `merge`. */
   readonly groupId?: number;
   readonly toNodeId?: number;
-  /** Copies to be moved, as planned when the operation began. For `split`, `merge` and `slots`: slots to be made or removed. */
+  /**
+   * The number of replicas to move, as planned when the operation started. For `split`, `merge` and `slots`,
+   * the number of slots to create or remove.
+   */
   readonly copies: number;
-  /** Keys and bytes of all these copies. Absent: begun by an earlier version. */
+  /**
+   * The total number of keys and bytes in those replicas. Absent if an older version started the operation.
+   */
   readonly keys?: number;
   readonly bytes?: number;
-  /** Wall clock; for display only. */
+  /** Wall clock time, for display only. */
   readonly startedAtMs: number;
   readonly endedAtMs?: number;
 }
 
-/** How many ended operations are kept for listing. */
+/** The number of finished operations that are retained for listing. */
 const FINISHED_OPERATIONS_MAX = 50;
 
-/** True for operations that change a table's number of slots (pm/slots/split-merge-planner.ts) and move no copies. */
+/**
+ * Returns true for operations that change a table's number of slots (`pm/slots/split-merge-planner.ts`)
+ * instead of moving replicas.
+ */
 export function isSplitOrMergeOperation({ kind }: Pick<Operation, 'kind'>): boolean {
   return kind === 'split' || kind === 'merge' || kind === 'slots';
 }
@@ -41,7 +56,7 @@ export function isRunning({ state }: Operation): boolean {
   return state === 'running';
 }
 
-/** The running operation for the same thing, if there is one: asking twice changes nothing. */
+/** Returns the running operation with the same goal, if any. This makes requests idempotent. */
 export function findRunningOperation(
   operations: readonly Operation[],
   wanted: Pick<Operation, 'kind' | 'nodeId' | 'groupId' | 'toNodeId' | 'tableId' | 'slots'>,
@@ -58,6 +73,10 @@ export function findRunningOperation(
   );
 }
 
+/**
+ * Adds or replaces an operation in the list, and evicts the oldest finished operations beyond
+ * `FINISHED_OPERATIONS_MAX`.
+ */
 export function withOperation(operations: readonly Operation[], operation: Operation): readonly Operation[] {
   const others = operations.filter(({ id }) => id !== operation.id);
   const all = [...others, operation].sort((a, b) => a.id - b.id);

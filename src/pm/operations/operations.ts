@@ -1,7 +1,9 @@
 /**
- * Operations that operators start: drain a node, rebalance, move a copy, split and merge slots. Also their progress.
+ * Starts, cancels and reports the progress of the long-running operations that operators request: draining a
+ * node, rebalancing, moving a replica, and splitting or merging slots.
  *
- * Each is saved before anything moves (operation.ts). Repeating a request returns the operation that is running for it.
+ * Each operation is saved in the metadata before any data moves (`pm/operations/operation.ts`). Repeating a
+ * request returns the operation that is already running for it.
  */
 
 import { desiredNodeIds } from '../../cluster/group-members.js';
@@ -41,17 +43,20 @@ import {
   withOperation,
 } from './operation.js';
 
-/** The fields that identify a request, before it gets an id. */
+/** The fields that identify a request before it is assigned an id. */
 type OperationGoal = Pick<Operation, 'kind' | 'nodeId' | 'groupId' | 'toNodeId' | 'tableId' | 'slots'>;
 
-/** Data that is moved, or left to be moved. */
+/**
+ * An amount of data to move. `copies` is the number of replicas, and has the same name as in the stored
+ * `Operation`.
+ */
 export interface Amount {
   readonly copies: number;
   readonly keys: number;
   readonly bytes: number;
 }
 
-/** The slots that a new operation affects, and the change that is committed with it. */
+/** The slots that a new operation affects, and the metadata change that is committed together with it. */
 interface InitialWork {
   readonly groupIds: readonly number[];
   readonly copies?: number;
@@ -60,12 +65,15 @@ interface InitialWork {
 
 export interface Rebalance {
   readonly moves: readonly Move[];
-  /** Undefined when nothing has to move, and in a dry run. */
+  /** Undefined if nothing needs to move, and in a dry run. */
   readonly operation: Operation | undefined;
 }
 
 export class Operations {
-  /** The smallest remainder seen so far of each running operation, by its id (see `remainingWork`). */
+  /**
+   * The smallest remaining amount seen so far for each running operation, keyed by operation id (see
+   * `remainingWork`).
+   */
   private readonly minRemaining = new Map<number, Amount>();
 
   constructor(
@@ -76,7 +84,10 @@ export class Operations {
     private readonly metadataGuard: Pick<StaleMetadataGuard, 'check'>,
   ) {}
 
-  /** Node `word` (a name or an id) takes no new copies from now on, and gives all it has to others. */
+  /**
+   * Starts draining a node, identified by name or id. The node receives no new replicas, and its existing
+   * replicas move to other nodes.
+   */
   async drain(nodeRef: string): Promise<Operation> {
     const node = this.nodeChanges.findNode(nodeRef, 'alive');
     return this.start({ kind: 'drain', nodeId: node.nodeId }, (state) => {
@@ -103,7 +114,7 @@ export class Operations {
     });
   }
 
-  /** Lets the node take copies again, and cancels its drain if one is running. */
+  /** Allows the node to receive replicas again, and cancels its drain operation if one is running. */
   async activate(nodeRef: string): Promise<NodeInfo> {
     const node = this.nodeChanges.findNode(nodeRef, 'alive');
     await this.catalog.commit((state) => {
@@ -165,7 +176,7 @@ export class Operations {
     );
   }
 
-  /** Merges the slot with the one whose keys follow. */
+  /** Merges the slot with the slot that has the next key range. */
   mergeSlot(tableName: string, slot: number): Promise<Operation> {
     return this.startSlotOperation('merge', tableName, slot, (state) => planMerge(state, tableName, slot));
   }
@@ -206,7 +217,10 @@ export class Operations {
     });
   }
 
-  /** Cancels the operation: no further move begins, and those under way finish. A node that was being drained takes copies again. */
+  /**
+   * Cancels the operation. No further moves start, but moves in progress finish. A node that was being
+   * drained can receive replicas again.
+   */
   async cancel(id: number): Promise<Operation> {
     const state = await this.catalog.commit((current) => {
       const operation = requireOperation(current, id);
@@ -222,7 +236,10 @@ export class Operations {
     return requireOperation(state, id);
   }
 
-  /** What is left to move, moves under way included. The figures never rise, even if the data grows or the plan changes meanwhile. */
+  /**
+   * Returns the amount that remains to be moved, including moves in progress. The numbers never increase,
+   * even if the data grows or the plan changes.
+   */
   remainingWork(operation: Operation): Amount {
     if (!isRunning(operation)) {
       this.minRemaining.delete(operation.id);
@@ -247,7 +264,7 @@ export class Operations {
     return { copies: isPending ? remainingSlotChanges(operation, table) : 0, keys: 0, bytes: 0 };
   }
 
-  /** The groups of the copies that are left, one entry for each copy. */
+  /** Returns the group id of each replica that remains to be moved, with one entry per replica. */
   private remainingGroups(operation: Operation): readonly number[] {
     if (operation.kind === 'move') return [operation.groupId!];
     const state = this.catalog.requireState();
@@ -310,7 +327,7 @@ export class Operations {
   }
 }
 
-/** The fields of an operation that is only planned, and has not begun. */
+/** Placeholder fields for an operation that is only being planned and has not started. */
 const PLANNED_OPERATION = { id: 0, state: 'running', copies: 0, startedAtMs: 0 } as const;
 
 function toGroupIds(items: readonly { readonly groupId: number }[]): readonly number[] {

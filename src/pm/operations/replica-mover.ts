@@ -1,6 +1,7 @@
 /**
- * Carries out move, drain and rebalance operations (operation.ts), a few copies at a time. It plans again when the last plan is used up, or the
- * running operations change.
+ * The planner that executes move, drain and rebalance operations (`pm/operations/operation.ts`), a few
+ * replicas at a time. It computes a new plan when the previous one is exhausted or the set of running
+ * operations changes.
  */
 import type { Env } from '../../runtime/env.js';
 import type { State } from '../model.js';
@@ -11,14 +12,14 @@ import type { Move } from './move-plan.js';
 import { isOperationDone, pendingMoves, planOperationMoves, startMoves } from './move-scheduling.js';
 import { isRunning, isSplitOrMergeOperation, markEnded, type Operation, withOperation } from './operation.js';
 
-/** Shortest time between two plans, as each looks at every slot. */
+/** The minimum time between two plans, because planning visits every slot. */
 const PLAN_INTERVAL_MS = 2000;
 
 export class ReplicaMover implements Planner {
   readonly failureMessage = 'cannot move replicas yet; will retry';
   readonly isUrgent = false;
   private planned: readonly Move[] = [];
-  /** Ids of the operations that the plan is for. */
+  /** The ids of the operations for which the current plan was computed. */
   private plannedFor = '';
   private plannedAtMs = 0;
 

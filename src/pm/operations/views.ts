@@ -1,6 +1,4 @@
-/**
- * Operations and planned moves as the admin API shows them. Pure reads.
- */
+/** Converts operations and planned replica moves to their representation in the admin API. */
 import type { AdminMove, AdminOperation } from '../../rpc/admin/admin-wire.js';
 import { plural } from '../../util/plural.js';
 import type { State } from '../model.js';

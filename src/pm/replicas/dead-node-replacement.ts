@@ -1,10 +1,14 @@
 /**
- * A node that stays down for `replace-after-seconds` counts as lost: its replicas are put on others, as `talus node replace` does (nodes/removal.ts).
- * Its record stays, so if it does come back it can take replicas again.
+ * The planner that replaces dead nodes. A node that stays down for `replace-after-seconds` is considered
+ * dead, and its replicas are rebuilt on other nodes, as with `talus node replace` (`pm/nodes/removal.ts`).
+ * Its record is kept, so the node can receive replicas again if it does come back.
  *
- * One node at a time, and none while several are down: that looks like a network partition, or a site without power, and moving all data about would
- * make it worse. The time counts from when this PM, while leading, first saw the node as the only one down, so a new leading PM waits the whole time
- * again. The count also starts over if a second node goes down, unless half of the time has passed by then.
+ * Only one node is replaced at a time, and none while several are down. Several failures suggest a network
+ * partition or a site outage, which moving all the data would make worse.
+ *
+ * The timer starts when the current leader of the placement managers first sees the node as the only one
+ * down, so a newly elected leader waits the full time again. The timer also restarts if a second node goes
+ * down before half of the time has passed.
  */
 import type { Env } from '../../runtime/env.js';
 import { PmError } from '../errors.js';
@@ -21,7 +25,7 @@ export class DeadNodeReplacer implements Planner {
 
   constructor(
     private readonly env: Pick<Env, 'monotonicMs'>,
-    /** How long a node must be down. 0: never replace it. */
+    /** How long a node must be down before it is replaced. 0 disables replacement. */
     private readonly replaceAfterMs: number,
     private readonly view: NodesView,
   ) {}
@@ -44,7 +48,10 @@ export class DeadNodeReplacer implements Planner {
     this.downNode = undefined;
   }
 
-  /** A table that has no machine to spare doesn't hold up the others. Its refusal is thrown when only such tables are left. */
+  /**
+   * Returns the replacement for the next table. A table without a spare machine does not block the others.
+   * Its error is thrown only when no other tables are left.
+   */
   private nextReplacement(state: State, nodeId: number): Change | undefined {
     const successor = this.findSuccessor(state, nodeId);
     let rejection: PmError | undefined;
@@ -60,7 +67,10 @@ export class DeadNodeReplacer implements Planner {
     return undefined;
   }
 
-  /** The node to replace: one that has a successor, or the only one with replicas that is down, once it has been down for `replaceAfterMs`. */
+  /**
+   * Returns the node to replace. This is a node that has a successor, or else the only node with replicas
+   * that is down, once it has been down for `replaceAfterMs`.
+   */
   private findDeadNode(state: State): number | undefined {
     const nowMs = this.env.monotonicMs();
     const replicasPerNode = replicasByNode(allGroups(state));
@@ -81,8 +91,9 @@ export class DeadNodeReplacer implements Planner {
   }
 
   /**
-   * Finds the running node that has taken over this node's name: one at the same address, or else a newer one that is alone with that name. The
-   * machine was then reinstalled, so waiting is useless.
+   * Finds the running node that has taken over this node's name: one at the same address, or else a newer
+   * node that is the only live one with that name. Such a successor means that the machine was reinstalled,
+   * so there is no point in waiting.
    */
   private findSuccessor({ nodes }: State, nodeId: number): number | undefined {
     const { name, host, peerPort } = nodes.find((node) => node.nodeId === nodeId)!;

@@ -1,6 +1,8 @@
 /**
- * The manager's own table has a copy on each of up to five machines, so when a node leaves there may be no other node for its copy. That must not
- * block draining or replacing the node: the table gets fewer copies instead, until machines join (up-replicate.ts). Pure.
+ * Adjusts the replica count of the metadata table of the built-in placement manager (PM). That table has a
+ * replica on each of up to five machines, so when a node leaves, there may be no other node that can take
+ * over its replica. This must not block draining or replacing the node, so the table runs with fewer replicas
+ * until more machines join (`pm/replicas/up-replicate.ts`).
  */
 import { desiredNodeIds } from '../../cluster/group-members.js';
 import { isManagerTable, userTables } from '../../cluster/manager-table.js';
@@ -20,7 +22,10 @@ interface NodesView {
 
 const REMAINING_REPLICAS_MIN = 3;
 
-/** How many other members must remain for the table to shrink: three, or fewer once the operator has reduced all tables to fewer replicas. */
+/**
+ * Returns how many members must remain when the table shrinks. This is three, or fewer if the operator has
+ * reduced all user tables to fewer replicas.
+ */
 function minRemainingReplicas({ tables }: State): number {
   const replicas = userTables(tables).map((table) => table.replicas);
   return replicas.length === 0
@@ -29,8 +34,9 @@ function minRemainingReplicas({ tables }: State): number {
 }
 
 /**
- * The change that drops the node's copy, and a second one if an even number would remain. Undefined if the node has none, another node can take it,
- * too few would remain, or the remaining members would lack a running majority.
+ * Returns the change that removes the node's metadata replica, and one more replica if an even number would
+ * remain. Returns undefined if the node has no such replica, another node can take it over, too few replicas
+ * would remain, or the remaining members would have no live quorum.
  */
 export function planMetadataDownReplication(
   state: State,
@@ -71,8 +77,8 @@ export function planMetadataDownReplication(
 }
 
 /**
- * Whether the manager's slot has fewer working voters than the living machines allow, no leader, or a joint configuration. False if there is no such
- * slot.
+ * Returns whether the metadata slot has fewer healthy voters than the live machines allow, has no leader, or
+ * is in a joint configuration. Returns false if the cluster has no metadata slot.
  */
 export function isMetadataUnderReplicated(state: State, view: ReplicasView): boolean {
   const table = state.tables.find(isManagerTable);

@@ -1,8 +1,11 @@
 /**
- * Whether a slot has a majority of its voters. Pure reads of what nodes report.
+ * Determines from the nodes' reports whether a slot still has a quorum. The placement manager (PM) uses this
+ * to report risks, to reject unsafe membership changes, and to plan unsafe recovery.
  *
- * PM only knows the desired members. The voters are in the group's log, and a group without a majority can't change them. So PM uses the
- * configuration that the leader reports, or else that of the copy with the highest applied index, or else the desired members.
+ * PM's metadata contains only the desired members. The actual voters are recorded in the Raft group's log,
+ * and a group without a quorum cannot change them. PM therefore uses the configuration that the leader
+ * reports. Without a leader, it uses the configuration of the replica with the highest applied index, and as
+ * a last resort the desired members.
  */
 
 import { desiredMembers, hasMember } from '../../cluster/group-members.js';
@@ -23,13 +26,13 @@ import { recoveryAdvice } from './recovery-advice.js';
 
 const NO_MEMBERS: ReportedConfiguration = { voters: [], learners: [], joint: false };
 
-/** What nodes have reported, those that are down included. */
+/** The last reported state of nodes and replicas, including the nodes that are now down. */
 export interface ReplicasView {
   isAlive(nodeId: number): boolean;
   leaderOf(groupId: number): LeaderView | undefined;
   replicaOf(nodeId: number, groupId: number): ReplicaReport | undefined;
   getCorruption(nodeId: number, groupId: number): CorruptMember | undefined;
-  /** Nodes that last reported a replica of the group. */
+  /** Returns the nodes whose last report included a replica of the group. */
   nodesWithReplica(groupId: number): readonly number[];
 }
 
@@ -39,16 +42,19 @@ export interface ReportedReplica {
 }
 
 export interface QuorumStatus {
-  /** The group's voters; while they are being changed, the old and the new ones. */
+  /**
+   * The group's voters. During a membership change, this includes both the outgoing and the incoming voters.
+   */
   readonly voters: readonly GroupMember[];
-  /** The voters that can vote now. */
+  /** The voters that are currently able to vote. */
   readonly liveVoters: readonly GroupMember[];
   readonly hasMajority: boolean;
 }
 
 export function quorumStatus(group: GroupInfo, view: ReplicasView): QuorumStatus {
   const { recovery } = group;
-  // Only the survivor leaves given-up members out of its quorum: for all other copies they are voters that are down.
+  // After unsafe recovery, only the survivor excludes the abandoned members from its quorum. All other
+  // replicas still see them as voters that are down.
   const isForcedSingleVoter =
     recovery !== undefined && hasUsableReplica(group, recovery.survivor.nodeId, view);
   const canVote = (member: GroupMember): boolean =>
@@ -60,7 +66,8 @@ export function quorumStatus(group: GroupInfo, view: ReplicasView): QuorumStatus
   const hasMajorityIn = (configuration: ReportedConfiguration): boolean =>
     voterSets(configuration).every((set) => set.length === 0 || set.filter(canVote).length * 2 > set.length);
   const newest = latestConfiguration(group, view);
-  // Copies vote by the configuration that they have applied. A lost leader may have been the only one that had applied the newest.
+  // Each replica votes according to the configuration that it has applied, and a failed leader may have been
+  // the only one to apply the latest.
   const liveConfiguration = latestConfiguration(group, view, (nodeId) =>
     hasUsableReplica(group, nodeId, view),
   );
@@ -71,9 +78,10 @@ export function quorumStatus(group: GroupInfo, view: ReplicasView): QuorumStatus
   return { voters: all, liveVoters: all.filter(canVote), hasMajority };
 }
 
-/** All copies of the group that nodes have reported, except those that were given up. */
+/** Returns all replicas of the group that nodes have reported, except abandoned ones. */
 export function reportedReplicas(group: GroupInfo, view: ReplicasView): readonly ReportedReplica[] {
-  // Followers of earlier versions don't report which members they are.
+  // Followers that run an older version do not report their own member identity, so look it up in the latest
+  // configuration.
   const newest = allMembers(latestConfiguration(group, view));
   return replicaReports(group, view).flatMap(([nodeId, report]): readonly ReportedReplica[] => {
     const members = report.configuration === undefined ? newest : allMembers(report.configuration);
@@ -82,17 +90,21 @@ export function reportedReplicas(group: GroupInfo, view: ReplicasView): readonly
   });
 }
 
-/** The living, undamaged copies that the slot could be recovered from. A write that none of them has is lost. */
+/**
+ * Returns the live, uncorrupted replicas from which the slot could be recovered. Any write that none of them
+ * has is lost.
+ */
 export function survivingReplicas(group: GroupInfo, view: ReplicasView): readonly ReportedReplica[] {
   const { voters } = quorumStatus(group, view);
-  // An empty learner had not caught up yet, and is left out. An empty voter counts: the group may never have had an entry.
+  // A learner with an empty log has not caught up, and is excluded. A voter with an empty log is included,
+  // because the group may never have had an entry.
   return reportedReplicas(group, view).filter(
     ({ member, report }) =>
       hasUsableReplica(group, member.nodeId, view) && (report.lastIndex > 0 || hasMember(voters, member)),
   );
 }
 
-/** Whether the group has lost its majority, but not all of its copies. */
+/** Returns whether the group has lost quorum but still has a surviving replica. */
 export function isRecoverable(group: GroupInfo, view: ReplicasView): boolean {
   return !quorumStatus(group, view).hasMajority && survivingReplicas(group, view).length > 0;
 }
@@ -107,8 +119,9 @@ function hasUsableReplica({ groupId }: GroupInfo, nodeId: number, view: Replicas
 }
 
 /**
- * Refuses to move, replace or remove copies while a slot has lost its majority: it could not change its members, and its last copy may be on the node
- * in question. A slot without any copy has nothing left to lose. `isAffected` picks the slots that matter.
+ * Throws if any slot selected by `isAffected` has lost quorum but still has a surviving replica. Replicas
+ * must not be moved, replaced or removed in that state, because the slot cannot change its membership and its
+ * last replica may be on the node concerned. A slot without any surviving replica has nothing left to lose.
  */
 export function rejectIfQuorumLost(
   { tables, nodes }: State,

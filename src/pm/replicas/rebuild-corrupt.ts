@@ -1,9 +1,11 @@
 /**
- * Replaces damaged members: each gets a successor on the same node, with the next incarnation. Pure.
+ * The planner that rebuilds corrupt replicas. Each corrupt member is replaced by a new member on the same
+ * node, with the next incarnation.
  *
- * This is done only where the group works without them: it has a leader on another node, and most of the other voters are on living nodes that
- * report nothing wrong with their own copies. Leaders check that once more before they change anything. Any other group is left as it is:
- * the damaged copy may be all that is left of it.
+ * A replica is rebuilt only if its Raft group works without it. The group must have a leader on another node,
+ * and a majority of the other voters must be on live nodes that report no corruption of their own. The leader
+ * checks this again before it changes the membership. Any other group is left untouched, because the corrupt
+ * replica may be all that remains of its data.
  */
 import { desiredMembers, hasMember, INCARNATION_MAX } from '../../cluster/group-members.js';
 import { isLostCommits } from '../../cluster/lost-commits.js';
@@ -12,9 +14,9 @@ import type { State } from '../model.js';
 import type { LeaderView } from '../nodes/registry.js';
 import type { PlannedAction, Planner } from '../planner-loop.js';
 
-/** What the nodes report. */
+/** The state of nodes and replicas according to the nodes' reports. */
 export interface CorruptionView {
-  /** Nodes that report a damaged member. */
+  /** The nodes that report a corrupt replica. */
   readonly corruptNodeIds: readonly number[];
   isAlive(nodeId: number): boolean;
   leaderOf(groupId: number): LeaderView | undefined;
@@ -35,14 +37,15 @@ export function corruptReplicaPlanner(view: CorruptionView): Planner {
   };
 }
 
-/** The step that replaces the node's damaged members in the first table where that is safe. */
+/** Returns the action that rebuilds the node's corrupt replicas in the first table where that is safe. */
 function planRebuild(state: State, nodeId: number, view: CorruptionView): PlannedAction | undefined {
   for (const table of state.tables) {
     let rebuildCount = 0;
     const groups = table.groups.map((group) => {
       const corruption = view.getCorruption(nodeId, group.groupId);
       if (corruption === undefined || !canRebuildSafely(group, { nodeId, ...corruption }, view)) return group;
-      // Such a replica may hold the last copy of acknowledged writes.
+      // A replica that was stopped because the leader lost committed entries may hold the last copy of
+      // acknowledged writes.
       if (isLostCommits(corruption.why)) return group;
       rebuildCount++;
       return withNewIncarnation(group, nodeId);

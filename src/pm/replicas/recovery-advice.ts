@@ -1,4 +1,7 @@
-/** The command that status and error messages recommend when a table has lost the majority of its replicas permanently. It matches docs/operations.md. Pure. */
+/**
+ * Returns the advice that `talus status` and error messages give when a table has permanently lost quorum.
+ * The commands must match docs/operations.md.
+ */
 import { MANAGER_TABLE } from '../../cluster/manager-table.js';
 import type { NodeInfo } from '../../cluster/topology.js';
 import { hostPort } from '../../rpc/security/credentials.js';

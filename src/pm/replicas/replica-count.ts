@@ -1,7 +1,9 @@
 /**
- * How many copies each slot of a table has: as many as were asked for or, until more machines join, as many as fit on the present ones. Pure.
+ * Determines how many replicas each slot of a table gets. This is the requested number or, until more
+ * machines join, the number that fits on the existing machines.
  *
- * A table can also be made while a node is down. Some members of its slots are then down, but never the majority of any slot.
+ * A table can be created while a node is down. Some of its replicas may then be placed on nodes that are
+ * down, but never a majority of any slot's replicas.
  */
 
 import type { TableInfo } from '../../cluster/topology.js';
@@ -14,8 +16,9 @@ interface NodeLiveness {
 }
 
 /**
- * How many copies fit on these machines. Two machines get two, so that losing one loses no data; more get an odd number, as an even one survives no
- * more failures.
+ * Returns how many of the `wanted` replicas fit on this many machines. Two machines get two replicas, so that
+ * losing one loses no data. With more machines the count is odd, because an even count tolerates no
+ * additional failures.
  */
 export function feasibleReplicaCount(wanted: number, machines: number): number {
   if (machines >= wanted) return wanted;
@@ -28,8 +31,10 @@ export interface PlacementCandidates {
 }
 
 /**
- * Nodes for a new table's slots: all that are alive and not draining, plus some that are down if those are on too few machines. A node that is down
- * and holds no copy is left out: it may be lost, and have been replaced.
+ * Returns the nodes that may hold a new table's slots, and the resulting replica count. The candidates are
+ * all live nodes that are not draining, plus some nodes that are down if the live nodes span too few
+ * machines. A node that is down and holds no replicas is excluded, because it may have failed permanently and
+ * been replaced.
  */
 export function placementCandidates(wanted: number, state: State, view: NodeLiveness): PlacementCandidates {
   const { nodes } = state;
@@ -39,7 +44,7 @@ export function placementCandidates(wanted: number, state: State, view: NodeLive
     (node) => node.draining !== true && !view.isAlive(node.nodeId) && replicasPerNode.has(node.nodeId),
   );
   const liveMachines = countMachines(candidates);
-  // With at most `2 * here - 1` copies, those on living machines are a majority.
+  // With at most `2 * liveMachines - 1` replicas, the replicas on live machines form a quorum.
   const replicaCount = feasibleReplicaCount(
     wanted,
     Math.min(countMachines([...candidates, ...downNodes]), 2 * liveMachines - 1),
@@ -56,12 +61,15 @@ export function placementCandidates(wanted: number, state: State, view: NodeLive
   return { nodes: candidates, replicaCount };
 }
 
-/** The desired number of copies. The larger field counts: a PM of an earlier version raises `replicas` and leaves `replicasWanted` as it was. */
+/**
+ * Returns the table's requested replica count. The larger of the two fields applies, because an older PM
+ * version raises `replicas` without updating `replicasWanted`.
+ */
 export function targetReplicaCount({ replicas, replicasWanted = 0 }: TableInfo): number {
   return Math.max(replicas, replicasWanted);
 }
 
-/** The fields of a table's record that hold its numbers of copies. */
+/** Returns the fields of a table's record that store its current and requested replica counts. */
 export function replicaCountFields(
   wanted: number,
   replicaCount: number,

@@ -1,11 +1,18 @@
 /**
- * Which nodes shall hold a table's slots when each slot gets more replicas, or fewer. Pure and deterministic.
+ * Chooses the nodes for a table's slots when the replica count goes up or down. The algorithm is
+ * deterministic and performs no I/O.
  *
- * A slot only gains or only loses members. New ones are chosen as for a new table (pm/operations/move-plan.ts): by zones, hosts, load and shared sets, and never on the
- * machine of another member. Those that go are chosen the other way round: dead nodes first, then those that have no vote yet (so that taking back a
- * change undoes it and moves nothing), then those that share a zone or a host, then the fullest. Choosing slot by slot can leave some nodes fuller
- * than need be. So in the end choices are exchanged where that evens the load and puts no more copies of a slot into one zone or host. Each exchange
- * makes the sum of the squared loads smaller, so planning terminates.
+ * A slot either only gains or only loses members. New members are chosen as for a new table
+ * (`pm/replica-placement.ts`): by zone, host, load and shared replica sets, and never on the same machine as
+ * another member. Members are removed in this order:
+ * - Members on nodes that are down.
+ * - Members that are not voters yet, so that reverting a change undoes it without moving any data.
+ * - Members that share a zone or a host.
+ * - Members on the most loaded nodes.
+ *
+ * Choosing slot by slot can leave some nodes with more replicas than necessary. A final phase therefore swaps
+ * choices wherever that balances the load without putting more replicas of a slot in one zone or on one host.
+ * Each swap reduces the sum of the squared loads, so planning terminates.
  */
 import { invariant } from '../../util/assert.js';
 import {
@@ -21,7 +28,7 @@ export interface ResizeNode extends PlacementNode {
 }
 
 export interface ResizeRequest {
-  /** All known nodes; their `replicas` count what they hold of other tables. */
+  /** All known nodes. Their `replicas` field counts only the replicas of other tables. */
   readonly nodes: readonly ResizeNode[];
   readonly sets: readonly ResizeSet[];
   readonly replicas: number;
@@ -30,20 +37,26 @@ export interface ResizeRequest {
 /** The members of one slot. */
 export interface ResizeSet {
   readonly nodeIds: readonly number[];
-  /** Members that have no vote yet. */
+  /** The members that are not voters yet. */
   readonly nonVoters: readonly number[];
-  /** How many members this slot shall have, where that differs from the others. */
+  /** The target number of members for this slot, if it differs from that of the other slots. */
   readonly replicas?: number;
 }
 
-/** A slot's set while it is planned. */
+/** A slot's replica set during planning. */
 interface DraftSet {
   readonly members: Candidate[];
-  /** The nodes among which `balanceOnePath` may swap: for a growing slot the living non-members, else its living members that have a vote. */
+  /**
+   * The nodes that `balanceOnePath` may swap in or out. For a growing slot these are the live non-members,
+   * and otherwise its live voters.
+   */
   readonly eligible: readonly Candidate[];
 }
 
-/** The nodes of each slot afterwards: members that stay in their old order, then new ones. */
+/**
+ * Returns the nodes of each slot after the resize: the remaining members in their previous order, followed by
+ * the new members.
+ */
 export function planResize(request: ResizeRequest): readonly (readonly number[])[] {
   const candidates = toCandidates(request.nodes);
   const alive = new Set(request.nodes.filter((node) => node.alive).map(({ nodeId }) => nodeId));
@@ -86,7 +99,10 @@ function addMember(members: Candidate[], eligible: readonly Candidate[]): void {
   countReplica(best, members);
 }
 
-/** Removes the worst-placed member among those that the first matching reason picks, or among all if no reason matches. */
+/**
+ * Removes the worst-placed member among those selected by the first filter that matches any member, or among
+ * all members if no filter matches.
+ */
 function removeMember(members: Candidate[], filters: readonly ((nodeId: number) => boolean)[]): void {
   const matches = filters.map((filter) => members.filter(({ nodeId }) => filter(nodeId)));
   const eligible = matches.find((list) => list.length > 0) ?? members;
@@ -97,7 +113,7 @@ function removeMember(members: Candidate[], filters: readonly ((nodeId: number) 
   members.splice(members.indexOf(worst), 1);
 }
 
-/** Replaces one chosen member of a slot by another node. */
+/** Replaces one chosen member of a slot with another node. */
 interface Swap {
   readonly draft: DraftSet;
   readonly out: Candidate;
@@ -105,8 +121,8 @@ interface Swap {
 }
 
 /**
- * Makes the exchanges along one path that evens the load; returns false if there is none. The path may lead over other nodes: A gives a slot to B,
- * and B another one to C.
+ * Performs the swaps along one path that improves the balance, and returns false if there is no such path.
+ * The path may pass through other nodes: A gives one slot to B, and B gives another slot to C.
  */
 function balanceOnePath(candidates: readonly Candidate[], drafts: readonly DraftSet[]): boolean {
   const swaps = possibleSwaps(drafts);
@@ -126,7 +142,7 @@ function balanceOnePath(candidates: readonly Candidate[], drafts: readonly Draft
   return false;
 }
 
-/** The possible exchanges: one for each pair of nodes is enough. */
+/** Returns the possible swaps. One swap for each pair of nodes is enough. */
 function possibleSwaps(drafts: readonly DraftSet[]): ReadonlyMap<Candidate, ReadonlyMap<Candidate, Swap>> {
   const found = new Map<Candidate, Map<Candidate, Swap>>();
   for (const draft of drafts) {
@@ -145,7 +161,10 @@ function possibleSwaps(drafts: readonly DraftSet[]): ReadonlyMap<Candidate, Read
   return found;
 }
 
-/** The shortest path to a node that holds at least two copies fewer; no slot is changed twice along it. */
+/**
+ * Returns the shortest path of swaps to a node that holds at least two fewer replicas. The path changes no
+ * slot twice.
+ */
 function shortestSwapPath(
   swaps: ReadonlyMap<Candidate, ReadonlyMap<Candidate, Swap>>,
   source: Candidate,
@@ -165,7 +184,10 @@ function shortestSwapPath(
   return undefined;
 }
 
-/** A penalty for putting the node beside these members: a shared machine is forbidden, and a shared zone weighs more than all shared hosts. */
+/**
+ * Returns the penalty for placing a replica on `candidate` alongside these members. A shared machine is
+ * forbidden, and one shared zone outweighs all shared hosts.
+ */
 function colocationPenalty(candidate: Candidate, others: readonly Candidate[]): number {
   if (sharesMachineWithAny(candidate, others)) return Number.POSITIVE_INFINITY;
   const zones = others.filter(({ zone }) => zone === candidate.zone).length;

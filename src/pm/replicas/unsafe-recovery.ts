@@ -1,11 +1,17 @@
 /**
- * `talus slot recover`, for a slot that has lost its majority for good: one copy (the survivor) becomes its only voter. `planUnsafeRecovery` decides which,
- * and says what is lost with the others; the decision is saved in the metadata.
+ * Unsafe recovery (loss-of-quorum recovery), the placement manager's side of `talus slot recover`. For a slot
+ * that has permanently lost quorum, one replica, the survivor, is forced to become the only voter.
+ * `planUnsafeRecovery` chooses the survivor and estimates the data loss, and the decision is saved in the
+ * metadata.
  *
- * Raft can't tell nodes that are lost from nodes that can't be reached, so an operator has to decide. The remaining copy with the most up-to-date
- * log, by Raft's rule, is the survivor; its node acts when it gets the topology (node/replicas/unsafe-recovery.ts). The lost members are *given up*: nodes
- * ignore their messages from then on. The slot's other living nodes stay desired, but as new members, which the survivor fills; their old copies are
- * removed later. The slot gets further copies as machines join (up-replicate.ts).
+ * Raft cannot distinguish failed nodes from unreachable ones, so an operator must request the recovery. The
+ * survivor is the remaining replica with the most up-to-date log, by Raft's election rule. Its node acts when
+ * it receives the new topology (`node/replicas/unsafe-recovery.ts`). The failed members are abandoned, and
+ * nodes ignore their messages from then on.
+ *
+ * The slot's other live nodes remain desired, but as new members that are filled from the survivor. Their old
+ * replicas are removed later. The slot gains further replicas as machines join
+ * (`pm/replicas/up-replicate.ts`).
  */
 
 import { FIRST_LEVEL, UNSAFE_RECOVERY_LEVEL } from '../../cluster/features.js';
@@ -28,7 +34,10 @@ import {
   survivingReplicas,
 } from './quorum.js';
 
-/** A leader that has lost its majority steps down within this time. One that still leads then has a majority that PM can't see. */
+/**
+ * A leader that has lost quorum steps down within this time. If it is still the leader afterward, it has a
+ * quorum that PM cannot see.
+ */
 const LEADER_STEP_DOWN_MS = 10_000;
 const POLL_MS = 100;
 
@@ -40,9 +49,9 @@ export class SlotRecovery {
     private readonly metadataGuard: Pick<StaleMetadataGuard, 'check'>,
   ) {}
 
-  /** With `dryRun` it only returns what would be done, and what may be lost. */
+  /** Forces the recovery of a slot. With `dryRun`, only returns the plan and the possible data loss. */
   async recover(table: string, slot: number, dryRun: boolean): Promise<RecoveryPlan> {
-    // Until all nodes have reported, the best copy isn't known.
+    // The best replica cannot be chosen until all nodes have reported.
     await this.metadataGuard.check();
     await this.waitForLeaderStepDown(table, slot);
     let plan = planUnsafeRecovery(this.catalog.requireState(), table, slot, this.view);
@@ -68,11 +77,11 @@ export class SlotRecovery {
 export interface RecoveryPlan {
   readonly change: Change;
   readonly survivorNodeId: number;
-  /** Says to the operator which copy survives and what may be lost. */
+  /** Describes for the operator which replica survives and what may be lost. */
   readonly text: string;
 }
 
-/** Plans the recovery. Throws if the slot can still recover by itself, or if no copy is left. */
+/** Plans the recovery. Throws if the slot can still recover on its own, or if no replica survives. */
 export function planUnsafeRecovery(
   state: State,
   tableName: string,
@@ -121,7 +130,10 @@ export function planUnsafeRecovery(
   return { change: { putTable: { ...table, groups } }, survivorNodeId: nodeId, text };
 }
 
-/** The remaining copy with the newest last log entry, by term and then by index. Among equals a voter's copy wins. */
+/**
+ * Returns the surviving replica with the most up-to-date log, comparing the last term and then the last
+ * index. On a tie, a voter is preferred.
+ */
 function mostUpToDateReplica(
   group: GroupInfo,
   voters: readonly GroupMember[],
@@ -137,8 +149,9 @@ function mostUpToDateReplica(
 }
 
 /**
- * The members to give up: the lost voters, and the lost members in the survivor's own configuration. Other living copies are not given up, so that
- * one of them can take over if the survivor is lost before it leads. The group removes them once it has proved that it works without them.
+ * Returns the members to abandon: the failed voters, and the failed members in the survivor's own
+ * configuration. Other live replicas are not abandoned, so that one of them can take over if the survivor
+ * fails before it becomes the leader. The group removes them once it has proved that it works without them.
  */
 function membersToAbandon(
   group: GroupInfo,
@@ -154,7 +167,9 @@ function membersToAbandon(
   return givenUp;
 }
 
-/** Nodes of earlier versions can't read the log entry that makes the survivor the only voter. */
+/**
+ * Throws if a live node runs a version that cannot read the log entry that makes the survivor the only voter.
+ */
 function requireRecoverySupport(state: State, view: ReplicasView): void {
   const older = state.nodes.find(
     ({ nodeId, featureLevel = FIRST_LEVEL }) => featureLevel < UNSAFE_RECOVERY_LEVEL && view.isAlive(nodeId),

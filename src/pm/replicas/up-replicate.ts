@@ -1,6 +1,8 @@
 /**
- * Gives slots the copies that they lack as soon as there are machines for them. Copies are lacking where a table was made with too few machines
- * (replica-count.ts), and where a slot was recovered from a single copy (unsafe-recovery.ts).
+ * Up-replication: the planner that adds missing replicas to slots as soon as there are machines for them.
+ * Slots are under-replicated if their table was created with too few machines
+ * (`pm/replicas/replica-count.ts`), or if they were recovered from a single replica
+ * (`pm/replicas/unsafe-recovery.ts`).
  */
 
 import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
@@ -27,12 +29,15 @@ export function upReplicationPlanner(view: ReplicasView): Planner {
   };
 }
 
-/** The change for the first table with slots that can have more copies than they have. Pure. */
+/**
+ * Returns the change that adds replicas to the first table whose slots can have more, or undefined if there
+ * is no such table.
+ */
 export function planUpReplication(state: State, view: ReplicasView): Change | undefined {
   const machines = countMachines(state.nodes.filter((node) => acceptsReplicas(node, view)));
   for (const table of state.tables) {
     const replicaCount = feasibleReplicaCount(targetReplicaCount(table), machines);
-    // Slots that are split or merged keep their members until that is done.
+    // Slots keep their members while a split or merge is in progress in their table.
     const putTable =
       splittingOrMergingGroups(table).size > 0
         ? undefined
@@ -42,7 +47,10 @@ export function planUpReplication(state: State, view: ReplicasView): Change | un
   return undefined;
 }
 
-/** The table with more desired members, or undefined. Slots without a leader or a majority are skipped: they can't add members. */
+/**
+ * Returns the table with additional desired members, or undefined if none can be added. Skips slots without a
+ * leader or a quorum, which cannot change their membership.
+ */
 function withAddedReplicas(
   state: State,
   table: TableInfo,
@@ -78,7 +86,7 @@ function withAddedReplicas(
     (min, group) => Math.min(min, desiredNodeIds(group).length),
     replicaCount,
   );
-  // The table records how many copies all its slots have reached, and how many it still wants.
+  // The table records the replica count that all of its slots have reached, and the count that was requested.
   const { replicasWanted: _before, ...rest } = table;
   return {
     ...rest,

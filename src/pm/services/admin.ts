@@ -1,5 +1,6 @@
 /**
- * The gRPC handlers of talus.admin.v1.AdminService, which the command line and the board call.
+ * The gRPC handlers of `talus.admin.v1.AdminService`, the admin API of the placement manager (PM). The
+ * command line and the dashboard call it.
  */
 
 import type { UntypedServiceImplementation } from '@grpc/grpc-js';
@@ -94,7 +95,10 @@ export function adminHandlers(manager: Manager, calls: CallDispatcher): UntypedS
   };
 }
 
-/** Makes handlers for calls that change the topology: each replies only after the nodes have the new one, or the wait for them has timed out. */
+/**
+ * Returns a factory for the handlers of calls that change the topology. Each handler replies only after the
+ * nodes have received the new topology, or the wait for them has timed out.
+ */
 function topologyChangeHandlers(manager: Manager, calls: CallDispatcher) {
   return <Request extends object, Response>(
     method: string,
@@ -107,7 +111,7 @@ function topologyChangeHandlers(manager: Manager, calls: CallDispatcher) {
     });
 }
 
-/** The token is the number of the page's first slot. */
+/** Parses a page token, which is the number of the first slot on the page. */
 function parsePageToken(token: string): number {
   if (/^\d{0,9}$/.test(token)) return Number(token);
   throw new PmError(

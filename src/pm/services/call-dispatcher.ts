@@ -1,10 +1,12 @@
 /**
- * What every unary call goes through: it is admitted, then forwarded to the leading PM or answered here; errors become statuses.
+ * The common path of every unary gRPC call to the placement manager (PM): authentication, forwarding to the
+ * PM leader, and conversion of errors to gRPC statuses.
  *
- *   not admitted          UNAUTHENTICATED
- *   another PM leads      the call is passed on, once; a read falls back to what this PM knows when the leader is unreachable
- *   a PmError             its status and sentence
- *   anything else         INTERNAL, and the log
+ * - A call that fails authentication returns `UNAUTHENTICATED`.
+ * - If another PM is the leader, the call is forwarded, at most once. If the leader is unreachable, a read is
+ *   served from this PM's cached state.
+ * - A `PmError` is returned with its status code and message.
+ * - Any other error is logged and returned as `INTERNAL`.
  */
 import {
   type handleUnaryCall,
@@ -24,14 +26,14 @@ export interface CallDispatcherOptions {
   readonly security: Security;
   readonly env: Env;
   readonly tokenRequired: boolean;
-  /** Address of the leading PM, if it is another one. */
+  /** Returns the address of the PM leader, if that is a different PM. */
   otherLeader(): string | undefined;
 }
 
 export interface CallKind {
-  /** Changes nothing: may be answered from memory when the leader cannot be asked. */
+  /** True if the call changes nothing, so it may be served from memory when the leader is unreachable. */
   readonly isRead: boolean;
-  /** Asks about this process, so it is never forwarded. */
+  /** True if the call concerns this process, so it is never forwarded. */
   readonly isLocal?: true;
 }
 
@@ -39,11 +41,17 @@ export const READ: CallKind = { isRead: true };
 export const LOCAL: CallKind = { isRead: true, isLocal: true };
 export const WRITE: CallKind = { isRead: false };
 
-/** Marks a forwarded call: two PMs that take each other for the leader would send it back and forth. */
+/**
+ * Marks a call as forwarded. Without it, two PMs that each consider the other the leader would forward the
+ * call back and forth.
+ */
 const FORWARDED_HEADER = 'talus-forwarded';
-/** Longer than the longest wait of any handler. */
+/** Longer than the longest wait in any handler. */
 const FORWARD_TIMEOUT_MS = 9000;
-/** How long a forwarded call is still awaited after its PM has lost leadership. If that machine lost power, the call would hang for many seconds. */
+/**
+ * How long to keep waiting for a forwarded call after its target has lost leadership. If that machine lost
+ * power, the call would otherwise hang for many seconds.
+ */
 const DEPOSED_LEADER_GRACE_MS = 300;
 const LEADER_POLL_MS = 100;
 
@@ -70,7 +78,10 @@ export class CallDispatcher {
     this.channels.clear();
   }
 
-  /** The gRPC status for an error. Its metadata has the leading PM's address if the error names one. */
+  /**
+   * Converts an error to a gRPC status. If the error identifies the PM leader, its address is included in the
+   * status metadata.
+   */
   toGrpcStatus(method: string, error: unknown): { code: number; details: string; metadata?: Metadata } {
     if (error instanceof PmError) {
       const metadata = new Metadata();
@@ -117,7 +128,7 @@ export class CallDispatcher {
     const { service, security, env } = this.options;
     let channel = this.channels.get(leader);
     if (channel === undefined) {
-      // Leaders change seldom, so only the present one's channel is kept.
+      // The leader rarely changes, so keep a channel only to the current one.
       this.close();
       channel = new GrpcClient(service, leader, security);
       this.channels.set(leader, channel);
@@ -129,7 +140,9 @@ export class CallDispatcher {
     );
   }
 
-  /** Waits for a forwarded call, but rejects `DEPOSED_LEADER_GRACE_MS` after the PM that it went to has lost leadership. */
+  /**
+   * Waits for a forwarded call, but rejects `DEPOSED_LEADER_GRACE_MS` after its target has lost leadership.
+   */
   private failIfLeaderChanges<Response>(leader: string, call: Promise<Response>): Promise<Response> {
     const { env } = this.options;
     let timer: Timer | undefined;

@@ -1,8 +1,9 @@
 /**
- * PM's health: for gRPC's health service, for /healthz and /readyz, and as metrics.
+ * Health checks and Prometheus metrics of the placement manager (PM), served at `/healthz`, `/readyz` and
+ * `/metrics`.
  *
- * Healthy: the process runs. Ready: it has read the metadata once, and so can answer. Without the store or a leader it stays ready for reads, and
- * gives that as the reason.
+ * PM is healthy while the process runs. It is ready once it has loaded the metadata and can serve requests.
+ * If the store is unavailable or there is no leader, PM stays ready for reads and says so in the reason.
  */
 
 import { collectDefaultMetrics, Gauge, Registry } from 'prom-client';
@@ -20,7 +21,7 @@ export interface Health {
   health(): ProbeResult;
   ready(): ProbeResult;
   readonly metrics: Registry;
-  /** Called when the process begins to stop: it reports not ready from then on. */
+  /** Called when the process starts shutting down. PM reports that it is not ready from then on. */
   drain(): void;
 }
 
@@ -91,7 +92,7 @@ function createMetrics(manager: Manager, leadership: Leadership): Registry {
   return registry;
 }
 
-/** The metrics that count what `talus status` lists as risks. */
+/** Adds the metrics that count the problems that `talus status` lists as risks. */
 function addRiskMetrics(gauge: AddGauge, manager: Manager): void {
   const count = (name: string, help: string, find: (view: HealthView) => readonly unknown[]): void =>
     gauge(name, help, () => find(new HealthView(manager.nodeRegistry)).length);

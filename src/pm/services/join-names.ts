@@ -1,6 +1,8 @@
 /**
- * Chooses the name of a joining machine. A reinstalled machine gets the name of the node that it replaces, which also makes PM give it that node's
- * replicas at once (pm/replicas/dead-node-replacement.ts). Any other machine gets a unique name: its host name, with a number appended if necessary.
+ * Chooses the node name for a machine that joins the cluster. A reinstalled machine gets the name of the node
+ * that it replaces, which also makes the placement manager (PM) assign it that node's replicas immediately
+ * (`pm/replicas/dead-node-replacement.ts`). Any other machine gets a unique name: its host name, with a
+ * number appended if necessary.
  */
 import type { NodeInfo } from '../../cluster/topology.js';
 import type { JoinRequest } from '../../join/join-wire.js';
@@ -9,27 +11,34 @@ import { PmError } from '../errors.js';
 
 export interface JoinMembers {
   readonly nodes: readonly NodeInfo[];
-  /** False while this PM lacks the nodes' reports, so that running nodes appear to be down. */
+  /**
+   * False while this PM has not received the nodes' reports, during which running nodes appear to be down.
+   */
   readonly isLivenessKnown: boolean;
   isAlive(nodeId: number): boolean;
 }
 
 type JoiningNode = Omit<JoinRequest, 'secret'>;
 
-/** A name that was handed out to a machine that may not have registered yet. */
+/** A name that was assigned to a machine that may not have registered yet. */
 interface Reservation {
   readonly joining: JoiningNode;
-  /** The highest node id at that time. A node of this name with a higher id ends the reservation. */
+  /**
+   * The highest node id at the time of the reservation. The reservation ends when a node with this name and a
+   * higher id registers.
+   */
   readonly lastNodeId: number;
 }
 
-/** Beyond this number the oldest reservation is dropped. */
+/** When there are more reservations than this, the oldest is dropped. */
 const RESERVATIONS_MAX = 1000;
 
 export class JoinNames {
   private readonly reservations = new Map<string, Reservation>();
 
-  /** Throws ALREADY_EXISTS if the operator chose the name of a running node. */
+  /**
+   * Assigns and reserves a name. Throws `ALREADY_EXISTS` if the operator chose the name of a running node.
+   */
   assign(joining: JoiningNode, members: JoinMembers): string {
     const name = joining.isNameChosen ? checkChosenName(joining, members) : this.choose(joining, members);
     const nodeIds = members.nodes.map(({ nodeId }) => nodeId);
@@ -50,7 +59,10 @@ export class JoinNames {
     }
   }
 
-  /** Whether another machine holds a reservation. A machine that repeats an interrupted join gets its name again. */
+  /**
+   * Returns whether another machine has reserved the name. A machine that retries an interrupted join gets
+   * the same name again.
+   */
   private isReserved(name: string, joining: JoiningNode, nodes: readonly NodeInfo[]): boolean {
     const reservation = this.reservations.get(name);
     if (reservation === undefined) return false;
@@ -68,24 +80,26 @@ function checkChosenName(joining: JoiningNode, { nodes, isAlive }: JoinMembers):
   throw new PmError('ALREADY_EXISTS', `a running node is already named ${name}; choose a different --name`);
 }
 
-/** Finds the node that ran on the applicant's machine before it was reinstalled. */
+/** Finds the node that ran on the joining machine before it was reinstalled. */
 function findPredecessor(joining: JoiningNode, members: JoinMembers): NodeInfo | undefined {
   const related = members.nodes.filter(({ name }) => isDerivedFrom(name, joining.name));
-  // The applicant has checked that its ports are free, so a node at its address is gone even if PM has not noticed yet.
+  // The joining node has checked that its ports are free, so any node at the same address is gone, even if PM
+  // has not noticed yet.
   const atAddress = related.findLast(({ host, respPort }) => hasAddress(joining, host, respPort));
   if (atAddress !== undefined) return atAddress;
-  // At a new address only the host name identifies the machine. Numbered names show that several machines share that host name.
+  // At a new address, only the host name identifies the machine. Numbered names indicate that several
+  // machines share that host name.
   const isReplaced = ({ name, nodeId, host }: NodeInfo): boolean =>
     name === joining.name && !members.isAlive(nodeId) && host !== joining.host;
   return members.isLivenessKnown && joining.host && related.every(isReplaced) ? related.at(-1) : undefined;
 }
 
-/** Whether `name` is the host name, with or without an appended number. */
+/** Returns whether `name` is the host name, with or without an appended number. */
 function isDerivedFrom(name: string, hostName: string): boolean {
   return name.startsWith(hostName) && /^(-\d+)?$/.test(name.slice(hostName.length));
 }
 
-/** Earlier versions send no address, and so are never recognized. */
+/** Returns whether the joining node has this address. Older versions send no address, so they never match. */
 function hasAddress(joining: JoiningNode, host: string | undefined, port: number | undefined): boolean {
   return Boolean(joining.port) && joining.host === host && joining.port === port;
 }

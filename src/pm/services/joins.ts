@@ -1,5 +1,7 @@
 /**
- * Lets new machines in: talus.join.v1.JoinService. It is the only service open to callers without a certificate (rpc/grpc/grpc-listener.ts).
+ * Implements `talus.join.v1.JoinService`, which admits new nodes to the cluster and gives them its
+ * credentials. It is the only service available to callers without a client certificate
+ * (`rpc/grpc/grpc-listener.ts`).
  */
 import { readFile } from 'node:fs/promises';
 import {
@@ -19,7 +21,7 @@ import { PmError } from '../errors.js';
 import { CallDispatcher, type CallDispatcherOptions, READ } from './call-dispatcher.js';
 import { type JoinMembers, JoinNames } from './join-names.js';
 
-/** The settings that name the cluster's secrets. */
+/** The settings that locate the cluster's secrets. */
 export interface JoinFiles {
   readonly tlsCaFile?: string | undefined;
   readonly tlsCaKeyFile?: string | undefined;
@@ -30,7 +32,10 @@ export interface JoinFiles {
 export interface JoinOptions extends Omit<CallDispatcherOptions, 'service' | 'tokenRequired'> {
   readonly files: JoinFiles;
   readonly members: () => JoinMembers;
-  /** `host:port` of the nodes that carry the manager. Empty where the manager is a separate process. */
+  /**
+   * Returns the `host:port` of the nodes that run the built-in placement manager (PM). Empty if the cluster
+   * uses a standalone PM.
+   */
   readonly managers: () => readonly string[];
 }
 
@@ -42,11 +47,14 @@ export class JoinHandler {
   private readonly names = new JoinNames();
 
   constructor(private readonly options: JoinOptions) {
-    // New machines show a ticket instead of the token.
+    // A joining node authenticates with a join token instead of the cluster token.
     this.calls = new CallDispatcher({ ...options, service: joinService(), tokenRequired: false });
   }
 
-  /** Serves Join on both servers: `members` gets the calls that other managers forward. On `uncertified` the other services refuse and say why. */
+  /**
+   * Serves `Join` on both servers. `mainServer` receives the calls that other PMs forward. `joinServer`
+   * accepts callers without a certificate, and rejects calls to all other services with an explanation.
+   */
   serveOn(mainServer: Server, joinServer: Server): void {
     const handlers = {
       Join: this.calls.unary('Join', READ, (request: JoinRequest) => this.handleJoin(request)),
@@ -75,7 +83,7 @@ export class JoinHandler {
   }
 }
 
-/** The present token: the file may have changed since the start. */
+/** Returns the current cluster token. The token file may have changed since startup. */
 function readClusterToken({ clusterTokenFile, clusterToken }: JoinFiles): string {
   return clusterTokenFile === undefined ? (clusterToken ?? '') : readSecretFile(clusterTokenFile);
 }

@@ -1,8 +1,10 @@
 /**
- * The gRPC handlers of talus.placement.v1.PlacementService, which nodes call: registration, and one long-lived stream per node.
+ * The gRPC handlers of `talus.placement.v1.PlacementService`, which nodes call on the placement manager (PM)
+ * to register and to open one long-lived session stream each.
  *
- * The first topology of a stream is whole, later ones are what has changed since the last. A stream's unsent bytes are bounded: under
- * backpressure only the newest topology is kept for later, and transfer orders and notices are dropped.
+ * The first topology on a stream is sent in full, and later ones as deltas. The unsent data of a stream is
+ * limited. While the stream is blocked, only the latest topology is kept for later, and leadership transfer
+ * requests and notices are dropped.
  */
 import type { ServerDuplexStream, UntypedServiceImplementation } from '@grpc/grpc-js';
 import type { Activity } from '../../cluster/activity.js';
@@ -33,7 +35,7 @@ export interface PlacementOptions {
   readonly manager: Manager;
   readonly calls: CallDispatcher;
   otherLeader(): string | undefined;
-  /** The cluster that this process belongs to; empty: none yet. */
+  /** Returns the id of the cluster to which this process belongs, or an empty string if it has none yet. */
   clusterId(): string;
   readonly identify: IdentifyNode;
   /** Called with the activity that a node reports. */
@@ -96,7 +98,10 @@ class StreamSession implements NodeSession {
   private attached = false;
   private ended = false;
   private pendingTopology: Topology | undefined;
-  /** The topology that was last sent; undefined: none, or the node takes only whole ones. */
+  /**
+   * The base for the next delta. Undefined if no topology has been sent yet, or if the node does not accept
+   * deltas.
+   */
   private lastSentTopology: Topology | undefined;
   private acceptsDeltas = false;
   private blocked = false;

@@ -1,6 +1,4 @@
-/**
- * What the admin API shows: the durable state and what the nodes last reported, put together. Pure reads.
- */
+/** Builds the responses of the admin API by combining the stored metadata with the nodes' latest reports. */
 
 import { desiredNodeIds, matchesDesiredMembers } from '../../cluster/group-members.js';
 import { userTables } from '../../cluster/manager-table.js';
@@ -79,7 +77,7 @@ export function tableView(table: TableInfo): AdminTable {
   };
 }
 
-/** The slots from `from` to before `to`. */
+/** Returns the slots from `from` (inclusive) to `to` (exclusive). */
 export function slotViews(
   table: TableInfo,
   health: HealthView,
@@ -115,7 +113,7 @@ function slotView(table: TableInfo, slot: number, health: HealthView): AdminSlot
   };
 }
 
-/** The desired members, and those that the leader reports. */
+/** Returns the desired members, and the actual members that the leader reports. */
 function membersView(
   group: GroupInfo,
   configuration: ReportedConfiguration | undefined,
@@ -130,7 +128,7 @@ function membersView(
   };
 }
 
-/** The desired members, and other nodes that report a replica of the group. */
+/** Returns an entry for each desired member, and for any other node that reports a replica of the group. */
 function replicaViews(group: GroupInfo, health: HealthView): readonly AdminReplica[] {
   const nodeIds = new Set([...desiredNodeIds(group), ...health.nodesWithReplica(group.groupId)]);
   const leaderNodeId = health.leaderOf(group.groupId)?.nodeId ?? 0;
@@ -152,7 +150,10 @@ function replicaViews(group: GroupInfo, health: HealthView): readonly AdminRepli
   });
 }
 
-/** For each node, how many slots may still need it (`nodesNeededBy`), in one pass over the slots. */
+/**
+ * Counts for each node the slots that may still need it (see `nodesNeededBy`), in a single pass over the
+ * slots.
+ */
 function slotCountsByNode(state: State, nodeRegistry: NodeRegistry): ReadonlyMap<number, number> {
   const counts = new Map<number, number>();
   const nodeIds = state.nodes.map(({ nodeId }) => nodeId);

@@ -1,12 +1,14 @@
 /**
- * Which slots PM splits by itself, because they have outgrown a size or a node, and which it merges again, because they are small and quiet.
+ * Auto-split and auto-merge: the planner with which the placement manager (PM) splits slots that have become
+ * too large or too hot, and merges them again when they are small and idle.
  *
- * A slot that is too large is split in its middle. One with too much to do is split only where few commands would go over both halves
- * (load-split-key.ts): else it stays whole, and `splitBlockedReason` says so.
+ * A slot that is too large is split in the middle. A hot slot is split only at a key that few requests would
+ * cross (`pm/slots/load-split-key.ts`). If there is no such key, the slot is not split, and
+ * `splitBlockedReason` explains why.
  *
- * After a split or a merge, a slot's size counts again once its leader has measured it anew. Its commands a second, an average over minutes
- * (pm/nodes/slot-loads.ts), count again after `LOAD_COOLDOWN_MS`.
- * PM never merges a table to fewer slots than an operator chose.
+ * After a split or merge, a slot's size is ignored until its leader has measured it again. Its command rate,
+ * which is an average over several minutes (`pm/nodes/slot-loads.ts`), is ignored for `LOAD_COOLDOWN_MS`. PM
+ * never merges a table to fewer slots than an operator chose.
  */
 
 import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
@@ -25,27 +27,33 @@ import { supportsSplits } from './split-merge-progress.js';
 import { addSplits, CONCURRENT_SPLITS_MAX, findMidpoint, type SplitRequest } from './splits.js';
 
 export interface AutoSplitLimits {
-  /** Largest size of a slot's rows on its leader's disk. 0: any. */
+  /** The maximum size of a slot's data on its leader's disk. 0 means no limit. */
   readonly bytes: number;
-  /** Most commands a second of a slot, over some minutes. 0: any. */
+  /** The maximum commands per second of a slot, averaged over several minutes. 0 means no limit. */
   readonly ops: number;
-  /** Largest share of its leader's event loop that a slot may have for half a minute, while another node has room. 0 or absent: any. */
+  /**
+   * The maximum fraction of its leader's event loop that a slot may use for 30 seconds, if another node has
+   * spare capacity. 0 or absent means no limit.
+   */
   readonly busy?: number;
-  /** Most slots that PM gives a table by itself. */
+  /** The maximum number of slots that automatic splitting may give a table. */
   readonly slots: number;
 }
 
-/** Two neighbours that together have less than this share of a limit are merged. */
+/** Two adjacent slots are merged when together they use less than this fraction of the limits. */
 const MERGE_THRESHOLD = 0.25;
-/** After a split or merge, the averages of load need this long to reflect the new slots. */
+/** After a split or merge, the load averages need this long to reflect the new slots. */
 const LOAD_COOLDOWN_MS = 600_000;
-/** After a split the halves aren't judged as busy for this long: they first get different leaders (pm/leader-balancer.ts), then half a minute is measured. */
+/**
+ * After a split, the utilization of the two halves is ignored for this long. They must first get different
+ * leaders (`pm/leader-balancer.ts`), and then be measured for 30 seconds.
+ */
 const UTILIZATION_COOLDOWN_MS = 60_000;
 
 export class AutoSplitter implements Planner {
   readonly failureMessage = 'cannot split or merge slots automatically yet; will retry';
   readonly isUrgent = false;
-  /** When groups were last seen changing, the earliest first. */
+  /** The last time at which each group was seen splitting or merging, ordered from oldest to newest. */
   private readonly changedAtMs = new Map<number, number>();
 
   constructor(
@@ -54,7 +62,7 @@ export class AutoSplitter implements Planner {
     private readonly view: Pick<NodeRegistry, 'leaderOf' | 'loadOf' | 'isAlive' | 'utilization'>,
   ) {}
 
-  /** Notes the groups that are changing. Called before each decision. */
+  /** Records which groups are being split or merged. Called before each decision. */
   noteChanges({ tables }: State): void {
     const nowMs = this.env.monotonicMs();
     for (const [groupId, atMs] of this.changedAtMs) {
@@ -93,7 +101,10 @@ export class AutoSplitter implements Planner {
     return undefined;
   }
 
-  /** Why an overloaded slot isn't split; undefined if it isn't overloaded, or no reason is known. */
+  /**
+   * Returns the reason why an overloaded slot is not split. Returns undefined if the slot is not overloaded
+   * or no reason is known.
+   */
   splitBlockedReason(table: TableInfo, groupId: number): SplitBlockedReason | undefined {
     if (this.loadRatio(groupId) <= 1) return undefined;
     const decision = this.loadSplitDecision(table, groupId);
@@ -114,7 +125,7 @@ export class AutoSplitter implements Planner {
     return merges.length > 0 ? addMerges(table, merges) : undefined;
   }
 
-  /** Splits of the slots beyond a limit, those furthest beyond it first. */
+  /** Returns splits for the slots that exceed a limit, starting with those that exceed it the most. */
   private splitsOverLimit(state: State, table: TableInfo): readonly SplitRequest[] {
     const available = Math.min(CONCURRENT_SPLITS_MAX, this.limits.slots - table.slots);
     return table.groups
@@ -143,7 +154,7 @@ export class AutoSplitter implements Planner {
   ): Position | undefined {
     const decision = this.loadSplitDecision(table, groupId);
     if (decision !== undefined) return 'at' in decision ? decision.at : undefined;
-    // Without samples of key use, a slot over the limit of commands a second is split in the middle.
+    // Without key access samples, a slot that exceeds the command rate limit is split in the middle.
     return this.opsRatio(groupId) > 1 ? middle : undefined;
   }
 
@@ -154,7 +165,10 @@ export class AutoSplitter implements Planner {
     );
   }
 
-  /** Whether another node has capacity for a part of the load. Always true for a slot over the limit of commands a second. */
+  /**
+   * Returns whether another node has the capacity to take part of the load. Always true for a slot that
+   * exceeds the command rate limit.
+   */
   private hasSpareNode({ nodes }: State, groupId: number): boolean {
     if (this.opsRatio(groupId) > 1) return true;
     const leaderId = this.view.leaderOf(groupId)?.nodeId;
@@ -167,7 +181,10 @@ export class AutoSplitter implements Planner {
     );
   }
 
-  /** The slot's size or load as a share of its limit, whichever share is largest; undefined while its size isn't known. */
+  /**
+   * Returns the largest ratio of the slot's size, utilization or command rate to the corresponding limit.
+   * Returns undefined while the size is unknown.
+   */
   private limitRatio(table: TableInfo, groupId: number): number | undefined {
     const size = this.sizeRatio(table, groupId);
     const { busy = 0 } = this.limits;
@@ -179,7 +196,7 @@ export class AutoSplitter implements Planner {
   private sizeRatio(table: TableInfo, groupId: number): number | undefined {
     const { bytes } = this.limits;
     const { bytes: size, keysOf } = this.view.leaderOf(groupId)?.report ?? {};
-    // A report that names another interval of keys predates the slot's last split or merge.
+    // A report with a different key range predates the slot's last split or merge.
     if (size === undefined || keysOf !== formatInterval(intervalOfGroup(table, groupId)!)) return undefined;
     return bytes > 0 ? size / bytes : 0;
   }

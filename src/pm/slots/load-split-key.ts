@@ -1,8 +1,9 @@
 /**
- * Where to split a slot that keeps its leader busy, by the uses of keys that its leader has sampled; or why to leave it whole. Pure.
+ * Load-based splitting: chooses the split key for a hot slot from the key accesses that its leader has
+ * sampled, or explains why the slot should not be split.
  *
- * A command, transaction or script over two slots costs several rounds instead of one entry: a split point (cut) that many of them would cross adds
- * more work than it saves.
+ * A command, transaction or script that spans two slots takes several rounds of messages instead of one log
+ * entry. A split key that many requests would cross therefore adds more work than it saves.
  */
 
 import type { PossibleCut } from '../../cluster/activity.js';
@@ -10,17 +11,20 @@ import type { Position } from '../../cluster/topology.js';
 import { type Interval, isBefore } from '../../slot/model/position.js';
 import { toLatin1 } from '../../util/bytes.js';
 
-/** Fewer sampled uses prove nothing. */
+/** Fewer samples than this are inconclusive. */
 const SAMPLES_MIN = 50;
-/** Largest share of uses that may need both halves. */
+/** The largest fraction of sampled requests that may need both halves. */
 const CROSSING_FRACTION_MAX = 0.05;
-/** Smallest share of uses that each half must have. */
+/** The smallest fraction of sampled requests that each half must receive. */
 const SIDE_FRACTION_MIN = 0.2;
 
-/** Why a slot stays whole. `together`: its keys are used together. `one-place`: most load is for one key, one hash tag, or the newest names. */
+/**
+ * The reason why a hot slot is not split. `together` means that its keys are accessed together. `one-place`
+ * means that most of the load goes to one key, one hash tag, or the newest keys of a range.
+ */
 export type SplitBlockedReason = 'together' | 'one-place';
 
-/** Each reason as a text for operators, with a remedy. */
+/** An explanation and a remedy for each reason. `talus status` prints them after "slot N is". */
 export const SPLIT_BLOCKED_MESSAGES: Readonly<Record<SplitBlockedReason, string>> = {
   together:
     'overloaded, but will not be split because many requests use keys from both halves; group related keys with hash tags, a range-partitioned table or a separate database',
@@ -33,7 +37,10 @@ export type LoadSplitDecision =
   | { readonly reason: SplitBlockedReason }
   | undefined;
 
-/** The most even split point that qualifies, or why none does. Undefined if there are too few samples. */
+/**
+ * Returns the acceptable split key that divides the load most evenly, or the reason why none is acceptable.
+ * Returns undefined if there are too few samples.
+ */
 export function chooseLoadSplitKey(
   candidates: readonly PossibleCut[],
   { from, to }: Interval,

@@ -1,9 +1,11 @@
 /**
- * Merges slots: which neighbours are to be merged, and what the table looks like afterwards. Pure.
+ * Slot merges in the placement manager (PM): computes the metadata changes that start, prepare and complete
+ * the merge of two adjacent slots.
  *
- * As with splits, PM commits a desired state (Merge), and the groups' logs decide. The slot with the lower number stays (the target); the other is
- * the source (`guestId`). Each replica of the target absorbs the source's replica on the same node, so PM first moves the source's replicas to the
- * target's nodes.
+ * As with splits, PM commits only the desired `Merge`, and the Raft groups' logs are the source of truth. The
+ * slot with the lower number is the target and remains. The other slot is the source (`guestId`). Each
+ * replica of the target absorbs the source's replica on the same node, so PM first moves the source's
+ * replicas to the target's nodes.
  */
 
 import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
@@ -24,10 +26,10 @@ import type { NodesView } from '../nodes/removal.js';
 import { withMembers } from '../tables.js';
 import { assertNotSplittingOrMerging, type LeadersView, pinSlotCount, slotSize } from './splits.js';
 
-/** Merges of one table at a time. */
+/** The maximum number of concurrent merges per table. */
 const CONCURRENT_MERGES_MAX = 4;
 
-/** Merges the slot with the one whose keys follow. */
+/** Returns the change that starts merging the slot with the slot that has the next key range. */
 export function planMerge(state: State, name: string, slot: number): Change {
   // Throws unless the slot exists.
   requireSlot(state, name, slot);
@@ -50,7 +52,10 @@ export function addMerges(table: TableInfo, wanted: readonly Merge[]): Change {
   return { putTable: { ...table, merges: [...(table.merges ?? []), ...wanted] } };
 }
 
-/** Merges of the smallest neighbours that aren't changing: as many as may begin now for the table to get `wanted` slots. */
+/**
+ * Chooses as many merges as may start now to bring the table to `wanted` slots. Picks the smallest adjacent
+ * pairs that are not already being split or merged.
+ */
 export function chooseMerges(
   table: TableInfo,
   wanted: number,
@@ -71,7 +76,7 @@ export function chooseMerges(
   return chosen;
 }
 
-/** All pairs of neighbours, sorted by their combined size, then by their keys. */
+/** Returns all pairs of adjacent slots, sorted by combined size and then by key range. */
 function adjacentPairs(table: TableInfo, view: LeadersView): readonly Merge[] {
   const pairs = table.groups.flatMap((_, slot) => {
     const next = slotAfter(table, slot);
@@ -87,7 +92,10 @@ function createMerge({ groups }: TableInfo, slot: number, next: number): Merge {
   return { groupId: target.groupId, guestId: source.groupId };
 }
 
-/** The change that removes the source slots of complete merges, in the first table that has any; undefined if there are none. */
+/**
+ * Returns the change that removes the source slots of completed merges from the first table that has any, or
+ * undefined if there are none.
+ */
 export function completeFinishedMerges(state: State, view: NodesView): Change | undefined {
   for (const table of state.tables) {
     const done = (table.merges ?? []).filter((merge) => isDone(table, merge, view));
@@ -96,7 +104,10 @@ export function completeFinishedMerges(state: State, view: NodesView): Change | 
   return undefined;
 }
 
-/** Whether every voter of the target reports the joined interval. One whose node is down delays that until it is back or replaced. */
+/**
+ * Returns whether every voter of the target reports the merged range. A voter whose node is down delays
+ * completion until the node comes back or is replaced.
+ */
 function isDone(table: TableInfo, { groupId, guestId: sourceId }: Merge, view: NodesView): boolean {
   const mergedRange = formatInterval(
     joinIntervals(intervalOfGroup(table, groupId)!, intervalOfGroup(table, sourceId)!),
@@ -105,7 +116,10 @@ function isDone(table: TableInfo, { groupId, guestId: sourceId }: Merge, view: N
   return voters?.every(({ nodeId }) => view.replicaOf(nodeId, groupId)?.keysOf === mergedRange) === true;
 }
 
-/** The change that moves a source's replicas to its target's nodes; undefined if no merge needs that and is ready for it. */
+/**
+ * Returns the change that moves a source's replicas to its target's nodes, or undefined if no merge needs
+ * that and is ready for it.
+ */
 export function colocateMergeReplicas(state: State, view: NodesView): Change | undefined {
   for (const table of state.tables) {
     for (const { groupId, guestId: sourceId } of table.merges ?? []) {
@@ -123,7 +137,7 @@ export function colocateMergeReplicas(state: State, view: NodesView): Change | u
       const sourceNodeIds = new Set(desiredNodeIds(source));
       if (sourceNodeIds.size === nodeIds.length && nodeIds.every((nodeId) => sourceNodeIds.has(nodeId)))
         continue;
-      // Each group finishes its last change of members first.
+      // Wait until both groups have finished their previous membership change.
       if (!isStable(target, view) || !isStable(source, view)) continue;
       const moved = withMembers(source, nodeIds);
       return {

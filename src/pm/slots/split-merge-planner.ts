@@ -1,6 +1,7 @@
 /**
- * Splits and merges slots, a few at a time: for operators (pm/operations/operation.ts), and for slots that grew or became small (auto-split.ts). All nodes
- * get the new topology when one has been split or merged.
+ * The planner that drives slot splits and merges to completion, a few at a time. It handles both those that
+ * operators request (`pm/operations/operation.ts`) and automatic ones (`pm/slots/auto-split.ts`). All nodes
+ * receive a new topology when a split or merge completes.
  */
 
 import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
@@ -18,7 +19,10 @@ import { addSplits, chooseSplits, completeFinishedSplits, type LeadersView } fro
 export class SplitMergePlanner implements Planner {
   readonly failureMessage = 'cannot advance slot splits or merges yet; will retry';
   readonly isUrgent = true;
-  /** The last state found to have no split or merge. `next` runs at each report of a node, and this saves it a scan of all tables. */
+  /**
+   * The last state that was found to have no splits or merges. `next` runs after every node report, and this
+   * avoids scanning all tables each time.
+   */
   private idleState: State | undefined;
 
   constructor(
@@ -38,7 +42,10 @@ export class SplitMergePlanner implements Planner {
     return change && { change };
   }
 
-  /** Begins the table's next splits or merges in the same commit as `finished`. That saves a topology update to every node. */
+  /**
+   * Starts the table's next splits or merges in the same commit as `progress`, which saves one topology
+   * update to every node.
+   */
   private withNext(progress: Change, state: State): Change {
     const next = this.advanceOperations(applyChange(state, state.cluster, progress));
     return next?.putTable !== undefined && next.putTable.tableId === progress.putTable?.tableId
@@ -46,7 +53,10 @@ export class SplitMergePlanner implements Planner {
       : progress;
   }
 
-  /** The next change for splits and merges under way: it records one that has finished, or moves replicas for a merge. */
+  /**
+   * Returns the next change for the splits and merges in progress. It either records a completed one, or
+   * moves replicas in preparation for a merge.
+   */
   private advancePending(state: State): Change | undefined {
     const { nodeRegistry } = this;
     return (
@@ -81,7 +91,10 @@ function hasSplitsOrMerges({ tables, operations }: State): boolean {
   );
 }
 
-/** Splits if the table has too few slots, merges if it has too many; never both kinds at once. */
+/**
+ * Starts splits if the table has too few slots, or merges if it has too many. Splits and merges never run at
+ * the same time.
+ */
 function stepTowardSlotCount(
   state: State,
   table: TableInfo,

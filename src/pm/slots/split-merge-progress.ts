@@ -1,4 +1,7 @@
-/** Progress of an operation that changes a table's number of slots, and whether all nodes support such operations. */
+/**
+ * Computes the progress of an operation that splits or merges slots, and checks that all nodes support such
+ * operations.
+ */
 
 import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
 import { SPLITS_LEVEL } from '../../cluster/features.js';
@@ -7,7 +10,7 @@ import { PmError } from '../errors.js';
 import { clusterFeatureLevel, type State } from '../model.js';
 import type { Operation } from '../operations/operation.js';
 
-/** How many slots are still to be made or removed. */
+/** Returns the number of slots that remain to be created or removed. */
 export function remainingSlotChanges({ kind, groupId, slots }: Operation, table: TableInfo): number {
   if (kind !== 'slots') return splittingOrMergingGroups(table).has(groupId!) ? 1 : 0;
   return Math.max(Math.abs(slots! - table.slots), splittingOrMergingGroups(table).size > 0 ? 1 : 0);

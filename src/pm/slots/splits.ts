@@ -1,8 +1,10 @@
 /**
- * Splits slots: which ones are to be split, and what the table looks like afterwards. Pure.
+ * Slot splits in the placement manager (PM): computes the metadata changes that start and complete a split.
  *
- * PM commits a desired state (Cut). The slot's leader carries it out when it can, and the group's log decides. PM learns that it is done when the
- * new slot's group (`sisterId`) reports a leader. The old slot keeps its number, and the new one gets the next.
+ * PM commits only the desired split (a `Cut`). The slot's leader performs the split when it can, and the Raft
+ * group's log is the source of truth. PM learns that the split is complete when the new slot's group
+ * (`sisterId`) reports a leader. The original slot keeps its number, and the new slot gets the next unused
+ * number.
  */
 
 import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
@@ -21,22 +23,29 @@ import { invariant } from '../../util/assert.js';
 import { PmError } from '../errors.js';
 import { type Change, findTable, requireSlot, type State } from '../model.js';
 
-/** The most splits of one table at a time: during each, clients of the slot wait for a moment. */
+/** The maximum number of concurrent splits per table. Each split briefly blocks the clients of its slot. */
 export const CONCURRENT_SPLITS_MAX = 4;
 
-/** What slots' leaders report. */
+/** The reports of the slots' leaders. */
 export interface LeadersView {
   leaderOf(
     groupId: number,
   ): { readonly report: { readonly keys: number; readonly cutAt?: string } } | undefined;
 }
 
-/** Where to split a slot: at a hash slot or, in a table by range, before a key. Neither: in the middle. */
+/**
+ * Where to split a slot: at a hash slot, or before a key in a range-partitioned table. If neither is given,
+ * the slot is split in the middle.
+ */
 export interface SplitPoint {
   readonly hashSlot?: number;
   readonly key?: string;
 }
 
+/**
+ * Returns the change that starts a split that an operator requested. Throws if the slot cannot be split at
+ * the given point.
+ */
 export function planSplit(
   state: State,
   name: string,
@@ -73,7 +82,9 @@ function noSplitKeyMessage(table: TableInfo): string {
     : 'covers a single hash slot and cannot be split';
 }
 
-/** The place that halves the slot; undefined when there is none, or it isn't known. */
+/**
+ * Returns the position that divides the slot in half, or undefined if there is none or it is not known yet.
+ */
 export function findMidpoint(table: TableInfo, slot: number, view: LeadersView): Position | undefined {
   if (!isByRange(table)) {
     const { first, last } = hashRangeOf(table, slot);
@@ -86,19 +97,28 @@ export function findMidpoint(table: TableInfo, slot: number, view: LeadersView):
     : undefined;
 }
 
-/** The size by which slots are compared: their hash slots or, in a table by range, their keys. */
+/**
+ * Returns the size by which slots are compared: the number of hash slots, or the number of keys in a
+ * range-partitioned table.
+ */
 export function slotSize(table: TableInfo, slot: number, view: LeadersView): number {
   if (isByRange(table)) return view.leaderOf(table.groups[slot]!.groupId)?.report.keys ?? 0;
   const { first, last } = hashRangeOf(table, slot);
   return last - first + 1;
 }
 
-/** Makes the table's present number of slots count as chosen by an operator: PM doesn't merge below it by itself (auto-split.ts). */
+/**
+ * Treats the table's current slot count as chosen by an operator, so that PM does not automatically merge
+ * below it (`pm/slots/auto-split.ts`).
+ */
 export function pinSlotCount({ chosenSlots: _previous, ...table }: TableInfo): TableInfo {
   return table;
 }
 
-/** A slot takes part in one split or merge at a time: nodes would carry out only the first one that they find. */
+/**
+ * Asserts that each slot takes part in only one split or merge at a time. Nodes would perform only the first
+ * one that they find.
+ */
 export function assertNotSplittingOrMerging(table: TableInfo, groupIds: readonly number[]): void {
   const changing = splittingOrMergingGroups(table);
   const isEachNew = new Set([...changing, ...groupIds]).size === changing.size + groupIds.length;
@@ -110,7 +130,9 @@ export function assertNotSplittingOrMerging(table: TableInfo, groupIds: readonly
 
 export type SplitRequest = Pick<Cut, 'groupId' | 'at'>;
 
-/** Adds the cuts to the table, with group ids for the new slots. */
+/**
+ * Returns the change that adds these pending splits to the table and allocates group ids for the new slots.
+ */
 export function addSplits({ cluster }: State, table: TableInfo, wanted: readonly SplitRequest[]): Change {
   assertNotSplittingOrMerging(
     table,
@@ -123,7 +145,10 @@ export function addSplits({ cluster }: State, table: TableInfo, wanted: readonly
   };
 }
 
-/** Splits of the largest slots that aren't changing: as many as may begin now for the table to get `wanted` slots. */
+/**
+ * Chooses as many splits as may start now to bring the table to `wanted` slots. Picks the largest slots that
+ * are not already being split or merged.
+ */
 export function chooseSplits(table: TableInfo, wanted: number, view: LeadersView): readonly SplitRequest[] {
   const { cuts: splits = [], groups, slots } = table;
   const available = Math.min(CONCURRENT_SPLITS_MAX, wanted - slots) - splits.length;
@@ -139,7 +164,10 @@ export function chooseSplits(table: TableInfo, wanted: number, view: LeadersView
     .map(({ groupId, at }) => ({ groupId, at }));
 }
 
-/** The change that records finished splits, in the first table that has any; undefined if there are none. */
+/**
+ * Returns the change that records the completed splits of the first table that has any, or undefined if there
+ * are none.
+ */
 export function completeFinishedSplits(
   state: State,
   votersOf: (groupId: number) => readonly GroupMember[] | undefined,

@@ -1,20 +1,24 @@
 /**
- * Which slots keep their leaders busy, and which nodes have spare capacity, by what nodes report of their event loops (cluster/activity.ts). Pure.
+ * Tracks event loop utilization per slot and per node, from the nodes' activity reports
+ * (`cluster/activity.ts`). It identifies hot slots, and nodes with spare capacity.
  *
- * A node reports how long its loop worked and how many commands each of its slots ran; a slot's share of the time is its share of the commands.
- * A slot is split only if it had a large share for half a minute, and merged only if it had a small one for minutes (pm/nodes/slot-loads.ts).
- * This file decides no split: auto-split.ts decides whether a busy slot is split, and load-split-key.ts where.
+ * A node reports how long its event loop was busy and how many commands each of its slots ran. The busy time
+ * is attributed to the slots in proportion to their commands. A slot is split only if its utilization was
+ * high for 30 seconds, and merged only if it was low for several minutes (`pm/nodes/slot-loads.ts`).
+ *
+ * This file makes no decisions. `pm/slots/auto-split.ts` decides whether to split a hot slot, and
+ * `pm/slots/load-split-key.ts` decides where.
  */
 import type { Activity, PossibleCut } from '../../cluster/activity.js';
 import { SlotLoads, SustainedLoads } from '../nodes/slot-loads.js';
 
 const WINDOW_MS = 10_000;
 const WINDOW_COUNT = 3;
-/** A node has room for half of a busy slot if its loop works for less than this share of the time ... */
+/** A node can take half of a hot slot only if its event loop utilization is at most this fraction. */
 const HEADROOM_UTILIZATION_MAX = 0.6;
-/** ... and its machine has this much of a core idle. */
+/** A node can take half of a hot slot only if its machine has at least this many idle CPU cores. */
 const HEADROOM_IDLE_CORES_MIN = 0.5;
-/** Split points that were reported longer ago are forgotten. */
+/** Split key candidates are discarded this long after they were reported. */
 const SPLIT_CANDIDATES_TTL_MS = 60_000;
 
 type ReportedActivity = Pick<Activity, 'spanMs' | 'slots' | 'process'>;
@@ -25,10 +29,13 @@ interface SplitCandidates {
 }
 
 export class UtilizationTracker {
-  /** Work of each slot, in milliseconds a second. */
+  /** The event loop time that each slot uses, in milliseconds per second. */
   private readonly sustainedWork = new SustainedLoads(WINDOW_MS, WINDOW_COUNT);
   private readonly averageWork = new SlotLoads();
-  /** These three are keyed by node id, in the field `groupId`: milliseconds a second that its loop works, its loop rests, and its cores idle. */
+  /**
+   * The next three trackers hold each node's event loop busy time, event loop idle time and idle CPU time, in
+   * milliseconds per second. They are keyed by node id, which is passed in the `groupId` field.
+   */
   private readonly loopBusy = new SustainedLoads(WINDOW_MS, WINDOW_COUNT);
   private readonly loopIdle = new SustainedLoads(WINDOW_MS, WINDOW_COUNT);
   private readonly idleCores = new SustainedLoads(WINDOW_MS, WINDOW_COUNT);
@@ -53,22 +60,22 @@ export class UtilizationTracker {
       if (splitCandidates.length > 0) this.splitCandidates.set(groupId, { atMs: nowMs, splitCandidates });
   }
 
-  /** The slot's lowest share of its leader's time in the last half minute. */
+  /** Returns the lowest fraction of its leader's event loop that the slot used during the last 30 seconds. */
   sustainedSlotUtilization(groupId: number, nowMs: number): number {
     return this.sustainedWork.rate(groupId, nowMs) / 1000;
   }
 
-  /** The slot's average share of its leader's time, over some minutes. */
+  /** Returns the fraction of its leader's event loop that the slot used, averaged over several minutes. */
   averageSlotUtilization(groupId: number, nowMs: number): number {
     return this.averageWork.rate(groupId, nowMs) / 1000;
   }
 
-  /** The lowest utilization of the node's event loop in the last half minute. */
+  /** Returns the lowest utilization of the node's event loop during the last 30 seconds. */
   nodeUtilization(nodeId: number, nowMs: number): number {
     return this.loopBusy.rate(nodeId, nowMs) / 1000;
   }
 
-  /** Whether the node could lead half of a slot that keeps another one busy. */
+  /** Returns whether the node has enough spare capacity to lead half of a hot slot. */
   hasHeadroom(nodeId: number, nowMs: number): boolean {
     const [idleFraction, cores] = [this.loopIdle, this.idleCores].map(
       (loads) => loads.rate(nodeId, nowMs) / 1000,

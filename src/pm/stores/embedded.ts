@@ -1,9 +1,11 @@
 /**
- * The store for one PM on one machine: a LevelDB folder, every transaction one synced batch. The whole map is small
- * (nodes and tables), is read at opening and lives in memory; the disk is only ever written.
+ * The embedded metadata store, for a single placement manager (PM) on one machine. It is a LevelDB directory
+ * in which every transaction is one synced batch. The data is small, so it is loaded into memory when the
+ * store opens, and the disk is only written after that.
  *
- * Transactions run one after another. LevelDB locks its folder, so a second PM on the same one is refused at opening; hence the only candidate is
- * elected at once. The leader key still gets a new revision with each election, as in etcd.
+ * Transactions run one at a time. LevelDB locks its directory, so a second PM cannot open the same store, and
+ * the only candidate is elected immediately. As in etcd, the leader key still gets a new revision with each
+ * election.
  */
 
 import { dirname } from 'node:path';
@@ -28,11 +30,17 @@ import {
 } from '../store.js';
 import { RevisionedMap, WatchList } from './in-memory.js';
 
-/** LevelDB keys: one for the store's revision, and a prefix for the records. `readAll` scans up to `>`, the character after `=`. */
+/**
+ * The LevelDB key of the store's revision, and the key prefix of the records. `readAll` scans up to `>`, the
+ * character after `=`.
+ */
 const REVISION_KEY = '!revision';
 const RECORD_PREFIX = '=';
 
-/** LevelDB's MANIFEST and LOG grow by about 1 KiB for each MiB written, and are replaced only when the database is opened. */
+/**
+ * LevelDB's MANIFEST and LOG files grow by about 1 KiB per MiB written, and are replaced only when the
+ * database is opened.
+ */
 const REOPEN_AFTER_BYTES = 1024 * 1024 * 1024;
 
 export interface StoredRecord {
@@ -123,7 +131,7 @@ export class EmbeddedStore implements MetadataStore {
   }
 
   private async runTxn(compares: readonly StoreCompare[], writes: readonly StoreWrite[]): Promise<TxnResult> {
-    // A failed write may or may not have reached the disk: only reopening the store shows which.
+    // A failed write may or may not have reached the disk, and only reopening the store reveals which.
     if (this.writeError !== undefined) throw new StoreError(this.writeError);
     if (!this.map.satisfies(compares)) return { kind: 'conflict' };
     const changes = this.map.plan(writes);
@@ -169,7 +177,10 @@ function encodeRecord(record: StoreRecord): string {
   return JSON.stringify({ value: record.value, revision: record.revision } satisfies StoredRecord);
 }
 
-/** Syncs a new database and its folder's directory entry: otherwise it may fail to open after a power cut. */
+/**
+ * Syncs a new database and its directory entry. Otherwise the database may fail to open after a power
+ * failure.
+ */
 async function makeDurable(database: ClassicLevel<string, string>, directory: string): Promise<void> {
   if ((await database.get(REVISION_KEY)) !== undefined) return;
   await database.put(REVISION_KEY, '0', { sync: true });

@@ -1,8 +1,10 @@
 /**
- * Leadership by one etcd key bound to a lease: the PM that creates the key leads until the lease ends or the key is gone.
+ * Leader election for the placement manager (PM), using one etcd key that is attached to a lease. The PM that
+ * creates the key is the leader until the lease expires or the key is deleted.
  *
- * A leader that was paused for longer than its lease may still act as the leader. That is harmless, since every write of PM compares the key's
- * revision. When the key was deleted by hand, or a restore put another PM's there, the watch reports it, and the campaign begins anew.
+ * A leader that was paused for longer than its lease may still believe that it leads. This is harmless,
+ * because every write is fenced by the key's revision. If the key is deleted manually, or a restore replaces
+ * it with another PM's key, the watch reports the change and the campaign starts again.
  */
 import type { Etcd3, Lease } from 'etcd3';
 import type { Env, Timer } from '../../runtime/env.js';
@@ -22,10 +24,10 @@ const RETRY_MAX_MS = 3000;
 export class EtcdCampaign implements Campaign {
   private readonly watch: Watch;
   private lease: Lease | undefined;
-  /** Revision of this PM's leader key; undefined while it doesn't lead. */
+  /** The revision of this PM's leader key, or undefined if this PM is not the leader. */
   private electedRevision: number | undefined;
   private attempting = false;
-  /** No PM holds the key, as far as the watch has reported. */
+  /** True if, according to the watch, no PM holds the key. */
   private vacant = false;
   private resigned = false;
   private retryMs = RETRY_FIRST_MS;
@@ -56,7 +58,7 @@ export class EtcdCampaign implements Campaign {
     const lease = this.lease;
     this.lease = undefined;
     this.electedRevision = undefined;
-    // If etcd can't be reached, the lease expires by itself.
+    // If etcd is unreachable, the lease expires on its own.
     await lease?.revoke().catch(() => undefined);
   }
 
@@ -101,7 +103,7 @@ export class EtcdCampaign implements Campaign {
       }),
     );
     if (this.resigned || this.lease !== lease) return void lease.revoke().catch(() => undefined);
-    // Another PM was faster. The watch reports when its key is gone.
+    // Another PM won the election. The watch reports when its key is deleted.
     if (!reply.succeeded) return this.dropLease();
     this.retryMs = RETRY_FIRST_MS;
     this.electedRevision = Number(reply.header.revision);

@@ -1,4 +1,4 @@
-/** Options and error messages of calls to etcd. */
+/** Client options and error translation for the etcd metadata store (`pm/stores/etcd.ts`). */
 import type { IOptions } from 'etcd3';
 import type { Env } from '../../runtime/env.js';
 import { StoreError } from '../store.js';
@@ -6,28 +6,33 @@ import { StoreError } from '../store.js';
 export interface EtcdStoreOptions {
   /** `host:port` or `https://host:port`. */
   readonly hosts: readonly string[];
-  /** Put before every key, e.g. `/talus/`. */
+  /** The prefix of every key, such as `/talus/`. */
   readonly prefix: string;
   readonly env: Env;
   readonly callTimeoutMs?: number;
-  /** Lifetime of the leader's lease: how long the key of a dead leader stays. At least 2. */
+  /**
+   * The TTL of the leader's lease, which is how long the key of a crashed leader remains. Must be at least 2.
+   */
   readonly leaseSeconds?: number;
   readonly username?: string;
-  /** A function is called whenever the client logs in. */
+  /** If this is a function, it is called each time the client authenticates. */
   readonly password?: string | (() => string);
 }
 
 type HostPolicy = ReturnType<NonNullable<NonNullable<IOptions['faultHandling']>['host']>>;
 
-/** A policy without a circuit breaker: it calls a host however often that has failed. etcd3 uses only `execute` of a policy. */
+/**
+ * A policy without a circuit breaker, which calls a host no matter how often it has failed. The etcd3 library
+ * uses only a policy's `execute` method.
+ */
 const NO_CIRCUIT_BREAKER = {
   execute: async (call: (context: object) => unknown) => call({ signal: new AbortController().signal }),
 } as unknown as HostPolicy;
 
-/** The largest answer that is accepted. */
+/** The maximum size of a response. */
 const RECEIVE_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Errors of etcd that a retry doesn't cure, each with advice for the operator. */
+/** The etcd errors that a retry cannot fix, each with advice for the operator. */
 const PERMANENT_ERRORS: readonly (readonly [pattern: RegExp, remedy: string])[] = [
   [
     /database space exceeded/,
@@ -36,7 +41,7 @@ const PERMANENT_ERRORS: readonly (readonly [pattern: RegExp, remedy: string])[] 
   [/request is too large/, "the change exceeds the maximum request size; raise etcd's --max-request-bytes"],
 ];
 
-/** Runs a call and turns any failure, also one thrown at once, into a StoreError. */
+/** Runs a call and converts any failure, including a synchronous exception, to a `StoreError`. */
 export async function withStoreErrors<T>(call: () => Promise<T>): Promise<T> {
   try {
     return await call();

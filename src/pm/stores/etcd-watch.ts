@@ -1,9 +1,10 @@
 /**
- * One watch on etcd: a list, then a stream of the changes after it. Every failure (a broken stream, compacted history, an
- * unexpected answer) is handled in one way: wait, list anew, report the whole. So a missed change can't stay missed.
+ * A list-then-watch loop on etcd: lists the keys, and then streams the changes after that revision. Every
+ * failure, such as a broken stream, compacted history or an unexpected response, is handled the same way:
+ * back off, list again, and deliver a full snapshot. A missed change is therefore always recovered.
  *
- * It uses etcd's Watch call itself. etcd3's watcher throws from inside a stream's events when it doesn't expect an answer, and
- * nothing could catch that.
+ * This class calls etcd's `Watch` RPC directly. The watcher in the etcd3 library throws from inside a stream
+ * event handler on an unexpected response, and that exception cannot be caught.
  */
 import type { Env, Timer } from '../../runtime/env.js';
 import type { StoreChange, StoreView, Watch, WatchHandlers } from '../store.js';

@@ -1,17 +1,23 @@
 /**
- * The store in etcd, under one prefix. How etcd fails, and what the store does then:
+ * The etcd implementation of the metadata store of the placement manager (PM). All keys are under one prefix.
+ * Failures are handled as follows:
  *
- *   - It is down or slow: calls reject with StoreError after `callTimeoutMs`, and the caller decides. Nothing throws out of an
- *     event handler, and nothing stops the process.
- *   - A stream breaks or history is compacted: the watch lists anew and goes on from there (etcd-watch.ts).
- *   - One connection is reset: the next call makes another. etcd3's circuit breaker is off (etcd-client.ts): it would avoid a host for 5 seconds
- *     after three failures, one reset causes more than three, and the lease would run out meanwhile.
- *   - It limits the size of an answer: lists are read in pages, all of one revision.
- *   - It refuses to write (no space, too large a request): the error says what to do.
- *   - The lease runs out while etcd is unreachable: leadership is lost, and campaigned for again (etcd-campaign.ts).
+ * - If etcd is down or slow, calls reject with a `StoreError` after `callTimeoutMs`, and the caller decides
+ *   what to do. No event handler throws, and the process keeps running.
+ * - If a stream breaks or the history is compacted, the watch lists the keys again and resumes
+ *   (`pm/stores/etcd-watch.ts`).
+ * - If a connection is reset, the next call opens a new one. The etcd3 library's circuit breaker is disabled
+ *   (`pm/stores/etcd-client.ts`). It avoids a host for 5 seconds after three failures, a single reset causes
+ *   more than three, and the lease would expire in the meantime.
+ * - Responses are limited in size, so lists are read in pages that all use the same revision.
+ * - If etcd rejects a write because it is out of space or the request is too large, the error explains what
+ *   to do.
+ * - If the lease expires while etcd is unreachable, this PM loses leadership and campaigns again
+ *   (`pm/stores/etcd-campaign.ts`).
  *
- * etcd3 repeats a call whose answer got lost. A repeated transaction then conflicts with its own first attempt, so `conflict` does not prove that
- * nothing happened; the catalog marks its commits and reads back (catalog.ts).
+ * The etcd3 library retries a call whose response was lost. A retried transaction then conflicts with its own
+ * first attempt, so `conflict` does not prove that nothing was written. The catalog handles this by tagging
+ * each commit with an id and reading it back (`pm/catalog.ts`).
  */
 
 import { Etcd3 } from 'etcd3';
@@ -39,7 +45,10 @@ const UNREACHABLE_PATTERN = /UNAVAILABLE|DEADLINE_EXCEEDED|No connection|ECONN|t
 const PAGE_RECORDS = 32;
 
 export class EtcdStore implements MetadataStore {
-  /** Why the last call failed; undefined if it didn't. This stays current, because the watches keep retrying while etcd is unreachable. */
+  /**
+   * The reason why the last call failed, or undefined if it succeeded. This stays up to date because the
+   * watches keep retrying while etcd is unreachable.
+   */
   unavailableReason: string | undefined;
   private readonly client: Etcd3;
   private readonly env: Env;
@@ -148,7 +157,7 @@ export class EtcdStore implements MetadataStore {
   }
 }
 
-/** The first key after all that begin with `prefix`. */
+/** Returns the first key that sorts after all keys with this prefix. */
 function prefixEnd(prefix: Buffer): Buffer {
   const end = Buffer.from(prefix);
   end[end.length - 1]! += 1;

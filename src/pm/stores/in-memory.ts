@@ -1,6 +1,7 @@
 /**
- * The part of a store that lives in memory: records with revisions, and the watches over them. It does no I/O: the embedded store saves
- * these records on a disk, and the store in the nodes saves them in a slot.
+ * The in-memory part of a metadata store: a map of records with revisions, and the watches on it. It performs
+ * no I/O. The embedded store persists these records on disk, and the slot store persists them in a
+ * Raft-replicated slot.
  */
 
 import type { Env } from '../../runtime/env.js';
@@ -36,7 +37,10 @@ export class RevisionedMap {
     return compares.every(({ key, revision }) => (this.records.get(key)?.revision ?? 0) === revision);
   }
 
-  /** What `writes` would change at the next revision; changes nothing. A delete of nothing is no change. */
+  /**
+   * Returns the changes that `writes` would make at the next revision, without applying them. Deleting a
+   * missing key is not a change.
+   */
   plan(writes: readonly StoreWrite[]): readonly StoreChange[] {
     const revision = this.revision + 1;
     const changes: StoreChange[] = [];
@@ -70,8 +74,9 @@ interface Watcher {
 }
 
 /**
- * Watches over a store in this process: each gets a snapshot first, and then every change under its prefix.
- * Deliveries are deferred in one order, so that a handler never runs inside the call that caused it.
+ * The watches on an in-process store. Each watch first receives a snapshot, and then every change under its
+ * prefix. Deliveries are deferred but keep their order, so that a handler never runs inside the call that
+ * triggered it.
  */
 export class WatchList {
   private readonly watchers = new Set<Watcher>();
@@ -97,7 +102,7 @@ export class WatchList {
     }
   }
 
-  /** Sends every watcher a new snapshot: changes may have been missed. */
+  /** Sends every watcher a new snapshot, because changes may have been missed. */
   restart(snapshotFor: (prefix: string) => StoreView): void {
     for (const watcher of this.watchers) {
       const view = snapshotFor(watcher.prefix);

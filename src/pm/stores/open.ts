@@ -1,5 +1,6 @@
 /**
- * Opens the metadata store that the configuration names.
+ * Opens the metadata store that the configuration of a standalone placement manager specifies: embedded or
+ * etcd.
  */
 import { join } from 'node:path';
 import { readSecretFile } from '../../runtime/config-parsing.js';
@@ -21,7 +22,10 @@ export async function openStore(config: PmConfig, env: Env): Promise<MetadataSto
   });
 }
 
-/** Returns a function that reads the password's file again, if it has one. An unreadable file keeps the last password. */
+/**
+ * Returns a function that rereads the password file, if there is one. If the file is unreadable, the function
+ * returns the last known password.
+ */
 function passwordProvider({ etcdPasswordFile }: PmConfig, initial: string): () => string {
   let password = initial;
   return () => {
@@ -36,7 +40,10 @@ export function embeddedDirectory({ dataDir }: Pick<PmConfig, 'dataDir'>): strin
   return join(dataDir, 'metadata');
 }
 
-/** `etcd://a:2379,b:2379/prefix`; `etcds` for TLS with publicly signed certificates; prefix `/talus/` when absent. */
+/**
+ * Parses a URL such as `etcd://a:2379,b:2379/prefix`. The scheme `etcds` selects TLS with publicly signed
+ * certificates. The prefix defaults to `/talus/`.
+ */
 export function parseEtcdUrl(url: string): { readonly hosts: readonly string[]; readonly prefix: string } {
   const [scheme, rest] = url.split('://') as [string, string];
   const slash = rest.indexOf('/');

@@ -1,14 +1,17 @@
 /**
- * The store of a manager that runs in a node: its metadata is a slot of its own (cluster/metadata-slot.ts), of which this node may or may not
- * have a replica.
+ * The metadata store of the built-in placement manager (PM). The metadata is kept in a dedicated
+ * Raft-replicated slot (`cluster/metadata-slot.ts`), of which this node may or may not have a replica.
  *
- * The manager whose node leads the slot is elected, once the replica there has applied an entry of its own term: then it has all that any earlier
- * manager decided. It writes its address under the leader's key, and the record's revision fences all of its writes. A manager whose node was
- * deposed can write no more: the slot refuses its new writes, and those under way fail their compare with a newer leader's key.
+ * PM leadership follows Raft leadership. The PM on the slot's leader is elected once the local replica has
+ * applied an entry from its own term, at which point it has every decision of previous PMs. It then writes
+ * its address to the leader key, and the revision of that record fences all of its writes. A deposed PM can
+ * no longer write: the slot rejects its new proposals, and those in flight fail the comparison against the
+ * newer leader key.
  *
- * Transactions run one after another. After an unknown outcome a read shows what happened: it waits until all earlier proposals are applied or lost.
+ * Transactions run one at a time. After an unknown outcome, a read reveals what happened, because it waits
+ * until all earlier proposals are either applied or lost.
  *
- * A manager without a replica here never leads; it knows the address of the one that does.
+ * A PM on a node without a replica never becomes the leader, but knows the leader's address.
  */
 
 import {
@@ -40,12 +43,18 @@ import {
 } from '../store.js';
 import { RevisionedMap, WatchList } from './in-memory.js';
 
-/** Polling interval for what raises no event: that another node leads, and that an attempt to be elected failed. */
+/**
+ * The polling interval for conditions that raise no event: another node becoming the leader, and a failed
+ * election attempt.
+ */
 const POLL_MS = 250;
 const RESIGN_TIMEOUT_MS = 500;
 
 export class SlotStore implements MetadataStore {
-  /** The metadata of the replica here. It only moves forward: a new replica is ignored until it has caught up. */
+  /**
+   * A cache of the local replica's metadata. It never moves backward, so a new replica is ignored until it
+   * has caught up.
+   */
   private readonly map = new RevisionedMap();
   private readonly watches: WatchList;
   private txnQueue: Promise<unknown> = Promise.resolve();
@@ -53,7 +62,10 @@ export class SlotStore implements MetadataStore {
   private timer: Timer | undefined;
   private isClosed = false;
   private groupId: number | undefined;
-  /** True after the slot was replaced by a new one, until watchers have been sent a snapshot of that. */
+  /**
+   * True from when the slot is replaced by a new one until the watchers have been sent a snapshot of the new
+   * slot.
+   */
   private needsSnapshot = false;
 
   constructor(
@@ -62,7 +74,8 @@ export class SlotStore implements MetadataStore {
   ) {
     invariant(slot.onChange === undefined, 'the metadata slot is already in use by another store');
     this.watches = new WatchList(env);
-    // Called when an entry was just applied or the leader has changed: nothing may be proposed in the middle of that.
+    // This runs right after an entry is applied or the leader changes. Proposing is not allowed at that
+    // point, so the refresh is deferred.
     slot.onChange = () => {
       this.syncFromReplica();
       env.defer(() => this.refresh());
@@ -114,7 +127,8 @@ export class SlotStore implements MetadataStore {
 
   private async run(compares: readonly StoreCompare[], writes: readonly StoreWrite[]): Promise<TxnResult> {
     const plainCompares = compares.map(({ key, revision }) => ({ key, revision }));
-    // `atMs` is the least revision for this write. A new slot's revisions must exceed those of the slot it replaces, even if a clock was ahead.
+    // `atMs` is a lower bound for this write's revision. A new slot's revisions must exceed those of the slot
+    // that it replaces, even if a clock was ahead.
     const atMs = Math.max(Math.floor(this.env.wallMs()), this.map.revision + 1);
     const outcome = await this.slot.propose({ atMs, compares: plainCompares, writes });
     if (outcome.kind === 'unknown') throw new StoreError('the metadata slot has not confirmed the write yet');
@@ -145,7 +159,10 @@ export class SlotStore implements MetadataStore {
     if (rows !== undefined && revision > this.map.revision) this.applyRows(rows, revision);
   }
 
-  /** Switches to another group and forgets the records of the earlier one. The new rows are taken once their revision exceeds the old one. */
+  /**
+   * Switches to another Raft group and discards the records of the previous one. The new group's rows are
+   * used once their revision exceeds the old revision.
+   */
   private switchGroup(groupId: number | undefined): void {
     this.needsSnapshot = this.groupId !== undefined;
     this.groupId = groupId;
@@ -187,12 +204,12 @@ export class SlotStore implements MetadataStore {
 }
 
 class SlotCampaign implements Campaign {
-  /** The term for which this manager was elected, or tries to be; 0: none. */
+  /** The term in which this PM was elected or is campaigning, or 0 if there is none. */
   private term = 0;
   private heldFence: StoreCompare | undefined;
   private isCampaigning = false;
   private isStopped = false;
-  /** The leader's address that `onLeader` last got; null before its first call. */
+  /** The leader address that was last passed to `onLeader`, or null before the first call. */
   private reportedLeader: string | undefined | null = null;
 
   constructor(
@@ -227,12 +244,13 @@ class SlotCampaign implements Campaign {
     const { heldFence } = this;
     this.heldFence = undefined;
     if (heldFence === undefined) return;
-    // Frees the key early. Without a majority that fails, but then no other manager can be elected either.
+    // Release the leader key early. This fails without a quorum, but in that case no other PM can be elected
+    // either.
     const deletion = this.store.txn([heldFence], [{ kind: 'delete', key: LEADER_KEY }]);
     await Promise.race([deletion.catch(() => undefined), pause(this.env, RESIGN_TIMEOUT_MS)]);
   }
 
-  /** Writes this manager's address under the leader's key. After a failure the next `refresh` tries again. */
+  /** Writes this PM's address to the leader key. After a failure, the next `refresh` tries again. */
   private async attempt(term: number): Promise<void> {
     this.isCampaigning = true;
     try {

@@ -1,6 +1,7 @@
 /**
- * A client of the admin API for the command line and tests. Several PMs may be named; one that can't be connected to is skipped. A call that may have
- * reached a PM is never repeated by itself.
+ * A gRPC client for the admin API of the placement manager (PM), used by the CLI and by tests. It accepts
+ * several PM addresses, and skips those that it cannot connect to. A call that may have reached a PM is never
+ * retried automatically.
  */
 
 import { status as grpcStatus, type ServiceDefinition } from '@grpc/grpc-js';
@@ -36,14 +37,14 @@ import {
 import type { VerifyResponse } from './verify-wire.js';
 
 export interface AdminClientOptions {
-  /** `host:port` of each PM. */
+  /** The `host:port` of each PM. */
   readonly addresses: readonly string[];
   readonly security: Security;
   readonly env: Env;
   readonly timeoutMs?: number;
 }
 
-/** `code` is the name of a gRPC status. */
+/** A failed admin call. `code` is the name of a gRPC status. */
 export class AdminError extends Error {
   override readonly name = 'AdminError';
 
@@ -55,13 +56,13 @@ export class AdminError extends Error {
   }
 }
 
-/** Slots of a page, with some 200 bytes each. */
+/** Number of slots per page. Each slot takes about 200 bytes. */
 const PAGE_SLOTS = 2000;
 
 const CONNECT_FAILURE =
   /ECONNREFUSED|No connection established|Name resolution failed|EHOSTUNREACH|ENETUNREACH/;
 
-/** Calls one service at the first PM that can be connected to. */
+/** Base class for clients of a PM service. Sends each call to the first PM that accepts a connection. */
 export class PmClient {
   private readonly clients: readonly GrpcClient[];
 
@@ -81,7 +82,7 @@ export class PmClient {
     return this.callFirstReachable((client) => client.unary(method, request, env.wallMs() + timeoutMs));
   }
 
-  /** Calls a method that streams its responses. There is no deadline. */
+  /** Calls a server-streaming method, without a deadline. */
   protected async *stream<Response>(method: string, request: object): AsyncGenerator<Response> {
     const { responses, first } = await this.callFirstReachable(async (client) => {
       const responses = client.stream<Response>(method, request)[Symbol.asyncIterator]();
@@ -123,7 +124,7 @@ export class AdminClient extends PmClient {
     super(adminService(), options);
   }
 
-  /** The cluster with all slots, however many: those of large tables are read in pages. */
+  /** Returns the cluster with all of its slots. The slots of large tables are fetched in pages. */
   async getCluster(): Promise<AdminCluster> {
     const cluster = await this.call<AdminCluster>('GetCluster', { slotsMax: PAGE_SLOTS });
     const tables: AdminTable[] = [];
@@ -221,7 +222,7 @@ export class AdminClient extends PmClient {
     return this.call('RecoverSlot', request);
   }
 
-  /** Compares the replicas of a table, or with an empty name those of all tables. */
+  /** Runs a consistency check on the replicas of a table, or of all tables if `table` is empty. */
   verify(table: string): AsyncIterable<VerifyResponse> {
     return this.stream('Verify', { table });
   }
@@ -235,19 +236,21 @@ export class AdminClient extends PmClient {
   }
 }
 
-/** Whether the call was never sent: then nothing has happened. */
+/** Returns true if the call was never sent, and therefore had no effect. */
 function isConnectFailure(error: unknown): boolean {
   const isUnavailable = error instanceof Error && 'code' in error && error.code === grpcStatus.UNAVAILABLE;
   return isUnavailable && CONNECT_FAILURE.test(grpcErrorMessage(error));
 }
 
-/** Advice for a connection failure that looks like a TLS mismatch; undefined for other failures. */
+/**
+ * Returns advice for a connection failure that looks like a TLS mismatch, or undefined for other failures.
+ */
 function tlsMismatchHint(failure: string): string | undefined {
   const tlsFlags = '--tls-cert-file, --tls-key-file and --tls-ca-file';
   if (/wrong version number/.test(failure)) return `does not use TLS; omit ${tlsFlags}`;
   if (/certificate|altnames/i.test(failure))
     return `could not be reached because certificate verification failed; check ${tlsFlags}`;
-  // The connection ended before anything was received.
+  // These failures mean that the connection closed before anything was received.
   return /Failed to connect|ECONNRESET|socket hang up/.test(failure)
     ? `may require TLS; specify ${tlsFlags}`
     : undefined;

@@ -1,5 +1,6 @@
 /**
- * The admin service's messages as proto-loader gives and takes them (proto/talus/admin/v1/admin.proto says what they mean).
+ * TypeScript types for the messages of the admin API, in the form that proto-loader produces and accepts.
+ * proto/talus/admin/v1/admin.proto documents the fields. The placement manager (PM) serves this API.
  */
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import { loadProto, type PackageDefinition, serviceDefinition } from '../grpc/proto.js';
@@ -24,15 +25,20 @@ export interface AdminNode {
   readonly pid: number;
   readonly alive: boolean;
   readonly leaders: number;
-  /** How many slots may still need the node. Missing: PM is of an earlier version. */
+  /** Number of slots that may still depend on the node. Absent if PM runs an earlier version. */
   readonly slots?: number;
   readonly draining?: boolean;
   readonly version?: string;
-  /** End of its certificate for gRPC, in milliseconds since 1970; 0: it has none, or has not reported yet. */
+  /**
+   * Expiry time of the node's gRPC certificate, in Unix milliseconds. 0 if it has none or has not reported
+   * yet.
+   */
   readonly certificateEndsMs?: number;
-  /** The node has no session with PM, so `alive` is false, but other nodes reach it. */
+  /**
+   * True if the node has no session with PM, so that `alive` is false, but other nodes can still reach it.
+   */
   readonly disconnected?: boolean;
-  /** Missing or 0 if the node does not carry the placement manager. */
+  /** The port of the node's built-in PM. Absent or 0 if it has none. */
   readonly managerPort?: number;
 }
 
@@ -44,13 +50,13 @@ export interface AdminReplica {
   readonly commitIndex: number;
   readonly appliedIndex: number;
   readonly keys: number;
-  /** Missing: PM is of an earlier version. */
+  /** Absent if PM runs an earlier version. */
   readonly bytes?: number;
-  /** What is wrong with the copy; empty: nothing. */
+  /** Describes the corruption if the replica is corrupt, and is empty otherwise. */
   readonly damaged: string;
-  /** The replica's node is running, but it and the slot's leader cannot reach each other. */
+  /** True if the replica's node is running, but it and the slot's leader cannot reach each other. */
   readonly unreachable?: boolean;
-  /** Age of the oldest log entry that a lagging replica lacks; 0 if it keeps up. */
+  /** Age of the oldest log entry that a lagging replica lacks, or 0 if the replica is caught up. */
   readonly lagMs?: number;
 }
 
@@ -63,19 +69,21 @@ export interface AdminSlot {
   readonly commitIndex: number;
   readonly appliedIndex: number;
   readonly replicas: readonly AdminReplica[];
+  /** The nodes that PM wants to hold the slot's replicas. */
   readonly wishedNodeIds: readonly number[];
   readonly voterNodeIds: readonly number[];
   readonly learnerNodeIds: readonly number[];
   readonly joint: boolean;
+  /** True if the slot's actual members match the desired ones. */
   readonly asWished: boolean;
-  /** Why the slot isn't split though it is overloaded; missing or empty if that doesn't apply. */
+  /** The reason why the slot is not being split although it is overloaded. Absent or empty otherwise. */
   readonly full?: string;
-  /** Missing: PM is of an earlier version. */
+  /** Absent if PM runs an earlier version. */
   readonly missingNodeIds?: readonly number[];
-  /** First and last hash slot. Both 0: PM is of an earlier version. */
+  /** The slot's range of Redis hash slots. Both fields are 0 if PM runs an earlier version. */
   readonly firstHashSlot: number;
   readonly lastHashSlot: number;
-  /** Missing: PM is of an earlier version. */
+  /** Absent if PM runs an earlier version. */
   readonly keysOf?: string;
   readonly isRecoverable?: boolean;
 }
@@ -85,14 +93,17 @@ export interface AdminTable {
   readonly name: string;
   readonly slots: number;
   readonly replicas: number;
-  /** Missing or 0: `replicas` are all that were asked for. */
+  /** The requested number of replicas. Absent or 0 if it equals `replicas`. */
   readonly replicasWanted?: number;
   readonly mode: WireTableMode;
   readonly passwordProtected: boolean;
   readonly olderPasswordValid: boolean;
-  /** Missing: PM is of an earlier version. */
+  /**
+   * True if the table is partitioned by key range instead of by hash slot. Absent if PM runs an earlier
+   * version.
+   */
   readonly byRange?: boolean;
-  /** Filled by GetCluster only. */
+  /** Populated only by GetCluster. */
   readonly slotList: readonly AdminSlot[];
 }
 
@@ -101,11 +112,11 @@ export interface AdminCluster {
   readonly epoch: number;
   readonly nodes: readonly AdminNode[];
   readonly tables: readonly AdminTable[];
-  /** Worst first. Missing: PM is of an earlier version. */
+  /** The cluster's current risks, most severe first. Absent if PM runs an earlier version. */
   readonly risks?: readonly AdminRisk[];
   readonly pmVersion?: string;
   readonly settling?: boolean;
-  /** The address of the PM that answered, if it leads. */
+  /** The address of the responding PM, if it is the leader. */
   readonly leaderAddress?: string;
 }
 
@@ -115,30 +126,30 @@ export interface AdminRisk {
 }
 
 export interface GetClusterRequest {
-  /** 0: no bound. */
+  /** 0 means no limit. */
   readonly slotsMax: number;
 }
 
 export interface ListSlotsRequest {
   readonly table: string;
-  /** 0: all. */
+  /** 0 returns all slots in one page. */
   readonly pageSize: number;
   readonly pageToken: string;
 }
 
 export interface ListSlotsResponse {
   readonly slots: readonly AdminSlot[];
-  /** Empty or missing: there are no more. */
+  /** Empty or absent on the last page. */
   readonly nextPageToken?: string;
 }
 
 export interface CreateTableRequest {
   readonly name: string;
-  /** 0: the default. */
+  /** 0 selects the default. */
   readonly slots: number;
   readonly replicas: number;
   readonly mode: WireTableMode;
-  /** Empty: none. */
+  /** Empty for no password. */
   readonly password: string;
   readonly byRange: boolean;
 }
@@ -150,7 +161,7 @@ export interface UpdateTableRequest {
 
 export interface SetTablePasswordRequest {
   readonly name: string;
-  /** Empty: no new one. */
+  /** Empty if no new password is set. */
   readonly password: string;
   readonly dropOld: boolean;
 }
@@ -159,11 +170,11 @@ export interface TransferLeaderRequest {
   readonly table: string;
   readonly slot: number;
   readonly toNodeId: number;
-  /** Number or name, instead of `toNodeId`. */
+  /** The target node's ID or name, as an alternative to `toNodeId`. */
   readonly toNode?: string;
 }
 
-/** Nodes by number or name; `by` may be empty. */
+/** Nodes are given by ID or name. `by`, the replacement node, may be empty. */
 export interface ReplaceNodeRequest {
   readonly node: string;
   readonly by: string;
@@ -194,7 +205,10 @@ export interface TransferLeaderResponse {
   readonly toNodeId: number;
 }
 
-/** A running or ended operation. */
+/**
+ * A running or finished cluster operation. `copies` is the number of replicas to move, or of slots to add or
+ * remove, and `copiesLeft` is the number that remain.
+ */
 export interface AdminOperation {
   readonly id: number;
   readonly kind: string;
@@ -202,7 +216,7 @@ export interface AdminOperation {
   readonly text: string;
   readonly copies: number;
   readonly copiesLeft: number;
-  /** Keys and bytes of all these copies together. These four fields are missing if PM is of an earlier version. */
+  /** Total keys and bytes of those replicas. These four fields are absent if PM runs an earlier version. */
   readonly keys?: number;
   readonly keysLeft?: number;
   readonly bytes?: number;
@@ -221,9 +235,9 @@ export interface AdminMove {
 export interface SplitSlotRequest {
   readonly table: string;
   readonly slot: number;
-  /** The hash slot to split at. 0: the middle. */
+  /** The hash slot at which to split, or 0 for the middle. */
   readonly at: number;
-  /** The key to split at, in a table by range. Empty: the one that the slot's leader suggests. */
+  /** The split key, for a range-partitioned table. If it is empty, the slot's leader chooses one. */
   readonly atKey: Buffer;
 }
 
@@ -237,7 +251,7 @@ export interface SetTableSlotsRequest {
   readonly slots: number;
 }
 
-/** Nodes by number or name. */
+/** Nodes are given by ID or name. */
 export interface MoveSlotRequest {
   readonly table: string;
   readonly slot: number;
@@ -250,11 +264,11 @@ export interface RebalanceResponse {
   readonly operation?: AdminOperation | null;
 }
 
-/** Figures of the last second or two; lists begin with the busiest. */
+/** Statistics for the last one or two seconds. Lists are sorted busiest first. */
 export interface AdminActivity {
   readonly commandsPerSecond: number;
   readonly failedPerSecond: number;
-  /** 0: there were none. */
+  /** 0 if there were no commands. */
   readonly p50Micros: number;
   readonly p99Micros: number;
   readonly clients: number;
@@ -268,7 +282,7 @@ export interface AdminNodeActivity {
   readonly nodeId: number;
   readonly name: string;
   readonly commandsPerSecond: number;
-  /** Busy time of the event loop, and processor time (of one core), in thousandths. */
+  /** Event loop utilization and CPU usage (relative to one core), in thousandths. */
   readonly busyPerMille: number;
   readonly cpuPerMille: number;
   readonly memoryBytes: number;

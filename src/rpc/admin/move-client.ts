@@ -1,4 +1,7 @@
-/** The messages of talus.placement.v1.MoveService, and its client. */
+/**
+ * The messages and the client of talus.placement.v1.MoveService. `talus pm move` uses it to migrate the
+ * metadata of the placement manager (PM) from one store to another.
+ */
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import { loadProto, serviceDefinition } from '../grpc/proto.js';
 import { type AdminClientOptions, PmClient } from './admin-client.js';
@@ -12,16 +15,19 @@ export interface Records {
   readonly records: readonly MetadataRecord[];
 }
 
-/** A PM process as the destination of a move (pm/migration/migration-state.ts). */
+/**
+ * A standalone PM as the destination of a metadata migration (`pm/migration/migration-state.ts`). The name
+ * matches the proto message.
+ */
 export interface PmHome {
   readonly moveId: string;
   readonly description: string;
-  /** `host:port` of that PM; empty if it isn't known. */
+  /** The `host:port` of that PM, or empty if it is unknown. */
   readonly address: string;
 }
 
 export interface LeaveRequest {
-  /** Null: the metadata goes into the nodes. */
+  /** The destination, or null to migrate the metadata to the nodes' built-in PM. */
   readonly toPm: PmHome | null;
   readonly dryRun: boolean;
 }

@@ -1,14 +1,17 @@
-/** The messages of the admin API's Verify call. */
+/** The messages of the admin API's Verify call, which runs a consistency check on the replicas of a table. */
 
 export interface VerifyRequest {
-  /** Empty: all tables. */
+  /** The table to check, or empty for all tables. */
   readonly table: string;
-  /** Set by a PM that relays the call to the leading one. */
+  /** Set by a placement manager that forwards the call to the leader. */
   readonly relayed?: boolean;
 }
 
 export interface VerifyProblem {
-  /** `diverged`: a minority is rebuilt. `no-majority`: replicas differ and nothing is repaired. `unchecked`: a replica was not compared. */
+  /**
+   * `diverged` means that a minority of the replicas differs and is being rebuilt. `no-majority` means that
+   * the replicas differ and nothing is repaired. `unchecked` means that a replica could not be compared.
+   */
   readonly kind: 'diverged' | 'no-majority' | 'unchecked';
   readonly table: string;
   readonly slot: number;
@@ -19,11 +22,11 @@ export interface VerifyProblem {
 export interface VerifyResponse {
   readonly slots: number;
   readonly slotsDone: number;
-  /** Slots with a single replica. They count as done, although there was nothing to compare. */
+  /** Number of slots with a single replica. They count as done, although there was nothing to compare. */
   readonly slotsUnreplicated: number;
   readonly rows: number;
   readonly bytes: number;
-  /** The problems that were found since the previous message. */
+  /** The problems found since the previous message. */
   readonly problems: readonly VerifyProblem[];
   readonly done: boolean;
 }

@@ -1,10 +1,11 @@
 /**
- * The messages with which nodes compare their wall clocks (node/peers/cluster-clock.ts), as bytes on the control lane.
+ * The wire encoding of the messages with which nodes measure the offsets between their wall clocks
+ * (`node/peers/cluster-clock.ts`). They travel on the control stream, and are sent from feature level 7
+ * onward.
  *
- *   u8 0x50 | u8 kind | probe: u64 sentMs | reply: u64 sentMs, u64 wallMs
- *
- * `sentMs` is the monotonic clock of the node that sent the probe, and the reply echoes it. `changed` announces that the sender's wall clock has
- * jumped. These messages are sent from feature level 7 on.
+ * Each message starts with `u8 0x50 | u8 kind`. A `probe` adds `u64 sentMs`, the sender's monotonic clock. A
+ * `reply` echoes `u64 sentMs` and adds `u64 wallMs`. A `changed` message has no fields, and announces that
+ * the sender's wall clock has jumped.
  */
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 
@@ -23,7 +24,7 @@ export function encodeClockMessage(message: ClockMessage): Buffer {
   return out.finish();
 }
 
-/** Returns undefined for the other messages of the control lane. */
+/** Decodes a clock message. Returns undefined for any other message on the control stream. */
 export function decodeClockMessage(bytes: Buffer): ClockMessage | undefined {
   if (bytes[0] !== CLOCK_TAG) return undefined;
   const input = new ByteReader(bytes.subarray(1));

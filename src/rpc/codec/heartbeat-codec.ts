@@ -1,13 +1,17 @@
 /**
- * The heartbeat that a node sends to its peers a few times a second (node/peers/node-heartbeat.ts), as bytes on the control lane.
+ * The wire encoding of the node-level heartbeat, which a node sends to its peers on the control stream a few
+ * times per second (`node/peers/node-heartbeat.ts`).
  *
- *   u8 0 | u8 space | u8 stopping | u8 busy | until the end: varint groupId, varint timeMs
+ * A heartbeat is `u8 0 | u8 space | u8 stopping | u8 busy`, followed by pairs of `varint groupId | varint
+ * timeMs` until the end.
+ * - `space` is the state of the node's disk. A larger value means less free space.
+ * - `stopping` is 1 if the node is about to shut down. It defaults to 0 if absent.
+ * - `busy` announces that the node will send nothing for this many tenths of a second. It defaults to 0 if
+ *   absent.
+ * - The pairs are the current times of slots that have a replica on the node
+ *   (`node/peers/heartbeat-content.ts`).
  *
- *   space: how much room its disk has, larger is worse. stopping: 1 when the node is about to; missing: 0.
- *   busy: the node will send nothing for this many tenths of a second; missing: 0. Then the time in slots of which the node has a replica
- *   (node/peers/heartbeat-content.ts).
- *
- * Raft's messages on the same lane begin with their version, which is never 0 (raft-codec.ts).
+ * Raft messages on the same stream start with their version, which is never 0 (`raft-codec.ts`).
  */
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 
@@ -36,7 +40,7 @@ export function encodeHeartbeat({ space, stopping, busyMs, times }: HeartbeatFra
   return out.finish();
 }
 
-/** Undefined when the message is no heartbeat. */
+/** Decodes a heartbeat. Returns undefined for any other message on the control stream. */
 export function decodeHeartbeat(message: Buffer): HeartbeatFrame | undefined {
   if (message[0] !== HEARTBEAT_TAG) return undefined;
   const space = message[1];

@@ -1,17 +1,22 @@
 /**
- * Encodes Raft's messages for the control, sync and ack lanes.
+ * The wire encoding of Raft messages, for the `control`, `sync` and `ack` streams between nodes.
  *
- *   frame    = version u8, then messages until the end
- *   message  = varint groupId, u8 head, varint from, varint to, varint term, then the fields of its kind
- *   head     = kind code * 2 + flag (granted, rejected, transfer, sleep or asleep, where the kind has one)
- *   append   = varint previousIndex, previousTerm, commit, then the run: varint length, bytes
- *   run      = the binlog's own encoding of entries, empty for none
- *   mark     = varint index, varint term, u8 autoLeave, then four member lists: varint count, varint each
+ * - A frame is a `u8` version, followed by messages until the end.
+ * - A message is `varint groupId | u8 head | varint from | varint to | varint term`, followed by the fields
+ *   of its kind.
+ * - `head` is the kind's code times 2, plus a flag for the kinds that have one (`granted`, `rejected`,
+ *   `transfer`, `quiesce` or `quiesced`).
+ * - An append has `varint previousIndex | varint previousTerm | varint commit`, followed by a length-prefixed
+ *   run of entries. The run uses the binlog's encoding, and is empty if there are no entries.
+ * - Snapshot metadata is `varint index | varint term | u8 autoLeave`, followed by four member lists. Each
+ *   list is a varint count and one varint per member.
  *
- * The run's encoding is handed in, so that disk and wire can't drift apart (and rpc knows nothing of storage). A leader sends
- * the same run to every follower: runs are kept encoded until `clearRunCache`, bounded by `RUN_CACHE_BYTES_MAX`.
+ * The codec for runs is injected, so that the disk and wire formats cannot diverge and this layer does not
+ * depend on storage. A leader sends the same run to every follower, so encoded runs are cached until
+ * `clearRunCache`, up to `RUN_CACHE_BYTES_MAX`.
  *
- * Malformed input throws FormatError and nothing else. What a message *means* (terms, indexes in order) is Raft's to check.
+ * Malformed input throws only `FormatError`. Semantic validation, such as the order of terms and indexes, is
+ * left to Raft.
  */
 
 import type { Configuration, Entry, MemberId, Message, SnapshotMetadata } from '../../raft/message.js';
@@ -23,26 +28,29 @@ export interface GroupMessage {
   readonly message: Message;
 }
 
-/** The binlog's encoding of a run of consecutive entries (src/storage/binlog/entry-codec.ts). */
+/** The binlog's encoding of a run of consecutive entries (`storage/binlog/entry-codec.ts`). */
 export interface EntriesCodec {
   encodeEntries(entries: readonly Entry[]): Uint8Array;
-  /** Throws FormatError on malformed input. Data may alias `run`. */
+  /** Decodes a run, and throws `FormatError` if it is malformed. The entries' data may alias `run`. */
   decodeEntries(run: Buffer): Entry[];
 }
 
 export interface RaftCodec {
   encodeFrames(frames: readonly GroupMessage[]): Buffer;
-  /** Empties the cache of encoded runs. Called when all followers have been sent everything, so that no run outlives its use. */
+  /**
+   * Clears the cache of encoded runs. Called once the pending messages to all followers have been encoded, so
+   * that no run is retained longer than needed.
+   */
   clearRunCache(): void;
   decodeFrames(bytes: Buffer): GroupMessage[];
 }
 
 const CODEC_VERSION = 1;
 
-/** Encoded runs kept for the next follower: enough for what is sent in one turn of the slots. */
+/** Size of the cache of encoded runs. It is enough for what one iteration of the Raft scheduler sends. */
 const RUN_CACHE_BYTES_MAX = 2 * 1024 * 1024;
 
-/** In the order of their codes. Never reorder, never reuse: append only. */
+/** The position in this list is the kind's wire code. Only append to it; never reorder or reuse codes. */
 const KINDS = [
   'preVote',
   'vote',
@@ -203,9 +211,11 @@ function readAppend(reader: ByteReader, entriesCodec: EntriesCodec) {
 }
 
 /**
- * Returns the run in memory that its decoded entries may alias. Entries stay in the log's memory long after the message that brought them, and one
- * message brings the runs of many groups: a run that fills less than half of its allocation is copied (one memcpy per run, not one allocation per
- * entry). So an entry pins its own run and as much again, or a page of Node's pool (8 KiB).
+ * Returns the run in a buffer that its decoded entries can safely alias. Entries stay in memory long after
+ * the message that carried them, and one message carries the runs of many groups. A run that fills less than
+ * half of its allocation is therefore copied, which costs one copy per run instead of one allocation per
+ * entry. An entry then retains at most twice the size of its run, or one 8 KiB slab of the Node.js buffer
+ * pool.
  */
 function detachRun(run: Buffer): Buffer {
   return run.length * 2 >= run.buffer.byteLength ? run : Buffer.from(run);
@@ -246,7 +256,7 @@ function readMembers(reader: ByteReader): MemberId[] {
 
 const FLOAT_BYTES = Buffer.alloc(8);
 
-/** Writes all 64 bits: times are fractional and are sent back, and must come back unchanged. */
+/** Writes all 64 bits, because timestamps are fractional and must be echoed back unchanged. */
 function writeFloat(writer: ByteWriter, value: number): void {
   FLOAT_BYTES.writeDoubleBE(value, 0);
   writer.raw(FLOAT_BYTES);
@@ -258,7 +268,7 @@ function readFloat(reader: ByteReader): number {
   return value;
 }
 
-/** Estimate of the size, so that the writer need not grow. */
+/** Estimates the encoded size, so that the writer does not have to grow its buffer. */
 function estimateEncodedBytes(frames: readonly GroupMessage[]): number {
   let bytes = 1 + frames.length * 64;
   for (const { message } of frames) {
@@ -275,13 +285,17 @@ interface CachedRun {
 }
 
 /**
- * Caches encoded runs by the identity of their entries: entries are immutable and the log hands out the same objects to each follower's message, so
- * equal ends and an equal count mean an equal run. A full cache is emptied as a whole: evicting one by one is slow, because finding a Map's first key
- * scans the holes of deleted ones. A run of more than half the bound is not kept.
+ * Caches encoded runs by the identity of their entries. Entries are immutable, and the log uses the same
+ * objects in the messages to all followers, so two runs with the same first entry, last entry and count are
+ * equal. A full cache is cleared entirely. Evicting runs one by one would be slow, because finding a `Map`'s
+ * first key scans the holes left by deleted keys. A run larger than half of the limit is not cached.
  */
 class RunCache {
   private readonly entriesCodec: EntriesCodec;
-  /** A new map is made when the cache is emptied: the tables of an old map are in the old generation, and only a full collection frees them. */
+  /**
+   * Replaced rather than cleared, because the backing tables of a long-lived map are in the old generation,
+   * and only a full garbage collection frees them.
+   */
   private runs = new Map<Entry, CachedRun>();
   private cachedBytes = 0;
 
@@ -309,7 +323,7 @@ class RunCache {
   private store(first: Entry, run: CachedRun): void {
     if (run.bytes.length * 2 > RUN_CACHE_BYTES_MAX) return;
     if (this.cachedBytes + run.bytes.length > RUN_CACHE_BYTES_MAX) this.clear();
-    // A run of another length that is replaced here counts until the cache is emptied.
+    // If this replaces a run of a different length, that run's bytes stay counted until the cache is cleared.
     this.runs.set(first, run);
     this.cachedBytes += run.bytes.length;
   }

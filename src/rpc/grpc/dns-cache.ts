@@ -1,9 +1,12 @@
 /**
- * Resolves host names for gRPC channels, and remembers the last addresses of each name.
+ * A DNS cache and a custom name resolver for gRPC channels. It remembers the last addresses of each host
+ * name.
  *
- * A resolver whose first DNS server is dead needs five seconds for every lookup, longer than our connect deadlines. grpc-js resolves again for each
- * channel, and we open a new channel for each attempt, so no attempt would ever succeed. Here a lookup outlives the channel that started it, and a
- * name that was resolved once never waits long again. Callers with a deadline await `dnsCache.resolve` before they start it.
+ * If the first configured DNS server is down, every lookup takes five seconds, which is longer than Talus's
+ * connect deadlines. grpc-js resolves the name again for each channel, and each connection attempt opens a
+ * new channel, so no attempt would ever succeed. With this cache, a lookup outlives the channel that started
+ * it, and a name that has been resolved once never blocks for long again. Callers with a deadline should
+ * await `dnsCache.resolve` before they start it.
  */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
@@ -11,16 +14,25 @@ import { experimental, Metadata, status } from '@grpc/grpc-js';
 import { type Env, silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
 
-/** How long a name with known addresses waits for a new lookup: a healthy resolver answers in time, so a changed address is used at once. */
+/**
+ * How long to wait for a refresh when cached addresses exist. A healthy DNS server responds within this time,
+ * so a changed address takes effect immediately.
+ */
 const REFRESH_WAIT_MS = 200;
-/** Addresses are used without a new lookup for this long, which covers all channels of one attempt. */
+/**
+ * Cached addresses are used without a new lookup for this long, which covers all channels of one connection
+ * attempt.
+ */
 const FRESH_MS = 500;
 const ENTRIES_MAX = 4096;
 
 interface CacheEntry {
   addresses: readonly string[] | undefined;
   resolvedAtMs: number;
-  /** The one lookup in flight. `resultOrTimeout` settles with it, or after `REFRESH_WAIT_MS`. */
+  /**
+   * The lookup in flight, if any. `resultOrTimeout` resolves when the lookup settles, or after
+   * `REFRESH_WAIT_MS`.
+   */
   pending:
     | { readonly full: Promise<readonly string[]>; readonly resultOrTimeout: Promise<unknown> }
     | undefined;
@@ -34,7 +46,9 @@ export class DnsCache {
     private readonly lookUp: (host: string) => Promise<readonly string[]>,
   ) {}
 
-  /** Rejects only if the lookup fails and the name has never been resolved. */
+  /**
+   * Returns the addresses of a host. Rejects only if the lookup fails and the name has never been resolved.
+   */
   async resolve(host: string): Promise<readonly string[]> {
     const entry = this.getOrCreateEntry(host);
     const isFresh = this.env.monotonicMs() - entry.resolvedAtMs < FRESH_MS;
@@ -77,12 +91,12 @@ export class DnsCache {
   }
 }
 
-/** The cache of this process, which all its channels share. */
+/** The process-wide cache, which all channels share. */
 export const dnsCache = new DnsCache(systemEnv(silentLog), async (host) =>
   (await lookup(host, { all: true })).map(({ address }) => address),
 );
 
-/** The host of `host:port` if it is a name; undefined if it is an IP address. */
+/** Returns the host of `host:port` if it is a name, or undefined if it is an IP address. */
 export function extractHostName(address: string): string | undefined {
   const parts = experimental.splitHostPort(address);
   return parts?.port === undefined || isIP(parts.host) !== 0 ? undefined : parts.host;
@@ -90,13 +104,18 @@ export function extractHostName(address: string): string | undefined {
 
 const SCHEME = 'talus-host';
 
-/** The gRPC target for `host:port`. A name stays the channel's authority, so TLS still checks the certificate against it. */
+/**
+ * Returns the gRPC target for `host:port`. A host name remains the channel's authority, so TLS still checks
+ * the certificate against it.
+ */
 export function grpcTarget(address: string): string {
   return extractHostName(address) === undefined ? address : `${SCHEME}:${address}`;
 }
 
 class CachingResolver implements experimental.Resolver {
-  /** Incremented by `destroy`, which discards the lookup in flight. grpc-js may use the resolver again afterwards. */
+  /**
+   * Incremented by `destroy` to discard the lookup in flight. grpc-js may use the resolver again afterward.
+   */
   private generation = 0;
   private isResolving = false;
 
@@ -116,7 +135,8 @@ class CachingResolver implements experimental.Resolver {
     const { host, port } = experimental.splitHostPort(this.target.path)!;
     const report = (result: Parameters<experimental.ResolverListener>[0]): void => {
       if (generation !== this.generation) return;
-      // Cleared last: the listener may ask for another resolution, which would return the same addresses in an endless loop.
+      // Clear `isResolving` only afterward. The listener may request another resolution, which would return
+      // the same addresses in an endless loop.
       this.listener(result, {}, null, '');
       this.isResolving = false;
     };

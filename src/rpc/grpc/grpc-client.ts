@@ -1,6 +1,7 @@
 /**
- * One gRPC channel to one address, for the services that are called rather than streamed between nodes: admin and
- * placement. Deadlines are absolute and come from the caller's clock; nothing is retried here or below.
+ * A thin gRPC client with one channel to one address, used for the admin and placement services and for the
+ * other calls outside the peer transport. Deadlines are absolute times on the caller's clock. Neither this
+ * class nor grpc-js retries a call.
  */
 import {
   type ChannelCredentials,
@@ -15,7 +16,7 @@ import type { Security } from '../security/credentials.js';
 import { grpcTarget } from './dns-cache.js';
 import { withoutAddressAsServerName } from './server-name.js';
 
-/** A topology or a status of many thousand slots is a few MiB. */
+/** Maximum message size. The topology or status of many thousands of slots takes a few MiB. */
 export const MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
 
 const CHANNEL_OPTIONS = {
@@ -43,7 +44,10 @@ export class GrpcClient {
     this.channel = this.connect();
   }
 
-  /** Rejects with a ServiceError. `deadlineMs` is wall-clock time; `headers` go with the call. */
+  /**
+   * Makes a unary call, which rejects with a `ServiceError` on failure. `deadlineMs` is a wall clock time,
+   * and `headers` are added to the call's metadata.
+   */
   unary<Response>(
     method: string,
     request: object,
@@ -65,7 +69,10 @@ export class GrpcClient {
     });
   }
 
-  /** Rejects with a ServiceError. The call is cancelled when the caller leaves the loop early. */
+  /**
+   * Makes a server-streaming call. Iteration rejects with a `ServiceError` on failure. The call is canceled
+   * if the caller stops iterating early.
+   */
   stream<Response>(method: string, request: object): AsyncIterable<Response> {
     const { path, requestSerialize, responseDeserialize } = this.method(method);
     return this.client.makeServerStreamRequest<object, Response>(
@@ -87,7 +94,10 @@ export class GrpcClient {
     this.channel.client.close();
   }
 
-  /** A channel keeps the certificates that it was created with, so it is replaced when they change. Calls that have started continue. */
+  /**
+   * The current client. A channel keeps the certificates that it was created with, so it is replaced when
+   * they change. Calls in progress continue on the old channel.
+   */
   private get client(): Client {
     if (!this.isClosed && this.channel.credentials !== this.security.channelCredentials) {
       this.channel.client.close();
@@ -116,7 +126,7 @@ export class GrpcClient {
   }
 }
 
-/** The message of a failed call's status, without gRPC's own prefix. */
+/** Returns the message of a failed call, without the prefix that gRPC adds. */
 export function grpcErrorMessage(error: unknown): string {
   if (
     error instanceof Error &&
@@ -129,7 +139,7 @@ export function grpcErrorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** A field of a failed call's trailing metadata. */
+/** Returns a value from the trailing metadata of a failed call. */
 export function grpcErrorMetadata(error: unknown, key: string): string | undefined {
   if (!(error instanceof Error) || !('metadata' in error) || !(error.metadata instanceof Metadata))
     return undefined;

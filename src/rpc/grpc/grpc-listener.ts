@@ -1,12 +1,14 @@
 /**
- * Listens for a gRPC server with a TCP listener of our own instead of grpc-js' `bindAsync`.
+ * Runs a gRPC server on Talus's own TCP listener, instead of using `bindAsync` from grpc-js.
  *
- * It adds two things to `bindAsync`: a one-line error with the system's reason, and a close that always finishes. The forced shutdown of grpc-js
- * closes each HTTP/2 session gracefully first, and Node then waits for the other side's FIN, which a silent peer never sends; here the sockets are
- * known, and are destroyed.
+ * This has two advantages: a listen failure produces a one-line error with the system's reason, and `close`
+ * always completes. Even the forced shutdown of grpc-js closes each HTTP/2 session gracefully, and Node.js
+ * then waits for a FIN that an unresponsive peer never sends. This listener tracks its sockets and destroys
+ * them.
  *
- * TLS is terminated here, too, and not in grpc-js: so new certificates apply from the next connection on, and callers without a certificate can be
- * sent to a server of their own, which has nothing that only members may use.
+ * TLS is also terminated here rather than in grpc-js. Renewed certificates therefore apply from the next
+ * connection on, and callers without a certificate can be routed to a separate server that exposes no
+ * member-only services.
  */
 import { createServer, type Socket, type Server as TcpServer } from 'node:net';
 import { createServer as createTlsServer } from 'node:tls';
@@ -16,24 +18,27 @@ import { widenConnectionWindows, widenStreamWindows } from './server-window.js';
 
 export interface ListenOptions {
   readonly host: string;
-  /** 0: any free port. */
+  /** 0 selects any free port. */
   readonly port: number;
   readonly security: Security;
-  /** Names the port in error messages, e.g. `the peer port`. */
+  /** Describes the port in error messages, for example `the peer port`. */
   readonly portName: string;
-  /** HTTP/2's window of a stream and of a connection; 64 KiB if absent. */
+  /** The HTTP/2 flow control window for each stream and each connection. Defaults to 64 KiB. */
   readonly windowBytes?: number;
-  /** The server for TLS callers without a certificate of the cluster's authority. Absent: they are refused. */
+  /**
+   * The server for TLS callers that have no certificate from the cluster's CA. If it is absent, they are
+   * rejected.
+   */
   readonly uncertified?: Server | undefined;
 }
 
 export interface GrpcListener {
   readonly port: number;
-  /** Stops listening and ends every connection, answered or not. */
+  /** Stops listening and closes all connections, including those with calls in progress. */
   close(): Promise<void>;
 }
 
-/** Rejects with an Error of one line that names host and port when it can't listen there. */
+/** Starts listening. Rejects with a one-line error that names the host and port if that fails. */
 export async function listenGrpc(server: Server, options: ListenOptions): Promise<GrpcListener> {
   const { host, port, security, portName, windowBytes } = options;
   requireSafeListen(security, host, portName);
@@ -71,7 +76,7 @@ function createTlsHandler(server: Server, { security, uncertified }: ListenOptio
   const tls = createTlsServer({
     ...currentIdentity,
     requestCert: true,
-    // Without an `uncertified` server the handshake itself fails, and the caller gets the reason.
+    // Without an `uncertified` server, the handshake itself fails, so the caller learns the reason.
     rejectUnauthorized: uncertified === undefined,
     ALPNProtocols: ['h2'],
   });

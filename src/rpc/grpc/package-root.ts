@@ -1,7 +1,7 @@
 /**
- * Where the package lies on disk, whatever folder the compiled files were put in: the `.proto` files are read from
- * there at run time. Found by walking up to the package.json that bears the project's name, so that a dependency's or
- * a surrounding workspace's package.json is never mistaken for it.
+ * Locates the root directory of the Talus package, from which the `.proto` files are read at run time. The
+ * search walks up from this file to the package.json named "talus". It therefore works wherever the compiled
+ * files are placed, and never picks the package.json of a dependency or of a surrounding workspace.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -10,13 +10,13 @@ import { fileURLToPath } from 'node:url';
 let cachedRoot: string | undefined;
 let cachedVersion: string | undefined;
 
-/** The absolute path of the folder that holds `proto/` and the package.json named "talus". */
+/** Returns the absolute path of the directory that contains `proto/` and the package.json named "talus". */
 export function packageRoot(): string {
   cachedRoot ??= findPackageRoot(dirname(fileURLToPath(import.meta.url)));
   return cachedRoot;
 }
 
-/** The version that package.json states. */
+/** Returns the version from package.json. */
 export function packageVersion(): string {
   cachedVersion ??= readManifest(join(packageRoot(), 'package.json')).version ?? '0.0.0';
   return cachedVersion;

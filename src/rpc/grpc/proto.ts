@@ -1,9 +1,10 @@
 /**
- * Loads the service definitions under `proto/` at run time. There is no generated code: proto-loader reads the same
- * files that `buf lint` checks, and the types of messages are written beside the code that uses them.
+ * Loads the gRPC service definitions under `proto/` at run time. There is no generated code. proto-loader
+ * reads the same files that `buf lint` checks, and the message types are written by hand next to the code
+ * that uses them.
  *
- * Field names arrive in camelCase, 64-bit integers as numbers (every counter of ours stays below 2^53), enums as their
- * names, and absent fields as their defaults.
+ * Field names are converted to camelCase, 64-bit integers to numbers (all Talus counters stay below 2^53),
+ * and enums to their names. Absent fields get their default values.
  */
 import { join } from 'node:path';
 import type { ServiceDefinition } from '@grpc/grpc-js';
@@ -12,7 +13,7 @@ import { packageRoot } from './package-root.js';
 
 export type { PackageDefinition } from '@grpc/proto-loader';
 
-/** `files` are relative to `proto/`, e.g. `talus/admin/v1/admin.proto`. */
+/** Loads `.proto` files. The paths are relative to `proto/`, for example `talus/admin/v1/admin.proto`. */
 export function loadProto(...files: readonly string[]): PackageDefinition {
   return loadSync([...files], {
     includeDirs: [join(packageRoot(), 'proto')],
@@ -24,7 +25,10 @@ export function loadProto(...files: readonly string[]): PackageDefinition {
   });
 }
 
-/** The service called `fullName`, e.g. `talus.admin.v1.AdminService`; throws when the files do not define it. */
+/**
+ * Returns the service named `fullName`, for example `talus.admin.v1.AdminService`. Throws if the loaded files
+ * do not define it.
+ */
 export function serviceDefinition(loaded: PackageDefinition, fullName: string): ServiceDefinition {
   const service = loaded[fullName];
   if (service === undefined || 'format' in service)

@@ -1,15 +1,20 @@
 /**
- * A channel whose TCP socket its owner can destroy, which grpc-js offers no way to do.
+ * Exposes the TCP sockets of a gRPC channel so that its owner can destroy them, which grpc-js has no API for.
  *
- * Why: to give a connection up by cancelling its streams is not safe. While the socket is blocked, Node's HTTP/2 keeps the resets in a list and loses
- * those of streams that are gone by the time it can send; what such a stream had queued is then requested endlessly, in one loop that fills the
- * memory (Node 20: Http2Session::SendPendingData). A process that was stopped for some seconds and woke with its peers gone did just that. A
- * destroyed socket ends the session with all that it holds.
+ * Abandoning a connection by canceling its streams is not safe. While the socket is blocked, the HTTP/2
+ * implementation of Node.js queues the stream resets, and drops those whose streams are gone by the time it
+ * can send. It then requests the data that such a stream had queued in an endless loop, which exhausts memory
+ * (Node.js 20, `Http2Session::SendPendingData`). This can happen when a process is paused for a few seconds
+ * and its peers are gone when it resumes. Destroying the socket ends the session and frees everything that it
+ * holds.
  */
 import type { Socket } from 'node:net';
 import type { ChannelCredentials } from '@grpc/grpc-js';
 
-/** The same credentials; `onSocket` gets each connection's socket before anything is sent on it. */
+/**
+ * Wraps channel credentials so that `onSocket` receives each connection's socket before anything is sent on
+ * it.
+ */
 export function tapSocket(
   credentials: ChannelCredentials,
   onSocket: (socket: Socket) => void,

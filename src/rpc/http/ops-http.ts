@@ -1,8 +1,10 @@
 /**
- * The port for operations, on nodes and PM alike: /metrics for Prometheus, /healthz and /readyz for programs that restart
- * processes and send them traffic. 200 or 503, with the reasons as JSON.
+ * The HTTP server for monitoring, used by both nodes and the placement manager. It serves `/metrics` for
+ * Prometheus, and `/healthz` and `/readyz` as liveness and readiness probes. The probes return 200 or 503,
+ * with the reasons as JSON.
  *
- * HTTP, and with a certificate HTTPS beside it; it binds to the configured address, loopback by default.
+ * It binds to the configured address, which is loopback by default. If a certificate is available, the same
+ * port also accepts HTTPS.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -11,22 +13,22 @@ import { acceptTls, type ServerCertificate } from './same-port-tls.js';
 
 export interface ProbeResult {
   readonly ok: boolean;
-  /** What is wrong; may also give details when nothing is. */
+  /** The reasons for a failure. A successful probe may also report details here. */
   readonly reasons: readonly string[];
 }
 
 export interface OpsHttpOptions {
   readonly host: string;
-  /** 0: any free one. */
+  /** 0 selects any free port. */
   readonly port: number;
   readonly metrics: Registry;
-  /** False when the process should be restarted. */
+  /** The liveness probe. It fails if the process should be restarted. */
   health(): ProbeResult;
-  /** False when the process should get no traffic now. */
+  /** The readiness probe. It fails if the process should not receive traffic right now. */
   ready(): ProbeResult;
-  /** The present certificate. Absent: plain HTTP only. */
+  /** Returns the current certificate. If it is absent, only plain HTTP is served. */
   readonly certificate?: (() => ServerCertificate) | undefined;
-  /** Serves other pages of this port; false when the request is for none of them. */
+  /** Serves additional paths on this port. Returns false if it does not handle the request. */
   handleExtra?(request: IncomingMessage, response: ServerResponse): boolean;
 }
 
@@ -38,7 +40,7 @@ export interface OpsHttp {
 const REQUEST_TIMEOUT_MS = 10_000;
 const CONNECTIONS_MAX = 128;
 
-/** Rejects when the port cannot be listened on. */
+/** Starts the server. Rejects if it cannot listen on the port. */
 export async function startOpsHttp(options: OpsHttpOptions): Promise<OpsHttp> {
   const server = createServer((request, response) => void handleRequest(options, request, response));
   server.requestTimeout = REQUEST_TIMEOUT_MS;

@@ -1,23 +1,31 @@
 /**
- * Lets an HTTP server take HTTPS on the same port. The first byte of a connection tells which it is: no HTTP method begins as a TLS handshake does.
+ * Serves HTTP and HTTPS on the same port. The first byte of a connection identifies the protocol, because no
+ * HTTP method starts with the same byte as a TLS handshake.
  *
- * So probes and scrapers that were set up for plain HTTP go on working, and no further port has to be opened.
+ * Probes and scrapers that are configured for plain HTTP therefore keep working, and no additional port is
+ * needed.
  */
 import type { Server } from 'node:http';
 import type { Socket } from 'node:net';
 import { createServer } from 'node:tls';
 
-/** In PEM. */
+/** A certificate and its private key, in PEM format. */
 export interface ServerCertificate {
   readonly cert: Buffer;
   readonly key: Buffer;
 }
 
 const TLS_HANDSHAKE = 0x16;
-/** A connection that stays silent for so long, before or during its handshake, is closed: the server takes only so many. */
+/**
+ * A connection that is idle for this long before or during its handshake is closed, because the server
+ * accepts only a limited number of connections.
+ */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 
-/** `certificate` is asked for each connection, so a renewed one counts at once. Returns a function that closes all connections. */
+/**
+ * Makes an HTTP server also accept TLS connections. `certificate` is called for each one, so a renewed
+ * certificate takes effect immediately. Returns a function that closes all connections.
+ */
 export function acceptTls(server: Server, certificate: () => ServerCertificate): () => void {
   const [serve] = server.listeners('connection') as [(socket: Socket) => void];
   let installed = certificate();

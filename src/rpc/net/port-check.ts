@@ -1,8 +1,9 @@
 /**
- * Tries a process's ports before anything is written, so that an operator's mistake is reported at once and not halfway through the start. A node
- * opens some of them late (peers: when it has an identity; HTTP: when the node runs).
+ * Checks that a process's ports are free before it writes anything, so that a configuration mistake is
+ * reported immediately instead of partway through startup. A node opens some ports late: the peer port once
+ * it has an identity, and the HTTP port once it is running.
  *
- * Another process may still take the port in between; opening it then fails with the same message.
+ * Another process can still take a port after the check. Listening then fails with the same kind of message.
  */
 import { createServer } from 'node:net';
 import { hostPort } from '../security/credentials.js';
@@ -13,7 +14,10 @@ const REASONS: Readonly<Record<string, string>> = {
   EADDRNOTAVAIL: 'no such address on this machine',
 };
 
-/** Rejects with one line that names `what` and where. Port 0 is any free one. */
+/**
+ * Rejects with a one-line error that names the port and its address if it cannot be listened on. Port 0
+ * selects any free port, so it always passes.
+ */
 export async function requireFreePort(portName: string, host: string, port: number): Promise<void> {
   if (port === 0) return;
   try {

@@ -1,9 +1,9 @@
-/** Tests whether a TCP port accepts connections. Nothing is sent. */
+/** Tests whether a TCP port accepts connections, without sending any data. */
 import { connect } from 'node:net';
 
 export const PROBE_TIMEOUT_MS = 3000;
 
-/** Resolves with the reason why the port cannot be reached, or with undefined if it can. */
+/** Resolves with the reason why the port is unreachable, or with undefined if it is reachable. */
 export function probePort(host: string, port: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     const socket = connect({ host: host.replace(/^\[(.*)\]$/, '$1'), port, timeout: PROBE_TIMEOUT_MS });

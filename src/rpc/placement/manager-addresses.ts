@@ -1,9 +1,11 @@
-/** Addresses of the placement managers that nodes carry. Pure. */
+/**
+ * Helpers that compute the addresses of the built-in placement managers (PMs), which run inside the nodes.
+ */
 import { isManagerTable } from '../../cluster/manager-table.js';
 import type { NodeInfo, Topology } from '../../cluster/topology.js';
 import { hostPort } from '../security/credentials.js';
 
-/** Undefined when the node doesn't carry the manager. */
+/** Returns the address of a node's built-in PM, or undefined if it has none. */
 export function managerAddress({
   host,
   managerPort,
@@ -15,7 +17,7 @@ export function managerAddresses(nodes: readonly NodeInfo[]): readonly string[] 
   return nodes.flatMap((node) => managerAddress(node) ?? []);
 }
 
-/** Where other processes reach the manager of a node with these settings. */
+/** Returns the address at which other processes reach the built-in PM of a node with this configuration. */
 export function ownManagerAddress(config: {
   readonly host: string;
   readonly advertiseHost?: string | undefined;
@@ -24,17 +26,20 @@ export function ownManagerAddress(config: {
   return hostPort(reachableHost(config.advertiseHost ?? config.host), config.managerPort);
 }
 
-/** Whether the host stands for all addresses of a machine: valid to listen on, but not to connect to. */
+/** Returns true for a wildcard address, which is valid to listen on but not to connect to. */
 export function isWildcard(host: string): boolean {
   return host === '0.0.0.0' || /^\[?[0:]*:[0:]*\]?$/.test(host);
 }
 
-/** An address to reach a listener at: loopback for one that listens everywhere. */
+/** Returns a host at which a listener can be reached, replacing a wildcard address with loopback. */
 export function reachableHost(host: string): string {
   return isWildcard(host) ? '127.0.0.1' : host;
 }
 
-/** Addresses of the nodes' managers. Empty while a PM process manages the cluster, even if nodes have `manager: true`. */
+/**
+ * Returns the addresses of the nodes' built-in PMs. Returns none while a standalone PM manages the cluster,
+ * even if nodes have `manager: true`.
+ */
 export function builtInPmAddresses(topology: Topology | undefined): readonly string[] {
   return topology?.tables.some(isManagerTable) ? managerAddresses(topology.nodes) : [];
 }

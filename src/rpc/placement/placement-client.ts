@@ -1,12 +1,15 @@
 /**
- * The node's side of its session with PM: registers, keeps a session up, reports, and receives changes. It never gives up: PM may be unreachable for
- * any time, and the node runs on meanwhile.
+ * A node's client for the placement manager (PM), the cluster's control plane. It registers the node,
+ * maintains a session, sends status reports, and receives topology changes. It retries forever, and the node
+ * keeps running while PM is unreachable.
  *
- * One attempt: register (which also gives PM changed addresses), then open the session; up from the first topology on. Several addresses are tried in
- * turn; a PM that does not lead names the one that does, which is tried at once. Back-off doubles, with jitter, up to a bound, and is reset when a
- * session comes up.
+ * Each attempt registers the node, which also updates its addresses in PM, and then opens the session. The
+ * session is up once the first topology arrives. PM addresses are tried in rotation. A PM that is not the
+ * leader returns the leader's address, which is tried next. Retries use capped exponential backoff with
+ * jitter, which is reset when a session comes up.
  *
- * Reports are coalesced: at most one is on its way, and of those that come meanwhile only the newest is sent, reduced to what has changed.
+ * Reports are coalesced. At most one is in flight, and only the latest of those submitted in the meantime is
+ * sent, as a delta.
  */
 import { type ClientDuplexStream, type ServiceDefinition, status } from '@grpc/grpc-js';
 import type { Activity } from '../../cluster/activity.js';
@@ -42,28 +45,43 @@ import { decodeTopologyChange } from './topology-change-wire.js';
 import { decodeTopology, encodeUser, type NodeAddress } from './topology-wire.js';
 
 export interface PlacementClientOptions {
-  /** `host:port` of each PM. */
+  /** The `host:port` of each PM. */
   readonly addresses: readonly string[];
-  /** Further addresses that the node has learnt. */
+  /** Returns additional PM addresses that the node has discovered. */
   readonly discoveredAddresses?: () => readonly string[];
-  /** Address of the leading PM, as far as the node knows: tried before the others, but not twice in a row. */
+  /**
+   * Returns the address of the PM leader, as far as the node knows. It is tried first, but never twice in a
+   * row.
+   */
   readonly leaderAddress?: () => string | undefined;
-  /** The manager in this process, if it also listens on loopback. That keeps working when the machine loses its address. */
+  /**
+   * The built-in PM of this process, if it also listens on loopback. Loopback keeps working if the machine
+   * loses its address.
+   */
   readonly ownManager?: { readonly address: string; readonly loopback: string };
   readonly security: Security;
   readonly env: Env;
-  /** Random, 16 to 128 characters, on the node's disk already: the same key gets the same identity. */
+  /**
+   * A random key of 16 to 128 characters, which must already be on the node's disk. PM assigns the same
+   * identity to the same key.
+   */
   readonly registrationKey: string;
-  /** The identity that an earlier registration gave. */
+  /** The identity assigned by an earlier registration. */
   readonly identity?: { readonly clusterId: string; readonly nodeId: number };
   readonly address: NodeAddress;
-  /** The data folder's last start; it is on disk already. */
+  /** The current boot (process start), which must already be recorded in the data directory. */
   readonly boot?: Boot;
-  /** Called when PM knows a later start of this node: the folder is an older copy, and the node must stop. */
+  /**
+   * Called when PM knows a later boot of this node. The data directory is then a stale copy, and the node
+   * must stop.
+   */
   readonly onOutdated?: (reason: string) => void;
-  /** The node's activity since the last call, so it is called only when a report is really sent. Undefined: nothing to report. */
+  /**
+   * Returns the node's activity since the last call, or undefined if there is nothing to report. It is called
+   * only when a report is actually sent.
+   */
   readonly activity?: () => Activity | undefined;
-  /** The warning for operators about a rollback of this node's disk; empty if nothing. */
+  /** Returns a warning for operators if this node's disk was rolled back, and an empty string otherwise. */
   readonly rollbackWarning?: () => string;
 }
 
@@ -73,9 +91,15 @@ const CALL_TIMEOUT_MS = 5000;
 const FIRST_TOPOLOGY_TIMEOUT_MS = 10_000;
 const BACKOFF_INITIAL_MS = 100;
 const BACKOFF_MAX_MS = 5000;
-/** The back-off bound of an unregistered node with several addresses: in a new cluster only one of them can register it, and clients wait for that. */
+/**
+ * The backoff limit for an unregistered node with several PM addresses. It is short because only one of them
+ * can register the node in a new cluster, and clients are waiting for that.
+ */
 const NEW_NODE_BACKOFF_MAX_MS = 400;
-/** How long the manager of a silent node is avoided: longer than an election. Not for ever, since only the node's peer port may be unreachable. */
+/**
+ * How long to avoid the built-in PM of an unresponsive node. It is longer than an election, but finite,
+ * because only the node's peer port may be unreachable.
+ */
 const AVOID_DURATION_MS = 5000;
 
 export class GrpcPlacementClient implements PlacementClient {
@@ -88,19 +112,19 @@ export class GrpcPlacementClient implements PlacementClient {
   private isUp = false;
   private closed = false;
   private nextAddress = 0;
-  /** Address of the PM that is asked now. */
+  /** The PM address of the current attempt or session. */
   private address = '';
-  /** Address that a PM has sent last. */
+  /** The address that a PM most recently announced through `follow`. */
   private announcedAddress: string | undefined;
   private leaderHint: string | undefined;
-  /** Managers whose nodes have gone silent, and until when they are not asked. */
+  /** The built-in PMs of unresponsive nodes, and the time until which each is avoided. */
   private readonly avoidedUntilMs = new Map<string, number>();
   private backoffMs = BACKOFF_INITIAL_MS;
   private timer: Timer | undefined;
   private pendingReport: NodeReport | undefined;
   private isReportInFlight = false;
   private reported = new ReportDeltaEncoder();
-  /** The newest topology of this session. */
+  /** The latest topology received in this session. */
   private topology: Topology | undefined;
 
   constructor(private readonly options: PlacementClientOptions) {
@@ -139,8 +163,9 @@ export class GrpcPlacementClient implements PlacementClient {
   }
 
   /**
-   * Takes the address that the leading PM has sent, with the epoch of its metadata. It is tried next, and then in turn with the configured ones.
-   * A session with a PM that has older metadata is ended: that PM has missed a move or a recovery.
+   * Handles an address announced by the PM leader, along with the epoch of its metadata. The address is tried
+   * next, and then in rotation with the configured ones. A session with a PM that has older metadata is
+   * closed, because that PM has missed a migration or a recovery.
    */
   follow(address: string, epoch = 0): void {
     if (this.closed || (this.isUp && (address === this.sessionAddress || epoch <= this.topology!.epoch)))
@@ -154,8 +179,10 @@ export class GrpcPlacementClient implements PlacementClient {
   }
 
   /**
-   * Ends the session with a manager whose node has gone silent, and avoids it for a while. A machine without power closes no connection: the session
-   * would linger for many seconds, while the next leading manager waits for this node's report.
+   * Handles a liveness change of a node that runs a built-in PM. If the node is down, any session with its PM
+   * is closed, and that PM is avoided for a while. A machine that loses power does not close its connections,
+   * so the session would otherwise linger for many seconds while the next PM leader waits for this node's
+   * report.
    */
   onPmNodeLivenessChanged(address: string, isDown: boolean): void {
     if (!isDown) return void this.avoidedUntilMs.delete(address);
@@ -190,7 +217,7 @@ export class GrpcPlacementClient implements PlacementClient {
     const channel = new GrpcClient(this.service, address, this.options.security);
     this.channel = channel;
     try {
-      // A slow resolver must not use up the deadline of the call.
+      // Resolve the name first, so that a slow DNS lookup does not use up the call's deadline.
       const name = extractHostName(address);
       if (name !== undefined) await dnsCache.resolve(name);
       if (this.channel !== channel) return;
@@ -201,7 +228,10 @@ export class GrpcPlacementClient implements PlacementClient {
     }
   }
 
-  /** The next address to try: the leader that was named, once; else the next of the list. */
+  /**
+   * Returns the next address to try: the hinted leader (once), then the known leader, and otherwise the next
+   * address in rotation.
+   */
   private pickAddress(): string {
     const { leaderHint } = this;
     this.leaderHint = undefined;
@@ -282,8 +312,8 @@ export class GrpcPlacementClient implements PlacementClient {
   }
 
   /**
-   * Whether the message's change, if any, applies to this session's topology. Only a faulty PM sends one that doesn't; a new session then fetches the
-   * whole.
+   * Returns true unless the message has a topology delta that does not apply to this session's topology. Only
+   * a faulty PM sends such a delta. A new session then fetches the full topology.
    */
   private matchesSessionEpoch({ change }: SessionResponse): boolean {
     return !change || change.fromEpoch === this.topology?.epoch;
@@ -323,20 +353,24 @@ export class GrpcPlacementClient implements PlacementClient {
   private fail(address: string, error: unknown): void {
     const reason = `${address}: ${grpcErrorMessage(error)}`;
     const wasUp = this.isUp;
-    // After a move the old PM may name its own address, if the new PM is to use the same one. Ignore that hint, and back off.
+    // After a migration, the old PM may return its own address if the new PM is going to use the same one.
+    // Ignore that hint, and back off.
     const hintedAddress = grpcErrorMetadata(error, LEADER_ADDRESS_HEADER);
     this.leaderHint = hintedAddress === address ? undefined : hintedAddress;
     this.closeSession();
     if (this.closed) return;
     if (isDataLoss(error)) this.options.onOutdated?.(reason);
     if (wasUp) this.handlers!.onDown(reason);
-    // The same reason is logged once.
+    // Log a repeated reason only once.
     if (reason !== this.sessionError) this.options.env.log.warn('no session with PM', { why: reason });
     this.sessionError = reason;
     this.retryLater(this.leaderHint === undefined ? 1 : 0);
   }
 
-  /** A named leader is tried soon, but never in a tight loop: two PMs may each name the other. */
+  /**
+   * Schedules the next attempt. A hinted leader is tried without backoff but after a short delay, because two
+   * PMs may point at each other.
+   */
   private retryLater(backOff: 0 | 1): void {
     const { env, addresses } = this.options;
     const delayMs = backOff === 0 ? BACKOFF_INITIAL_MS : this.backoffMs * (0.5 + env.random.float() / 2);

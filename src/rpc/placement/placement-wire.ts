@@ -1,6 +1,7 @@
 /**
- * The placement service's messages as proto-loader gives and takes them, and the conversion of nodes' reports to and from the types of
- * cluster/topology.ts. The topology itself: topology-wire.ts.
+ * TypeScript types for the messages of the placement service, in the form that proto-loader produces and
+ * accepts. Also converts node reports to and from the types in `cluster/topology.ts`. The topology's own
+ * messages are in `topology-wire.ts`.
  */
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import type { Activity } from '../../cluster/activity.js';
@@ -18,7 +19,10 @@ import type { ReportDelta } from './report-delta.js';
 import type { WireTopologyChange } from './topology-change-wire.js';
 import { decodeMember, type NodeAddress, type WireTopology, type WireUser } from './topology-wire.js';
 
-/** Field in the trailing metadata of a refused session: the leading PM's address. */
+/**
+ * The key under which a rejected call's trailing metadata holds the address of the placement manager (PM)
+ * leader.
+ */
 export const LEADER_ADDRESS_HEADER = 'leader-address';
 
 export interface RegisterRequest {
@@ -63,11 +67,11 @@ export interface Hello {
   readonly clusterId: string;
   readonly nodeId: number;
   readonly registrationKey: string;
-  /** The node understands `SessionResponse.change`. */
+  /** True if the node supports topology deltas (`SessionResponse.change`). */
   readonly takesChanges: boolean;
 }
 
-/** One of the fields is set. */
+/** Exactly one of the fields is set. */
 export interface SessionRequest {
   readonly hello?: Hello;
   readonly report?: WireReport;
@@ -85,7 +89,7 @@ export type WireRole = `REPLICA_ROLE_${'UNSPECIFIED' | Uppercase<ReplicaReport['
 export interface WireReport extends Omit<ReportDelta, 'replicas'> {
   readonly replicas: readonly WireReplica[];
   readonly damaged: readonly CorruptMember[];
-  /** Missing when the node has reported it a moment ago, or is of an earlier version. */
+  /** Absent if the node reported its activity very recently, or runs an earlier release. */
   readonly activity?: Activity | null;
   readonly rollbackWarning?: string;
 }
@@ -118,7 +122,8 @@ export function encodeReport(
     replicas: report.replicas.map(({ cutAt, bytes, ...replica }) => ({
       ...replica,
       role: encodeRole(replica.role),
-      // On the wire 0 means "not measured", so an empty slot reports 1 byte: otherwise PM would wait for its size for ever.
+      // On the wire, 0 means "not measured", so an empty slot reports 1 byte. Otherwise PM would wait for its
+      // size forever.
       ...(bytes !== undefined && { bytes: Math.max(1, bytes) }),
       ...(cutAt !== undefined && { cutAt: fromLatin1(cutAt) }),
     })),
@@ -169,7 +174,10 @@ export function encodeRole(role: ReplicaReport['role']): WireRole {
   return `REPLICA_ROLE_${role.toUpperCase() as Uppercase<ReplicaReport['role']>}`;
 }
 
-/** Reads a role. One of a later version counts as a learner: that neither leads nor is asked to. */
+/**
+ * Decodes a replica's role. An unknown role from a later release is treated as a learner, which is never
+ * considered for leadership.
+ */
 function decodeRole(role: WireRole): ReplicaReport['role'] {
   switch (role) {
     case 'REPLICA_ROLE_LEADER':

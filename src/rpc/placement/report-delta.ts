@@ -1,8 +1,10 @@
 /**
- * Delta encoding of a node's reports: within a session the first report names all replicas, later ones only those that changed, and those that are
- * gone. So idle slots cost almost nothing at either end.
+ * Delta encoding of the status reports that a node sends to the placement manager (PM). The first report of a
+ * session lists all replicas, and later ones list only the replicas that changed or were removed. Idle slots
+ * therefore cost almost nothing on either side.
  *
- * Both ends live as long as a session, whose stream loses nothing: their lists of replicas always agree.
+ * The encoder and the decoder each last for one session. Its stream is reliable, so their lists of replicas
+ * always agree.
  */
 import type {
   GroupMember,
@@ -11,12 +13,15 @@ import type {
   ReportedConfiguration,
 } from '../../cluster/topology.js';
 
-/** `replicas` are those that are new or have changed. */
+/**
+ * A report in which `replicas` lists only new and changed replicas, and `goneGroupIds` lists the removed
+ * ones.
+ */
 export interface ReportDelta extends NodeReport {
   readonly goneGroupIds: readonly number[];
 }
 
-/** The node's side: the replicas that it has reported. */
+/** The node's side: remembers the replicas that it has reported. */
 export class ReportDeltaEncoder {
   private reported = new Map<number, ReplicaReport>();
   private lastReplicas: readonly ReplicaReport[] | undefined;
@@ -34,12 +39,15 @@ export class ReportDeltaEncoder {
   }
 }
 
-/** PM's side: the replicas that were reported to it. */
+/** PM's side: remembers the replicas that a node has reported. */
 export class ReportDeltaDecoder {
   private readonly replicasByGroup = new Map<number, ReplicaReport>();
   private replicas: readonly ReplicaReport[] = [];
 
-  /** Rebuilds the full report. If no replica has changed, `replicas` is the same array object as last time. */
+  /**
+   * Rebuilds the full report from a delta. If no replica has changed, `replicas` is the same array object as
+   * last time.
+   */
   applyDelta({ goneGroupIds, ...delta }: ReportDelta): NodeReport {
     if (goneGroupIds.length + delta.replicas.length === 0) return { ...delta, replicas: this.replicas };
     for (const groupId of goneGroupIds) this.replicasByGroup.delete(groupId);

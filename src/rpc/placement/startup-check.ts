@@ -1,6 +1,7 @@
 /**
- * Asks the placement managers, before a node touches its data folder, whether they know the folder as this node's. If none answers, the node starts
- * anyway. A node that may found a cluster asks them whether there is one.
+ * Startup checks against the placement manager (PM). Before a node modifies its data directory, it asks PM
+ * whether the directory really belongs to this node. If no PM responds, the node starts anyway. A node that
+ * may bootstrap a new cluster also asks whether one already exists.
  */
 import { status } from '@grpc/grpc-js';
 import type { Env } from '../../runtime/env.js';
@@ -13,10 +14,10 @@ import {
   type RegisterResponse,
 } from './placement-wire.js';
 
-/** All addresses are asked at once; a start waits no longer than this for the first that answers. */
+/** All addresses are queried in parallel. Startup waits at most this long for the first response. */
 const CALL_TIMEOUT_MS = 1500;
 
-/** A PM's reason to refuse the folder; undefined when none refuses, or none answers. */
+/** Returns PM's reason for rejecting the data directory, or undefined if PM accepts it or no PM responds. */
 export async function checkRegistration(
   options: { readonly addresses: readonly string[]; readonly security: Security; readonly env: Env },
   request: RegisterRequest,
@@ -38,13 +39,16 @@ export async function checkRegistration(
   return Promise.any(addresses.map(registerAt)).catch(() => undefined);
 }
 
-/** Whether PM refuses the folder: it is another cluster's, unknown under this key, or an older copy. */
+/**
+ * Returns true if PM rejected the data directory because it belongs to another cluster, is unknown under this
+ * registration key, or is a stale copy.
+ */
 export function isRegistrationRejected(error: unknown): boolean {
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
   return code === status.FAILED_PRECONDITION || code === status.DATA_LOSS;
 }
 
-/** Whether the process at a manager's address belongs to a cluster. */
+/** Whether the process at a PM address already belongs to a cluster. */
 export type Membership =
   | { readonly state: 'member' | 'new' }
   | { readonly state: 'unknown'; readonly address: string; readonly why: string };

@@ -1,4 +1,8 @@
-/** A change of the topology as proto-loader gives and takes it. Lists that may be unchanged are in messages of their own, which may be missing. */
+/**
+ * The wire form of a topology delta, as proto-loader produces and accepts it, and its conversion to and from
+ * `TopologyChange`. Some lists are wrapped in their own messages, so that an unchanged list (absent) can be
+ * distinguished from an empty one.
+ */
 
 import type { TableChange } from '../../cluster/table-change.js';
 import type { TopologyChange } from '../../cluster/topology-change.js';

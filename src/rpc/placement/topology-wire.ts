@@ -1,5 +1,9 @@
 /**
- * The topology's messages as proto-loader gives and takes them, and their conversion to and from the types of cluster/topology.ts.
+ * The wire form of the cluster topology, as proto-loader produces and accepts it, and its conversion to and
+ * from the types in `cluster/topology.ts`.
+ *
+ * Some field names are fixed by the protocol: `cuts` are planned splits, `sisterId` is the right-hand side of
+ * a split, `guestId` is the source of a merge, and `birthNodeIds` are a group's initial voters.
  */
 
 import type {
@@ -71,7 +75,7 @@ export interface WireTable extends Omit<TableInfo, ConvertedField> {
   readonly groups: readonly WireGroup[];
 }
 
-/** A hash slot or, in a table by range, a key. */
+/** A position in a table: a hash slot (`at`), or a key (`atKey`) if the table is partitioned by range. */
 export interface WirePosition {
   readonly at: number;
   readonly atKey: Buffer;
@@ -138,10 +142,10 @@ export function decodeBoot({ number, id }: Boot): Boot {
   return { number, id };
 }
 
-/** Only our fields, as a plain object. */
+/** Returns a plain object with only the known fields of an address. */
 export function decodeNodeAddress(address: NodeAddress): NodeAddress {
   const { name, host, peerPort, respPort, clusterPort, httpPort, managerPort, zone, machine } = address;
-  // On the wire an empty machine name and a manager port of 0 stand for absent fields.
+  // On the wire, an empty machine name and a manager port of 0 mean that the field is absent.
   const machineField = machine === undefined || machine === '' ? {} : { machine };
   const managerField = managerPort ? { managerPort } : {};
   return { name, host, peerPort, respPort, clusterPort, httpPort, ...managerField, zone, ...machineField };

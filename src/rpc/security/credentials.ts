@@ -1,68 +1,85 @@
 /**
- * Which callers may use this cluster's gRPC services: one rule for peers, placement and admin.
+ * Authentication for the cluster's gRPC services. The same rules apply to the peer, placement and admin
+ * services.
  *
- * Two means, alone or together: mutual TLS (each side shows a certificate of the cluster's own authority) and a cluster
- * token (a shared secret in the metadata of every call). Without either, only loopback may be listened on.
+ * There are two mechanisms, which can be used alone or together. With mutual TLS, each side presents a
+ * certificate signed by the cluster's CA. With a cluster token, every call carries a shared secret in its
+ * metadata. If neither is configured, a process may listen only on loopback.
  *
- * So that the token can be changed process by process, two may be valid at once: one on each line, of which the first is sent.
+ * Two tokens can be valid at once, so that the token can be rotated one process at a time. They are given on
+ * separate lines, and the first one is sent.
  *
- * Without TLS the token is sent in clear: it keeps out other clusters and unknown callers, but not an attacker who reads the network.
+ * Without TLS, the token is sent in clear text. It keeps out other clusters and unknown callers, but not an
+ * attacker who can read network traffic.
  */
 import { createHash, timingSafeEqual, X509Certificate } from 'node:crypto';
 import { checkServerIdentity } from 'node:tls';
 import { ChannelCredentials, Metadata, ServerCredentials } from '@grpc/grpc-js';
 import { readPemFile } from '../../runtime/config-parsing.js';
 
-/** Security settings of the configuration. */
+/** The security settings of a process. */
 export interface SecurityConfig {
   readonly tls?: TlsFiles | undefined;
   readonly clusterToken?: string | undefined;
 }
 
-/** PEM files. `caFile` holds the authority that signed every certificate of the cluster, and no other. */
+/** Paths of PEM files. `caFile` must contain only the CA that signed all of the cluster's certificates. */
 export interface TlsFiles {
   readonly certFile: string;
   readonly keyFile: string;
   readonly caFile: string;
 }
 
-/** A process' certificate and key, and the authority that it trusts, as PEM. */
+/** A process's certificate and private key, and the CA that it trusts, in PEM format. */
 export interface TlsIdentity {
   readonly ca: Buffer;
   readonly cert: Buffer;
   readonly key: Buffer;
 }
 
+/** The current credentials of a process, for making gRPC calls and for authenticating callers. */
 export interface Security {
-  /** The present credentials: read them for each new channel. */
+  /** The current credentials. They can be renewed, so read them again for each new channel. */
   readonly channelCredentials: ChannelCredentials;
   readonly serverCredentials: ServerCredentials;
-  /** The present certificates; undefined without TLS. */
+  /** The current certificates, or undefined without TLS. */
   readonly tls: TlsIdentity | undefined;
-  /** End of this process's certificate, in milliseconds since 1970; undefined without TLS. */
+  /** Expiry time of this process's certificate in Unix milliseconds, or undefined without TLS. */
   readonly certificateEndsMs: number | undefined;
-  /** True when unknown callers are kept out: by a token, or mutual TLS. */
+  /** True if callers must authenticate, with a token or with mutual TLS. */
   readonly requiresAuth: boolean;
-  /** New gRPC metadata with the token, if there is one. */
+  /** Returns new gRPC call metadata that contains the cluster token, if there is one. */
   callMetadata(): Metadata;
-  /** Whether a call with this metadata has a valid token, if one is needed. Takes the same time for every wrong token. */
+  /**
+   * Returns true if the call metadata has a valid token, or if no token is required. The comparison takes
+   * constant time.
+   */
   isAuthorized(metadata: Metadata): boolean;
-  /** Applies the token file's new content to later calls; those under way go on. False: nothing has changed. Throws as `loadSecurity`. */
+  /**
+   * Switches to the tokens in `text` for future calls. Calls in progress are unaffected. Returns false if
+   * nothing changed, and throws like `loadSecurity`.
+   */
   renewToken(text: string): boolean;
-  /** Applies new certificates to later connections. False: nothing has changed. Throws as `loadSecurity`. */
+  /**
+   * Switches to new certificates for future connections. Returns false if nothing changed, and throws like
+   * `loadSecurity`.
+   */
   renewCertificates(next: TlsIdentity): boolean;
 }
 
 /**
- * A name in every certificate that Talus itself issues (join/certificate-authority.ts): it stands for a member of the cluster, whatever its address is.
- * Other certificates must name the address that was dialled.
+ * The DNS name in every certificate that Talus issues itself (`join/certificate-authority.ts`). It identifies
+ * a member of the cluster, regardless of its address. Any other certificate must match the dialed address.
  */
 export const MEMBER_NAME = 'member.talus.internal';
 
 const TOKEN_KEY = 'authorization';
 const TOKEN_SCHEME = 'Bearer ';
 
-/** Reads the files once; throws an Error of one line that names the file or the key. */
+/**
+ * Loads the credentials, reading the files once. Throws a one-line error that names the offending file or
+ * setting.
+ */
 export function loadSecurity(config: SecurityConfig): Security {
   const { clusterToken } = config;
   let tokens = clusterToken === undefined ? [] : parseTokens(clusterToken);
@@ -111,7 +128,7 @@ export function loadSecurity(config: SecurityConfig): Security {
   };
 }
 
-/** Names of these settings in every process's configuration, and on the command line. */
+/** The security settings as they are named in every process's configuration and on the command line. */
 export interface SecuritySettings {
   readonly tlsCertFile?: string | undefined;
   readonly tlsKeyFile?: string | undefined;
@@ -119,7 +136,7 @@ export interface SecuritySettings {
   readonly clusterToken?: string | undefined;
 }
 
-/** Like loadSecurity; also throws when only some of the TLS files are named. */
+/** Like `loadSecurity`, but also throws if only some of the TLS files are specified. */
 export function loadSecurityFromSettings(keys: SecuritySettings): Security {
   const { tlsCertFile: certFile, tlsKeyFile: keyFile, tlsCaFile: caFile, clusterToken } = keys;
   if (certFile !== undefined && keyFile !== undefined && caFile !== undefined) {
@@ -131,8 +148,8 @@ export function loadSecurityFromSettings(keys: SecuritySettings): Security {
 }
 
 /**
- * Throws unless `host` may be listened on: anywhere when guarded, else on loopback only.
- * `what` is for the message, e.g. `the peer port`.
+ * Throws if `host` is not a loopback address and callers are not authenticated. `portName` appears in the
+ * error message, for example `the peer port`.
  */
 export function requireSafeListen(security: Security, host: string, portName: string): void {
   if (security.requiresAuth || isLoopback(host)) return;
@@ -141,7 +158,10 @@ export function requireSafeListen(security: Security, host: string, portName: st
   );
 }
 
-/** Names other than `localhost` are not resolved: what they mean may change after the check. */
+/**
+ * Returns true for a loopback address or `localhost`. Other names are not resolved, because their addresses
+ * may change after the check.
+ */
 export function isLoopback(host: string): boolean {
   const unbracketed = host.startsWith('[') && host.endsWith(']') ? host.slice(1, -1) : host;
   return (
@@ -149,14 +169,17 @@ export function isLoopback(host: string): boolean {
   );
 }
 
-/** `host:port` as gRPC and messages want it: IPv6 in brackets. */
+/** Formats `host:port` for gRPC and for messages, with an IPv6 address in brackets. */
 export function hostPort(host: string, port: number): string {
   return host.includes(':') && !host.startsWith('[') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
 const TOKENS_MAX = 2;
 
-/** HTTP headers hold printable ASCII; a token of spaces would be trimmed on the way. */
+/**
+ * Parses one token per line. Tokens must be printable ASCII without spaces, because they are sent in an HTTP
+ * header, where spaces would be trimmed.
+ */
 function parseTokens(text: string): readonly string[] {
   const tokens = text.split(/\r?\n/).filter((line) => line !== '');
   if (tokens.length === 0 || !tokens.every((token) => /^[\x21-\x7e]+$/.test(token)))
@@ -190,7 +213,7 @@ function readIdentity({ caFile, keyFile, certFile }: TlsFiles): TlsIdentity {
   };
 }
 
-/** `files` are named in error messages. */
+/** Creates mutual TLS credentials. `files` is used only in error messages. */
 function mutualTls(identity: TlsIdentity, files: TlsFiles): TransportSecurity {
   const { ca, cert, key } = identity;
   try {
@@ -209,7 +232,10 @@ function mutualTls(identity: TlsIdentity, files: TlsFiles): TransportSecurity {
   }
 }
 
-/** Checks a certificate that the authority has signed: it must name a member of the cluster, or the address. */
+/**
+ * Checks the name in a server certificate that the CA has signed. It must match either `MEMBER_NAME` or the
+ * dialed host.
+ */
 export const checkClusterCertificate: typeof checkServerIdentity = (host, certificate) =>
   checkServerIdentity(MEMBER_NAME, certificate) && checkServerIdentity(host, certificate);
 
@@ -225,7 +251,7 @@ function readPem(key: string, path: string): Buffer {
   }
 }
 
-/** Digests have equal length, as timingSafeEqual needs it. */
+/** Hashes a token, so that `timingSafeEqual` always compares buffers of equal length. */
 function digest(text: string): Buffer {
   return createHash('sha256').update(text).digest();
 }

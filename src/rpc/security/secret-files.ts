@@ -1,8 +1,9 @@
 /**
- * Lets the cluster token and the certificates be changed in a running cluster: their files are read again every few seconds.
+ * Hot reloading of the cluster token and the TLS certificates. Their files are polled every few seconds, so
+ * that secrets can be rotated in a running cluster.
  *
- * What can't be used (no file, no token in it, a key without its certificate) changes nothing and is logged once: a process never loses
- * the secrets that it had.
+ * Unusable contents, such as a missing file, an empty token or a key that does not match its certificate, are
+ * ignored and logged once. The process keeps its previous secrets.
  */
 import { createHash, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -13,14 +14,14 @@ import type { Security, TlsIdentity } from './credentials.js';
 const POLL_INTERVAL_MS = 2000;
 
 export interface SecretFiles {
-  /** Undefined when the token has no file, and stays. */
+  /** Undefined if the token was not given as a file, in which case it never changes. */
   readonly clusterTokenFile?: string | undefined;
   readonly tlsCertFile?: string | undefined;
   readonly tlsKeyFile?: string | undefined;
   readonly tlsCaFile?: string | undefined;
 }
 
-/** Follows the files, and returns a function that ends it. */
+/** Starts watching the files, and returns a function that stops watching. */
 export function watchSecretFiles(files: SecretFiles, security: Security, env: Env): () => void {
   const { clusterTokenFile, tlsCertFile: cert, tlsKeyFile: key, tlsCaFile: ca } = files;
   const stopCallbacks: (() => void)[] = [];
@@ -53,7 +54,10 @@ function watchCertificates(
   });
 }
 
-/** Calls `look` every few seconds, and returns a function that stops this. An error is logged once, with the message `errorMessage`. */
+/**
+ * Calls `poll` periodically, and returns a function that stops the polling. A repeated error is logged only
+ * once, with `errorMessage`.
+ */
 export function pollFile(
   env: Env,
   errorMessage: string,
@@ -84,7 +88,10 @@ export function pollFile(
   };
 }
 
-/** Short digests that let an operator compare the tokens of all processes without seeing them. The first is that of the token which this process sends. */
+/**
+ * Returns short fingerprints of the tokens, so that an operator can compare them across processes without
+ * revealing them. The first belongs to the token that this process sends.
+ */
 function tokenFingerprints(text: string): string {
   const fingerprints = text
     .split(/\r?\n/)

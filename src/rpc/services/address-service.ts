@@ -1,4 +1,7 @@
-/** Both ends of talus.placement.v1.AddressService: nodes exchange the addresses that they know, and a caller learns which node listens at an address. */
+/**
+ * The client and server of talus.placement.v1.AddressService. Nodes use it to gossip the addresses that they
+ * know, and a caller uses it to find out which node listens at an address.
+ */
 import { type handleUnaryCall, type Server, type ServiceDefinition, status } from '@grpc/grpc-js';
 import type { Env } from '../../runtime/env.js';
 import { GrpcClient } from '../grpc/grpc-client.js';
@@ -8,7 +11,10 @@ import type { NodeLocation } from '../transport/address-book.js';
 
 export interface KnownAddresses {
   readonly nodes: readonly NodeLocation[];
-  /** The separate placement manager that the sender has a session with, or empty. */
+  /**
+   * The address of the standalone placement manager (PM) with which the sender has a session, or empty if
+   * there is none.
+   */
   readonly pmAddress: string;
 }
 
@@ -24,10 +30,10 @@ export interface ExchangeResponse {
   readonly known?: KnownAddresses | null;
 }
 
-/** Returns undefined while the node has no identity. */
+/** Handles an address exchange. Returns undefined if the node has not registered yet. */
 export type ExchangeHandler = (request: ExchangeRequest) => ExchangeResponse | undefined;
 
-/** A registration waits for one such call, and the node that registers at its start waits 1.5 s for the answer. */
+/** A node registration waits for one such call, and a starting node waits only 1.5 s for its registration. */
 const CALL_TIMEOUT_MS = 1000;
 
 let definition: ServiceDefinition | undefined;
@@ -52,7 +58,10 @@ export function serveAddresses(server: Server, security: Security, handler: Exch
   server.addService(addressService(), { ExchangeAddresses: exchange });
 }
 
-/** Resolves to undefined if no node answers at `address`, or one of an earlier version does. */
+/**
+ * Exchanges addresses with the node at `address`. Resolves to undefined if no node responds there, or if it
+ * runs a release without this service.
+ */
 export async function exchangeAddresses(
   address: string,
   { security, env }: { readonly security: Security; readonly env: Pick<Env, 'wallMs'> },

@@ -1,5 +1,6 @@
 /**
- * Lets backups read nodes' slots: both ends of talus.backup.v1.BackupService, which nodes serve beside the peer service.
+ * The client and server of talus.backup.v1.BackupService, through which a backup streams a slot's state and
+ * log from its leader. Each node serves it on its peer port.
  */
 import type { ServerWritableStream, ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js';
 import { status } from '@grpc/grpc-js';
@@ -7,13 +8,13 @@ import { GrpcClient, grpcErrorMessage } from '../grpc/grpc-client.js';
 import { loadProto, serviceDefinition } from '../grpc/proto.js';
 import type { Security } from '../security/credentials.js';
 
-/** A part of a slot's state. The first one has `meta`. */
+/** One chunk of a slot's state. The first chunk has `meta`. */
 export interface StatePart {
   readonly meta?: Buffer;
   readonly rows?: Buffer;
 }
 
-/** A part of a slot's log. The first one has `lastIndex` and the two times. */
+/** One chunk of a slot's log. The first chunk has `lastIndex`, `throughMs` and `nowMs`. */
 export interface LogPart {
   readonly lastIndex?: number;
   readonly throughMs?: number;
@@ -21,12 +22,15 @@ export interface LogPart {
   readonly entries?: Buffer;
 }
 
-/** Why a slot can't be read here. */
+/** The slot cannot be read from this node. */
 export class NotReadable extends Error {
   override readonly name = 'NotReadable';
 
   constructor(
-    /** `elsewhere`: another node leads the slot, or this one can't be reached. `gone`: the log no longer has the requested entries. */
+    /**
+     * `elsewhere` means that another node leads the slot, or that this node is unreachable. `gone` means that
+     * the requested entries have been compacted.
+     */
     readonly reason: 'elsewhere' | 'gone',
     message: string,
   ) {
@@ -34,7 +38,10 @@ export class NotReadable extends Error {
   }
 }
 
-/** Reads slots. All calls reject with NotReadable. */
+/**
+ * Streams the data of slots for a backup. Both methods reject with `NotReadable` if the node cannot serve the
+ * slot.
+ */
 export interface SlotReader {
   readState(groupId: number): AsyncIterable<StatePart>;
   readLog(groupId: number, afterIndex: number): AsyncIterable<LogPart>;
@@ -67,7 +74,7 @@ export function backupHandlers(security: Security, slots: SlotReader): UntypedSe
   };
 }
 
-/** Sends the parts as fast as they are taken. Ends with the call, whichever side ends it. */
+/** Streams the chunks, honoring gRPC backpressure. Stops when either side ends the call. */
 async function streamParts<Request, Part>(
   call: Call<Request, Part>,
   read: () => AsyncIterable<Part>,
@@ -89,7 +96,7 @@ async function streamParts<Request, Part>(
   }
 }
 
-/** Ends a stream with a status, in the way that grpc-js expects. */
+/** Ends a stream with a gRPC status, in the way that grpc-js expects. */
 function endWithStatus(
   call: { emit(event: 'error', error: object): unknown },
   code: status,
@@ -98,7 +105,7 @@ function endWithStatus(
   call.emit('error', { code, details });
 }
 
-/** The client's end, for one node. */
+/** The client of the backup service for one node. */
 export class RemoteSlotReader implements SlotReader {
   private readonly client: GrpcClient;
 
@@ -131,7 +138,7 @@ export class RemoteSlotReader implements SlotReader {
           `the node at ${this.address} runs an earlier version that does not support backups; upgrade all nodes first`,
         );
       const message = grpcErrorMessage(error);
-      // Any other node would answer the same.
+      // Trying another node would fail in the same way.
       if (code === undefined || code === status.UNAUTHENTICATED) throw new Error(message);
       throw new NotReadable(code === STATUS_BY_REASON.gone ? 'gone' : 'elsewhere', message);
     }

@@ -1,4 +1,7 @@
-/** Both ends of talus.consistency.v1.ConsistencyService, through which PM asks slot leaders to compare their replicas. */
+/**
+ * The client and server of talus.consistency.v1.ConsistencyService, through which the placement manager (PM)
+ * asks a slot's leader to run a consistency check on its replicas.
+ */
 import type { handleUnaryCall, ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js';
 import { status } from '@grpc/grpc-js';
 import type { Pass, PassRequest } from '../../cluster/consistency.js';
@@ -7,12 +10,18 @@ import { GrpcClient } from '../grpc/grpc-client.js';
 import { loadProto, serviceDefinition } from '../grpc/proto.js';
 import type { Security } from '../security/credentials.js';
 
-/** Resolves with undefined if the node cannot check the slot now. */
+/**
+ * Runs the next part of a consistency check. Resolves with undefined if the node cannot check the slot right
+ * now.
+ */
 export type ContinuePass = (request: PassRequest) => Promise<Pass | undefined>;
 
-/** A call lasts half a second, plus one step that may wait for a lagging replica. */
+/** The call deadline. A call runs for half a second, plus one step that may wait for a lagging replica. */
 const CALL_MS_MAX = 20_000;
-/** Every row starts with the two bytes of its area. */
+/**
+ * `pass.row` is a storage engine key without its data set prefix. It always starts with the two bytes that
+ * identify its key range.
+ */
 const ROW_BYTES_MIN = 2;
 
 export function consistencyService(): ServiceDefinition {
@@ -41,7 +50,7 @@ export function consistencyHandlers(
   return { ContinuePass: handler };
 }
 
-/** Calls nodes by their peer addresses, over one connection each. */
+/** A client that calls nodes at their peer addresses, with one connection per node. */
 export class ConsistencyClient {
   private readonly service = consistencyService();
   private readonly clients = new Map<string, GrpcClient>();
@@ -51,7 +60,7 @@ export class ConsistencyClient {
     private readonly env: Env,
   ) {}
 
-  /** Rejects with a ServiceError. */
+  /** Continues a consistency check on the node at `address`. Rejects with a `ServiceError`. */
   async continuePass(address: string, request: PassRequest): Promise<Pass> {
     const client = this.clients.get(address) ?? new GrpcClient(this.service, address, this.security);
     this.clients.set(address, client);

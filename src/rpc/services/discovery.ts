@@ -1,9 +1,10 @@
 /**
- * Finds nodes whose addresses have changed, by gossip.
+ * Gossip-based address discovery: finds nodes whose addresses have changed.
  *
- * While a peer or the placement manager is unreachable, the node exchanges its address book with a few of the addresses that it knows: those in
- * its `pm` setting and those of its peers. Both sides learn from each exchange. So the cluster comes together if each node can reach one other, or
- * is reached by one. A healthy cluster makes no calls.
+ * While any peer or the placement manager (PM) is unreachable, the node periodically exchanges its address
+ * book with a few known addresses, taken from its `pm` setting and from its peers. Both sides learn from each
+ * exchange, so the cluster reconnects as long as each node can reach, or is reached by, one other node. A
+ * healthy cluster makes no calls.
  */
 
 import { ADDRESS_PATTERN } from '../../runtime/config-parsing.js';
@@ -19,22 +20,25 @@ export interface DiscoveryOptions {
   readonly bootId: string;
   readonly ownLocation: NodeLocation;
   readonly addressBook: AddressBook;
-  /** The configured addresses of managers. The first is asked in every round, because `talus join` puts the newest there. */
+  /**
+   * The configured PM addresses. The first one is contacted in every round, because `talus join` puts the
+   * most recent address there.
+   */
   readonly seeds: readonly string[];
-  /** `host:port` of the peer ports that this node dials. */
+  /** Returns the `host:port` of each peer that this node dials. */
   peerAddresses(): readonly string[];
-  /** Whether all peers and the placement manager are connected. */
+  /** Returns true if the node is connected to all peers and to PM. */
   isFullyConnected(): boolean;
-  /** The separate placement manager that this node has a session with. */
+  /** Returns the address of the standalone PM with which this node has a session, if any. */
   pmAddress(): string | undefined;
-  /** Called with the address of another node's separate placement manager. */
+  /** Called with the address of the standalone PM that another node uses. */
   onPmAddress(address: string): void;
 }
 
 const INTERVAL_MIN_MS = 500;
 const INTERVAL_MAX_MS = 4000;
 const CALL_TIMEOUT_MS = 3000;
-/** Addresses that are asked in one round, besides the first seed. */
+/** Number of addresses contacted in each round, in addition to the first seed. */
 const ROTATING_CALLS = 2;
 
 export class Discovery {

@@ -1,7 +1,9 @@
 /**
- * The node's one gRPC server: the peer service, the node's copy of the topology, health (`grpc.health.v1`), and on request reflection.
+ * A node's gRPC server on the peer port. It hosts the peer service and the health service (`grpc.health.v1`),
+ * and optionally the topology, address, backup, consistency and reflection services.
  *
- * Listening beyond loopback needs a token or mutual TLS (rpc/security/credentials.ts). Health answers anyone who reaches the port.
+ * Listening on an address other than loopback requires a cluster token or mutual TLS
+ * (`rpc/security/credentials.ts`). The health service does not check the token.
  */
 import { Server } from '@grpc/grpc-js';
 import { ReflectionService } from '@grpc/reflection';
@@ -21,36 +23,41 @@ import { topologyHandlers, topologyService } from './topology-service.js';
 
 export interface PeerServerOptions {
   readonly host: string;
-  /** 0: any free port. */
+  /** 0 selects any free port. */
   readonly port: number;
   readonly security: Security;
   readonly transport: GrpcTransport;
-  /** The node's copy of the topology; undefined while it has none. */
+  /** Returns the node's copy of the topology, or undefined if it has none yet. */
   readonly topology?: () => Topology | undefined;
-  /** Called when PM sends its address. */
+  /** Called when the placement manager (PM) announces its address. */
   readonly followPm?: (address: string, epoch: number) => void;
-  /** Makes this node adopt a topology with a new manager's slot, for `talus pm recover` and `talus pm move`. */
+  /**
+   * Makes this node adopt a topology with a new metadata slot for the built-in PM. Used by `talus pm recover`
+   * and `talus pm move`.
+   */
   readonly beginManager?: ((topology: Topology) => Promise<void>) | undefined;
   readonly exchangeAddresses?: ExchangeHandler;
   /** Reads slots for backups. */
   readonly slots?: SlotReader;
-  /** Compares the replicas of a slot that this node leads, for `talus verify`. */
+  /** Runs a consistency check on a slot that this node leads, for `talus verify`. */
   readonly continuePass?: ContinuePass;
-  /** Lets `grpcurl` list the services. Off unless set. */
+  /** Enables gRPC reflection, so that `grpcurl` can list the services. Off by default. */
   readonly reflection?: boolean;
 }
 
 export interface PeerServer {
   readonly port: number;
-  /** What health answers; SERVING from the start. */
+  /** Sets the status that the health service reports. It is initially SERVING. */
   setServing(serving: boolean): void;
-  /** Stops listening and ends every connection. The transport is closed by its owner, before. */
+  /**
+   * Stops listening and closes all connections. The owner of the transport must close the transport first.
+   */
   close(): Promise<void>;
 }
 
 const SERVICE_NAME = 'talus.peer.v1.PeerService';
 
-/** Rejects with an Error of one line that names host and port when it can't listen there. */
+/** Starts the server. Rejects with a one-line error that names the host and port if it cannot listen. */
 export async function startPeerServer(options: PeerServerOptions): Promise<PeerServer> {
   const { host, port, security, transport } = options;
   const server = new Server(endpointOptions(transport.limits));

@@ -1,6 +1,7 @@
 /**
- * Helps a cluster whose PM is lost: gives out a node's own copy of the topology, to rebuild the metadata from, and takes PM's new address. Both ends
- * of talus.placement.v1.TopologyService, which nodes serve beside the peer service.
+ * The client and server of talus.placement.v1.TopologyService, which is used to recover a cluster that has
+ * lost its placement manager (PM). A node returns its own copy of the topology, from which the metadata can
+ * be rebuilt, and accepts the new PM's address. Each node serves it on its peer port.
  */
 import type { handleUnaryCall, ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js';
 import { status } from '@grpc/grpc-js';
@@ -18,12 +19,12 @@ interface Response {
 interface FollowPmRequest {
   readonly address: string;
   readonly clusterId: string;
-  /** 0 or absent: sent by an earlier version. */
+  /** 0 or absent if the sender runs an earlier release. */
   readonly epoch?: number;
 }
 
 const CALL_TIMEOUT_MS = 5000;
-/** PM's address when it listens on all addresses of its machine. */
+/** Matches the host of a PM that listens on all addresses of its machine. */
 const WILDCARD_HOST = /^(0\.0\.0\.0|\[::\])(?=:)/;
 
 export function topologyService(): ServiceDefinition {
@@ -31,12 +32,12 @@ export function topologyService(): ServiceDefinition {
   return serviceDefinition(loaded, 'talus.placement.v1.TopologyService');
 }
 
-/** `topology` answers undefined while the node has none. */
+/** Returns the server's handlers. `topology` returns undefined while the node has no topology. */
 export function topologyHandlers(
   security: Security,
   topology: () => Topology | undefined,
   followPm: (address: string, epoch: number) => void = () => {},
-  /** Rejects with the reason if the node can't start a manager. */
+  /** Starts the node's built-in PM with the given topology. Rejects with the reason if it cannot. */
   beginManager: (topology: Topology) => Promise<void> = async () => {
     throw new Error('the node does not run a built-in PM');
   },
@@ -71,12 +72,12 @@ export function topologyHandlers(
   return { GetTopology: handleGetTopology, FollowPm: handleFollowPm, BeginManager: handleBeginManager };
 }
 
-/** The host in `10.0.0.1:5342` or `[::1]:5342`. */
+/** Returns the host part of an address such as `10.0.0.1:5342` or `[::1]:5342`. */
 function parseHost(peer: string): string {
   return peer.slice(0, peer.lastIndexOf(':'));
 }
 
-/** `address`: where the node's peers reach it. Rejects with a ServiceError. */
+/** Fetches the topology from the node with the peer address `address`. Rejects with a `ServiceError`. */
 export async function fetchTopology(address: string, security: Security, env: Env): Promise<Topology> {
   const response = await callNode<Response>(address, security, env, 'GetTopology', {});
   return decodeTopology(response.topology!);
@@ -92,7 +93,10 @@ export async function announcePmAddress(
   await callNode(address, security, env, 'FollowPm', pm);
 }
 
-/** Sends a node a topology with a new manager's slot. Rejects with a ServiceError. */
+/**
+ * Sends a node a topology with a new metadata slot, so that it starts its built-in PM. Rejects with a
+ * `ServiceError`.
+ */
 export async function bootstrapManagerAt(
   address: string,
   topology: Topology,

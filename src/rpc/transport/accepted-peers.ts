@@ -1,9 +1,15 @@
 /**
- * The connections that peers have dialled to this node: the four streams of each, tied together by the connection id in their Hello.
+ * The server side of the peer transport: tracks the connections that other nodes have dialed to this node. A
+ * connection consists of four gRPC streams, which share the connection ID in their Hello handshake
+ * (`handshake.ts`).
  *
- * Invariants: one live connection per peer, a newer one replaces the older, and an older one is refused; the streams of a connection end together;
- * nothing is handed on from a connection that has ended or was replaced. The last connection of a peer is remembered after its end, so that a stream
- * that arrives late can't revive it.
+ * Invariants:
+ * - Each peer has at most one live connection. A newer connection replaces an older one, and an older one is
+ *   rejected.
+ * - All streams of a connection end together.
+ * - No message is delivered from a connection that has ended or been replaced.
+ *
+ * A peer's last connection is remembered after it ends, so that a stream that arrives late cannot revive it.
  */
 import { type ServerDuplexStream, status } from '@grpc/grpc-js';
 import type { Boot } from '../../cluster/topology.js';
@@ -33,7 +39,7 @@ export interface AcceptedPeersOptions {
   readonly limits: TransportLimits;
   readonly boots: KnownBoots;
   readonly runMarks: RunMarks | undefined;
-  /** Called with the Hello of each new connection, before any of its frames. */
+  /** Called with the Hello of each new connection, before any of its frames are delivered. */
   readonly onHello: (hello: Hello) => void;
   readonly handlers: () => TransportHandlers;
   readonly stats: StreamStats;
@@ -61,9 +67,10 @@ export class AcceptedPeers {
     this.options = options;
   }
 
-  /** Takes an incoming call: it joins its connection, or is refused. */
+  /** Validates an incoming call, and either adds it to its connection or rejects it. */
   accept(method: PeerMethodName, call: PeerCall): void {
-    // Without a listener an error event would be thrown; the end of a call is seen by its other events.
+    // An error event without a listener would be thrown. The end of the call is detected through its other
+    // events.
     call.on('error', () => {});
     const { identity, security, boots } = this.options;
     const checked = validateCallerHello(call.metadata, identity, security, boots);
@@ -88,7 +95,7 @@ export class AcceptedPeers {
     return this.connections.get(to)?.unsentBytes(streamKind) ?? 0;
   }
 
-  /** The start of the peer's process, if it has a live connection here. */
+  /** Returns the boot (process start) of the peer if it has a live connection to this node. */
   connectedBoot(nodeId: NodeId): Boot | undefined {
     const connection = this.connections.get(nodeId);
     return connection?.isLive ? connection.hello.boot : undefined;
@@ -98,7 +105,10 @@ export class AcceptedPeers {
     for (const connection of this.connections.values()) connection.sendRunMark();
   }
 
-  /** Ends the connections of nodes that are removed from the cluster. They get the reason when they call again. */
+  /**
+   * Closes the connections of nodes that were removed from the cluster. They receive the rejection when they
+   * reconnect.
+   */
   disconnectRemoved(removed: readonly NodeId[]): void {
     for (const nodeId of removed)
       this.connections.get(nodeId)?.end('removed from the cluster', status.ABORTED);
@@ -129,7 +139,10 @@ export class AcceptedPeers {
     return connection;
   }
 
-  /** Makes room by forgetting ended connections, never by ending one. */
+  /**
+   * Returns true if another peer can be tracked. At the limit it evicts an ended connection, but never a live
+   * one.
+   */
   private ensureCapacity(): boolean {
     if (this.connections.size < this.options.limits.incomingPeersMax) return true;
     for (const [nodeId, connection] of this.connections) {
@@ -176,7 +189,11 @@ class AcceptedConnection {
     if (method === 'Control') this.sendRunMark();
   }
 
-  /** Only peers that announce their address know run marks. A mark is skipped while the stream is blocked: the next one supersedes it. */
+  /**
+   * Sends this node's latest run mark (`run-marks.ts`). Peers that announce no address run a release that
+   * does not support run marks. The mark is skipped while the stream is blocked, because the next one
+   * supersedes it.
+   */
   sendRunMark(): void {
     const mark = this.options.runMarks?.own;
     const call = this.calls.get('Control');
@@ -212,7 +229,8 @@ class AcceptedConnection {
   private createWriter(streamKind: ResponseStreamKind, sink: PeerCall): StreamWriter {
     const { limits, stats } = this.options;
     const { messageBytesMax, unsentBytesMax } = limits;
-    // Answers come in bursts, from one disk callback or one turn of the slots: a microtask is enough to batch them.
+    // Responses come in bursts, from one disk callback or one iteration of the Raft scheduler, so a microtask
+    // is enough to batch them.
     const scheduleFlush = queueMicrotask;
     return new StreamWriter({
       scheduleFlush,
@@ -227,14 +245,14 @@ class AcceptedConnection {
   private onFrames(streamKind: StreamKind, frames: Frames): void {
     const handlers = this.options.handlers();
     for (const frame of frames) {
-      // A handler may close the transport between two frames of one message.
+      // A handler may close the transport between two frames of the same message.
       if (!this.live) return;
       handlers.onMessage(this.hello.nodeId, streamKind, frame);
     }
   }
 }
 
-/** Ends a call with a status: grpc-js makes one of an error event. */
+/** Ends a call with a gRPC status. grpc-js converts the error event into that status. */
 function endWithStatus(call: PeerCall, callStatus: Rejection): void {
   call.emit('error', callStatus);
 }
@@ -247,7 +265,10 @@ function isSameConnection(a: ConnectionId, b: ConnectionId): boolean {
   return a.boot === b.boot && a.sequence === b.sequence;
 }
 
-/** Whether `one` is older than `other`. False for connections of different processes: there the one that arrives later wins. */
+/**
+ * Returns true if `a` is older than `b`. Connections from different processes are not ordered, so the one
+ * that arrives later wins.
+ */
 function isOlderConnection(a: ConnectionId, b: ConnectionId): boolean {
   return a.boot === b.boot && a.sequence < b.sequence;
 }

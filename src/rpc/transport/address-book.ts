@@ -1,38 +1,41 @@
 /**
- * The addresses at which other nodes may be reached. A node is identified by its id, and may have another address at each start.
+ * The address book: tracks the addresses at which other nodes may be reachable. A node is identified by its
+ * ID, and may have a different address after each restart.
  *
- * The topology alone is not enough: updating it takes a quorum, which can't form while the nodes dial each other's old addresses. So there are two
- * more sources: a peer's own greeting (handshake.ts), and reports by other nodes (rpc/services/discovery.ts). An address of a later start supersedes the earlier ones.
- * A report never does, because it may describe a clone that was rejected; it only adds an address to try.
+ * The topology alone is not enough, because updating it requires a quorum, which cannot form while the nodes
+ * dial each other's old addresses. There are therefore two more sources: the address that a peer announces in
+ * its handshake (`handshake.ts`), and gossip from other nodes (`rpc/services/discovery.ts`). An address from
+ * a later boot supersedes the earlier ones. A gossiped address only adds a candidate to try, because it may
+ * belong to a clone that was rejected.
  */
 import { HOST_PATTERN } from '../../runtime/config-parsing.js';
 import type { NodeId, PeerAddress } from './transport.js';
 
-/** Where one start of a node listens. */
+/** The address at which a node listens during one boot (process start). */
 export interface NodeLocation {
   readonly nodeId: NodeId;
   readonly bootNumber: number;
   readonly host: string;
   readonly peerPort: number;
-  /** 0 if the node carries no manager. */
+  /** The port of the node's built-in placement manager (PM), or 0 if it has none. */
   readonly managerPort: number;
 }
 
-/** Locations of further nodes are ignored. */
+/** Maximum number of nodes tracked. Locations of additional nodes are ignored. */
 const NODES_MAX = 4096;
 
 export class AddressBook {
-  /** Called when `candidates` may have changed for a node. */
+  /** Called when the result of `candidates` may have changed for a node. */
   onChange: (nodeId: NodeId) => void = () => {};
   private readonly announced = new Map<NodeId, NodeLocation>();
   private readonly reported = new Map<NodeId, NodeLocation>();
 
-  /** Records the address in a greeting that was accepted. */
+  /** Records the address that a peer announced in an accepted handshake. */
   recordAnnounced(location: NodeLocation): void {
     this.put(this.announced, location);
   }
 
-  /** Records an address that another node has reported. */
+  /** Records an address learned through gossip. */
   recordReported(location: NodeLocation): void {
     if (location.bootNumber > (this.reported.get(location.nodeId)?.bootNumber ?? 0))
       this.put(this.reported, location);
@@ -43,13 +46,13 @@ export class AddressBook {
     this.reported.delete(nodeId);
   }
 
-  /** The address in the node's last greeting, unless the topology has a later start. */
+  /** Returns the address from the node's last handshake, unless the topology has a later boot of the node. */
   announcedLocation(nodeId: NodeId, storedBootNumber = 0): NodeLocation | undefined {
     const location = this.announced.get(nodeId);
     return location !== undefined && location.bootNumber >= storedBootNumber ? location : undefined;
   }
 
-  /** The newest known location of each node. */
+  /** Returns the latest known location of each node. */
   latestLocations(): readonly NodeLocation[] {
     const latestLocations = new Map(this.reported);
     for (const [nodeId, location] of this.announced)
@@ -58,7 +61,7 @@ export class AddressBook {
     return [...latestLocations.values()];
   }
 
-  /** The addresses to dial for a node, the most likely first. `stored` is its address in the topology. */
+  /** Returns the addresses to dial for a node, most likely first. `stored` is its address in the topology. */
   candidates(nodeId: NodeId, stored: PeerAddress | undefined): readonly PeerAddress[] {
     const storedBootNumber = stored?.boot?.number ?? 0;
     const announced = this.announcedLocation(nodeId, storedBootNumber);
@@ -85,7 +88,7 @@ export function isSameAddress(a: PeerAddress, b: PeerAddress): boolean {
   return a.host === b.host && a.port === b.port;
 }
 
-/** Whether a location that came over the network can be dialed. */
+/** Returns true if a location received over the network has a valid host and ports. */
 export function isValidLocation({ host, peerPort, managerPort }: NodeLocation): boolean {
   const isPort = (port: number): boolean => Number.isInteger(port) && port > 0 && port <= 65535;
   return HOST_PATTERN.test(host) && isPort(peerPort) && (managerPort === 0 || isPort(managerPort));

@@ -1,13 +1,17 @@
 /**
- * This node's connection to one peer: dialled, kept, and dialled again with bounded back-off. If the peer has several possible addresses, they
- * are tried in turn. A host name is resolved before the connect deadline starts.
+ * The client side of the peer transport: maintains this node's outgoing connection to one peer, and redials
+ * with capped exponential backoff. If the peer has several candidate addresses, they are tried in rotation. A
+ * host name is resolved before the connect deadline starts.
  *
- * One connection is two channels (control, bulk) and four streams (Control, BinlogSync, Forward, Snapshot) that open and close together: it is up
- * when the peer has sent its Hello on all four, and down as soon as one of them ends. A new attempt has new channels, so that grpc-js' own back-off
- * and whatever an old socket still holds play no part in it.
+ * A connection consists of two gRPC channels (control and bulk) and four streams (Control, BinlogSync,
+ * Forward and Snapshot), which open and close together. It is up once the peer has sent its Hello handshake
+ * on all four streams, and down as soon as any of them ends. Each attempt uses new channels, so it is
+ * unaffected by the backoff of grpc-js and by data buffered in an old socket.
  *
- * Invariants: `onUp` and `onDown` alternate; after a break no frame of that connection is handed on, and none is sent;
- * `onDown` never runs inside `send`.
+ * Invariants:
+ * - `onUp` and `onDown` alternate.
+ * - After a connection breaks, no frame is delivered from it or sent on it.
+ * - `onDown` is never called from within `send`.
  */
 import type { Socket } from 'node:net';
 import { Client, type ClientDuplexStream, type ServiceError, status } from '@grpc/grpc-js';
@@ -39,11 +43,14 @@ export interface DialedPeerOptions {
   readonly boots: KnownBoots;
   readonly hostNames: Pick<DnsCache, 'resolve'>;
   readonly runMarks: RunMarks | undefined;
-  /** Called with the peer's Hello when the connection is up. */
+  /** Called with the peer's Hello when the connection comes up. */
   readonly onHello: (hello: Hello) => void;
-  /** Called when the peer knows a later start of this node: the process runs on an older copy of the node's folder. */
+  /**
+   * Called when the peer knows a later boot of this node, which means that this process runs on a stale copy
+   * of its data directory.
+   */
   readonly onOutdated: (reason: string) => void;
-  /** Hands out the id of the next connection. */
+  /** Returns the ID for a new connection. */
   readonly nextConnectionId: () => ConnectionId;
   readonly handlers: () => TransportHandlers;
   readonly stats: StreamStats;
@@ -72,7 +79,10 @@ export class DialedPeer {
     return this.connection?.isUp === true;
   }
 
-  /** Adopts new candidates if the current attempt or connection can continue. Returns false if the peer has to be dialed again. */
+  /**
+   * Switches to new candidate addresses if the current attempt or connection can continue with them. Returns
+   * false if the peer must be redialed instead.
+   */
   updateCandidates(candidates: readonly PeerAddress[]): boolean {
     const isKnown = (address: PeerAddress): boolean =>
       this.candidates.some((known) => isSameAddress(known, address));
@@ -90,7 +100,7 @@ export class DialedPeer {
     return this.connection?.unsentBytes(streamKind) ?? 0;
   }
 
-  /** Ends the connection, with its onDown if it was up. */
+  /** Closes the connection, and calls `onDown` if it was up. */
   close(): void {
     if (this.closed) return;
     this.retryTimer?.cancel();
@@ -135,7 +145,8 @@ export class DialedPeer {
   private failed(wasUp: boolean, reason: string): void {
     if (this.closed) return;
     const position = this.candidates.findIndex((address) => isSameAddress(address, this.address));
-    // Logged once for each reason: a peer that stays away is dialled once a second, for ever.
+    // Log each distinct reason only once, because a peer that stays down is redialed every second
+    // indefinitely.
     if (wasUp || (position === 0 && reason !== this.lastFailure)) {
       this.options.env.log.warn('peer is down', { peer: this.address.nodeId, at: this.at, why: reason });
     }
@@ -145,7 +156,10 @@ export class DialedPeer {
     if (wasUp) this.options.handlers().onDown(this.address.nodeId);
   }
 
-  /** Doubles with each failure in a row, up to the bound. Half of it is random, so that nodes don't dial in step. */
+  /**
+   * Returns the backoff delay, which doubles with each consecutive failure up to a limit. Half of it is
+   * random jitter, so that nodes do not redial in lockstep.
+   */
   private nextDelayMs(): number {
     const { reconnectDelayMinMs, reconnectDelayMaxMs } = this.options.limits;
     const delayMs = Math.min(reconnectDelayMaxMs, reconnectDelayMinMs * 2 ** Math.min(this.failures, 20));
@@ -153,7 +167,7 @@ export class DialedPeer {
     return delayMs * (0.5 + this.options.env.random.float() / 2);
   }
 
-  /** `host:port` of the current or next attempt. */
+  /** The `host:port` of the current or next attempt. */
   get at(): string {
     return hostPort(this.address.host, this.address.port);
   }
@@ -161,7 +175,7 @@ export class DialedPeer {
 
 interface ConnectionEvents {
   onUp(hello: Hello): void;
-  /** Called once. `wasUp`: onUp has run before. */
+  /** Called exactly once. `wasUp` is true if `onUp` was called before. */
   onEnd(wasUp: boolean, reason: string): void;
 }
 
@@ -169,12 +183,12 @@ type PeerStream = ClientDuplexStream<Frames, Frames>;
 
 interface Channel {
   readonly client: Client;
-  /** Sockets of the channel: one, or more where grpc-js has connected again. */
+  /** The channel's sockets. There is more than one if grpc-js has reconnected. */
   readonly sockets: Socket[];
   readonly streams: PeerStream[];
 }
 
-/** One attempt and, if it succeeds, one connection. It is never used again. */
+/** A single connection attempt, and the resulting connection if it succeeds. It is never reused. */
 class Connection {
   private readonly options: DialedPeerOptions;
   private readonly address: PeerAddress;
@@ -216,8 +230,8 @@ class Connection {
   send(streamKind: DialedStreamKind, message: Buffer): boolean {
     if (this.state !== 'up') return false;
     if (this.writers[streamKind].send(message)) return true;
-    // Messages on the control lane are never dropped from a live connection: if the lane is full, the connection is ended.
-    // The lane takes nothing more from here on, so that no later message follows the gap.
+    // A live connection never drops control messages, so it is closed if the control stream's queue is full.
+    // The writer is closed first, so that no later message can be sent after the dropped one.
     if (streamKind === 'control') {
       this.writers.control.close();
       this.options.env.defer(() => this.fail('the send queue of the control stream is full'));
@@ -229,7 +243,7 @@ class Connection {
     return this.writers[streamKind].unsentBytes;
   }
 
-  /** Ends the connection without calling handlers. Returns whether it was up. */
+  /** Closes the connection without calling any handlers. Returns true if it was up. */
   end(): boolean {
     const wasUp = this.state === 'up';
     if (this.state === 'ended') return false;
@@ -291,7 +305,8 @@ class Connection {
   private createWriter(streamKind: DialedStreamKind, sink: PeerStream): StreamWriter {
     const { env, limits, stats } = this.options;
     const { messageBytesMax, unsentBytesMax } = limits;
-    // Clients' requests come one by one, so they are batched over a turn of the event loop. What slots send is batched already.
+    // Client requests arrive one at a time, so they are batched over an event loop iteration. Messages from
+    // replicas are already batched.
     const scheduleFlush = streamKind === 'request' ? (run: () => void) => env.defer(run) : queueMicrotask;
     return new StreamWriter({
       scheduleFlush,
@@ -313,7 +328,7 @@ class Connection {
     if (streamKind === undefined) return this.onRunMarkFrames(frames);
     const handlers = this.options.handlers();
     for (const frame of frames) {
-      // A handler may close the transport between two frames of one message.
+      // A handler may close the transport between two frames of the same message.
       if (this.state !== 'up') return;
       handlers.onMessage(this.address.nodeId, streamKind, frame);
     }
@@ -328,14 +343,20 @@ class Connection {
   }
 }
 
-/** Ends the connection by destroying its socket (rpc/grpc/socket-tap.ts says why). Calls that have not reached one are cancelled. */
+/**
+ * Closes a channel by destroying its sockets (see `rpc/grpc/socket-tap.ts` for the reason). If it has no
+ * socket yet, its calls are canceled.
+ */
 function destroyChannel({ client, sockets, streams }: Channel): void {
   for (const socket of sockets) socket.destroy();
   if (sockets.length === 0) for (const stream of streams) stream.cancel();
   client.close();
 }
 
-/** grpc-js adds the time of the failure; without it, equal reasons are equal and are logged once. */
+/**
+ * Returns the error's message without the timestamp that grpc-js adds, so that repeated failures compare
+ * equal and are logged only once.
+ */
 function describeError(error: ServiceError): string {
   return (error.details || error.message).replace(/ \(\d{4}-\d\d-\d\dT[^)]*\)/g, '');
 }

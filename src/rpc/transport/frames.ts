@@ -1,12 +1,14 @@
 /**
- * The peer service on the wire: `talus.peer.v1.PeerService` without generated code and without protobufjs.
+ * A handwritten protobuf codec and the method definitions for `talus.peer.v1.PeerService`, the gRPC service
+ * between nodes.
  *
- * Each of its eight messages is `repeated bytes frames = 1`, so one pair of functions serves them all: a tag, a length
- * and the bytes, for each frame. Byte-compatible with proto/talus/peer/v1/peer.proto (a test holds the two together);
- * protobufjs takes about twice the time for small frames, and types of its own. Unknown fields are skipped, as protobuf wants
- * it, so that a later version may add some.
+ * All eight messages of the service are `repeated bytes frames = 1`, so one pair of functions handles them
+ * all. Each frame is encoded as a tag, a length and its bytes. A test checks that the encoding is compatible
+ * with proto/talus/peer/v1/peer.proto. protobufjs is not used because it takes about twice as long for small
+ * frames and needs its own types. Unknown fields are skipped, as protobuf requires, so later versions can add
+ * fields.
  *
- * Decoded frames alias the message that they came in: copy a small part that is kept for long.
+ * Decoded frames alias the message that carried them. Copy any small part that is retained for long.
  */
 import type { MethodDefinition } from '@grpc/grpc-js';
 import { FormatError } from '../../util/bytes.js';
@@ -15,7 +17,7 @@ import { plural } from '../../util/plural.js';
 /** Field 1, wire type 2 (length-delimited). */
 const FRAMES_TAG = 0x0a;
 
-/** Frames that travel as one gRPC message. */
+/** The frames of one gRPC message. */
 export type Frames = readonly Buffer[];
 
 export function encodeFrameList(frames: Frames): Buffer {
@@ -32,7 +34,7 @@ export function encodeFrameList(frames: Frames): Buffer {
   return out;
 }
 
-/** Throws FormatError on anything that is not a protobuf message. */
+/** Decodes the frames of a message. Throws `FormatError` if it is not valid protobuf. */
 export function decodeFrameList(message: Buffer): Buffer[] {
   const frames: Buffer[] = [];
   const cursor: Cursor = { message, at: 0 };
@@ -78,7 +80,10 @@ function skipField(cursor: Cursor, tag: number): void {
   }
 }
 
-/** Protobuf's varints may be ten bytes long. Values above 2^53 lose precision, which is harmless: they are no valid lengths, and are not kept. */
+/**
+ * Reads a protobuf varint of up to ten bytes. Values above 2^53 lose precision, which is harmless because
+ * they are not valid lengths and are otherwise discarded.
+ */
 function readVarint(cursor: Cursor): number {
   let value = 0;
   let scale = 1;
@@ -103,7 +108,7 @@ function writeVarint(out: Buffer, start: number, value: number): number {
   return at;
 }
 
-/** Bytes of `value` as a varint. */
+/** Returns the encoded size of `value` as a varint. */
 function varintBytes(value: number): number {
   return value < 0x80 ? 1 : value < 0x4000 ? 2 : value < 0x200000 ? 3 : value < 0x10000000 ? 4 : 5;
 }
@@ -124,7 +129,7 @@ function defineMethod(name: PeerMethodName): PeerMethod {
   };
 }
 
-/** For `Server.addService` and `Client.makeBidiStreamRequest` alike. */
+/** The method definitions, for both `Server.addService` and `Client.makeBidiStreamRequest`. */
 export const peerMethods: Readonly<Record<PeerMethodName, PeerMethod>> = {
   Control: defineMethod('Control'),
   BinlogSync: defineMethod('BinlogSync'),

@@ -1,18 +1,23 @@
 /**
- * The peer transport over gRPC: what `transport.ts` promises, on two TCP connections for each pair of nodes and direction.
+ * The gRPC implementation of `PeerTransport`, which carries all messages between nodes. It uses two TCP
+ * connections per pair of nodes in each direction.
  *
- * Every node dials every peer (dialed-peer.ts) and is dialled by it (accepted-peers.ts). `control`, `sync`, `request` and
- * `snapshot` go out on the streams that this node dialled; `ack`, `reply` and `snapshotAck` go back on the streams that the peer dialled. The calls that come in
- * arrive through the node's one gRPC server (rpc/services/peer-server.ts), which hands them to `accept`.
+ * Every node dials every peer (`dialed-peer.ts`) and is dialed by it (`accepted-peers.ts`). `control`,
+ * `sync`, `request` and `snapshot` messages are sent on the streams that this node dialed. `ack`, `reply` and
+ * `snapshotAck` messages are returned on the streams that the peer dialed. The node's gRPC server
+ * (`rpc/services/peer-server.ts`) passes incoming calls to `accept`.
  *
- * What a caller must know:
- * - `setPeers` and `close` call `onDown` of peers that were up before they return; `send` calls no handler.
- * - An `ack`, `reply` or `snapshotAck` goes to the peer's present connection, which may be newer than the one that brought the request, and may
- *   belong to another process. The sender has given that request up by then, so it must use request ids that none of its later connections or
- *   processes uses again.
- * - Peers that dial this node are recognized by their Hello (cluster, token), not by `setPeers`: they may have a newer topology.
- * - A peer is dialed at the address that it announces in its Hello, if that is newer than the one given to `setPeers`.
- * - A full control lane breaks the connection instead of dropping messages.
+ * Notes for callers:
+ * - Before they return, `setPeers` and `close` call `onDown` for each connected peer that they disconnect.
+ *   `send` never calls a handler.
+ * - An `ack`, `reply` or `snapshotAck` goes to the peer's current connection, which may be newer than the one
+ *   that carried the request, and may even belong to another process. The sender has abandoned the request by
+ *   then, so it must never reuse request IDs across connections or restarts.
+ * - Incoming connections are authorized by their handshake (cluster ID and token), not by `setPeers`, because
+ *   the peer may have a newer topology.
+ * - A peer is dialed at the address announced in its handshake, if that is newer than the one passed to
+ *   `setPeers`.
+ * - If the control stream's queue is full, the connection is closed instead of dropping messages.
  */
 import type { Env } from '../../runtime/env.js';
 import { type DnsCache, dnsCache } from '../grpc/dns-cache.js';
@@ -40,7 +45,7 @@ export interface GrpcTransportOptions {
   readonly identity: PeerIdentity;
   readonly security: Security;
   readonly limits?: Partial<TransportLimits>;
-  /** Called when a peer proves that this node's data folder is an older copy: the node must stop. */
+  /** Called when a peer proves that this node's data directory is a stale copy. The node must then stop. */
   readonly onOutdated?: (reason: string) => void;
   readonly addressBook?: AddressBook;
   readonly runMarks?: RunMarks;
@@ -54,12 +59,14 @@ export class GrpcTransport implements PeerTransport {
   private readonly options: GrpcTransportOptions;
   private readonly dialedPeers = new Map<NodeId, DialedPeer>();
   private readonly acceptedPeers: AcceptedPeers;
-  /** A random name of this process, as later ones may have the same node id. */
+  /**
+   * A random identifier of this process, which distinguishes it from other processes with the same node ID.
+   */
   private readonly processToken: string;
   private connectionCount = 0;
   private readonly boots = new KnownBoots((nodeId) => this.acceptedPeers.connectedBoot(nodeId));
   private readonly addressBook: AddressBook;
-  /** The peers to dial, each with its address in the topology. */
+  /** The peers to dial, each with its address in the topology if it has one. */
   private desiredPeers = new Map<NodeId, PeerAddress | undefined>();
   private closed = false;
 
@@ -111,17 +118,17 @@ export class GrpcTransport implements PeerTransport {
       this.redial(nodeId);
   }
 
-  /** Whether there is a connection to every peer. */
+  /** True if this node is connected to every peer. */
   get areAllPeersUp(): boolean {
     return [...this.desiredPeers.keys()].every((nodeId) => this.dialedPeers.get(nodeId)?.isUp);
   }
 
-  /** `host:port` of each peer, as it is dialed now. */
+  /** The `host:port` at which each peer is currently dialed. */
   get dialedAddresses(): readonly string[] {
     return [...this.dialedPeers.values()].map(({ at }) => at);
   }
 
-  /** Called by the gRPC server for each call of the peer service. */
+  /** Accepts an incoming call of the peer service from the gRPC server. */
   accept(method: PeerMethodName, call: PeerCall): void {
     this.acceptedPeers.accept(method, call);
   }
@@ -139,7 +146,7 @@ export class GrpcTransport implements PeerTransport {
     if (location !== undefined) this.addressBook.recordAnnounced(location);
   }
 
-  /** Brings the connection to a node in line with what is known of its address. */
+  /** Dials, redials or disconnects a node according to its currently known addresses. */
   private redial(nodeId: NodeId): void {
     if (this.closed) return;
     const candidates = this.desiredPeers.has(nodeId)

@@ -1,7 +1,12 @@
 /**
- * The Hello names the caller and the node that it wants to reach, in the metadata of each call and of its answer. Both sides check it before a frame
- * passes. It keeps apart clusters that share a network, nodes that took over an address, versions that don't understand each other, and the
- * connections of one peer. It also announces the sender's address (address-book.ts) and repeats the callee's last run mark (run-marks.ts).
+ * The handshake between peers, called Hello. It is sent in the gRPC metadata of each call and of its
+ * response, and identifies the sender and the node that the caller wants to reach. Both sides validate it
+ * before any frame is exchanged.
+ *
+ * The handshake detects other clusters on the same network, nodes that have taken over an address, and
+ * incompatible protocol versions, and it distinguishes the connections of one peer. It also announces the
+ * sender's address (`address-book.ts`), and echoes the callee's last run mark for disk rollback detection
+ * (`run-marks.ts`).
  */
 import { Metadata, type StatusObject, status } from '@grpc/grpc-js';
 import type { Boot } from '../../cluster/topology.js';
@@ -11,19 +16,22 @@ import type { KnownBoots } from './known-boots.js';
 import { formatRunMark, parseRunMark, type RunMark } from './run-marks.js';
 import type { NodeId } from './transport.js';
 
-/** Version of the peer service and its frames; a change that an older node can't read raises it. */
+/** Version of the peer service and its frames. Increment it for any change that older nodes cannot read. */
 export const PEER_PROTOCOL_VERSION = 2;
 
 export interface PeerIdentity {
   readonly clusterId: string;
   readonly nodeId: NodeId;
-  /** The start of the node's data folder that this process runs on. */
+  /** The boot (process start) as recorded in the node's data directory. */
   readonly boot?: Boot;
-  /** Where the process listens. Absent in the Hello of an earlier version. */
+  /** The address at which the process listens. Absent in the Hello of an earlier release. */
   readonly location?: NodeLocation;
 }
 
-/** Tells the connections of one node apart: `boot` names the process, `sequence` grows with each connection to a peer. */
+/**
+ * Distinguishes the connections of one node. `boot` identifies the process, and `sequence` increases with
+ * each connection that it dials.
+ */
 export interface ConnectionId {
   readonly boot: string;
   readonly sequence: number;
@@ -31,7 +39,7 @@ export interface ConnectionId {
 
 export interface Hello extends PeerIdentity {
   readonly connection: ConnectionId;
-  /** The callee's last run mark that the caller has seen. */
+  /** The callee's latest run mark that the caller has seen. */
   readonly lastSeenRunMark?: RunMark;
 }
 
@@ -49,8 +57,8 @@ const METADATA_KEYS = {
 } as const;
 
 /**
- * Adds the Hello to `metadata` and returns it. Cluster ids are printable ASCII, as headers want it. `to` is the node that the
- * caller means to reach.
+ * Adds the Hello to `metadata` and returns it. `to` is the node that the caller wants to reach. Cluster IDs
+ * are printable ASCII, as headers require.
  */
 export function writeHello(
   metadata: Metadata,
@@ -66,19 +74,22 @@ export function writeHello(
   const { boot, location } = identity;
   if (boot !== undefined) metadata.set(METADATA_KEYS.boot, `${boot.number}.${boot.id}`);
   if (to !== undefined) metadata.set(METADATA_KEYS.to, String(to));
-  // Headers are ASCII. A node with another host name is found through the topology only.
+  // Headers must be ASCII. A node with a non-ASCII host name can be found only through the topology.
   if (location !== undefined && /^[!-~]+$/.test(location.host))
     metadata.set(METADATA_KEYS.location, `${location.host} ${location.peerPort} ${location.managerPort}`);
   if (lastSeenRunMark !== undefined) metadata.set(METADATA_KEYS.seen, formatRunMark(lastSeenRunMark));
   return metadata;
 }
 
-/** The metadata of the answer. It repeats the caller's connection id. */
+/** Returns the metadata of the response, which echoes the caller's connection ID. */
 export function createHelloReply(identity: PeerIdentity, hello: Hello): Metadata {
   return writeHello(new Metadata(), identity, hello.connection);
 }
 
-/** The caller's Hello, or why it is refused. The token is checked first: without it a caller learns nothing else. */
+/**
+ * Returns the caller's Hello, or the reason for rejecting it. The token is checked first, so that an
+ * unauthenticated caller learns nothing else.
+ */
 export function validateCallerHello(
   metadata: Metadata,
   identity: PeerIdentity,
@@ -97,7 +108,8 @@ export function validateCallerHello(
   if (typeof hello === 'string') return preconditionFailed(hello);
   if (hello.nodeId === identity.nodeId)
     return preconditionFailed(`the caller has this node's own ID, ${hello.nodeId}`);
-  // Refuse a call that is meant for another node: it would replace the caller's live connection here. Earlier versions send no `to`.
+  // Reject a call that is intended for another node, because it would replace the caller's live connection to
+  // this node. Earlier releases do not send `to`.
   const to = metadataText(metadata, METADATA_KEYS.to);
   if (to !== '' && to !== String(identity.nodeId))
     return preconditionFailed(wrongNodeMessage(identity.nodeId, to));
@@ -110,7 +122,10 @@ export function validateCallerHello(
   return { kind: 'hello', hello };
 }
 
-/** The Hello in the answer to a call that meant `expected`, or what is wrong with it. */
+/**
+ * Returns the Hello in the response to a call to the node `expected`, or a message that describes why it is
+ * invalid.
+ */
 export function validateHelloReply(
   metadata: Metadata,
   identity: PeerIdentity,

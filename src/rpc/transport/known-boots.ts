@@ -1,7 +1,12 @@
 /**
- * Knows the other nodes' latest starts, from topologies and from their own Hellos. A peer that names an older start, or another one with the same
- * number, runs on a copy of its data folder that lacks the votes and entries acknowledged since. It is refused, and so is a node that an operator has
- * removed from the cluster. A later start has to wait while an earlier one is still connected, because it may be a clone.
+ * Detects peers that run on a stale or cloned data directory. A boot is one start of a node's process,
+ * identified by a counter and a random ID. This class tracks the latest boot of every other node, learned
+ * from the topology and from peer handshakes.
+ *
+ * A peer that presents an older boot, or a different boot with the same number, is running on a copy of its
+ * data directory that lacks the votes and entries acknowledged since. It is rejected, and so is a node that
+ * an operator has removed from the cluster. A later boot must wait while an earlier one is still connected,
+ * because it may be a clone.
  */
 import type { Boot } from '../../cluster/topology.js';
 import type { NodeId } from './transport.js';
@@ -10,13 +15,16 @@ export class KnownBoots {
   private readonly latestBoots = new Map<NodeId, Boot>();
   private removed: ReadonlySet<NodeId> = new Set();
 
-  /** `connectedBoot` returns the start of a node that has a live connection with this one. */
+  /** `connectedBoot` returns the boot of a node that has a live connection to this node. */
   constructor(private readonly connectedBoot: (nodeId: NodeId) => Boot | undefined) {}
 
-  /** Why the peer can't connect yet; undefined if it can. After a restart the old connection ends within the keepalive timeout. */
+  /**
+   * Returns the reason why the peer must wait for its earlier boot to disconnect, or undefined if it need not
+   * wait. After a genuine restart, the old connection ends within the keepalive timeout.
+   */
   checkConcurrentBoot(nodeId: NodeId, boot: Boot | undefined): string | undefined {
     const connected = this.connectedBoot(nodeId);
-    // The placement manager has accepted a start that the topology names.
+    // A boot that appears in the topology has already been accepted by the placement manager.
     if (
       boot === undefined ||
       connected === undefined ||
@@ -26,7 +34,10 @@ export class KnownBoots {
     return `boot ${connected.number} of node ${nodeId} is still connected, so its boot ${boot.number} may be a clone`;
   }
 
-  /** Why the peer is refused. Undefined if it is accepted, and its start is then remembered. A peer of an earlier version names no start. */
+  /**
+   * Returns the reason for rejecting the peer, or records its boot and returns undefined. Peers that run an
+   * earlier release present no boot.
+   */
   checkAndRecordBoot(nodeId: NodeId, boot: Boot | undefined): string | undefined {
     if (this.removed.has(nodeId)) return `node ${nodeId} was removed from the cluster`;
     const latest = this.latestBoots.get(nodeId);
@@ -44,14 +55,16 @@ export class KnownBoots {
     this.removed = new Set(nodeIds);
   }
 
-  /** Remembers a start that the topology names. */
+  /** Records a boot that appears in the topology. */
   recordFromTopology(nodeId: NodeId, boot: Boot | undefined): void {
     if (boot !== undefined && boot.number > (this.latestBoots.get(nodeId)?.number ?? 0))
       this.latestBoots.set(nodeId, boot);
   }
 }
 
-/** The message for a process that was started from a copy of a running node's data directory. */
+/**
+ * Returns the error message for a process that was started from a copy of a running node's data directory.
+ */
 export function formatCloneRejection(nodeId: NodeId, name: string, address: string): string {
   return `node ${nodeId} (${name}) is already running at ${address}, and this data directory is a clone of that node's. To add this machine, join with an empty data directory`;
 }

@@ -1,29 +1,42 @@
 /**
- * The transport's bounds and times, each by its name. Defaults suit a cluster in one building or one region.
+ * Size limits and timeouts of the peer transport. The defaults suit a cluster within one data center or
+ * region.
  */
 import type { ChannelOptions } from '@grpc/grpc-js';
 import type { StreamKind } from './transport.js';
 
 export interface TransportLimits {
-  /** Frames of one turn of the event loop share a gRPC message up to this; a larger frame travels alone. */
+  /**
+   * Frames from one event loop iteration are batched into a gRPC message of up to this size. A larger frame
+   * is sent alone.
+   */
   readonly messageBytesMax: number;
-  /** Largest message that gRPC accepts: a chunk of entries plus one entry with the largest value. */
+  /**
+   * Maximum size of a received gRPC message. It must fit a batch of entries plus one entry with the largest
+   * possible value.
+   */
   readonly receiveBytesMax: number;
-  /** Most bytes in a lane that the connection has not taken. One frame is always admitted to an empty lane. */
+  /** Maximum size of the send queue for each kind of stream. An empty queue always accepts one frame. */
   readonly unsentBytesMax: Readonly<Record<StreamKind, number>>;
-  /** Share of the reply lane's bound for large answers; the rest is for small ones. */
+  /**
+   * The part of the `reply` stream's limit that large replies may use. The remainder is reserved for small
+   * replies.
+   */
   readonly replyBulkBytesMax: number;
-  /** HTTP/2's window for a stream: bytes that the reader has not taken. 64 KiB, the default, stalls a link of 1 ms. */
+  /**
+   * The HTTP/2 flow control window of a stream. The default of 64 KiB limits throughput even at a latency of
+   * 1 ms.
+   */
   readonly windowBytes: number;
-  /** A connection that is not up after this is given up. */
+  /** A connection attempt is abandoned after this long. */
   readonly connectTimeoutMs: number;
   readonly reconnectDelayMinMs: number;
   readonly reconnectDelayMaxMs: number;
-  /** A quiet connection is pinged this often. */
+  /** Interval between keepalive pings on an idle connection. */
   readonly keepaliveMs: number;
-  /** The connection counts as dead when the answer to a ping takes longer than this. */
+  /** A connection is considered dead if a ping is not acknowledged within this time. */
   readonly keepaliveTimeoutMs: number;
-  /** Peers with an incoming connection at once; further ones are refused. */
+  /** Maximum number of peers with an incoming connection. Additional peers are rejected. */
   readonly incomingPeersMax: number;
 }
 
@@ -51,7 +64,7 @@ export const defaultLimits: TransportLimits = {
   incomingPeersMax: 1024,
 };
 
-/** Options of grpc-js for both ends of a connection. */
+/** Returns the grpc-js options that apply to both ends of a connection. */
 export function endpointOptions(limits: TransportLimits): ChannelOptions {
   return {
     'grpc.max_send_message_length': -1,
@@ -59,7 +72,7 @@ export function endpointOptions(limits: TransportLimits): ChannelOptions {
     'grpc.keepalive_time_ms': limits.keepaliveMs,
     'grpc.keepalive_timeout_ms': limits.keepaliveTimeoutMs,
     'grpc-node.flow_control_window': limits.windowBytes,
-    // Channelz's counters cost time for every message, and are not used.
+    // Channelz is not used, and its counters add a cost to every message.
     'grpc.enable_channelz': 0,
   };
 }
@@ -69,9 +82,10 @@ export function channelOptions(limits: TransportLimits): ChannelOptions {
     ...endpointOptions(limits),
     // Two channels to one address would otherwise share one TCP connection.
     'grpc.use_local_subchannel_pool': 1,
-    // A message that may have been sent is never sent again.
+    // A message that may have been sent must never be sent again.
     'grpc.enable_retries': 0,
-    // Otherwise grpc-js takes a megabyte for a retry that never comes, and reports a message as written before it is.
+    // Otherwise grpc-js buffers a megabyte for retries that never happen, and reports a message as written
+    // before it is.
     'grpc.per_rpc_retry_buffer_size': 0,
     'grpc.enable_http_proxy': 0,
     'grpc.service_config_disable_resolution': 1,

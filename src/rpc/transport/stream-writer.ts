@@ -1,22 +1,24 @@
 /**
- * The sending half of one lane of one connection: a bounded queue in front of a gRPC stream.
+ * A bounded, batching send queue in front of one gRPC stream of a peer connection.
  *
- * grpc-js costs about 20 µs a message, whatever its size, so frames that are sent together (`gather`) share one
- * gRPC message, and so do those that come while the one before is on its way: one message is in flight at a time, and the
- * stream's write callback, which comes when HTTP/2 has taken all of it, asks for the next. A slow reader thus shows here,
- * as a queue that grows up to its bound, and nowhere else.
+ * grpc-js costs about 20 µs per message regardless of its size, so frames are batched into as few gRPC
+ * messages as possible. Only one message is in flight at a time. The next one is sent from the stream's write
+ * callback, which fires when HTTP/2 has accepted all of the previous message. Backpressure from a slow reader
+ * therefore appears only here, as a queue that grows up to its limit.
  *
- * Invariants: frames leave in the order of `send`, each at most once; `unsentBytes` counts what is queued or in flight;
- * after `close` nothing is written and nothing is accepted.
+ * Invariants:
+ * - Frames are sent in order, and at most once.
+ * - `unsentBytes` counts the frames that are queued or in flight.
+ * - After `close`, nothing is written or accepted.
  */
 import type { Frames } from './frames.js';
 
-/** What a client's and a server's duplex stream have in common. */
+/** The interface that the client and server duplex streams of grpc-js have in common. */
 export interface FrameSink {
   write(frames: Frames, callback: (error?: Error | null) => void): boolean;
 }
 
-/** Totals of what was given to the streams since the start, over all lanes of a node; for metrics. */
+/** Cumulative totals of the data written to all peer streams of a node, for metrics. */
 export interface StreamStats {
   messages: number;
   frames: number;
@@ -24,18 +26,24 @@ export interface StreamStats {
 }
 
 export interface StreamWriterOptions {
-  /** Runs a callback soon, at the end of a callback or of a turn of the event loop, so that more frames can go along. */
+  /**
+   * Schedules a flush for the end of the current callback or event loop iteration, so that more frames can
+   * join the batch.
+   */
   readonly scheduleFlush: (run: () => void) => void;
   readonly sink: FrameSink;
   readonly messageBytesMax: number;
   readonly unsentBytesMax: number;
-  /** A smaller bound that applies to large frames, so that one client's bulk leaves room for other clients' small frames. */
+  /**
+   * A lower limit that applies to large frames, so that one client's bulk data leaves space for other
+   * clients' small frames.
+   */
   readonly bulkBytesMax?: number;
-  /** Totals that this writer adds to. */
+  /** The counters that this writer updates. */
   readonly stats: StreamStats;
 }
 
-/** Bytes that a queued frame counts for beyond its own, so that a flood of empty frames is bounded as well. */
+/** Added to the size of each queued frame, so that a flood of empty frames is limited too. */
 const FRAME_OVERHEAD_BYTES = 64;
 const SMALL_FRAME_BYTES = 4096;
 
@@ -51,13 +59,14 @@ export class StreamWriter {
     this.options = options;
   }
 
-  /** Bytes queued or in flight, with each frame's own cost. */
+  /** The bytes queued or in flight, including the overhead of each frame. */
   get unsentBytes(): number {
     return this.unsent;
   }
 
   /**
-   * False, and nothing queued, when the lane is full or closed. An empty lane takes one frame of any size.
+   * Queues a frame. Returns false, without queuing it, if the queue is full or the writer is closed. An empty
+   * queue accepts one frame of any size.
    */
   send(frame: Buffer): boolean {
     if (this.closed) return false;
@@ -88,7 +97,7 @@ export class StreamWriter {
     this.count(frames.length, cost);
     this.options.sink.write(frames, (error) => {
       this.inFlight = false;
-      // The connection's owner sees the end of the stream; here it only means that nothing more is written.
+      // The owner of the connection handles the end of the stream. The writer only has to stop writing.
       if (error || this.closed) return;
       this.unsent -= cost;
       this.flush();
@@ -102,7 +111,7 @@ export class StreamWriter {
     stats.bytes += cost - frames * FRAME_OVERHEAD_BYTES;
   }
 
-  /** The oldest frames up to the bound, at least one. */
+  /** Dequeues the oldest frames, up to `messageBytesMax` but at least one. */
   private takeMessage(): { readonly frames: Frames; readonly cost: number } {
     const { messageBytesMax } = this.options;
     let count = 0;

@@ -1,24 +1,27 @@
 /**
- * The fourth seam: bytes between nodes. `grpc-transport` for real, a lossy network in the simulator.
+ * The peer transport interface, which carries messages between nodes. `grpc-transport.ts` implements it in
+ * production, and the simulator replaces it with a lossy network.
  *
- * Lanes, each an ordered stream of its own for each direction of a node pair:
- *   control   votes, heartbeats, read index. Small, never behind bulk (its own TCP connection).
- *   sync      a leader's entries to a follower: BinlogSync.
- *   ack       what comes back on that same stream: BinlogSyncAck.
- *   request   forwarded client requests, and nodes' own requests.
- *   reply     what comes back on that same stream.
- *   snapshot  a slot's whole state to a member that lacks what the log no longer holds: in chunks, beside sync.
- *   snapshotAck  what comes back on that same stream.
+ * Each pair of nodes has a separate ordered stream of each kind in each direction:
+ * - `control`: votes, heartbeats and ReadIndex messages. It has its own TCP connection, so it never waits
+ *   behind bulk data.
+ * - `sync`: log entries from a leader to a follower (BinlogSync).
+ * - `ack`: the responses to `sync` (BinlogSyncAck).
+ * - `request`: forwarded client requests, and the nodes' own requests.
+ * - `reply`: the responses to `request`.
+ * - `snapshot`: chunks of a slot's state, for a replica that needs compacted entries.
+ * - `snapshotAck`: the responses to `snapshot`.
  *
- * `send` never blocks and never fails: what cannot be sent is dropped, and Raft or a deadline deals with it. Messages of one
- * lane of one connection arrive in order, at most once. After a break (onDown) nothing of the old connection arrives
- * any more. A lane's unsent bytes are bounded; past the bound `send` answers false and drops (never for control).
+ * `send` never blocks or throws. A message that cannot be sent is dropped, and Raft or a deadline handles the
+ * loss. Within one connection, the messages of a stream arrive in order and at most once. After `onDown`,
+ * nothing more arrives from the old connection. Each stream's send queue is limited, and `send` returns false
+ * when it is full. Control messages are never dropped from a connection that stays up.
  */
 import type { Boot } from '../../cluster/topology.js';
 
 export type NodeId = number;
 export type StreamKind = 'control' | 'sync' | 'ack' | 'request' | 'reply' | 'snapshot' | 'snapshotAck';
-/** Lanes for answers, on the streams that the peer dialled. */
+/** The kinds of stream that carry responses, on the gRPC calls that the peer dialed. */
 export type ResponseStreamKind = 'ack' | 'reply' | 'snapshotAck';
 export type DialedStreamKind = Exclude<StreamKind, ResponseStreamKind>;
 
@@ -27,16 +30,20 @@ export function isResponseStream(streamKind: StreamKind): streamKind is Response
 }
 
 export interface PeerTransport {
-  /** False when the message was dropped at once: no connection, or the lane is full. */
+  /**
+   * Sends a message. Returns false if it was dropped immediately, because there is no connection or the
+   * stream's queue is full.
+   */
   send(to: NodeId, streamKind: StreamKind, message: Buffer): boolean;
-  /** Bytes queued in a lane to this peer that the connection has not taken yet. */
+  /** Returns the size of the send queue of one stream to a peer. */
   unsentBytes(to: NodeId, streamKind: StreamKind): number;
   /**
-   * Sets the peers to keep connections with; others are closed. Replaces the former list. Messages of `removed` nodes are refused.
-   * `members` may name further nodes, whose addresses are unknown: they are dialed once they have announced one.
+   * Replaces the set of peers to stay connected to, and closes the connections to all others. Messages from
+   * `removed` nodes are rejected. `members` may list additional nodes with unknown addresses, which are
+   * dialed once they announce one.
    */
   setPeers(peers: readonly PeerAddress[], removed?: readonly NodeId[], members?: readonly NodeId[]): void;
-  /** Set before the first setPeers. */
+  /** Must be set before the first call to `setPeers`. */
   handlers: TransportHandlers;
   close(): Promise<void>;
 }
@@ -45,17 +52,17 @@ export interface PeerAddress {
   readonly nodeId: NodeId;
   readonly host: string;
   readonly port: number;
-  /** The peer's newest start that is known. */
+  /** The peer's latest known boot (process start). */
   readonly boot?: Boot;
 }
 
 export interface TransportHandlers {
   onMessage(from: NodeId, streamKind: StreamKind, message: Buffer): void;
-  /** The streams to `peer` are open: requests may be sent. */
+  /** Called when the streams to `peer` are open, so that requests can be sent. */
   onUp(peer: NodeId): void;
   /**
-   * The streams that this node opened to `peer` broke: every request without a reply has an unknown outcome, and no reply to it
-   * will come. Called once a break, before any onUp of the next connection.
+   * Called when the streams that this node opened to `peer` break. Every outstanding request then has an
+   * unknown outcome, and will get no reply. Called once per break, before the `onUp` of the next connection.
    */
   onDown(peer: NodeId): void;
 }

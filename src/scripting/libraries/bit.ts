@@ -1,10 +1,10 @@
-/** bit: operations on 32 bits, as in the BitOp library. */
+/** The `bit` library for Lua scripts: 32-bit bitwise operations, compatible with Lua BitOp. */
 import type { LuaHost, LuaLibrary } from '../lua-host.js';
 import { type LuaState, TYPE } from '../vm/lua-vm.js';
 
 const double = new Float64Array(1);
 const halves = new Uint32Array(double.buffer);
-/** 2^52 + 2^51: added to a number, it leaves the number, rounded to even, in the lowest bits. */
+/** 2^52 + 2^51. Adding it to a double leaves the value, rounded to even, in the low bits of the mantissa. */
 const ROUNDING = 6755399441055744;
 
 export function bitLibrary(host: LuaHost): LuaLibrary {

@@ -1,7 +1,9 @@
 /**
- * cjson.decode, straight from the text in the VM's memory: keys come in their order, and texts without escapes are never copied out.
+ * Implements `cjson.decode`. It parses the JSON directly from the VM's memory, so keys are inserted in
+ * document order and strings without escapes are never copied out of the VM.
  *
- * It doesn't recurse, as encoding. A text ends at a zero byte, behind it or in it.
+ * Like the encoder, the parser is iterative. The input ends at the first NUL byte, whether that is the
+ * string's terminator or part of it.
  */
 import type { LuaHost } from '../lua-host.js';
 import type { LuaState } from '../vm/lua-vm.js';
@@ -9,7 +11,10 @@ import type { JsonSettings } from './json-settings.js';
 import { scanNumber } from './numbers.js';
 import { OutputBuffer } from './output-buffer.js';
 
-/** A token's name, or the error in the text there. No rule expects an error, so it ends up in the message. */
+/**
+ * A token name, or the description of a lexical error. No grammar rule accepts an error, so the description
+ * ends up in the error message.
+ */
 type Token = string;
 
 const codeOf = (character: string): number => character.charCodeAt(0);
@@ -24,7 +29,7 @@ const SINGLE_CHARACTER_TOKENS: Readonly<Record<number, Token>> = {
   [codeOf(':')]: 'T_COLON',
 };
 
-/** Decodes the text at index 1 of Lua's stack, and leaves the value on top. */
+/** Decodes the string at index 1 of the Lua stack, and pushes the result. */
 export function decodeJson(host: LuaHost, state: LuaState, settings: JsonSettings): void {
   const { vm } = host;
   vm.lua.luaL_checklstring(state, 1, 0);
@@ -40,14 +45,14 @@ const unescaped = new OutputBuffer();
 
 class Decoder {
   private at: number;
-  /** Where the newest token begins. */
+  /** The address at which the current token starts. */
   private tokenAt: number;
   private number = 0;
-  /** Where the newest text lies in the VM's memory, unless it had escapes. */
+  /** The address range of the current string in the VM's memory, if it has no escapes. */
   private textFrom = 0;
   private textTo = 0;
   private hasEscapes = false;
-  /** Items of each open array so far; -1: an object. */
+  /** For each open container, the number of items read so far, or -1 for an object. */
   private readonly openContainers: number[] = [];
 
   constructor(
@@ -66,7 +71,10 @@ class Decoder {
     this.expect('T_END', 'the end');
   }
 
-  /** Goes on behind a value of the innermost table, which is on top of the stack. */
+  /**
+   * Stores the value on top of the stack in the innermost open container, and then parses the next value or
+   * the end of the container.
+   */
   private continueContainer(): void {
     const { openContainers, state } = this;
     const { lua } = this.host.vm;
@@ -83,10 +91,10 @@ class Decoder {
     else if (token !== 'T_COMMA')
       this.failUnexpected(items >= 0 ? 'comma or array end' : 'comma or object end', token);
     else this.parseValue(items >= 0 ? this.token() : this.parseKey(this.token()));
-    // A table that has ended is itself a value of the one around it.
+    // A container that has just ended is now the current value of its parent.
   }
 
-  /** Pushes the key. Answers the token behind the colon. */
+  /** Pushes an object key, and returns the token that follows the colon. */
   private parseKey(token: Token): Token {
     if (token !== 'T_STRING') this.failUnexpected('object key string', token);
     this.pushText();
@@ -99,7 +107,10 @@ class Decoder {
     if (found !== token) this.failUnexpected(name, found);
   }
 
-  /** Reads a value. It is then on top of the stack, and belongs to the innermost open table. */
+  /**
+   * Parses until a complete value of the innermost open container is on top of the stack, opening nested
+   * containers on the way.
+   */
   private parseValue(first: Token): void {
     let token = first;
     for (;;) {
@@ -119,7 +130,7 @@ class Decoder {
           const isArray = token === 'T_ARR_BEGIN';
           this.beginContainer();
           token = this.token();
-          // An empty table is complete.
+          // An empty container is already a complete value.
           if (token === (isArray ? 'T_ARR_END' : 'T_OBJ_END')) return;
           this.openContainers.push(isArray ? 0 : -1);
           if (!isArray) token = this.parseKey(token);
@@ -199,7 +210,7 @@ class Decoder {
     return 'T_STRING';
   }
 
-  /** Reads an escape. Answers the error, if there is one. */
+  /** Decodes one escape sequence. Returns an error description if it is invalid. */
   private scanEscape(): string | undefined {
     const { vm } = this.host;
     if (!this.hasEscapes) unescaped.reset();
@@ -216,7 +227,7 @@ class Decoder {
     return undefined;
   }
 
-  /** A character above 0xffff takes two escapes. */
+  /** Decodes a Unicode escape. A code point above 0xffff is written as a surrogate pair of two escapes. */
   private scanUnicode(): string | undefined {
     const high = this.scanHex(this.at);
     const isPair = high >= 0xd800 && high < 0xdc00;
@@ -230,7 +241,7 @@ class Decoder {
     return undefined;
   }
 
-  /** Reads four hexadecimal digits; -1 when they aren't there. */
+  /** Returns the value of a Unicode escape with four hex digits, or -1 if there is none at this address. */
   private scanHex(at: number): number {
     const text = this.host.vm.memory.toString('latin1', at, at + 6);
     return /^\\u[\da-fA-F]{4}$/.test(text) ? Number.parseInt(text.slice(2), 16) : -1;
@@ -257,9 +268,9 @@ const KEYWORDS = [
   ['false', 'T_BOOLEAN', 0],
   ['null', 'T_NULL', 0],
 ] as const;
-/** Numbers without a plus sign, a leading zero or `0x`. */
+/** Matches the start of a standard JSON number: no plus sign, leading zero or `0x` prefix. */
 const STRICT_NUMBER = /^-?(0(?![\dxX])|[1-9])/;
-/** The byte for each letter behind a backslash. */
+/** Maps the character after a backslash to the byte that it represents. */
 const ESCAPED: Readonly<Record<number, number>> = {
   [QUOTE]: QUOTE,
   [BACKSLASH]: BACKSLASH,

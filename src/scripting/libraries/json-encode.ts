@@ -1,4 +1,7 @@
-/** cjson.encode, without recursion: a table that holds itself ends at the bound of nesting, not at that of the stack. */
+/**
+ * Implements `cjson.encode`. The encoder is iterative, so a table that contains itself hits the nesting limit
+ * instead of overflowing the stack.
+ */
 import type { LuaHost } from '../lua-host.js';
 import { type LuaState, TYPE } from '../vm/lua-vm.js';
 import type { JsonSettings } from './json-settings.js';
@@ -7,14 +10,17 @@ import { OutputBuffer } from './output-buffer.js';
 
 const out = new OutputBuffer();
 
-/** A table that is being written; it lies on Lua's stack, an object's current key above it. */
+/**
+ * A table that is being encoded. The table is on the Lua stack and, for an object, its current key is above
+ * it.
+ */
 interface OpenTable {
-  /** Items of an array; -1: an object. */
+  /** The length of an array, or -1 for an object. */
   readonly length: number;
   written: number;
 }
 
-/** Encodes the value on top of Lua's stack, which stays there. */
+/** Encodes the value on top of the Lua stack without popping it. */
 export function encodeJson(host: LuaHost, state: LuaState, settings: JsonSettings): Buffer {
   out.reset();
   const encoder = new Encoder(host, state, settings);
@@ -39,7 +45,7 @@ class Encoder {
     }
   }
 
-  /** Writes the value on top of the stack or, if it is a table, begins to. */
+  /** Writes the value on top of the stack. For a table, writes only the opening bracket. */
   private writeValue(): void {
     const { host, state } = this;
     const { lua } = host.vm;
@@ -74,12 +80,12 @@ class Encoder {
     if (length <= 0) vm.lua.lua_pushnil(state);
   }
 
-  /** Puts the next value of the innermost table on the stack; false: there is none. */
+  /** Pushes the next value of the innermost table. Returns false if there are no more values. */
   private pushNextValue(): boolean {
     const { state, host } = this;
     const { lua } = host.vm;
     const table = this.openTables[this.openTables.length - 1]!;
-    // The value before it.
+    // Pop the previous value.
     if (table.written > 0) lua.lua_settop(state, -2);
     if (table.length >= 0) {
       if (table.written === table.length) return false;
@@ -111,7 +117,10 @@ class Encoder {
     out.byte(COLON);
   }
 
-  /** The length of the table on top of the stack, if it is an array; -1: it has to be an object. */
+  /**
+   * Returns the length of the table on top of the stack if it is an array, or -1 if it must be encoded as an
+   * object.
+   */
   private arrayLength(): number {
     const { state, host, settings } = this;
     const { lua } = host.vm;
@@ -178,7 +187,7 @@ const SQUARE_END = 0x5d;
 const CURLY = 0x7b;
 const CURLY_END = 0x7d;
 
-/** The escape for each byte; undefined: the byte stands for itself. */
+/** The escape sequence for each byte, or undefined if the byte needs no escaping. */
 const ESCAPES: readonly (string | undefined)[] = Array.from({ length: 256 }, (_, byte) => {
   const short: Readonly<Record<number, string>> = {
     8: '\\b',

@@ -1,12 +1,18 @@
-/** Settings of cjson that a script may change. They hold for that run, or for a module of its own (`cjson.new`). */
+/**
+ * The `cjson` settings that a script can change. They apply to the current run, or to one module instance
+ * created with `cjson.new`.
+ */
 import type { LuaHost } from '../lua-host.js';
 import { type LuaState, TYPE } from '../vm/lua-vm.js';
 
 export interface JsonSettings {
   convertsSparse: boolean;
-  /** 0: any array may be sparse. */
+  /**
+   * An array is too sparse if its highest index exceeds its item count times this ratio. 0 disables the
+   * check.
+   */
   sparseRatio: number;
-  /** Arrays up to this length may always be sparse. */
+  /** Arrays up to this length are never considered too sparse. */
   sparseSafe: number;
   encodeDepthMax: number;
   decodeDepthMax: number;
@@ -30,7 +36,10 @@ export const defaultSettings = (): JsonSettings => ({
 
 const INT_MAX = 2147483647;
 
-/** The functions that set one thing, or a few, and answer what is set. */
+/**
+ * The configuration functions of `cjson`. Each updates the settings for which it receives arguments, and
+ * returns their current values.
+ */
 export const settingFunctions: Readonly<
   Record<string, (host: LuaHost, state: LuaState, settings: JsonSettings) => number>
 > = {
@@ -78,7 +87,7 @@ export const settingFunctions: Readonly<
   },
 };
 
-/** Fills missing arguments with nil. */
+/** Rejects more than `count` arguments, and pads missing ones with nil. */
 function checkArgumentCount({ vm }: LuaHost, state: LuaState, count: number): void {
   if (vm.lua.lua_gettop(state) > count) vm.argumentError(state, count + 1, 'found too many arguments');
   vm.lua.lua_settop(state, count);

@@ -1,18 +1,20 @@
-/** cjson, as in Redis: `encode`, `decode` and their settings. */
+/** The `cjson` library for Lua scripts, as in Redis: `encode`, `decode` and their configuration functions. */
 import type { LuaHost, LuaLibrary } from '../lua-host.js';
 import { GLOBALS, type LuaState } from '../vm/lua-vm.js';
 import { decodeJson } from './json-decode.js';
 import { encodeJson } from './json-encode.js';
 import { defaultSettings, type JsonSettings, settingFunctions } from './json-settings.js';
 
-/** An upvalue of each function of a module: the number of the module's settings. */
+/** The pseudo-index of each function's upvalue, which holds the index of its module's settings. */
 const SETTINGS_UPVALUE = GLOBALS - 1;
 
 export class JsonLibrary {
   readonly functions: LuaLibrary;
   private settings: JsonSettings[] = [defaultSettings()];
 
-  /** `pushModule` pushes a table of the functions, their upvalue being the number. */
+  /**
+   * `pushModule` pushes a table of the library's functions, with the given settings index as their upvalue.
+   */
   constructor(host: LuaHost, pushModule: (state: LuaState, settings: number) => void) {
     const currentSettings = (state: LuaState): JsonSettings =>
       this.settings[host.vm.lua.lua_tonumber(state, SETTINGS_UPVALUE)]!;

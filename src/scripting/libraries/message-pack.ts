@@ -1,10 +1,13 @@
-/** cmsgpack: MessagePack as Redis' library writes and reads it. */
+/**
+ * The `cmsgpack` library for Lua scripts, compatible with the MessagePack library in Redis. This file has the
+ * encoder, and `scripting/libraries/message-unpack.ts` has the decoder.
+ */
 import type { LuaHost, LuaLibrary } from '../lua-host.js';
 import { type LuaState, TYPE } from '../vm/lua-vm.js';
 import { Unpacker } from './message-unpack.js';
 import { OutputBuffer } from './output-buffer.js';
 
-/** Deeper tables are written as nil. */
+/** Tables that are nested deeper than this are encoded as nil. */
 const NESTING_MAX = 16;
 const INT_MAX = 2147483647;
 const out = new OutputBuffer();
@@ -47,7 +50,7 @@ class Packer {
     private readonly state: LuaState,
   ) {}
 
-  /** Packs the value on top of the stack, and pops it. */
+  /** Encodes the value on top of the stack and pops it. */
   value(depth: number): void {
     const { vm } = this.host;
     const { lua } = vm;
@@ -70,7 +73,7 @@ class Packer {
     out.copyFromVm(vm, from, from + length);
   }
 
-  /** `kinds`: for lengths of one, two and four bytes. */
+  /** Writes a type tag and a length. The tuple holds the tags for lengths of one, two and four bytes. */
   private length(length: number, [tag8, tag16, tag32]: readonly [number | undefined, number, number]): void {
     if (tag8 !== undefined && length <= 0xff) {
       out.byte(tag8);
@@ -141,7 +144,10 @@ class Packer {
     }
   }
 
-  /** Finds out whether the table is an array: it has all keys from 1 to its length, and no others. */
+  /**
+   * Counts the table's entries and checks whether it is an array, which means that its keys are exactly 1 to
+   * n.
+   */
   private inspectTable(): { readonly count: number; readonly isArray: boolean } {
     const { lua } = this.host.vm;
     const { state } = this;

@@ -1,10 +1,13 @@
-/** Reads MessagePack from a text in the VM's memory, without recursion: input may nest to any depth. */
+/**
+ * The MessagePack decoder of the `cmsgpack` library. It reads from a string in the VM's memory, and is
+ * iterative because the input can be nested to any depth.
+ */
 import type { LuaHost } from '../lua-host.js';
 import type { LuaState } from '../vm/lua-vm.js';
 
 interface OpenTable {
   readonly isMap: boolean;
-  /** Keys and values, or items, that are still to come. */
+  /** The number of items left to read. In a map, keys and values count separately. */
   remaining: number;
   index: number;
 }
@@ -24,7 +27,10 @@ export class Unpacker {
     private readonly state: LuaState,
   ) {}
 
-  /** Unpacks the text at index 1, all of it where both numbers are 0. Answers how many values it has pushed. */
+  /**
+   * Decodes the string at stack index 1, entirely if `limit` and `offset` are both 0. Returns the number of
+   * values pushed.
+   */
   unpack(limit: number, offset: number): number {
     const { vm } = this.host;
     const { lua } = vm;
@@ -61,17 +67,17 @@ export class Unpacker {
     }
   }
 
-  /** Puts a complete value into the table around it, if there is one. */
+  /** Stores a complete value in the enclosing table, if there is one. */
   private storeInParent(): void {
     const parent = this.openTables[this.openTables.length - 1];
     if (parent === undefined) return;
     const { lua } = this.host.vm;
     if (!parent.isMap) return lua.lua_rawseti(this.state, -2, ++parent.index);
-    // A key waits on the stack for its value.
+    // A key stays on the stack until its value has been read.
     if (parent.remaining % 2 === 0) lua.lua_settable(this.state, -3);
   }
 
-  /** The next value, or the beginning of a table. */
+  /** Decodes the next scalar value, or the header of a table. */
   private unpackItem(): void {
     const { vm } = this.host;
     const { state } = this;
@@ -106,7 +112,7 @@ export class Unpacker {
     }
   }
 
-  /** 0xcc to 0xcf without a sign, 0xd0 to 0xd3 with one. */
+  /** Reads an integer. Tags 0xcc to 0xcf are unsigned, and 0xd0 to 0xd3 are signed. */
   private readInteger(tag: number): number {
     const bytes = 2 ** (tag & 3);
     const hasSign = tag >= 0xd0;
@@ -118,7 +124,7 @@ export class Unpacker {
     this.requireBytes(8);
     const { memory } = this.host.vm;
     this.at += 8;
-    // Redis' library reads both as signed numbers.
+    // The library in Redis reads both 64-bit formats as signed.
     return Number(memory.readBigInt64BE(this.at - 8));
   }
 

@@ -1,32 +1,33 @@
 /**
- * Prints and reads numbers as C does.
+ * Formats and parses numbers as the C library does, for the Lua libraries.
  *
- * Most are printed here: where the shortest text that tells a number has few enough digits, `%.14g` prints the same. The others are left to
- * the VM's own C library, whose last digit may differ from JavaScript's.
+ * Most numbers are formatted in JavaScript: if the shortest representation has few enough digits, `%.14g`
+ * produces the same text. The rest are passed to the VM's C library, whose last digit may differ from
+ * JavaScript's.
  */
 import type { LuaHost } from '../lua-host.js';
 import { type LuaState, REGISTRY } from '../vm/lua-vm.js';
 
-/** The registry's index of the original `string.format`. */
+/** The registry reference of the original `string.format`. */
 export const FORMAT_REF = 1;
-/** Lua's own way to print a number. */
+/** The precision of Lua's default number format, `%.14g`. */
 const DEFAULT_DIGITS = 14;
 
-/** Prints a number as `%.14g` does, or with fewer digits. */
+/** Formats a number like `%g` with the given number of significant digits. */
 export function formatNumber(host: LuaHost, state: LuaState, value: number, digits = DEFAULT_DIGITS): string {
   if (digits === DEFAULT_DIGITS) {
     if (Number.isInteger(value) && Math.abs(value) < 1e14 && !Object.is(value, -0)) return String(value);
     const magnitude = Math.abs(value);
     if (magnitude >= 1e-4 && magnitude < 1e14) {
       const text = String(value);
-      // Digits, a point, perhaps a sign and a zero before the point.
+      // The text also contains a decimal point, so at this length it has at most 14 digits.
       if (text.length <= DEFAULT_DIGITS + 1) return text;
     }
   }
   return formatWithPrintf(host, state, `%.${digits}g`, value);
 }
 
-/** Formats a number as C's printf does. */
+/** Formats a number with the VM's printf. */
 export function formatWithPrintf({ vm }: LuaHost, state: LuaState, format: string, value: number): string {
   const { lua } = vm;
   lua.lua_checkstack(state, 3);
@@ -41,12 +42,15 @@ export function formatWithPrintf({ vm }: LuaHost, state: LuaState, format: strin
 
 const LONG_MIN = -(2n ** 63n);
 
-/** Converts a double into 64 bits as x86-64 does: towards zero, and what doesn't fit becomes the smallest number. */
+/**
+ * Converts a double to a signed 64-bit integer as x86-64 does: truncates toward zero, and returns the minimum
+ * value if the number is out of range.
+ */
 export function toInt64(value: number): bigint {
   return value >= -(2 ** 63) && value < 2 ** 63 ? BigInt(Math.trunc(value)) : LONG_MIN;
 }
 
-/** The same without a sign: what is too large becomes 0. */
+/** Like `toInt64`, but unsigned. A number that is too large becomes 0. */
 export function toUint64(value: number): bigint {
   if (value >= 2 ** 63) return value < 2 ** 64 ? BigInt(value) : 0n;
   return BigInt.asUintN(64, toInt64(value));
@@ -54,7 +58,7 @@ export function toUint64(value: number): bigint {
 
 export interface ScannedNumber {
   readonly value: number;
-  /** The place behind the number, or its beginning if there is none. */
+  /** The address after the number, or the start address if no number was found. */
   readonly end: number;
 }
 
@@ -63,7 +67,7 @@ const HEXADECIMAL = /^([+-]?)0[xX]([\da-fA-F]*)\.?([\da-fA-F]*)(?:[pP]([+-]?\d+)
 const INF_OR_NAN = /^([+-]?)(inf(?:inity)?|nan(?:\(\w*\))?)/i;
 const NUMBER_BYTES_MAX = 1100;
 
-/** C's strtod. */
+/** Parses a number like C's `strtod`. */
 export function scanNumber(memory: Buffer, at: number): ScannedNumber {
   let value = 0;
   let end = at;
@@ -73,7 +77,7 @@ export function scanNumber(memory: Buffer, at: number): ScannedNumber {
   return isPlain ? { value, end } : scanNumberText(memory.toString('latin1', at, at + NUMBER_BYTES_MAX), at);
 }
 
-/** Characters that may continue a number after its first digits. */
+/** Characters that can continue a number after its initial digits. */
 const NUMBER_CONTINUATIONS: ReadonlySet<number> = new Set([...Buffer.from('.eExX0123456789')]);
 
 function scanNumberText(text: string, at: number): ScannedNumber {

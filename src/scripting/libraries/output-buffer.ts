@@ -1,4 +1,4 @@
-/** A growing buffer for numbers, texts and pieces of the VM's memory. It is reused. */
+/** A reusable, growable byte buffer in which the Lua libraries build their output. */
 import type { LuaVm } from '../vm/lua-vm.js';
 
 const RETAINED_BYTES_MAX = 1_048_576;
@@ -23,7 +23,7 @@ export class OutputBuffer {
     this.length += this.buffer.write(text, this.length, 'latin1');
   }
 
-  /** Appends bytes of the VM's memory. */
+  /** Appends a range of the VM's memory. */
   copyFromVm({ memory }: LuaVm, from: number, to: number): void {
     if (to <= from) return;
     this.reserve(to - from);
@@ -31,14 +31,14 @@ export class OutputBuffer {
     this.length += to - from;
   }
 
-  /** Appends `value` in this many bytes, the highest first. */
+  /** Appends `value` as a big-endian integer of the given size. */
   bigEndian(value: number, bytes: number): void {
     for (let shift = (bytes - 1) * 8; shift >= 0; shift -= 8) this.byte(Math.floor(value / 2 ** shift) & 255);
   }
 
   double(value: number, isLittleEndian: boolean): void {
     this.reserve(8);
-    // The sign of what is no number differs from processor to processor.
+    // Write a fixed NaN, because the sign of a NaN differs between CPUs.
     if (Number.isNaN(value)) this.view.setBigUint64(this.length, NAN_BITS, isLittleEndian);
     else this.view.setFloat64(this.length, value, isLittleEndian);
     this.length += 8;
@@ -57,7 +57,7 @@ export class OutputBuffer {
     this.length += 8;
   }
 
-  /** Valid until the next use. */
+  /** The contents of the buffer. The result is only valid until the buffer is used again. */
   get bytes(): Buffer {
     return this.buffer.subarray(0, this.length);
   }

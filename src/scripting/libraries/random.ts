@@ -1,12 +1,14 @@
 /**
- * math.random with Redis' generator (the 48-bit one of POSIX), so that a seed gives the same numbers.
+ * Implements `math.random` with the generator that Redis uses (POSIX rand48), so that the same seed yields
+ * the same numbers as in Redis.
  *
- * Where the script sets none, the seed comes from the run's dice, which are the same on all replicas.
+ * If the script does not set a seed, it is drawn from the run's random source, which is the same on all
+ * replicas.
  */
 import type { LuaHost, LuaLibrary } from '../lua-host.js';
 
 const HALF_RANGE = 2 ** 24;
-/** 0x5DEECE66D in two parts. */
+/** The multiplier 0x5DEECE66D, split into 24-bit halves. */
 const MULTIPLIER_HIGH = 0x5de;
 const MULTIPLIER_LOW = 0xece66d;
 const INCREMENT = 11;
@@ -57,7 +59,7 @@ export class MathRandom {
     this.isSeeded = true;
   }
 
-  /** The next number of 31 bits. */
+  /** Returns the next 31-bit random number. */
   private next(): number {
     const low = this.low * MULTIPLIER_LOW + INCREMENT;
     const high = this.high * MULTIPLIER_LOW + this.low * MULTIPLIER_HIGH + Math.floor(low / HALF_RANGE);

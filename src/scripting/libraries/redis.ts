@@ -1,4 +1,7 @@
-/** The table `redis` of a script: commands, their replies, and Redis' functions for its log and its replicas. */
+/**
+ * The `redis` library for Lua scripts: calling commands, building replies, and the functions for logging and
+ * replication.
+ */
 import { usesRedis74Behavior } from '../../commands/core/feature-levels.js';
 import { formatDouble } from '../../resp/number.js';
 import type { Reply } from '../../resp/reply.js';
@@ -7,7 +10,10 @@ import { pushError, pushReply } from '../reply-conversion.js';
 import { sha1Hex } from '../sha1.js';
 import { type LuaState, TYPE } from '../vm/lua-vm.js';
 
-/** Steps that a call of a command costs beside its arguments. */
+/**
+ * The steps charged to the instruction budget for each command call, in addition to the cost of its
+ * arguments.
+ */
 const CALL_STEPS = 500;
 const ARGUMENT_STEPS = 50;
 const LOG_LEVEL_MAX = 3;
@@ -61,7 +67,10 @@ function commandFunctions(host: LuaHost): LuaLibrary {
   };
 }
 
-/** Functions for the form of replies, and Redis' own for its log, its replicas and its debugger. */
+/**
+ * Returns the functions that select the RESP version, and the logging, replication and debugger functions,
+ * which exist for compatibility with Redis.
+ */
 function controlFunctions(host: LuaHost): LuaLibrary {
   return {
     setresp(state) {
@@ -71,7 +80,7 @@ function controlFunctions(host: LuaHost): LuaLibrary {
       host.protocol = protocol as 2 | 3;
       return 0;
     },
-    // Each replica would log the script's message once: the arguments are checked, and nothing is logged.
+    // Validates the arguments but logs nothing, because every replica would log the message.
     log(state) {
       const { lua } = host.vm;
       if (lua.lua_gettop(state) < 2) raiseError(host, state, 'redis.log() requires two arguments or more.');
@@ -81,7 +90,7 @@ function controlFunctions(host: LuaHost): LuaLibrary {
       if (!(level >= 0 && level <= LOG_LEVEL_MAX)) raiseError(host, state, 'Invalid debug level.');
       return 0;
     },
-    // All replicas run the script, so there is nothing to choose.
+    // Has no effect, because every replica runs the script.
     set_repl(state) {
       requireOneArgument(host, state, 'redis.set_repl() requires one argument.');
       if ((host.vm.lua.lua_tonumber(state, 1) & ~REPLICATION_FLAGS) !== 0)
@@ -121,13 +130,16 @@ function callCommand(host: LuaHost, state: LuaState, raises: boolean): number {
   return raises && isError(reply, host, executor) ? vm.raise(state) : 1;
 }
 
-/** A module's command may fail in only one of the protocols. Entries of lower levels return that error instead of raising it. */
+/**
+ * Returns true if `redis.call` must raise the reply as an error. A module command can fail in only one of the
+ * RESP versions. Log entries below `REDIS_74_LEVEL` return such an error instead of raising it.
+ */
 function isError(reply: Reply, { protocol }: LuaHost, { context }: CommandExecutor): boolean {
   if (reply.kind !== 'either' || !usesRedis74Behavior(context)) return reply.kind === 'error';
   return (protocol === 3 ? reply.resp3 : reply.resp2).kind === 'error';
 }
 
-/** The command's arguments, or the error in them. */
+/** Returns the command's arguments from the Lua stack, or an error message if they are invalid. */
 function readCommandArgs({ vm }: LuaHost, state: LuaState): Buffer[] | string {
   const { lua } = vm;
   const count = lua.lua_gettop(state);
@@ -136,7 +148,7 @@ function readCommandArgs({ vm }: LuaHost, state: LuaState): Buffer[] | string {
   for (let at = 0; at < count; at++) {
     const type = lua.lua_type(state, at + 1);
     if (type === TYPE.string) argv[at] = vm.bytes(state, at + 1)!;
-    // Lua's own text for a number has too few digits.
+    // Lua's own conversion of numbers to strings would lose precision.
     else if (type === TYPE.number) argv[at] = Buffer.from(formatDouble(lua.lua_tonumber(state, at + 1)));
     else return 'Lua redis lib command arguments must be strings or integers';
   }
@@ -152,7 +164,10 @@ function pushArgumentError(host: LuaHost, state: LuaState): number {
   return 1;
 }
 
-/** The line of an error. Its first word is the code, or `ERR` when there is only one word. */
+/**
+ * Normalizes the message for `redis.error_reply`. The first word is the error code, and a message of only one
+ * word gets the code `ERR`.
+ */
 function normalizeErrorMessage(bytes: string): string {
   const text = Buffer.from(bytes.startsWith('-') ? bytes.slice(1) : bytes, 'latin1').toString();
   return text.includes(' ') ? text.replace(/^[\r\n]+|[\r\n]+$/g, '') : `ERR ${text}`;

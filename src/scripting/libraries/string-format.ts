@@ -1,6 +1,6 @@
 /**
- * string.format: integers have 64 bits in Redis and 32 in the VM's build, so they are written here. Floating-point numbers are left to the
- * VM's own printf.
+ * Implements `string.format` for Lua scripts. Integers are formatted here, because they have 64 bits in Redis
+ * but only 32 in the VM's build. Floating-point numbers are passed to the VM's own printf.
  */
 import type { LuaHost } from '../lua-host.js';
 import type { LuaState } from '../vm/lua-vm.js';
@@ -11,10 +11,10 @@ const SPECIFIER = /%([-+ #0]*)(\d*)(?:(\.)(\d*))?([\s\S]?)/g;
 interface Specifier {
   readonly flags: string;
   readonly width: number;
-  /** Undefined when none was given. */
+  /** Undefined if no precision was specified. */
   readonly precision: number | undefined;
   readonly conversion: string;
-  /** The item as it was written. */
+  /** The specifier as it appears in the format string. */
   readonly text: string;
 }
 
@@ -110,14 +110,17 @@ function formatInteger(specifier: Specifier, number: number): string {
   return conversion === 'X' ? all.toUpperCase() : all;
 }
 
-/** A long text without a precision is left as it is, zero bytes included; C ends others at the first one. */
+/**
+ * Formats `%s`. As in Lua, a long string without a precision is copied unchanged, including NUL bytes. Any
+ * other string ends at its first NUL byte.
+ */
 function formatString(specifier: Specifier, text: string): string {
   if (specifier.precision === undefined && text.length >= 100) return text;
   const end = text.indexOf('\0');
   return pad(specifier, (end === -1 ? text : text.slice(0, end)).slice(0, specifier.precision));
 }
 
-/** C ends the text at a zero byte. */
+/** Formats `%c`. As in C, the result ends at a NUL byte. */
 function formatCharacter(specifier: Specifier, code: number): string {
   const text = pad(specifier, String.fromCharCode(code));
   return code === 0 ? text.slice(0, text.indexOf('\0')) : text;

@@ -1,4 +1,7 @@
-/** struct: packs C structures into strings, with the sizes that C's types have on x86-64. */
+/**
+ * The `struct` library for Lua scripts: packs C structures into strings and unpacks them, using the type
+ * sizes of x86-64.
+ */
 import type { LuaHost, LuaLibrary } from '../lua-host.js';
 import { type LuaState, TYPE } from '../vm/lua-vm.js';
 import { toUint64 } from './numbers.js';
@@ -22,7 +25,7 @@ const SIZES: Readonly<Record<string, number>> = {
 };
 const out = new OutputBuffer();
 
-/** A format as it is read, letter by letter, and the alignment that it asks for. */
+/** Parses a format string one option at a time, and tracks the byte order and alignment that it selects. */
 class FormatParser {
   private at = 0;
   isLittleEndian = true;
@@ -34,7 +37,7 @@ class FormatParser {
     private readonly text: string,
   ) {}
 
-  /** The next letter with its size in bytes; undefined at the end. */
+  /** Returns the next format option and its size in bytes, or undefined at the end. */
   next(): { readonly letter: string; readonly size: number } | undefined {
     const letter = this.text[this.at++];
     if (letter === undefined || letter === '\0') return undefined;
@@ -58,14 +61,17 @@ class FormatParser {
     return Number(digits);
   }
 
-  /** Padding bytes before an element of this size. */
+  /** Returns the number of padding bytes before an element of this size. */
   padding(position: number, letter: string, size: number): number {
     if (size === 0 || letter === 'c') return 0;
     const step = Math.min(size, this.alignment);
     return (step - (position & (step - 1))) & (step - 1);
   }
 
-  /** Applies a letter that is no element, but changes how the others are laid out. */
+  /**
+   * Applies an option that is not an element, but changes the byte order or alignment of the elements after
+   * it.
+   */
   applyOption(letter: string): void {
     const { vm } = this.host;
     if (letter === ' ') return;
@@ -114,7 +120,7 @@ export function structLibrary(host: LuaHost): LuaLibrary {
 function pack(host: LuaHost, state: LuaState, format: FormatParser): void {
   const { lua } = host.vm;
   out.reset();
-  // Redis' library takes a missing argument for nil.
+  // As in Redis, a missing argument is treated as nil.
   lua.lua_pushnil(state);
   let argument = 2;
   for (let option = format.next(); option !== undefined; option = format.next()) {
@@ -147,7 +153,7 @@ function packInteger(value: number, size: number, isLittleEndian: boolean): void
   for (const byte of isLittleEndian ? bytes : bytes.reverse()) out.byte(byte);
 }
 
-/** `size` 0: all of it. */
+/** Packs the first `size` bytes of a string, or all of it if `size` is 0. */
 function packString({ vm }: LuaHost, state: LuaState, argument: number, size: number): void {
   vm.lua.luaL_checklstring(state, argument, 0);
   const from = vm.textAt(state, argument);
@@ -190,7 +196,7 @@ class StructUnpacker {
     return this.results + 1;
   }
 
-  /** Unpacks one element. Answers how many bytes it took. */
+  /** Unpacks one element and returns the number of bytes that it consumed. */
   private unpackElement(letter: string, size: number): number {
     const { memory, lua } = this.host.vm;
     const at = this.from + this.position;
@@ -218,7 +224,7 @@ class StructUnpacker {
     return size;
   }
 
-  /** For `c0`: takes the previous result, which is the size. */
+  /** Pops the previous result, which `c0` uses as its size. */
   private popPreviousSize(): number {
     const { lua } = this.host.vm;
     if (this.results === 0 || lua.lua_type(this.state, -1) !== TYPE.number)
@@ -241,7 +247,7 @@ class StructUnpacker {
   }
 }
 
-/** Integers of more than 64 bits are cut to their lowest 64. */
+/** Reads an integer. Integers wider than 64 bits are truncated to their low 64 bits. */
 function readInteger(
   memory: Buffer,
   at: number,

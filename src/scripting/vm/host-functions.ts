@@ -1,11 +1,14 @@
-/** Makes JavaScript functions callable from Lua. */
+/** Wraps JavaScript functions as WebAssembly functions, so that Lua can call them. */
 import type { LuaState } from './lua-exports.js';
 import { Instance, Module } from './web-assembly.js';
 
-/** Returns how many results it has pushed. */
+/** A function that Lua can call. It returns the number of results that it pushed. */
 export type HostFunction = (state: LuaState) => number;
 
-/** A module can only call functions of another module: this one passes on what it imports. */
+/**
+ * Returns WebAssembly wrappers for the functions. A function table can only hold WebAssembly functions, so
+ * this builds a minimal module that imports the functions and exports them again.
+ */
 export function toWasmFunctions(functions: readonly HostFunction[]): readonly unknown[] {
   const count = functions.length;
   const vector = (items: readonly (readonly number[])[]): number[] => [
@@ -21,7 +24,7 @@ export function toWasmFunctions(functions: readonly HostFunction[]): readonly un
   const indexes = Array.from({ length: count }, (_, at) => at);
   const bytes = [
     ...[0, 0x61, 0x73, 0x6d, 1, 0, 0, 0],
-    // One type: a number for a number.
+    // The type section has a single signature: (i32) -> i32.
     ...section(1, vector([[0x60, 1, 0x7f, 1, 0x7f]])),
     ...section(2, vector(indexes.map((at) => [1, 0x66, ...name(at), 0, 0]))),
     ...section(7, vector(indexes.map((at) => [...name(at), 0, ...encodeLeb128(at)]))),

@@ -1,18 +1,21 @@
 /**
- * The build of Lua 5.1 that scripts run on, and what is changed in it before it is compiled.
+ * Patches the WebAssembly build of Lua 5.1 before it is compiled, to make scripts deterministic and
+ * compatible with Redis.
  *
- * It is the WebAssembly file of one release of a package (docs/decisions.md), checked by its digest: the numbers of functions below are its
- * own. Changed are:
+ * The build comes from one specific release of a package (docs/decisions.md) and is verified by its digest,
+ * because the function indexes below are specific to it. The patches are:
  *
- *   a budget          each turn of a loop, and each call of the pattern matcher, takes a step off the global `fuel`; without any left the
- *                     VM traps. No script, pattern or sort can run for ever, and all replicas stop at the same step
- *   bounded recursion the pattern matcher calls itself as deep as a pattern goes: `depth` traps before the real stack ends, whose size
- *                     is the machine's
- *   read-only tables  as in Redis' own Lua: a mark in two bits that a table doesn't use refuses every change, raw ones included
- *   64-bit numbers    `long` has 32 bits in this build. A conversion to an integer stops at its ends instead of turning large numbers into
- *                     the smallest one (`s:sub(1, 1e10)`), and hexadecimal numbers have 64 bits
- *   one NaN           its sign is the processor's own: it is printed as on x86-64
- *   no bytecode       `loadstring` takes text only
+ * - Instruction budget: every loop iteration and every call of the pattern matcher decrements the global
+ *   `fuel` by one step, and the VM traps when it runs out. No script, pattern or sort can run forever, and
+ *   all replicas stop at the same step.
+ * - Recursion limit: the pattern matcher recurses as deeply as the pattern requires. The global `depth` traps
+ *   before the native stack, whose size depends on the machine, overflows.
+ * - Read-only tables, as in Redis's own Lua: two unused bits in a table's flags mark it as read-only, which
+ *   rejects all writes, including raw ones.
+ * - 64-bit integers: `long` has 32 bits in this build. Conversions to integer saturate instead of yielding
+ *   the minimum value (`s:sub(1, 1e10)`), and hexadecimal numbers are parsed with 64 bits.
+ * - Canonical NaN: the sign of a NaN depends on the CPU, so it is always printed as on x86-64.
+ * - No bytecode: `loadstring` accepts only source code.
  */
 import {
   F64,
@@ -26,10 +29,10 @@ import {
   VOID,
 } from './wasm-rewriter.js';
 
-/** SHA-1 of the file that is changed. */
+/** The SHA-1 of the unpatched WebAssembly file. */
 export const LUA_WASM_SHA1 = 'bbe5457fd6b5bcbf0da875655dc24126fd398391';
 
-/** Functions of the build. */
+/** Indexes of the functions in the module that are patched or called by a patch. */
 const FUNCTION_INDEX = {
   type: 38,
   toPointer: 55,
@@ -46,16 +49,19 @@ const FUNCTION_INDEX = {
 } as const;
 
 /**
- * Offset of a table's flags: a byte whose lower bits say which metamethods are missing. A new table has all bits set, a changed one none, so
- * the two highest tell a third kind.
+ * The offset of a table's flags byte, whose low bits cache which metamethods are absent. Lua sets all bits in
+ * a new table and clears them all when the table changes, so a different pattern in the top two bits can mark
+ * a table as read-only.
  */
 export const TABLE_FLAGS_OFFSET = 6;
 export const TABLE_KIND_BITS = 0xc0;
 export const READ_ONLY = 0x80;
-/** Static data begins at 1,024: the bytes before it are free. */
+/**
+ * The address of `READ_ONLY_MESSAGE`. Static data starts at address 1024, so the memory below it is unused.
+ */
 export const MESSAGE_AT = 16;
 export const READ_ONLY_MESSAGE = 'Attempt to modify a readonly table';
-/** Address of the variable with the heap's end. */
+/** The address of the variable that holds the end of the heap. */
 export const HEAP_END_AT = 26556;
 /** A string's length is stored this many bytes before its first character. */
 export const LENGTH_BEFORE_TEXT = 4;
@@ -103,7 +109,10 @@ function trapIfBelow(min: number): readonly number[] {
   return [OP.i32Const, ...signed(min), OP.i32Less, OP.if, VOID, OP.unreachable, OP.end];
 }
 
-/** Opens a block around the whole function, which ends with its result: `return` becomes a jump to that end. */
+/**
+ * Returns a prologue that increments and checks the recursion depth. It also opens a block around the
+ * function body, so that every `return` can be replaced by a branch to the common epilogue.
+ */
 function enterRecursion(depth: number): readonly number[] {
   const tooDeep = [
     OP.i32Const,
@@ -117,7 +126,10 @@ function enterRecursion(depth: number): readonly number[] {
   return [...changeGlobal(depth, OP.i32Add), OP.globalGet, ...unsigned(depth), ...tooDeep, OP.block, I32];
 }
 
-/** `(int)x` of this build is guarded by `|x| < 2^31`: the guard lets all numbers pass, and the conversion stops at the ends. */
+/**
+ * Makes `(int)x` saturate. The build guards each conversion with `|x| < 2^31`. This disables the guard and
+ * substitutes the saturating instruction.
+ */
 function saturateConversion({ opcode, bytes, nextOpcode }: Instruction): readonly number[] | undefined {
   if (opcode === OP.truncate) return [0xfc, 0x02];
   const isGuard = opcode === OP.f64Const && nextOpcode === OP.f64Less && readF64Constant(bytes) === 2 ** 31;
@@ -173,7 +185,10 @@ function rejectIfReadOnly(table: readonly number[]): readonly number[] {
 const LONG_MAX = 4294967295n;
 const ESCAPE = 27;
 
-/** Changes single instructions of a function. */
+/**
+ * Returns the function that replaces individual instructions in the function at `index`, if that function
+ * needs any.
+ */
 function instructionEditFor(
   index: number,
   wideResult: number,
@@ -188,7 +203,7 @@ function instructionEditFor(
     bytes.length === value.length + 1;
   switch (index) {
     case FUNCTION_INDEX.textToLong:
-      // Its 64 bits go into `wide` before they are cut to 32.
+      // Save the 64-bit result in `wideResult` instead of truncating it to 32 bits.
       return (instruction) => {
         if (isConstant(instruction, OP.i64Const, encodeSignedLeb128(LONG_MAX)))
           return [OP.i64Const, ...signed(-1)];
@@ -200,7 +215,7 @@ function instructionEditFor(
       return ({ opcode }) =>
         opcode === OP.f64OfU32 ? [OP.drop, OP.globalGet, ...unsigned(wideResult)] : undefined;
     case FUNCTION_INDEX.parseChunk:
-      // Text that begins with the escape character would be taken for bytecode.
+      // Disable the check that treats input starting with the ESC character as bytecode.
       return (instruction) =>
         isConstant(instruction, OP.i32Const, signed(ESCAPE)) ? [OP.i32Const, ...signed(-2)] : undefined;
     default:
@@ -208,7 +223,7 @@ function instructionEditFor(
   }
 }
 
-/** Encodes a signed number of variable length. */
+/** Encodes a non-negative number as signed LEB128. */
 function encodeSignedLeb128(value: bigint): number[] {
   const bytes: number[] = [];
   let remaining = value;

@@ -1,14 +1,17 @@
-/** The functions of the Lua build that are used: Lua's C API, where a pointer is a number and a state comes first. */
+/**
+ * Type declarations for the exports of the Lua WebAssembly module that Talus uses. They are mostly Lua's C
+ * API, with pointers represented as numbers.
+ */
 import type { WasmMemory, WasmTable } from './web-assembly.js';
 
-/** A Lua state: the main one, or a coroutine's. */
+/** A pointer to a `lua_State`: either the main state or that of a coroutine. */
 export type LuaState = number;
 type Pointer = number;
 
 export interface LuaExports {
   readonly memory: WasmMemory;
   readonly __indirect_function_table: WasmTable;
-  /** Steps that are left; see lua-build.ts. */
+  /** The remaining instruction budget, in steps (`scripting/vm/lua-build.ts`). */
   readonly fuel: { value: number };
   readonly depth: { value: number };
 

@@ -1,11 +1,13 @@
 /**
- * One Lua 5.1 VM with memory of its own, and the host's access to it: functions that Lua can call, and strings that go in and out.
+ * A Lua 5.1 VM that runs in its own WebAssembly memory, and the host's interface to it: registering functions
+ * that Lua can call, and passing strings in and out.
  *
- * Nothing here waits, and nothing is caught that isn't Lua's own: an exception that a host function throws passes every frame of Lua,
- * `pcall` and coroutines included, and leaves by the call that began it. The VM can't be used then, until its memory is reset
- * (memory-image.ts). Lua's errors travel as the exception LONG_JUMP, which only the innermost protected call takes.
+ * All calls are synchronous. Lua errors are thrown as `LONG_JUMP`, which the innermost protected call
+ * catches. Any other exception from a host function unwinds all Lua frames, including `pcall` and coroutines,
+ * and surfaces at the call that entered the VM. The VM is then unusable until its memory is reset
+ * (`scripting/vm/memory-image.ts`).
  *
- * Texts are bytes. Where they are JavaScript strings, each character is one byte.
+ * Lua strings are byte strings. When they are represented as JavaScript strings, each character is one byte.
  */
 import { InvariantError, invariant } from '../../util/assert.js';
 import { type HostFunction, toWasmFunctions } from './host-functions.js';
@@ -23,7 +25,7 @@ import { Instance, Module, type WasmModule } from './web-assembly.js';
 
 export type { HostFunction, LuaState };
 
-/** The script has exceeded a limit: steps, memory or depth. */
+/** Thrown when a script exceeds its instruction, memory or recursion limit. */
 export class ScriptLimit extends Error {
   override readonly name = 'ScriptLimit';
 }
@@ -41,14 +43,14 @@ export const TYPE = {
 export const GLOBALS = -10002;
 export const REGISTRY = -10000;
 
-/** The exception for Lua's own errors. */
+/** The exception that emulates `longjmp` for Lua errors. */
 const LONG_JUMP = Symbol('a Lua error');
 const PAGE_BYTES = 65_536;
 const GROW_BYTES_MIN = 1_048_576;
 const SCRATCH_BYTES = 65_536;
-/** Up to here a loop copies faster than a call out of JavaScript. */
+/** Up to this size, a JavaScript loop copies faster than a native call. */
 const LOOP_COPY_BYTES_MAX = 32;
-/** Address for C strings: below the static data, behind the message that is kept there. */
+/** The address of the buffer for C strings, between the read-only error message and the static data. */
 const C_STRING_AT = 128;
 const C_STRING_BYTES_MAX = 1024 - C_STRING_AT - 1;
 
@@ -56,17 +58,20 @@ export class LuaVm {
   readonly lua: LuaExports;
   readonly main: LuaState;
   private readonly firstFunction: number;
-  /** Steps that are not charged yet: changing a global costs more than most of what is charged. */
+  /**
+   * Steps that have not been deducted from the budget yet. They are batched because updating a WebAssembly
+   * global costs more than most of the work being charged.
+   */
   private pendingSteps = 0;
-  /** The budget that `fill` set last. */
+  /** The budget most recently set by `setBudget`. */
   private budget = 0;
-  /** The VM's whole memory. It is another object after it has grown. */
+  /** A view of the VM's entire memory. It is replaced whenever the memory grows. */
   memory!: Buffer;
   memoryWords!: Uint32Array;
-  /** Addresses of the space in which texts are handed to Lua. */
+  /** The address range of the scratch buffer through which strings are passed to Lua. */
   readonly scratch: { readonly from: number; readonly to: number };
 
-  /** `functions` are numbered in their order, for `pushFunction`. */
+  /** `pushFunction` refers to the host functions by their index in `functions`. */
   constructor(
     module: WasmModule,
     private readonly functions: readonly HostFunction[],
@@ -85,24 +90,27 @@ export class LuaVm {
     this.scratch = { from, to: from + SCRATCH_BYTES };
   }
 
-  /** End of the memory in use: bytes above it mean nothing. */
+  /** The end of the memory in use. The contents above this address are undefined. */
   get heapEnd(): number {
     return this.memoryWords[HEAP_END_AT >> 2]!;
   }
 
-  /** Sets the number of steps that are left. */
+  /** Sets the instruction budget, in steps. */
   setBudget(steps: number): void {
     this.lua.fuel.value = steps;
     this.budget = steps;
     this.pendingSteps = 0;
   }
 
-  /** The number of steps since `fill`. */
+  /** The number of steps used since `setBudget`. */
   get stepsTaken(): number {
     return this.budget - this.lua.fuel.value + this.pendingSteps;
   }
 
-  /** Charges work that is done outside of Lua, in steps of about a nanosecond or two. */
+  /**
+   * Charges work done outside Lua to the instruction budget. One step corresponds to about one or two
+   * nanoseconds.
+   */
   charge(steps: number): void {
     this.pendingSteps += steps;
     if (this.pendingSteps < PENDING_STEPS_MAX) return;
@@ -112,7 +120,7 @@ export class LuaVm {
     if (fuel.value < 0) throw new ScriptLimit('steps');
   }
 
-  /** Adds one of Lua's own libraries to the globals. */
+  /** Loads one of Lua's standard libraries into the globals. */
   openLibrary(library: 'base' | 'table' | 'string' | 'math' | 'debug'): void {
     const { lua, main } = this;
     const table = lua.__indirect_function_table;
@@ -123,7 +131,10 @@ export class LuaVm {
     lua.lua_call(main, 1, 0);
   }
 
-  /** Compiles a text and pushes the function. For any other answer than 0 the error is pushed instead. */
+  /**
+   * Compiles source code and pushes the resulting function. If the returned status is not 0, pushes the error
+   * message instead.
+   */
   load(state: LuaState, text: string | Buffer, name: string): number {
     const at = this.lua.malloc(text.length + 1);
     if (typeof text === 'string') this.memory.write(text, at, 'latin1');
@@ -133,7 +144,7 @@ export class LuaVm {
     return status;
   }
 
-  // --- into Lua ----------------------------------------------------------------------------------------------------
+  // --- Passing values to Lua ---
 
   pushText(state: LuaState, text: string): void {
     const { length } = text;
@@ -148,12 +159,12 @@ export class LuaVm {
     this.pushWritten(state, at, bytes.length);
   }
 
-  /** Pushes one of the host's functions, by its number. */
+  /** Pushes the host function with the given index. */
   pushFunction(state: LuaState, number: number, upvalues = 0): void {
     this.lua.lua_pushcclosure(state, this.firstFunction + number, upvalues);
   }
 
-  /** A C string, valid until the next one is made. */
+  /** Writes a NUL-terminated string and returns its address, which is valid until the next call. */
   cString(text: string): number {
     invariant(text.length <= C_STRING_BYTES_MAX, 'string is too long for the C string buffer of the Lua VM', {
       text,
@@ -183,9 +194,12 @@ export class LuaVm {
     if (at !== this.scratch.from) this.lua.free(at);
   }
 
-  // --- out of Lua --------------------------------------------------------------------------------------------------
+  // --- Reading values from Lua ---
 
-  /** Address of the characters of the string or number at `index`; 0 for other values. A number there becomes a string. */
+  /**
+   * Returns the address of the characters of the string at `index`, or 0 if the value is neither a string nor
+   * a number. A number is converted to a string in place.
+   */
   textAt(state: LuaState, index: number): number {
     return this.lua.lua_tolstring(state, index, 0);
   }
@@ -199,7 +213,7 @@ export class LuaVm {
     return at === 0 ? undefined : this.memory.toString('latin1', at, at + this.lengthOf(at));
   }
 
-  /** A copy of the string at `index`, which stays valid after the run. */
+  /** Returns a copy of the string at `index`. The copy remains valid after the run. */
   bytes(state: LuaState, index: number): Buffer | undefined {
     const at = this.textAt(state, index);
     if (at === 0) return undefined;
@@ -211,9 +225,9 @@ export class LuaVm {
     return copy;
   }
 
-  // --- errors and tables -------------------------------------------------------------------------------------------
+  // --- Errors and read-only tables ---
 
-  /** Raises a Lua error that names the place. */
+  /** Raises a Lua error, prefixed with the current source location. */
   fail(state: LuaState, message: string): never {
     this.lua.luaL_where(state, 1);
     this.pushText(state, message);
@@ -221,7 +235,7 @@ export class LuaVm {
     return this.raise(state);
   }
 
-  /** `bad argument #n to 'name' (message)` */
+  /** Raises the Lua error `bad argument #n to 'name' (message)`. */
   argumentError(state: LuaState, index: number, message: string): never {
     this.lua.luaL_argerror(state, index, this.cString(message));
     return unreachable();
@@ -246,7 +260,7 @@ export class LuaVm {
     return this.lua.lua_topointer(state, index) + TABLE_FLAGS_OFFSET;
   }
 
-  // --- what the module is given ------------------------------------------------------------------------------------
+  // --- Imports of the WebAssembly module ---
 
   private refreshViews(): void {
     const { buffer } = this.lua.memory;
@@ -282,7 +296,7 @@ export class LuaVm {
     return imports;
   }
 
-  /** Lua's setjmp: only its own errors end here. */
+  /** Emulates Lua's `setjmp`. Catches only Lua errors. */
   private protectedCall(call: number, state: LuaState, argument: number): void {
     const { lua } = this;
     const stack = lua.stackSave();
@@ -297,7 +311,10 @@ export class LuaVm {
     }
   }
 
-  /** Grows the memory. The limit is on what is used, so that a script ends at the same step on every node. */
+  /**
+   * Grows the memory to at least `bytes`. The limit applies to the requested size and not to the allocated
+   * size, so a script fails at the same step on every node.
+   */
   private grow(bytes: number): number {
     if (bytes > this.bytesMax) throw new ScriptLimit('memory');
     const { memory } = this.lua;
@@ -319,7 +336,10 @@ export class LuaVm {
   }
 }
 
-/** Runs `make`, and stops the process if it throws: an error on this replica alone must not become an error of the script, or the states would differ. */
+/**
+ * Runs `action`, and turns any exception into a fatal `InvariantError`. A failure on this replica alone must
+ * not become a script error, or the replicas would diverge.
+ */
 export function orFatal<Result>(description: string, action: () => Result): Result {
   try {
     return action();
@@ -330,7 +350,7 @@ export function orFatal<Result>(description: string, action: () => Result): Resu
 
 const PENDING_STEPS_MAX = 100_000;
 const STARTUP_FUEL = 2_000_000_000;
-/** Bytes that are copied for the cost of one step. */
+/** The number of bytes that can be copied for the cost of one step. */
 const BYTES_PER_STEP = 32;
 
 function unreachable(): never {

@@ -1,9 +1,9 @@
 /**
- * An image of the VM's memory, restored before each run: so a script never depends on what ran before it, on any replica, and
- * nothing stays behind after an exception.
+ * Snapshots of the Lua VM's memory. An image is restored before every run, so that a script never depends on
+ * what ran before it on any replica, and so that an exception leaves no state behind.
  *
- * Two parts of the memory are left out, because nothing in them outlives a call from the host: the C stack, and the scratch space in which texts
- * are handed to Lua.
+ * Images exclude two regions whose contents never outlive a call from the host: the C stack, and the scratch
+ * buffer through which strings are passed to Lua.
  */
 import type { LuaVm } from './lua-vm.js';
 
@@ -13,9 +13,9 @@ interface Segment {
 }
 
 export interface MemoryImage {
-  /** All that is restored, each byte once. */
+  /** The non-overlapping memory segments to restore. */
   readonly segments: readonly Segment[];
-  /** Size of what the image doesn't share with the one that it was compared with. */
+  /** The number of bytes that this image does not share with its base image. */
   readonly bytes: number;
 }
 
@@ -26,7 +26,10 @@ export function captureFullImage(vm: LuaVm): MemoryImage {
   return { segments, bytes: segments.reduce((sum, { bytes }) => sum + bytes.length, 0) };
 }
 
-/** The memory as it is now. Pages that are as in `base` are shared with it. */
+/**
+ * Captures the current memory. Pages that are unchanged from `base` are shared with it instead of being
+ * copied.
+ */
 export function captureSharedImage(vm: LuaVm, base: MemoryImage): MemoryImage {
   const segments: Segment[] = [];
   let ownBytes = 0;
@@ -53,7 +56,7 @@ export function captureSharedImage(vm: LuaVm, base: MemoryImage): MemoryImage {
 }
 
 export function restoreImage(vm: LuaVm, { segments }: MemoryImage): void {
-  // The highest address exists: it was in use when the image was taken, and memory never shrinks.
+  // All addresses are valid, because they were in use when the image was captured and memory never shrinks.
   const { memory, lua } = vm;
   for (const { at, bytes } of segments) memory.set(bytes, at);
   lua.stackRestore(lua.emscripten_stack_get_base());

@@ -1,12 +1,14 @@
 /**
- * Rewrites a WebAssembly module's code, instruction by instruction, and adds globals to it.
+ * A minimal WebAssembly rewriter that edits a module's code instruction by instruction and adds globals to
+ * it. `scripting/vm/lua-build.ts` uses it to patch the Lua VM.
  *
- * It knows only the parts of the format that this needs: sections, function bodies, and how long each instruction is. Instructions that are added
- * call no function that is not there, and all indexes stay what they were, so nothing else of the module has to change.
+ * It understands only the parts of the binary format that it needs: sections, function bodies and instruction
+ * lengths. Inserted code calls only existing functions and no index changes, so the rest of the module can be
+ * copied unchanged.
  */
 import { invariant } from '../../util/assert.js';
 
-/** Opcodes that are looked for or written. */
+/** The opcodes that patches match or emit. */
 export const OP = {
   unreachable: 0x00,
   block: 0x02,
@@ -45,27 +47,27 @@ export const F64 = 0x7c;
 
 export interface Instruction {
   readonly opcode: number;
-  /** The instruction with its operands. */
+  /** The encoded instruction, including its operands. */
   readonly bytes: Uint8Array;
-  /** Offset of the next instruction. */
+  /** The opcode of the following instruction. */
   readonly nextOpcode: number | undefined;
-  /** Number of open blocks around it, the function's own not counted. */
+  /** The number of enclosing blocks, not counting the function body. */
   readonly depth: number;
 }
 
 export interface FunctionEdit {
-  /** Code before the first instruction. */
+  /** Code to insert before the first instruction. */
   readonly entry: readonly number[];
-  /** Code before the last `end`. */
+  /** Code to insert before the final `end`. */
   readonly exit: readonly number[];
-  /** Code that replaces the instruction; undefined: it stays. */
+  /** Returns the code that replaces the instruction, or undefined to keep it. */
   instruction(instruction: Instruction): readonly number[] | undefined;
 }
 
 export interface Rewrite {
-  /** Globals to add, exported by these names: mutable, and zero at the start. */
+  /** Globals to add and to export under these names. They are mutable and initialized to zero. */
   readonly globals: readonly { readonly name: string; readonly type: typeof I32 | typeof F64 }[];
-  /** `instruction` is called for these opcodes only. */
+  /** The opcodes for which `FunctionEdit.instruction` is called. */
   readonly opcodes: readonly number[];
   edit(functionIndex: number): FunctionEdit;
 }
@@ -96,7 +98,7 @@ export function rewriteModule(module: Uint8Array, rewrite: Rewrite): Uint8Array 
   return concat(chunks);
 }
 
-/** Index of the first added global. */
+/** Returns the number of globals in the module, which is also the index of the first added global. */
 export function globalCount(module: Uint8Array): number {
   const input = new Cursor(module, HEADER_BYTES);
   while (input.at < module.length) {
@@ -108,6 +110,7 @@ export function globalCount(module: Uint8Array): number {
   return 0;
 }
 
+/** Encodes a number as unsigned LEB128. */
 export function unsigned(value: number): number[] {
   const bytes: number[] = [];
   let remaining = value;
@@ -116,6 +119,7 @@ export function unsigned(value: number): number[] {
   return bytes;
 }
 
+/** Encodes a number as signed LEB128. */
 export function signed(value: number): number[] {
   const bytes: number[] = [];
   for (let remaining = value; ; remaining >>= 7) {
@@ -224,7 +228,7 @@ class Cursor {
     }
   }
 
-  /** Steps over an instruction with its operands. */
+  /** Skips one instruction and its operands, and returns its opcode. */
   instruction(): number {
     const opcode = this.byte();
     const operands = OPERANDS[opcode]!;
@@ -235,7 +239,8 @@ class Cursor {
     } else if (opcode === 0x0e) {
       for (let remaining = this.unsigned() + 1; remaining > 0; remaining--) this.unsigned();
     } else {
-      // Saturating conversions have no operands; the others copy or fill memory.
+      // With the 0xfc prefix, saturating conversions have no operands, whereas the instructions that copy or
+      // fill memory do.
       const kind = this.unsigned();
       if (kind > 7) this.at += kind === 10 ? 2 : 1;
     }
@@ -243,7 +248,9 @@ class Cursor {
   }
 }
 
-/** Operands of each opcode: a count of numbers of variable length, or `FIXED` plus a count of bytes, or a special form. */
+/**
+ * The operand format of each opcode: a number of LEB128 operands, `FIXED` plus a size in bytes, or `SPECIAL`.
+ */
 const OPERANDS = new Uint8Array(256);
 const FIXED = 16;
 const SPECIAL = 255;
@@ -251,7 +258,8 @@ for (const opcode of [0x02, 0x03, 0x04, 0x0c, 0x0d, 0x10, 0x20, 0x21, 0x22, 0x23
   OPERANDS[opcode] = 1;
 }
 OPERANDS[0x11] = 2;
-// Loads and stores: alignment and offset; then the size of memory, and constants.
+// Loads and stores have an alignment and an offset. They are followed by `memory.size`, `memory.grow` and the
+// constants.
 OPERANDS.fill(2, 0x28, 0x3f);
 OPERANDS.fill(FIXED + 1, 0x3f, 0x41);
 OPERANDS[0x43] = FIXED + 4;

@@ -1,4 +1,7 @@
-/** Types for the part of the WebAssembly API that is used: the types of Node that we compile with lack it. */
+/**
+ * Type declarations for the parts of the WebAssembly API that Talus uses. The Node.js types that we compile
+ * against do not include them.
+ */
 
 export interface WasmModule {
   readonly kind: 'module';
@@ -6,7 +9,7 @@ export interface WasmModule {
 
 export interface WasmMemory {
   readonly buffer: ArrayBuffer;
-  /** Adds this many pages. */
+  /** Grows the memory by the given number of pages. */
   grow(pages: number): number;
 }
 
@@ -27,7 +30,7 @@ interface Api {
     module: WasmModule,
     imports: Imports,
   ) => { readonly exports: Readonly<Record<string, unknown>> };
-  /** Thrown for a trap. */
+  /** Thrown when WebAssembly code traps. */
   readonly RuntimeError: new () => Error;
 }
 

@@ -1,14 +1,21 @@
 /**
- * Applies a replica's log to its state: one entry after the other, each once, in a run that may stop for loads from the engine, and
- * for other work of the event loop.
+ * The apply loop: applies a replica's log entries to its state, in order and once each. Applying an entry may
+ * pause for loads from the storage engine, or to yield the event loop.
  *
- * Entries have three sources. Raft hands out committed ones. The leader of an async group applies its own entries *early*, as soon as they
- * are in its binlog file; they are *settled* when Raft hands them out as well. And after a rollback to a checkpoint (async/early-apply.ts),
- * the committed entries after that checkpoint are read from the binlog again.
+ * An entry is *settled* once it is both applied and committed. Entries come from three sources:
+ * - Raft delivers committed entries.
+ * - The leader of an async group applies its own entries *early*, as soon as they are in its binlog file.
+ *   They settle when Raft delivers them as committed.
+ * - After a rollback to a checkpoint (`slot/async/early-apply.ts`), the committed entries after the
+ *   checkpoint are read from the binlog again.
  *
- * Invariants: `index` grows by one, unless a snapshot or a rollback replaces the whole state; only committed entries are settled, in order and
- * once each; an entry that was begun is finished, or the state is dropped.
- * Left to slot.ts: when to apply (a follower acknowledges first), what follows from an entry, and whether what was applied early is still in the log.
+ * Invariants:
+ * - `index` advances by one at a time, unless a snapshot or a rollback replaces the entire state.
+ * - Only committed entries are settled, in order and once each.
+ * - An entry that was started is finished, or else the state is discarded.
+ *
+ * `slot/slot.ts` decides when to apply (a follower acknowledges first), handles the consequences of each
+ * entry, and checks whether entries that were applied early are still in the log.
  */
 
 import { FEATURE_LEVEL } from '../../cluster/features.js';
@@ -21,63 +28,75 @@ import type { Loader } from '../state/pool/loader.js';
 import type { SlotState } from '../state/slot-state.js';
 import { EntryExecution, type ExecutionHooks } from './entry-execution.js';
 
-/** The slot (slot.ts) as its applier sees it. */
+/** The members of `Slot` that the applier uses. */
 export interface ApplierDeps<R> extends LoopControl {
   readonly replicaId: number;
   readonly disks: {
     readonly binlog: Pick<Binlog, 'read'>;
-    /** `isUncommittedFull`: uncommitted changes, which no checkpoint may write yet, have reached their limit. */
+    /**
+     * `isUncommittedFull` is true when the uncommitted changes, which cannot be checkpointed yet, have
+     * reached their limit.
+     */
     readonly checkpointer: { readonly isUncommittedFull: boolean };
   };
   readonly serving: ApplyListener<R>;
-  /** True when no further entry may be begun. */
+  /** Returns true if no new entry may be started. */
   mustWaitToApply(): boolean;
-  /** Called before the applier works on an entry. False: not in this turn of the event loop; a later turn is arranged. */
+  /**
+   * Called before the applier works on an entry. If it returns false, the slot is rescheduled for a later
+   * event loop iteration.
+   */
   mayApply(): boolean;
-  /** Called when the entry is applied. `run` is set for commands. */
+  /** Called when the entry has been applied. `execution` is set for command entries. */
   onEntryApplied(entry: BinlogEntry, execution: EntryExecution<R> | undefined): void;
   /** Called when the entry is both committed and applied. */
   onEntrySettled(entry: BinlogEntry): void;
   wake(): void;
-  /** Continues in the next turn, after the other slots. */
+  /** Resumes in the next event loop iteration, after the other slots. */
   wakeLast(): void;
   fatal(error: unknown): void;
 }
 
-/** The clients' side of an entry that is being applied (serving.ts). */
+/** The client-facing callbacks for an entry that is being applied (`slot/serving.ts`). */
 export interface ApplyListener<R> {
-  /** What to do around the entry's commands on this replica. `isCommitted` is false when the entry is applied early. */
+  /**
+   * Returns the hooks to run with the entry's commands on this replica. `isCommitted` is false if the entry
+   * is applied early.
+   */
   hooksFor(entry: BinlogEntry, isCommitted: boolean): ExecutionHooks<R> | undefined;
-  /** Whether any client listens to events of the keys that the entry changes. */
+  /** Returns true if keyspace events must be generated for the entry. */
   keyspaceEventsEnabled(entry: BinlogEntry): boolean;
-  /** Called when a part of an entry is applied. */
+  /** Called when part of an entry has been applied. */
   onPartialApply(): void;
 }
 
-/** Bytes of the log that are read at a time when a rolled back state catches up. */
+/** Bytes of log to read at a time while catching up after a rollback. */
 const REPLAY_BYTES = 1 << 20;
 
-/** A place in the log. */
+/** The index and term of a log entry. */
 export interface LogPosition {
   readonly index: number;
   readonly term: number;
 }
 
 export class Applier<R> {
-  /** The state is the one after this entry, and may have a part of the next. */
+  /** Index of the last fully applied entry. The state may also contain part of the next entry. */
   index: number;
   term: number;
-  /** Applied entries up to here are committed. Larger than `index` while the state catches up from a checkpoint. */
+  /**
+   * Index of the last entry that has been both applied and committed. It exceeds `index` while the state
+   * catches up after a rollback.
+   */
   settledIndex: number;
   settledTerm: number;
-  /** Committed entries from Raft, all after settledIndex. */
+  /** Committed entries from Raft, all of which come after `settledIndex`. */
   private readonly committed = new Queue<BinlogEntry>();
-  /** This leader's own entries that are in the binlog file, and may be applied early. */
+  /** This leader's own entries that are in the binlog file and may be applied early. */
   private written = new Queue<BinlogEntry>();
-  /** Entries read from the binlog, up to settledIndex. */
+  /** Entries up to `settledIndex` that were read from the binlog to be reapplied. */
   private replayed = new Queue<BinlogEntry>();
   private current: { readonly entry: BinlogEntry; readonly execution: EntryExecution<R> } | undefined;
-  /** A load from engine or binlog is under way. */
+  /** True while a load from the engine or the binlog is in progress. */
   private loading = false;
 
   constructor(
@@ -93,12 +112,12 @@ export class Applier<R> {
     this.settledTerm = applied.term;
   }
 
-  /** True while an entry is partly applied. */
+  /** True while an entry is partially applied. */
   get isMidEntry(): boolean {
     return this.current !== undefined;
   }
 
-  /** True while the state has changes that may still be cut from the log. */
+  /** True while the state contains changes from entries that may still be truncated from the log. */
   get hasUncommitted(): boolean {
     return this.index > this.settledIndex;
   }
@@ -107,13 +126,13 @@ export class Applier<R> {
     return this.index < this.settledIndex;
   }
 
-  /** True when every known entry is applied and settled. */
+  /** True if every known entry is applied and settled. */
   get isIdle(): boolean {
     const hasMore = this.isMidEntry || this.committed.length > 0 || this.written.length > 0;
     return !hasMore && this.index === this.settledIndex;
   }
 
-  /** The newest entry of which the state has any part. */
+  /** The latest entry that is fully or partially applied. */
   get latestStarted(): LogPosition {
     return this.current?.entry ?? this;
   }
@@ -122,16 +141,17 @@ export class Applier<R> {
     for (const entry of entries) this.committed.push(entry);
   }
 
-  /** Entries of an async group, which may be applied before they are committed. */
+  /** Queues entries of an async group, which may be applied before they are committed. */
   addWritten(entries: readonly BinlogEntry[]): void {
     const isOutOfOrder = (this.written.last?.index ?? 0) > entries[0]!.index;
-    // A committed entry may have been applied before this call.
+    // An entry may already have been committed and applied before this call.
     for (const entry of entries) if (entry.index > this.index) this.written.push(entry);
-    // Batches may be reported out of order. Without sorting, the queue would be stuck until its entries are committed.
+    // Batches may complete out of order. Without sorting, the queue would be stuck until its entries are
+    // committed.
     if (isOutOfOrder) this.written = new Queue([...this.written].sort((a, b) => a.index - b.index));
   }
 
-  /** Called when the replica leads no more: nothing new is applied early. */
+  /** Stops applying entries early. Called when the replica loses leadership. */
   clearWritten(): void {
     this.written.clear();
   }
@@ -147,7 +167,7 @@ export class Applier<R> {
     }
   }
 
-  /** The state was replaced by the state after this entry, which is committed. */
+  /** Called when a snapshot that ends with this committed entry has replaced the state. */
   resetToSnapshot({ index, term }: LogPosition): void {
     this.resetTo({ index, term });
     this.committed.clear();
@@ -156,12 +176,18 @@ export class Applier<R> {
     this.settledTerm = term;
   }
 
-  /** The state was replaced by an older one: settled entries after `place` are applied again. */
+  /**
+   * Called when an older state has replaced the current one. The settled entries after `position` will be
+   * applied again.
+   */
   rollBackTo(position: LogPosition): void {
     this.resetTo(position);
   }
 
-  /** Drops the present run. Its changes don't matter, as the state will be replaced. */
+  /**
+   * Aborts the entry that is being applied. Its partial changes do not matter, because the state is about to
+   * be replaced.
+   */
   abortExecution(): void {
     if (this.current !== undefined) this.loader.release(this.current.execution);
     this.current = undefined;
@@ -174,7 +200,7 @@ export class Applier<R> {
     this.term = term;
   }
 
-  /** Settles entries that were applied early and are committed now. */
+  /** Settles the applied entries that are now committed. */
   private settle(): void {
     while ((this.committed.first?.index ?? Number.POSITIVE_INFINITY) <= this.index) this.settleFirst();
   }
@@ -204,7 +230,10 @@ export class Applier<R> {
       : undefined;
   }
 
-  /** Next entry to apply again. Bounds on dirty data don't hold it up: the data was dirty before, and no checkpoint can be written until it is done. */
+  /**
+   * Returns the next entry to reapply. The dirty data limits do not apply here: the same data was dirty
+   * before the rollback, and no checkpoint can be written until the replay is done.
+   */
   private nextReplayed(): BinlogEntry | undefined {
     const entry = this.replayed.first;
     if (entry !== undefined) return entry;
@@ -216,7 +245,7 @@ export class Applier<R> {
   private async readSettled(from: number): Promise<void> {
     const entries = await this.deps.disks.binlog.read(this.deps.replicaId, from, REPLAY_BYTES);
     this.loading = false;
-    // The state may have been replaced again meanwhile.
+    // The state may have been replaced again during the read.
     if (this.index + 1 === from && this.isCatchingUp) {
       invariant(entries[0]?.index === from, 'settled entry is missing from the log', { from });
       this.replayed = new Queue(entries.filter(({ index }) => index <= this.settledIndex));
@@ -224,7 +253,10 @@ export class Applier<R> {
     this.deps.wake();
   }
 
-  /** Runs the entry's commands. False when they must wait for a load or for the next turn. */
+  /**
+   * Runs the entry's commands. Returns false if they must wait for a load or for the next event loop
+   * iteration.
+   */
   private runCommands(entry: BinlogEntry): boolean {
     this.current ??= { entry, execution: this.startExecution(entry) };
     const { execution } = this.current;
@@ -245,9 +277,9 @@ export class Applier<R> {
     return false;
   }
 
-  /** Stops applying: a result that differs from the other replicas' would be worse than none. */
+  /** Stops applying entries, because diverging from the other replicas would be worse than stopping. */
   private failOnUnknownFeatureLevel(index: number, level: number): false {
-    // From now on nothing is applied.
+    // This flag is never cleared, so nothing more is applied.
     this.loading = true;
     const detail = `log entry ${index} requires feature level ${level}, but this build supports only up to ${FEATURE_LEVEL}`;
     this.deps.fatal(
@@ -277,12 +309,12 @@ export class Applier<R> {
     const execution = this.current?.execution;
     if (execution !== undefined) this.loader.release(execution);
     this.current = undefined;
-    // Writes that waited for an entry of the leader's own term may now be stamped.
+    // Writes that were waiting for an entry of the leader's own term can now be proposed.
     if (term !== this.term) this.deps.wake();
     this.index = index;
     this.term = term;
     if (this.replayed.first === entry) this.replayed.shift();
-    // `written` may hold this entry even if it was taken from another queue.
+    // `written` may contain this entry even if it came from another queue.
     while ((this.written.first?.index ?? Number.POSITIVE_INFINITY) <= index) this.written.shift();
     this.settle();
     this.deps.onEntryApplied(entry, execution);

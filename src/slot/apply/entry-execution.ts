@@ -1,9 +1,12 @@
 /**
- * Applies one entry to a slot's state: a resumable run, because any access may be a page fault.
+ * Applies one log entry to a slot's state. The execution is resumable, because any data access may cause a
+ * page fault.
  *
- * `resume` works as far as memory allows and returns what it lacks; after the load it is called again and goes on at the same
- * command, whose effects begin anew. Commands already published stay published: they are done. Everything here depends
- * on the entry and the state alone, so that every replica ends up the same.
+ * `resume` runs as far as the data in memory allows and returns what is missing. After the load it is called
+ * again, and restarts the interrupted command from its beginning. Commands that have already published their
+ * changes are not repeated.
+ *
+ * The result depends only on the entry and the state, so every replica reaches the same state.
  */
 
 import { RANGE_CHECK_LEVEL } from '../../cluster/features.js';
@@ -32,48 +35,60 @@ import { LoadProgress } from '../state/scan/scan-index-loader.js';
 import type { SlotState } from '../state/slot-state.js';
 import { type GenerationCounter, WriteTxn } from '../state/write-txn.js';
 
-/** Most expired keys that one entry removes. All replicas must agree on it, and on `expiryLimit`: a change needs a new feature level. */
+/**
+ * Maximum number of expired keys that one entry removes. All replicas must agree on this and on
+ * `expiryLimit`, so changing either requires a new feature level.
+ */
 const EXPIRED_PER_ENTRY_MAX = 1000;
 
-/** A hook that the replica which proposed an entry runs before each of its groups; other replicas have none. */
+/** Hooks that run only on the replica that proposed the entry. */
 export interface ExecutionHooks<R> {
-  /** Runs right before the group's first command. May throw PageFault: then it is asked again. */
+  /**
+   * Runs immediately before the first command of each request body. It may throw `PageFault`, in which case
+   * it is called again after the load.
+   */
   beforeBody(execution: EntryExecution<R>, bodyIndex: number): void;
 }
 
 export class EntryExecution<R> {
   readonly entry: CommandEntry;
-  /** Replies so far, one list for each group. */
+  /** The replies so far, with one list per request body. */
   readonly replies: R[][];
-  /** Messages and events of its commands, in their order; most entries have none. */
+  /** The Pub/Sub messages and keyspace events of the commands, in order. Most entries have none. */
   readonly notices: Notice[] = [];
-  /** The session that sent these commands, where `before` knows it. */
+  /** The session that sent the current commands, if `beforeBody` has set it. */
   writer = '';
   readonly progress = new LoadProgress();
   /** Number of expired keys that were removed. */
   expiredKeys = 0;
   /** Number of expired hash fields that were removed. */
   expiredFields = 0;
-  /** The run loads the entry's keys, then removes expired keys, then applies the groups. */
+  /**
+   * The execution first loads the entry's keys, then removes expired keys, and then applies the request
+   * bodies.
+   */
   private phase: 'keys' | 'due' | 'groups' = 'keys';
-  /** Expiries that were taken out of the index, to be removed. */
+  /** The expiries that were taken from the expiry index for removal. */
   private due: readonly ExpiryEntry[] | undefined;
-  /** How many of them are done. */
+  /** Number of items in `due` that have been processed. */
   private removed = 0;
-  /** Fields that this entry may still remove. */
+  /** Number of expired hash fields that this entry may still remove. */
   private fieldsLeft = 0;
   private bodyIndex = 0;
-  /** Commands of the current lone group that are done. */
+  /** Number of completed commands in the current pipelined batch. */
   private commandIndex = 0;
-  /** Number of the entry's commands before the current group: a command's position seeds its random numbers. */
+  /**
+   * Number of commands in the entry before the current body. A command's position in the entry seeds its
+   * random numbers.
+   */
   private commandsBefore = 0;
   private readonly generations: GenerationCounter;
-  /** Replies of the current lone group so far. */
+  /** The replies of the current pipelined batch so far. */
   private pipelinedReplies: R[] | undefined;
-  /** One transaction, used for all commands and groups in turn. */
+  /** A single transaction object that is reused for all commands. */
   private txn: WriteTxn | undefined;
   private readonly stallAnnouncer: StallAnnouncer;
-  /** Arguments since the clock was last read. */
+  /** Number of arguments processed since the clock was last read. */
   private argumentsSinceClockCheck = 0;
 
   constructor(
@@ -83,7 +98,7 @@ export class EntryExecution<R> {
     private readonly index: number,
     private readonly loopControl: LoopControl = NEVER_YIELD,
     private readonly hooks?: ExecutionHooks<R>,
-    /** Whether any client listens to events of the keys that are changed. */
+    /** Whether to generate keyspace events for the changed keys. */
     private readonly keyspaceEventsEnabled = false,
   ) {
     this.stallAnnouncer = new StallAnnouncer(loopControl, stateMachine.weight);
@@ -93,8 +108,9 @@ export class EntryExecution<R> {
   }
 
   /**
-   * Returns undefined when the whole entry is applied, else what must be loaded before the next call. The list is empty when only the turn
-   * of the event loop is used up, or an announcement to peers must be sent first.
+   * Continues applying the entry. Returns undefined once the entry is fully applied, and otherwise the data
+   * to load before the next call. The list is empty if the execution only needs to yield the event loop, or
+   * to wait until a stall announcement is sent.
    */
   resume(): readonly PageNeed[] | undefined {
     try {
@@ -113,7 +129,10 @@ export class EntryExecution<R> {
     }
   }
 
-  /** Reading the clock costs as much as a tenth of a small command, so it is read after some arguments, whatever commands they belong to. */
+  /**
+   * Returns true if the time slice is used up. Reading the clock costs a tenth of a small command, so it is
+   * read only once per `ARGUMENTS_PER_CLOCK_CHECK` arguments.
+   */
   private shouldYield(): boolean {
     this.argumentsSinceClockCheck += this.stallAnnouncer.weight;
     if (this.argumentsSinceClockCheck < ARGUMENTS_PER_CLOCK_CHECK) return false;
@@ -121,7 +140,9 @@ export class EntryExecution<R> {
     return this.loopControl.shouldYield();
   }
 
-  /** Names all keys of the entry at once, so that cold ones cost one load and not one each. */
+  /**
+   * Requests all keys of the entry at once, so that uncached keys cost one load in total instead of one each.
+   */
   private prefetchKeys(): void {
     this.phase = 'due';
     if (this.state.isFullyCached) return;
@@ -141,8 +162,9 @@ export class EntryExecution<R> {
   }
 
   /**
-   * Removes an expired key or, if only fields of it have expired, as many of them as this entry may still remove; the others stay due. This
-   * doesn't count as a touch for WATCH, whose token already has the time of expiry (state/watches.ts).
+   * Removes an expired key. If only some hash fields have expired, it removes as many as this entry's limit
+   * allows, and the rest remain due. The removal does not count as a change for WATCH, because the watch
+   * token already contains the expiry time (`slot/state/watches.ts`).
    */
   private expireKey(due: ExpiryEntry): void {
     const { name } = due;
@@ -193,8 +215,9 @@ export class EntryExecution<R> {
   }
 
   /**
-   * Most keys that an entry with commands removes. Clients wait for it, so since feature level 2 it removes no more keys than it has arguments. That is
-   * more than it can set to expire, so the number of expired keys never grows, however busy the slot is.
+   * Maximum number of expired keys that this entry removes. Clients wait for an entry with commands, so since
+   * feature level 2 such an entry removes no more keys than it has arguments. That is more than the number of
+   * expiries it can set, so the backlog of expired keys never grows, however busy the slot is.
    */
   private get expiryLimit(): number {
     const { featureLevel, bodies } = this.entry;
@@ -222,7 +245,10 @@ export class EntryExecution<R> {
     this.pipelinedReplies = undefined;
   }
 
-  /** The leader has checked the same keys (requests/range-check.ts). A write to another slot's key would be acknowledged and then lost. */
+  /**
+   * Asserts that the slot owns the body's keys, which the leader has already checked
+   * (`slot/requests/range-check.ts`). A write to another slot's key would be acknowledged and then lost.
+   */
   private assertInRange(body: RequestBody): void {
     const { range, ownership, options } = this.state;
     for (const key of keysOfBody(body, this.stateMachine)) {
@@ -296,7 +322,10 @@ export class EntryExecution<R> {
   }
 }
 
-/** Runs all commands on one transaction, which is not published yet. A command that fails leaves no changes in it. */
+/**
+ * Runs all commands in one transaction, without committing it. The changes of a failed command are rolled
+ * back.
+ */
 export function runAtomic<R>(
   txn: WriteTxn,
   { commands }: CommandBatch,
@@ -313,9 +342,9 @@ export function runAtomic<R>(
 }
 
 const NO_NEEDS: readonly PageNeed[] = [];
-/** The clock is read after this many arguments: some dozen microseconds of work. */
+/** The clock is read after this many arguments, which is a few dozen microseconds of work. */
 const ARGUMENTS_PER_CLOCK_CHECK = 32;
-/** The pace when nothing else needs the event loop. */
+/** The default for callers that do not share the event loop. */
 const NEVER_YIELD: LoopControl = { shouldYield: () => false, announceStall: () => {} };
 
 class CommandContext implements WriteContext {
@@ -336,7 +365,7 @@ class CommandContext implements WriteContext {
     return this.entry.featureLevel;
   }
 
-  /** Made when it is first used: most commands need no random numbers. */
+  /** Created on first use, because most commands need no random numbers. */
   get random(): Random {
     const { seedHigh, seedLow } = this.entry;
     this.rng ??= seededRandom(seedHigh, seedLow, this.position);

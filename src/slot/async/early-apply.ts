@@ -1,9 +1,12 @@
 /**
- * What a replica does only in an async group. As a leader it answers before the majority has an entry. When entries are lost in a change of
- * leader, it undoes and counts them.
+ * Asynchronous replication. The leader of an async group applies and acknowledges an entry before a quorum
+ * has it. If a leader change then loses such entries, this file rolls them back and counts them.
  *
- * Invariants: an entry is applied before its commit only if this replica appended it as the leader of the current term, and only once it
- * is in the file. Raft's log is authoritative: as soon as it lacks an applied entry, the state is not used until it has been rolled back.
+ * Invariants:
+ * - An entry is applied before it commits only if this replica appended it as leader of the current term, and
+ *   only once it is in the binlog file.
+ * - The Raft log is authoritative. As soon as it lacks an applied entry, the state is not used until it has
+ *   been rolled back.
  */
 
 import type { Raft } from '../../raft/raft.js';
@@ -25,12 +28,12 @@ import { type LostWriteCount, LostWrites } from './lost-writes.js';
 import type { SaveBatch } from './save-batch.js';
 
 export type AsyncEvent =
-  /** Writes that this replica had logged as a leader are lost, whether or not they were answered. */
+  /** Writes that this replica logged as leader have been lost, whether or not they were acknowledged. */
   | { readonly kind: 'writesLost'; readonly count: LostWriteCount }
-  /** The state is that of the last checkpoint again. */
+  /** The state has been rolled back to the last checkpoint. */
   | { readonly kind: 'rolledBack' };
 
-/** The slot (slot.ts) as this file sees it. */
+/** The members of `Slot` that this file uses. */
 export interface EarlyApplyDeps {
   readonly replicaId: number;
   readonly stateMachine: Pick<StateMachine<unknown>, 'keys'>;
@@ -43,7 +46,10 @@ export interface EarlyApplyDeps {
     'latestStarted' | 'settledIndex' | 'settledTerm' | 'addWritten' | 'abortExecution' | 'rollBackTo'
   >;
   readonly freezer: Freezer;
-  /** The state of the newest checkpoint; undefined when there was none, and the state begins empty. */
+  /**
+   * The state as of the latest checkpoint. Undefined if there is no checkpoint yet, in which case a rollback
+   * starts from an empty state.
+   */
   readonly stored: StoredState | undefined;
   readonly isClosed: boolean;
   report(event: AsyncEvent): void;
@@ -52,13 +58,13 @@ export interface EarlyApplyDeps {
 }
 
 export class EarlyApply {
-  /** True during a rollback: nothing reads the state in memory, applies to it or freezes it. */
+  /** True during a rollback. Nothing may read, modify or freeze the in-memory state in the meantime. */
   isRollingBack = false;
   private readonly lostWrites: LostWrites;
 
   constructor(
     private readonly deps: EarlyApplyDeps,
-    /** Terms in which this replica led, as far as they still matter. */
+    /** The terms in which this replica was the leader, as far as they are still relevant. */
     ledTerms: readonly number[],
   ) {
     this.lostWrites = new LostWrites(
@@ -69,8 +75,9 @@ export class EarlyApply {
   }
 
   /**
-   * Adds a Ready's records to the batch. A leader's own entries may be synced later, except its first ones, which may be saved together
-   * with its vote. Entries of other leaders are acknowledged, and so are synced at once.
+   * Adds the records of a Ready to the batch. A leader may defer the sync of its own entries, except for its
+   * first ones, which may be saved together with its vote. Entries from another leader are synced
+   * immediately, because this replica acknowledges them.
    */
   addToBatch(ready: Ready, records: BinlogRecord[], batch: SaveBatch): void {
     const { entries, status, messagesAfterSave, truncated } = ready;
@@ -81,7 +88,7 @@ export class EarlyApply {
       records.push({ kind: 'led', replicaId, terms });
     }
     const isOnlyEntries = status === undefined && messagesAfterSave.length === 0 && entries.length > 0;
-    // A change of members is synced at once: more depends on it than one client's reply.
+    // A membership change is synced immediately, because more than one client's reply depends on it.
     const mayDeferSync = isOnlyEntries && !entries.some(({ kind }) => kind === 'configuration');
     if (!mayDeferSync || raft.status.role !== 'leader') {
       pushAll(batch.records, records);
@@ -91,7 +98,10 @@ export class EarlyApply {
     batch.afterWrite.push(() => this.onWritten(entries));
   }
 
-  /** Begins a rollback if the log no longer has an entry that was applied early, as after a message from a newer leader. */
+  /**
+   * Starts a rollback if the log no longer contains an entry that was applied early, for example after a
+   * message from a new leader.
+   */
   rollBackIfTruncated(): void {
     const { raft, applier } = this.deps;
     const { index, term } = applier.latestStarted;
@@ -100,19 +110,22 @@ export class EarlyApply {
     this.startRollback();
   }
 
-  /** Called after applying: newly settled entries may show which of the cut ones are lost. */
+  /** Called after applying entries. Newly settled entries may show which truncated entries are lost. */
   resolveLostWrites(): void {
     const { raft, applier } = this.deps;
     this.lostWrites.resolve({ index: applier.settledIndex, term: applier.settledTerm }, raft);
   }
 
-  /** A snapshot is about to replace log and state. */
+  /** Called when a snapshot is about to replace the log and the state. */
   onSnapshot(position: LogPosition): void {
     this.lostWrites.onSnapshot(position, this.deps.raft);
     this.isRollingBack = false;
   }
 
-  /** Entries in the file may be applied and answered, as long as this replica leads their term. */
+  /**
+   * Queues entries that are now in the binlog file for early application, provided that this replica is still
+   * the leader of their term.
+   */
   private onWritten(entries: readonly BinlogEntry[]): void {
     const { raft, applier } = this.deps;
     const { role, term } = raft.status;
@@ -121,13 +134,19 @@ export class EarlyApply {
     this.deps.wake();
   }
 
-  /** A rollback runs between two rounds of checkpoints, because the state in memory is replaced by the engine's. */
+  /**
+   * Schedules the rollback between two checkpoint rounds, because it replaces the in-memory state with the
+   * one in the engine.
+   */
   private startRollback(): void {
     this.isRollingBack = true;
     this.deps.disks.checkpointer.exclusive(() => this.rollBack()).catch((error) => this.deps.fatal(error));
   }
 
-  /** Goes on from the last checkpoint, which holds committed entries only, as after a restart. A snapshot may have made that needless. */
+  /**
+   * Restores the last checkpoint, which contains only committed entries, as a restart would. Does nothing if
+   * a snapshot has made the rollback unnecessary.
+   */
   private async rollBack(): Promise<void> {
     const { deps } = this;
     if (!this.isRollingBack || deps.isClosed) return;

@@ -1,13 +1,16 @@
 /**
- * Counts the writes that an async group has lost while this replica led it: entries of its own terms that another leader's replaced.
+ * Counts the writes that an async group lost while this replica was its leader: entries from this replica's
+ * terms that another leader overwrote.
  *
- * An entry that is cut off this log may come back, if a member that has it becomes leader. Its fate is known once an entry is committed at
- * its index, or one of a later term before it, since terms only grow along a log. It is counted then, and only once. After a snapshot its
- * fate may stay unknown, because the entries that the snapshot replaces can't be inspected.
+ * An entry that is truncated from this log can still return, if a member that has it becomes leader. Its
+ * outcome is known once an entry commits at its index, or an entry of a later term commits before it (terms
+ * never decrease along a log). The entry is counted at that point, exactly once. After a snapshot the outcome
+ * may remain unknown, because the entries that the snapshot replaces cannot be inspected.
  *
- * An entry's term shows which leader wrote it. This replica's terms are in the binlog (`led`), so that it also counts after a restart, as
- * far as its disk kept the entries. Not counted: entries lost with the page cache or the disk, and those that were cut and still undecided
- * when the process ended.
+ * An entry's term identifies the leader that wrote it. This replica's leader terms are stored in the binlog
+ * (`led` records), so counting continues after a restart for the entries that reached the disk. Two kinds of
+ * entries are not counted: those lost with the page cache or the disk, and those that were truncated but
+ * still undecided when the process exited.
  */
 import type { BinlogEntry } from '../../storage/binlog/binlog.js';
 import type { LogPosition } from '../apply/applier.js';
@@ -16,22 +19,22 @@ import { decodeEntry } from '../model/log-entry.js';
 import type { RequestBody } from '../model/request-body.js';
 
 export interface LostWriteCount {
-  /** Commands, answered or not. */
+  /** Number of lost commands, whether or not they were acknowledged. */
   readonly writes: number;
-  /** Keys that those commands name, each counted once. */
+  /** Number of distinct keys in those commands. */
   readonly keys: number;
-  /** Commands of unknown fate. */
+  /** Number of commands whose outcome cannot be determined. */
   readonly uncertainWrites: number;
 }
 
-/** The parts of the log that are used here. */
+/** The parts of the Raft log that this file uses. */
 export interface RaftLogView {
   uncommitted(): readonly BinlogEntry[];
   containsEntry(index: number, term: number): boolean;
 }
 
 export class LostWrites {
-  /** Own entries that were cut and are not decided, by `index/term`. */
+  /** This replica's entries that were truncated and whose outcome is not known yet, keyed by `index/term`. */
   private readonly pending = new Map<string, BinlogEntry>();
 
   constructor(
@@ -40,7 +43,10 @@ export class LostWrites {
     private readonly onLost: (count: LostWriteCount) => void,
   ) {}
 
-  /** Called when this replica is elected in `term`. Returns its own terms that still matter, to be saved: those that the uncommitted log has. */
+  /**
+   * Called when this replica is elected in `term`. Returns the leader terms to persist: the new term, and
+   * earlier ones that still have uncommitted entries.
+   */
   becomeLeader(term: number, uncommitted: readonly BinlogEntry[]): readonly number[] {
     const uncommittedTerms = new Set(uncommitted.map((entry) => entry.term));
     this.ownTerms = [
@@ -54,7 +60,7 @@ export class LostWrites {
     for (const entry of this.ownEntries(entries)) this.pending.set(`${entry.index}/${entry.term}`, entry);
   }
 
-  /** Decides about entries once everything up to `settled` is committed. */
+  /** Determines the outcome of truncated entries, given that everything up to `settled` is committed. */
   resolve(settled: LogPosition, log: RaftLogView): void {
     if (this.pending.size === 0) return;
     const lost: BinlogEntry[] = [];
@@ -66,7 +72,7 @@ export class LostWrites {
     this.report(lost, []);
   }
 
-  /** A snapshot at this place is about to replace the log. */
+  /** Called when a snapshot that ends at `position` is about to replace the log. */
   onSnapshot(position: LogPosition, log: RaftLogView): void {
     const logMatchesSnapshot = log.containsEntry(position.index, position.term);
     const lost: BinlogEntry[] = [];
@@ -78,7 +84,7 @@ export class LostWrites {
       else if (entry.term !== position.term) lost.push(entry);
     }
     for (const entry of logMatchesSnapshot ? [] : this.ownEntries(log.uncommitted())) {
-      // The snapshot ends with another leader's entry, so own entries from that index on are lost.
+      // The snapshot ends with another leader's entry, so this replica's entries from that index on are lost.
       if (entry.index >= position.index) lost.push(entry);
       else uncertain.push(entry);
     }

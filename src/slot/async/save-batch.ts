@@ -1,8 +1,8 @@
 /**
- * The records that one turn of the pump has to save, in order, and the actions that wait for them.
+ * The binlog records that one scheduler pass must persist, in order, and the callbacks that wait for them.
  *
- * The batch is synced at once, unless every record of it may wait: those are entries of groups whose leader answers before the disk has
- * them. Any other record is synced.
+ * The batch is synced immediately unless all of its records allow a deferred sync. Only the leader's entries
+ * in async groups do, because they are acknowledged before they reach the disk.
  */
 
 import type { Ready } from '../../raft/ready.js';
@@ -13,15 +13,18 @@ type Callback = () => void;
 
 export class SaveBatch {
   readonly records: BinlogRecord[] = [];
-  /** Run when the records are in the file; a crash of the machine may still lose them. */
+  /** Run once the records are written to the file. A host crash may still lose them at that point. */
   readonly afterWrite: Callback[] = [];
-  /** Run when they are durable. */
+  /** Run once the records are durable. */
   readonly afterSave: Callback[] = [];
-  /** For slots without a record in this batch: run when the syncs of earlier batches have ended. Delayed syncs are not waited for. */
+  /**
+   * Callbacks of slots that have no record in this batch. They run once the syncs of earlier batches have
+   * completed, not counting deferred syncs.
+   */
   readonly afterEarlier: Callback[] = [];
   private deferredCount = 0;
 
-  /** Records that may wait for a later sync. */
+  /** Adds records whose sync may be deferred. */
   addWithDeferredSync(records: readonly BinlogRecord[]): void {
     pushAll(this.records, records);
     this.deferredCount += records.length;
@@ -36,7 +39,10 @@ export class SaveBatch {
   }
 }
 
-/** The records that Raft wants saved. A hard state that may wait is saved with the next entries. */
+/**
+ * Returns the binlog records for a Ready. A hard state change that needs no sync is saved later, together
+ * with the next entries.
+ */
 export function recordsToPersist({ entries, hardState, mustSync }: Ready, replicaId: number): BinlogRecord[] {
   const records: BinlogRecord[] = [];
   if (entries.length > 0) records.push({ kind: 'entries', replicaId, entries });

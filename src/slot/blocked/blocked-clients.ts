@@ -1,17 +1,21 @@
 /**
- * Clients of blocking commands (BLPOP and the like), waiting at the slot's leader for elements to arrive at their keys.
+ * Blocked clients: clients of BLPOP and related commands that wait at the slot's leader for elements to
+ * arrive.
  *
- * Such a command comes here before it is logged. The leader first runs it as a read, and logs it only if there is an element for it that is
- * not promised to another client. Otherwise the reply is "nothing", and the client waits in a line until an applied entry brings an
- * element. Then the first client in the line is woken, and its node sends the command again. So no element is taken for a client that is
- * gone, and the log holds no pops that found nothing, except a rare one that another command overtook.
+ * A blocking command comes here before it is logged. The leader first runs it as a read, and logs it only if
+ * an element is available that is not reserved for another client. Otherwise it returns an empty reply, and
+ * the client waits in a queue until an applied entry adds an element. The leader then wakes the first client
+ * in the queue, whose node resends the command. This way no element is popped for a client that has
+ * disconnected, and the log contains no empty pops, except in the rare case where another command takes the
+ * element first.
  *
  * Invariants:
- * - A client enters its lines before the read: an element that arrives meanwhile is seen by the read, or wakes the client.
- * - As many clients are woken as there are elements. An element promised to a woken client goes to the next one if the command doesn't
- *   come again within `WAKE_TIMEOUT_MS`.
- * - A client that is dropped is reported to its node, which asks again, here or at the next leader. A node whose connection broke can't
- *   be notified, and learns it from the break.
+ * - A client joins its wait queues before the read runs. An element that arrives in the meantime is either
+ *   seen by the read or wakes the client.
+ * - The number of woken clients matches the number of elements. If a woken client's command is not resent
+ *   within `WAKE_TIMEOUT_MS`, its element goes to the next client.
+ * - When a client is dropped, its node is notified and resends the command, to this leader or the next. A
+ *   node whose connection broke cannot be notified, but it detects the broken connection itself.
  */
 
 import type { Timer } from '../../runtime/env.js';
@@ -22,36 +26,45 @@ import type { Outcome, SlotRequest } from '../requests/request.js';
 import type { ServedSlot } from '../requests/served-slot.js';
 import { type WaitQueue, WaitQueues } from './wait-queue.js';
 
-/** Most waiting clients; further ones are refused. */
+/** Maximum number of blocked clients. Further clients are rejected. */
 const CLIENTS_MAX = 100_000;
 const WAKE_TIMEOUT_MS = 1000;
-/** At least this many clients are woken in a turn of the event loop, even if it is used up: on a busy node it always is. */
+/**
+ * Minimum number of clients to wake per event loop iteration, even if the time budget is used up, as it
+ * always is on a busy node.
+ */
 const WAKES_PER_ITERATION_MIN = 32;
 
-/** A client that is to be woken. */
+/** Identifies a blocked client to wake. */
 export interface Waiter {
-  /** The node that it is connected to; undefined: this one. */
+  /** The node that the client is connected to, or undefined for this node. */
   readonly from: number | undefined;
   readonly session: string;
-  /** Which part of the client's call this is: a call may wait in several slots, and for keys that are not neighbours in its arguments. */
+  /**
+   * Identifies one part of the client's call. A call has several parts if it waits in several slots, or for
+   * keys that are not adjacent in its arguments.
+   */
   readonly part: number;
 }
 
-/** The slot's admission (admission.ts) as this file sees it. */
+/** The members of `Admission` (`slot/admission.ts`) that this file uses. */
 export interface BlockedClientsDeps<R> {
-  /** Answers a read as soon as that is allowed. */
+  /** Serves a read as soon as it is allowed to run. */
   readWhenReady(request: SlotRequest<R>): void;
-  /** Sends a write on its way into the log. */
+  /** Submits a write to be logged. */
   enqueue(request: SlotRequest<R>): void;
-  /** The state as it is now. */
+  /** Returns a view of the current state. */
   view(): View;
 }
 
 /** Sends notifications to the nodes of blocked clients. */
 export interface BlockedClientNotifier {
-  /** Reports to a client's node that an element has arrived. False: the node can't be reached now. */
+  /** Notifies a client's node that an element has arrived. Returns false if the node is unreachable. */
   wakeClient(groupId: number, waiter: Waiter): boolean;
-  /** Reports to a node (undefined: this one) that its blocked clients were dropped here, and must ask again. */
+  /**
+   * Notifies a node (this node if undefined) that its blocked clients were dropped here and must resend their
+   * commands.
+   */
   wakeAllClients(groupId: number, nodeId: number | undefined): void;
 }
 
@@ -60,25 +73,32 @@ export interface BlockedClient<R> extends Waiter {
   readonly order: number;
   readonly argv: Argv;
   readonly target: BlockingTarget;
-  /** One line for each key. */
+  /** One wait queue per key. */
   queues: readonly WaitQueue<BlockedClient<R>>[];
   /**
-   * `looking`: its read is under way. `waiting`: the read found nothing for it. In both it is in its lines. `woken`: its node is being
-   * notified. `taking`: its command is on its way through the log.
+   * The client is in its wait queues in the first two states only.
+   *
+   * - `looking`: its read is in progress.
+   * - `waiting`: the read found no element for it.
+   * - `woken`: its node is being notified.
+   * - `taking`: its command is going through the log.
    */
   state: 'looking' | 'waiting' | 'woken' | 'taking';
-  /** The line in which elements are set aside for this client. */
+  /** The wait queue in which elements are reserved for this client. */
   reservedIn: WaitQueue<BlockedClient<R>> | undefined;
-  /** An element arrived while the client's read was under way, so its lines must be checked again. */
+  /**
+   * True if an element arrived while the client's read was in progress, so its wait queues must be checked
+   * again.
+   */
   needsRecheck: boolean;
   wokenAtMs: number;
-  /** For a woken client: false if its node could not be reached. */
+  /** For a woken client, false if its node could not be reached. */
   isNotified: boolean;
 }
 
 export class BlockedClients<R> {
   private readonly clients = new Map<string, BlockedClient<R>>();
-  /** The lines of waiting clients; every change of a key is reported to them. */
+  /** The wait queues. They are notified of every change to a key. */
   readonly queues = new WaitQueues<BlockedClient<R>>();
   private readonly woken = new Set<BlockedClient<R>>();
   private timer: Timer | undefined;
@@ -91,7 +111,7 @@ export class BlockedClients<R> {
     private readonly notifier: BlockedClientNotifier,
   ) {}
 
-  /** Takes a request whose client blocks if there is no element for it. */
+  /** Handles a blocking request. The client blocks if no element is available for it. */
   submit(request: SlotRequest<R>): void {
     const id = clientId(request.session, request.blockingPart!);
     const existing = this.clients.get(id);
@@ -111,7 +131,7 @@ export class BlockedClients<R> {
     });
   }
 
-  /** Wakes clients for which something has arrived. Called between entries. */
+  /** Wakes the clients for which elements have arrived. Called between entries. */
   serve(): void {
     if (!this.queues.hasChanged) return;
     const view = this.admission.view();
@@ -125,13 +145,13 @@ export class BlockedClients<R> {
     if (this.queues.hasChanged) this.slot.wakeLast();
   }
 
-  /** Called when the client has what it wanted, or has given up. */
+  /** Removes a client that has been served or has stopped waiting. */
   leave(session: string, part: number): void {
     const client = this.clients.get(clientId(session, part));
     if (client !== undefined && client.state !== 'taking') this.removeClient(client);
   }
 
-  /** Called when the connection to the node broke, in either direction. */
+  /** Drops a node's clients after the connection to that node broke, in either direction. */
   onNodeDisconnected(from: number): void {
     const nodeClients = [...this.clients.values()].filter(
       (client) => client.from === from && client.state !== 'taking',
@@ -140,7 +160,10 @@ export class BlockedClients<R> {
     if (nodeClients.length > 0) this.notifier.wakeAllClients(this.slot.descriptor.groupId, from);
   }
 
-  /** Drops the clients that wait for a key which the slot no longer owns. Their nodes register them again at the key's new slot. */
+  /**
+   * Drops the clients that wait for a key that the slot no longer owns. Their nodes register them again with
+   * the key's new slot.
+   */
   dropMovedClients(ownsKey: (key: Buffer) => boolean): void {
     const moved = [...this.clients.values()].filter(
       ({ state, target }) => state !== 'taking' && !target.keys.every(ownsKey),
@@ -150,7 +173,10 @@ export class BlockedClients<R> {
       this.notifier.wakeAllClients(this.slot.descriptor.groupId, from);
   }
 
-  /** Called when this replica leads no more, or is closed. Requests that are under way here have been answered by then. */
+  /**
+   * Drops all clients when this replica loses leadership or is closed. Their pending requests have already
+   * been completed by then.
+   */
   dropAll(): void {
     const nodes = new Set([...this.clients.values()].map(({ from }) => from));
     this.clients.clear();
@@ -176,7 +202,7 @@ export class BlockedClients<R> {
       ...{ reservedIn: undefined, needsRecheck: false, wokenAtMs: 0, isNotified: false },
     };
     if (existing !== undefined) {
-      // The element that it was woken for stays promised to it.
+      // Keep the reservation of the element for which the client was woken.
       if (existing.target.queue === target.queue && existing.target.popCount === target.popCount) {
         client.reservedIn = existing.reservedIn;
         existing.reservedIn = undefined;
@@ -199,17 +225,20 @@ export class BlockedClients<R> {
       return request.done(outcome);
     }
     const { waitQueue, isFree } = hasElement ? this.findAvailable(client) : NONE_AVAILABLE;
-    // The command may be due for another reason than elements, such as an error to report.
+    // The command may have to run even without an element, for example to report an error.
     const mustRun = hasElement && waitQueue === undefined;
     if (request.kind === 'write' && (isFree || mustRun)) return this.submitWrite(client, request, waitQueue);
     if (isFree) this.wakeUp(client, waitQueue!);
     else this.keepWaiting(client);
-    // A client that sent only a read learns from the reply that it is woken.
+    // A client that sent only a read learns from the reply that it has been woken.
     client.isNotified = isFree;
     request.done(isFree ? outcome : { kind: 'done', replies: [this.blockingRules.emptyReply] });
   }
 
-  /** The line of the first key with an element that the client may take (`isFree`), or else of the first with any element. */
+  /**
+   * Returns the wait queue of the first key with an element that the client may take (`isFree`), or else of
+   * the first key with any element.
+   */
   private findAvailable(client: BlockedClient<R>): {
     readonly waitQueue?: WaitQueue<BlockedClient<R>> | undefined;
     readonly isFree: boolean;
@@ -219,7 +248,8 @@ export class BlockedClients<R> {
     for (const waitQueue of client.queues) {
       const available = this.availableCount(client, waitQueue, view);
       if (available === 0) continue;
-      // The client that was woken for the element gets it. Otherwise clients that came earlier and are still waiting come first.
+      // A reserved element goes to the client that was woken for it. Otherwise, earlier clients that are
+      // still waiting have priority.
       const isFree =
         client.reservedIn === waitQueue || available > waitQueue.reserved + waitQueue.positionOf(client);
       if (isFree) return { waitQueue, isFree };
@@ -236,7 +266,7 @@ export class BlockedClients<R> {
     try {
       return this.blockingRules.availableCount(view, argv, key);
     } catch (error) {
-      // The key is not in memory: assume an element, and let the command find out.
+      // The key is not in memory. Assume that it has an element, and let the command find out.
       if (error instanceof PageFault) return 1;
       throw error;
     }
@@ -270,7 +300,10 @@ export class BlockedClients<R> {
     });
   }
 
-  /** Puts the client back into its lines, because another command took the element first. The same entry may have brought more elements. */
+  /**
+   * Puts the client back into its wait queues, because another command took the element first. The queues are
+   * rechecked, since the same entry may have added more elements.
+   */
   private requeue(client: BlockedClient<R>): void {
     this.joinQueues(client);
     client.needsRecheck = true;
@@ -290,9 +323,12 @@ export class BlockedClients<R> {
     if (nonEmpty.length > 0) this.slot.wake();
   }
 
-  /** Wakes clients of a line. False when the turn of the event loop ended before all were woken that could be. */
+  /**
+   * Wakes the clients of one wait queue. Returns false if the time slice ended before all eligible clients
+   * were woken.
+   */
   private serveQueue(waitQueue: WaitQueue<BlockedClient<R>>, view: View, woken: BlockedClient<R>[]): boolean {
-    // Elements set aside for clients whose read is under way.
+    // Number of elements set aside for clients whose read is in progress.
     let claimed = 0;
     for (let at = 0; at < waitQueue.length; ) {
       const client = waitQueue.at(at);
@@ -305,7 +341,7 @@ export class BlockedClients<R> {
         claimed += popCount;
         at++;
       } else {
-        // Waking removes the client from the line, so `at` then points to the next one.
+        // Waking removes the client from the queue, so `at` already points to the next client.
         this.wakeUp(client, waitQueue);
         woken.push(client);
         if (!this.mayWake(woken)) return false;
@@ -327,7 +363,10 @@ export class BlockedClients<R> {
     this.timer ??= this.slot.env.after(WAKE_TIMEOUT_MS, () => this.expire());
   }
 
-  /** Drops woken clients whose command didn't come in time. A client whose node couldn't be notified gets its former place in line back. */
+  /**
+   * Drops woken clients whose command was not resent in time. A client whose node could not be notified
+   * returns to its previous position in the queue.
+   */
   private expire(): void {
     this.timer = undefined;
     const nowMs = this.slot.env.monotonicMs();
@@ -353,7 +392,7 @@ export class BlockedClients<R> {
     for (const waitQueue of client.queues) this.queues.dropIfIdle(waitQueue);
   }
 
-  /** Promises the client an element. What it was promised before is free for others. */
+  /** Reserves elements in `waitQueue` for the client, and releases its previous reservation. */
   private reserve(client: BlockedClient<R>, waitQueue: WaitQueue<BlockedClient<R>> | undefined): void {
     const previous = client.reservedIn;
     const { popCount } = client.target;
@@ -373,7 +412,7 @@ export class BlockedClients<R> {
 
   private leaveQueues(client: BlockedClient<R>): void {
     for (const waitQueue of client.queues) waitQueue.remove(client);
-    // Other clients may have been passed over for this one.
+    // Other clients may have been skipped in favor of this one.
     if (client.state === 'looking') this.recheck(client.queues);
   }
 }

@@ -1,15 +1,21 @@
-/** Lines of blocked clients: one for each key and queue (`Wanted.queue` in slot/model/state-machine.ts). */
+/**
+ * Wait queues for blocked clients (BLPOP and related commands). There is one queue for each combination of
+ * key and `BlockingTarget.queue` (`slot/model/state-machine.ts`).
+ */
 import { invariant } from '../../util/assert.js';
 import { toKeyName } from '../model/key-encoding.js';
 
 export interface QueuedClient {
-  /** Grows with each arrival. A client that comes back has its former place. */
+  /** Arrival sequence number. A client that rejoins a queue keeps its number, and therefore its position. */
   readonly order: number;
 }
 
-/** Clients that wait for one key, the earliest first. */
+/** The clients that wait for one key, in arrival order. */
 export class WaitQueue<Client extends QueuedClient> {
-  /** Elements that clients were woken for, or are about to take: no other client is woken for these. */
+  /**
+   * Number of elements reserved for clients that have been woken or are about to pop them. No other client is
+   * woken for these elements.
+   */
   reserved = 0;
   private readonly clients: Client[] = [];
 
@@ -42,11 +48,11 @@ export class WaitQueue<Client extends QueuedClient> {
     if (this.clients[index] === client) this.clients.splice(index, 1);
   }
 
-  /** The number of clients in the line that came before this one. */
+  /** Returns the number of clients in the queue that arrived before this one. */
   positionOf({ order }: Client): number {
     let from = 0;
     let to = this.clients.length;
-    // Most clients come last.
+    // Fast path: most clients are appended at the end.
     if (to === 0 || this.clients[to - 1]!.order < order) return to;
     while (from < to) {
       const middle = (from + to) >>> 1;
@@ -57,9 +63,9 @@ export class WaitQueue<Client extends QueuedClient> {
   }
 }
 
-/** All lines of a slot, and the keys whose lines must be checked after a change. */
+/** All wait queues of a slot, and the changed keys whose queues must be checked. */
 export class WaitQueues<Client extends QueuedClient> {
-  /** Lines by the key's name. */
+  /** Wait queues by key name. */
   private readonly byKey = new Map<string, readonly WaitQueue<Client>[]>();
   private changed = new Set<string>();
 
@@ -67,7 +73,7 @@ export class WaitQueues<Client extends QueuedClient> {
     return this.changed.size > 0;
   }
 
-  /** The lines of these keys; a missing one is made. */
+  /** Returns the wait queues of these keys, creating any that are missing. */
   forKeys(keys: readonly Buffer[], queue: string): readonly WaitQueue<Client>[] {
     return [...new Set(keys.map((key) => this.getOrCreate(key, queue)))];
   }
@@ -79,7 +85,7 @@ export class WaitQueues<Client extends QueuedClient> {
     else this.byKey.delete(keyName);
   }
 
-  /** Notes that the key has changed. Called for every change, so it must be cheap. */
+  /** Records that the key has changed. Called for every change, so it must be cheap. */
   touch(keyName: string): void {
     if (this.byKey.size > 0 && this.byKey.has(keyName)) this.changed.add(keyName);
   }

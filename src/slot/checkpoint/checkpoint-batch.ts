@@ -1,17 +1,20 @@
 /**
- * The writes of one checkpoint, in batches of bounded size.
+ * Builds the storage engine writes of one checkpoint, in batches of limited size.
  *
- * Records, pages that existed before, and the applied index go in one batch, the *root switch*: they must be of one moment. If a frozen
- * slot is larger than a batch, its new pages are written first, in batches of their own: nothing in the engine refers to them until the
- * root switch. A crash in between leaves them unreachable. Replaying the log makes the same generation with the same page numbers, so they
- * are overwritten, deleted or reclaimed before anything can refer to them. A wholly new state, as after FLUSHALL, is marked as garbage
- * until the root switch, because a snapshot may replace the log before replay gets that far. Only committed changes are written, in any of
- * these batches, so replay can't give a different result.
+ * Records, modified existing pages and the applied index must be consistent with each other, so they are
+ * written in one atomic batch, the *root switch*. If a frozen slot is larger than one batch, its new pages
+ * are written first, in separate batches. Nothing in the engine refers to those pages until the root switch,
+ * so a crash in between only leaves them unreachable. Replaying the log recreates the same generation with
+ * the same page numbers, so the pages are overwritten, deleted or reclaimed before anything can refer to
+ * them. All batches contain only committed changes, so a replay cannot produce a different result.
  *
- * Rows are encoded as the engine asks for them: a frozen state doesn't change, and tens of thousands of rows kept for the whole
- * write would end up as garbage in V8's old generation.
+ * An entirely new state, such as the one after FLUSHALL, is marked as garbage until the root switch, because
+ * a snapshot may replace the log before the replay gets that far.
  *
- * Left out: which slots go together (checkpointer.ts).
+ * Rows are encoded lazily, as the engine consumes them. This is safe because a frozen state is immutable, and
+ * it avoids keeping tens of thousands of rows alive long enough to be promoted to V8's old generation.
+ *
+ * `Checkpointer` decides which slots share a batch.
  */
 
 import type { Engine, EngineBatch, EngineWrite } from '../../storage/engine/engine.js';
@@ -28,28 +31,34 @@ import { isSparse } from '../state/values/sparse-pages.js';
 import { encodePage } from '../tree/page.js';
 import type { PageNumber, TreePage } from '../tree/tree.js';
 
-/** A slot's state between two entries, to be written. */
+/** A slot's state, frozen between two entries and ready to be written. */
 export interface FrozenReplica {
   readonly replicaId: number;
   readonly frozen: FrozenState;
   readonly meta: StateMeta;
 }
 
-/** True when the state is larger than one batch: then its new pages are written before (`writeNewPages`). */
+/**
+ * Returns true if the state is larger than one batch, in which case its new pages are written first
+ * (`writeNewPages`).
+ */
 export function exceedsBatch({ cachedRecords, pages }: FrozenState, bytesMax: number): boolean {
   return cachedRecords.bytes + pages.bytes > bytesMax;
 }
 
 /**
- * Writes everything that the root switch need not hold, synced like all of a checkpoint: the switch must not be on the disk without what it
- * leads to. A batch is larger than `bytesMax` by one page at most.
+ * Writes the pages that need not be part of the root switch. The batches are synced, because the root switch
+ * must not reach the disk before the pages that it refers to. A batch exceeds `bytesMax` by at most one page.
  */
 export async function writeNewPages(engine: Engine, frozen: FrozenState, bytesMax: number): Promise<void> {
   for (const batch of newPageBatches(frozen.stateId, frozen.pages, bytesMax))
     await engine.write(batch, { sync: true });
 }
 
-/** The root switch: everything that must be of one moment, for slots whose `writeNewPages` is done, and then `more`. */
+/**
+ * The atomic batch that completes the checkpoint of these slots, followed by `extraWrites`. For large slots,
+ * `writeNewPages` must have finished first.
+ */
 export class RootSwitch implements EngineBatch {
   constructor(
     private readonly replicas: readonly FrozenReplica[],
@@ -76,7 +85,7 @@ export class RootSwitch implements EngineBatch {
   }
 }
 
-/** The engine writes of one dirty cached record of state `stateId`. */
+/** Returns the engine writes for one dirty record of state `stateId`. */
 function recordWrites(stateId: number, cached: CachedRecord): EngineWrite[] {
   const key = fromKeyName(cached.name);
   const row = recordKey(stateId, hashesOfRecord(cached), key);
@@ -97,8 +106,8 @@ function recordWrites(stateId: number, cached: CachedRecord): EngineWrite[] {
 const EMPTY = Buffer.alloc(0);
 
 /**
- * Writes of the pages that can't be reached before their key's record is written: they may be written ahead of it, in batches that are no
- * larger than `bytesMax` by more than one page.
+ * Yields batches of the pages that are unreachable until their key's record is written, and that can
+ * therefore be written ahead of it. A batch exceeds `bytesMax` by at most one page.
  */
 function* newPageBatches(
   stateId: number,
@@ -122,8 +131,8 @@ function* newPageBatches(
 }
 
 /**
- * Whether no older state can read the page. That is never so for a sparse page: it is found by its number, and a replay that has not written
- * it yet would read it in place of zeros.
+ * Returns true if no older state can read the page. This never holds for a sparse page: it is addressed
+ * directly by number, so a replay that has not reached its write yet would read it instead of zeros.
  */
 function isUnreachable(page: PageNumber, newFrom: PageNumber): boolean {
   return page >= newFrom && !isSparse(page);
@@ -146,8 +155,9 @@ class NewPages implements EngineBatch {
 }
 
 /**
- * Writes of all other frozen pages. `ahead`: the new pages are written already. A page that was freed again is deleted all the same: an earlier
- * attempt that ended in a crash may have written it.
+ * Yields the writes for the frozen pages, skipping new pages if `newPagesWritten` is set. A page that was
+ * created and freed again is still deleted, because an earlier checkpoint attempt may have written it before
+ * a crash.
  */
 export function* pageWrites(
   stateId: number,

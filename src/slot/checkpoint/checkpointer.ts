@@ -1,17 +1,22 @@
 /**
- * Writes what changed in memory to the engine, off the reply path: the step that lets the binlog be freed.
+ * Checkpoints and write backpressure. The checkpointer flushes dirty in-memory state to the storage engine,
+ * off the request path, so that the binlog can be compacted. It also decides when a slot must stall because
+ * too much data is dirty (`shouldStallWrites`).
  *
- * A node has one synced batch in flight. It holds whole slots, each frozen between two entries: its dirty records, its
- * expiry index, its applied index and, where it changed, the pointer to its state. So what the engine holds of a slot is
- * always its state after exactly the entries up to the stored applied index. Every batch
- * is synced: LevelDB may lose an unsynced batch and keep a later one.
+ * A node has one checkpoint batch in flight at a time. A batch contains whole slots, each frozen between two
+ * entries: its dirty records, its expiry index, its applied index and, if it changed, its state pointer. The
+ * engine therefore always holds exactly the state of a slot as of the stored applied index. Every batch is
+ * synced, because LevelDB may lose an unsynced batch while keeping a later one.
  *
- * A batch is bounded, because a slot stops applying until it is frozen when it has `checkpointBytesMax` of dirty records, or `slotDirtyBytesMax`
- * of records and pages. Pages get the larger allowance because the longer a page stays dirty, the more changes share its one write. Slots
- * share a batch up to `checkpointBytesMax`; a slot with more gets a batch of its own, and its new pages are written before it (checkpoint-batch.ts).
+ * Write stalls limit the size of a batch. A slot stops applying entries until it is frozen once it has
+ * `checkpointBytesMax` of dirty records, or `slotDirtyBytesMax` of dirty records and pages. Pages get the
+ * larger allowance because the longer a page stays dirty, the more changes share a single write. Slots share
+ * a batch up to `checkpointBytesMax`. A larger slot gets its own batch, and its new pages are written ahead
+ * of it (`slot/checkpoint/checkpoint-batch.ts`).
  *
- * A *round* checkpoints all slots, and then does some *clearing*: it deletes abandoned states (state-gc.ts) and unused pages (page-gc.ts).
- * If the disk is low, it finally has the engine return the space of deleted rows (space-reclaimer.ts).
+ * A *round* checkpoints all slots and then runs some garbage collection: it deletes abandoned states
+ * (`slot/checkpoint/state-gc.ts`) and unused pages (`slot/checkpoint/page-gc.ts`). If disk space is low, it
+ * finally has the engine compact the deleted rows (`slot/checkpoint/space-reclaimer.ts`).
  */
 
 import { type Env, pause, type Timer, yieldToEventLoop } from '../../runtime/env.js';
@@ -28,55 +33,74 @@ import { SpaceReclaimer } from './space-reclaimer.js';
 import { StateGc } from './state-gc.js';
 import { StateIds } from './state-ids.js';
 
-/** When checkpoints are written, and how much may wait for them. */
+/** Checkpoint timing, and the dirty data limits that cause write stalls. */
 export interface CheckpointSettings {
-  /** Time between two rounds when little is dirty. */
+  /** Interval between rounds while little data is dirty. */
   readonly checkpointIntervalMs: number;
-  /** A slot stops applying while it has this many bytes of dirty records not yet frozen. A batch of several slots is at most this large. */
+  /**
+   * A slot stalls while it has this many bytes of dirty records that are not frozen yet. This is also the
+   * maximum size of a batch with several slots.
+   */
   readonly checkpointBytesMax: number;
-  /** A slot stops applying while it has this many dirty bytes not yet frozen, pages included. */
+  /** A slot stalls while it has this many dirty bytes, including pages, that are not frozen yet. */
   readonly slotDirtyBytesMax: number;
-  /** A round starts at once when the node has this much dirty. */
+  /** A round starts immediately once the node has this many dirty bytes. */
   readonly dirtyBytesTarget: number;
-  /** Applying waits while the node has this much dirty. */
+  /** All slots stall while the node has this many dirty bytes. */
   readonly dirtyBytesMax: number;
-  /** Pause between two steps of clearing: clients should have most of the time until the next round. */
+  /**
+   * Pause between two garbage collection steps, which leaves most of the time until the next round to
+   * clients.
+   */
   readonly gcPauseMs: number;
 }
 
-/** The parts of a slot that the checkpointer uses. */
+/** The members of `Slot` that the checkpointer uses. */
 export interface CheckpointTarget {
   readonly replicaId: number;
   readonly state: PageGcTarget & { readonly dirtyBytes: number; readonly unfrozenBytes: number };
-  /** True while the state has uncommitted changes: a checkpoint of all of it must wait. */
+  /** True while the state has uncommitted changes, which cannot be checkpointed yet. */
   readonly hasUncommitted: boolean;
   freeze(): { readonly frozen: FrozenState; readonly meta: StateMeta } | undefined;
-  /** Called when the frozen state is in the engine. */
+  /** Called once the frozen state is in the engine. */
   onCheckpointed(meta: StateMeta, stateId: number): void;
-  /** Called soon after `onCheckpointed`: what was frozen is clean from now on. */
+  /** Called shortly after `onCheckpointed`. The frozen data is clean from then on. */
   thaw(): void;
 }
 
-/** Steps of clearing in one round, for abandoned states and for large keys each: checkpoints must not wait for long. */
+/**
+ * Maximum garbage collection steps per round, counted separately for states and for pages, so that
+ * checkpoints are not delayed for long.
+ */
 export const GC_STEPS_MAX = 50;
-/** While the disk is low, clearing is urgent: a round takes this many steps, without pauses. */
+/**
+ * While disk space is low, garbage collection is urgent: a round runs up to this many steps, without pauses.
+ */
 const LOW_DISK_GC_STEPS_MAX = 500;
-/** While the disk is low, a view expires when its undo rows exceed this size. A stalled backup must not keep deleted data on the disk. */
+/**
+ * While disk space is low, a read view expires once its undo rows exceed this size, so that a stalled backup
+ * cannot keep deleted data on disk.
+ */
 const LOW_DISK_UNDO_BYTES_MAX = 16 * 1024 * 1024;
-/** After missing this many rounds in a row, a slot is frozen as soon as it is between two entries. */
+/** After missing this many consecutive rounds, a slot is frozen as soon as it is between two entries. */
 const MISSED_ROUNDS_MAX = 3;
-/** `shouldStallWrites` sums the node's dirty bytes once in this many calls, plus one for every four slots. */
+/**
+ * `shouldStallWrites` sums the node's dirty bytes once per this many calls. The interval grows by one call
+ * for every four slots.
+ */
 const DIRTY_SUM_INTERVAL = 32;
 
-/** Compares a slot's state with the engine's. */
+/** Shows whether the engine has a slot's current state. */
 export interface CheckpointStatus {
-  /** The meta of the last checkpoint, if nothing has changed since; else undefined. */
+  /** The metadata of the last checkpoint, or undefined if the state has changed since. */
   readonly checkpointedMeta: StateMeta | undefined;
-  /** Whether the slot has applied exactly up to this index, and no part of the next entry. */
+  /**
+   * Returns true if the slot has applied exactly the entries up to this index, and no part of the next entry.
+   */
   isAppliedExactlyTo(index: number): boolean;
 }
 
-/** Further writes for a slot's checkpoint. */
+/** Returns additional writes to include in a slot's checkpoint batch. */
 type ExtraWrites = (meta: StateMeta) => readonly EngineWrite[];
 
 interface FrozenSlot extends FrozenReplica {
@@ -87,9 +111,12 @@ export class Checkpointer {
   private readonly slots = new Set<CheckpointTarget>();
   private timer: Timer | undefined;
   private running: Promise<void> | undefined;
-  /** Resolves when all work that was asked for so far has ended. */
+  /**
+   * Tail of the promise chain that serves as the mutex for `exclusive`. Resolves when all work queued so far
+   * has finished.
+   */
   private lockTail: Promise<unknown> = Promise.resolve();
-  /** How many calls wait for their turn. */
+  /** Number of `exclusive` calls that are waiting for the mutex. */
   private queued = 0;
   private closed = false;
   private readonly ids: StateIds;
@@ -97,15 +124,24 @@ export class Checkpointer {
   private readonly pageGc: PageGc;
   private readonly stateGc: StateGc;
   private readonly space: SpaceReclaimer;
-  /** Slots that could not be frozen in this round, each with the number of rounds in a row that it has missed. */
+  /** The slots that could not be frozen in this round, each with its number of consecutive missed rounds. */
   private missedRounds = new Map<CheckpointTarget, number>();
-  /** State ids that hold arriving snapshots or the undo rows of views: garbage that must not be cleared. */
+  /**
+   * State ids that hold incoming snapshots or the undo rows of read views. They are marked as garbage but
+   * must not be collected yet.
+   */
   private readonly reserved = new Set<number>();
-  /** True while all slots together have more dirty than `dirtyBytesMax`, apart from what waits for commits: none may apply more. */
+  /**
+   * True while the dirty bytes of all slots, excluding slots with uncommitted changes, exceed
+   * `dirtyBytesMax`. No slot may apply entries then.
+   */
   private isNodeStalled = false;
-  /** True when async slots hold so many uncommitted changes that no more entries may be applied before their commit. */
+  /**
+   * True while async slots have so many uncommitted changes that no more entries may be applied before they
+   * commit.
+   */
   isUncommittedFull = false;
-  /** How often `shouldStallWrites` was called. */
+  /** Number of calls to `shouldStallWrites`. */
   private stallChecks = 0;
 
   constructor(
@@ -121,7 +157,10 @@ export class Checkpointer {
     this.space = new SpaceReclaimer(env, engine);
   }
 
-  /** Starts the rounds. The first comes at a random time within the interval, so that nodes that start together don't always write together. */
+  /**
+   * Starts the periodic rounds. The first one runs at a random point in the interval, so that nodes that
+   * start together do not always write at the same time.
+   */
   start(delayMs = this.settings.checkpointIntervalMs * this.env.random.float()): void {
     this.timer = this.env.after(delayMs, () => {
       void this.runRound();
@@ -143,7 +182,7 @@ export class Checkpointer {
     this.slots.delete(slot);
   }
 
-  /** Called for a replica that was removed for good: its state in the engine becomes garbage, synced. Idempotent. */
+  /** Durably marks the state of a permanently removed replica as garbage. Idempotent. */
   abandon(replicaId: number): Promise<void> {
     return this.exclusive(async () => {
       const pointer = nodeKey('state', replicaId);
@@ -158,7 +197,10 @@ export class Checkpointer {
     });
   }
 
-  /** Reserves a state id for data from elsewhere. It is garbage on disk until a pointer names it, and isn't cleared until it is released. */
+  /**
+   * Reserves a state id for data from elsewhere, such as a snapshot. The id is marked as garbage on disk
+   * until a state pointer refers to it, but is not collected until it is released.
+   */
   reserveState(): Promise<number> {
     return this.exclusive(async () => {
       const stateId = this.newStateId();
@@ -168,14 +210,15 @@ export class Checkpointer {
     });
   }
 
-  /** Releases the id: the state is in use by now, or garbage like any other. */
+  /** Releases a reserved id. By now the state is either in use or ordinary garbage. */
   releaseState(stateId: number): void {
     this.reserved.delete(stateId);
   }
 
   /**
-   * Reserves a state id for the undo rows of a view. They are cleared like any garbage, once the view is closed or after a crash.
-   * Open the view within `exclusive`, when no checkpoint is in flight, or else release the space.
+   * Reserves a state id for the undo rows of a read view. They are garbage collected once the view is closed,
+   * or after a crash. The caller must either open the view inside `exclusive`, when no checkpoint is in
+   * flight, or release the space.
    */
   async reserveUndoSpace(): Promise<UndoSpace> {
     const stateId = await this.reserveState();
@@ -187,12 +230,12 @@ export class Checkpointer {
     };
   }
 
-  /** Reports each sample of the disk's free space. */
+  /** Called with the result of each free disk space sample. */
   setDiskLow(isLow: boolean): void {
     this.space.setDiskLow(isLow);
   }
 
-  /** Runs work during which no round of checkpoints may run, nor other work of this kind. */
+  /** Runs `work` exclusively: no checkpoint round and no other exclusive work runs at the same time. */
   exclusive<Result>(work: () => Promise<Result>): Promise<Result> {
     this.queued++;
     const result = this.lockTail.then(() => {
@@ -204,8 +247,9 @@ export class Checkpointer {
   }
 
   /**
-   * Writes checkpoints of this slot alone until the engine has its present state, the last one in one batch with `more`. Splits and merges need
-   * that, because they hand over the engine's rows. Call it only within `exclusive`. If the slot can't be frozen now, `more` is not called.
+   * Checkpoints one slot repeatedly until the engine has its current state, and adds `extraWrites` to the
+   * final batch. Splits and merges need this, because they hand over rows in the engine. Must be called
+   * inside `exclusive`. If the slot cannot be frozen now, `extraWrites` is not called.
    */
   async checkpointSlotNow(
     slot: CheckpointTarget,
@@ -220,7 +264,8 @@ export class Checkpointer {
         });
       const freeze = slot.freeze();
       if (freeze === undefined) return;
-      // The frozen state may be older than the present one: it may have waited for its commit, or for a round.
+      // The frozen state may be older than the current one, because it may have been waiting for its commit
+      // or for a round.
       isCurrent = status.isAppliedExactlyTo(freeze.meta.appliedIndex);
       const frozenSlot = { slot, replicaId: slot.replicaId, ...freeze };
       await this.write([frozenSlot], isCurrent ? extraWrites(freeze.meta) : []);
@@ -233,26 +278,33 @@ export class Checkpointer {
     return bytes;
   }
 
-  /** Whether the slot must not apply its next entry yet. Called before each entry; starts a round early when much is dirty. */
+  /**
+   * Applies backpressure: returns true if the slot must not apply its next entry yet. Called before each
+   * entry. Starts a round early if a lot of data is dirty.
+   */
   shouldStallWrites = (slot: CheckpointTarget): boolean => {
     if ((this.missedRounds.get(slot) ?? 0) >= MISSED_ROUNDS_MAX) this.freezeBetweenEntries(slot);
     if (this.isOverDirtyLimit(slot)) {
       void this.runRound();
       return true;
     }
-    // Summing all slots at every entry would cost more than applying it; a few entries more are no harm.
+    // Summing over all slots for every entry would cost more than applying the entry, and exceeding the limit
+    // by a few entries is harmless.
     const isSumDue = ++this.stallChecks % (DIRTY_SUM_INTERVAL + (this.slots.size >> 2)) === 0;
     if (!isSumDue && !this.isNodeStalled && !this.isUncommittedFull) return false;
     const { dirtyBytes, uncommittedBytes } = this;
     const { dirtyBytesTarget, dirtyBytesMax } = this.settings;
     if (dirtyBytes > dirtyBytesTarget) void this.runRound();
-    // A group without a majority must not hold up the others: what waits for a commit has a bound of its own.
+    // Uncommitted data has a separate limit, so that a group without a quorum cannot stall the other groups.
     this.isUncommittedFull = uncommittedBytes > dirtyBytesTarget;
     this.isNodeStalled = dirtyBytes - uncommittedBytes > dirtyBytesMax;
     return this.isNodeStalled;
   };
 
-  /** Freezes a slot that rounds keep missing. Under load every round may find it in the middle of an entry, and its log would grow without end. */
+  /**
+   * Freezes a slot that rounds keep missing. Under load, every round may find the slot in the middle of an
+   * entry, and its log would grow without limit.
+   */
   private freezeBetweenEntries(slot: CheckpointTarget): void {
     this.missedRounds.delete(slot);
     if (slot.freeze() !== undefined) void this.runRound();
@@ -264,13 +316,14 @@ export class Checkpointer {
     return bytes;
   }
 
-  /** Writes everything that is dirty now; concurrent calls share one round. */
+  /** Checkpoints everything that is currently dirty. Concurrent calls share one round. */
   runRound(): Promise<void> {
     if (this.closed) return Promise.resolve();
     this.running ??= this.exclusive(() => this.writeAll()).then(
       () => {
         this.running = undefined;
-        // A slot became full when the round had nothing left to write: no other event would begin another round.
+        // A slot may have stalled after the round finished writing. No other event would start another round
+        // for it.
         if (this.stalledSlots().some((slot) => !this.missedRounds.has(slot))) void this.runRound();
       },
       (error) => {
@@ -281,7 +334,7 @@ export class Checkpointer {
     return this.running;
   }
 
-  /** Lets a round in flight end; starts none. */
+  /** Waits for the current round to finish, and starts no more. */
   async close(): Promise<void> {
     this.timer?.cancel();
     this.closed = true;
@@ -294,7 +347,8 @@ export class Checkpointer {
     const previouslyMissed = this.missedRounds;
     this.missedRounds = new Map();
     for (let batchNumber = 0; remaining.size > 0; batchNumber++) {
-      // Full slots hold up writers, so they come first, even if this round has already written them. Every second batch the others come first.
+      // Stalled slots block writers, so they go first, even if this round has already written them. The other
+      // slots go first in every second batch.
       const stalled = this.stalledSlots();
       const order = new Set(batchNumber % 2 === 0 ? [...stalled, ...remaining] : [...remaining, ...stalled]);
       const frozenSlots = this.freezeBatch(order, remaining, previouslyMissed);
@@ -308,12 +362,12 @@ export class Checkpointer {
       await this.pageGc.runRound(states, () => this.acquireGcStep());
       if (!this.closed) await this.space.runRound(() => !this.hasUrgentWork);
     } catch (error) {
-      // The disk was full meanwhile. The next round writes the rest.
+      // The engine was reopened after the disk filled up. The next round does the remaining work.
       if (!(error instanceof EngineReopened)) throw error;
     }
   }
 
-  /** Freezes slots in this order until a batch is full. */
+  /** Freezes slots in the given order until the batch is full. */
   private freezeBatch(
     order: Iterable<CheckpointTarget>,
     remaining: Set<CheckpointTarget>,
@@ -348,7 +402,7 @@ export class Checkpointer {
   ): Promise<void> {
     const { engine, settings } = this;
     const bytesMax = settings.checkpointBytesMax;
-    /** Writes that remove the garbage marks from new states. */
+    /** Writes that delete the garbage markers of new states. */
     const markerDeletes: EngineWrite[] = [];
     for (const { replicaId, frozen } of frozenSlots.filter((frozenSlot) =>
       exceedsBatch(frozenSlot.frozen, bytesMax),
@@ -364,16 +418,21 @@ export class Checkpointer {
       bytesMax,
     );
     await engine.write(rootSwitch, { sync: true });
-    // At once: a reader must not be given the slot's previous stored state, which may be cleared soon.
+    // Notify the slots immediately, so that no reader is given a previous stored state, which may soon be
+    // garbage collected.
     for (const { slot, frozen, meta } of frozenSlots) slot.onCheckpointed(meta, frozen.stateId);
-    // Each in a turn of its own, as thawing and evicting take time. What is still frozen is also in memory, so reads are correct.
+    // Thaw one slot per event loop iteration, because thawing and eviction take time. Frozen data is still in
+    // memory, so reads remain correct.
     for (const { slot } of frozenSlots) {
       slot.thaw();
       await yieldToEventLoop(this.env);
     }
   }
 
-  /** Whether the round may take one more step of clearing. Pauses first: clearing is not urgent, and clients need the processor. */
+  /**
+   * Resolves to true if the round may run another garbage collection step. Pauses first, because garbage
+   * collection is not urgent and clients need the CPU.
+   */
   private async acquireGcStep(): Promise<boolean> {
     const gcPauseMs = this.space.isDiskLow ? 0 : this.settings.gcPauseMs;
     if (this.gcSteps > 0 && gcPauseMs > 0 && this.mayRunGc) await pause(this.env, gcPauseMs);

@@ -1,9 +1,13 @@
 /**
- * Freezes a slot's state for a checkpoint: at one applied index, between entries, and written only when that index is committed.
+ * Freezes a slot's state for a checkpoint. The state is captured between entries at one applied index, and is
+ * released for writing only once that index is committed.
  *
- * In a quorum group every applied index is committed. An async leader applies earlier: it freezes its present state and goes on by copying on
- * write. The frozen state waits for the commit, while the checkpoints of other slots go on. So the engine never holds entries that a new leader
- * may truncate. The checkpoint's configuration (the members) is taken when its index commits, because configurations take effect only then.
+ * In a quorum group every applied index is committed. An async leader applies entries earlier, so it freezes
+ * its current state and continues with copy-on-write. The frozen state then waits for the commit, while other
+ * slots continue to checkpoint. The engine therefore never contains entries that a new leader could truncate.
+ *
+ * The checkpoint's Raft configuration is captured when its index commits, because configuration changes take
+ * effect only then.
  */
 
 import type { Configuration } from '../../raft/message.js';
@@ -16,11 +20,11 @@ import type { FrozenState, SlotState } from '../state/slot-state.js';
 interface Frozen {
   readonly state: FrozenState;
   readonly meta: Omit<StateMeta, 'configuration'>;
-  /** The configuration at the frozen index; undefined until that is committed. */
+  /** The Raft configuration at the frozen index. Undefined until that index is committed. */
   configuration: Configuration | undefined;
 }
 
-/** The slot (slot.ts) as its freezer sees it. */
+/** The members of `Slot` that the freezer uses. */
 export interface FreezerDeps {
   /** `configuration` is the one in effect after the last settled entry. */
   readonly status: { readonly configuration: Configuration };
@@ -40,7 +44,7 @@ export class Freezer {
     private readonly deps: FreezerDeps,
   ) {}
 
-  /** The frozen state, if it may be written now. */
+  /** Freezes the state if necessary, and returns it if it may be written now. */
   freeze(durableIndex: number): { readonly frozen: FrozenState; readonly meta: StateMeta } | undefined {
     this.frozen ??= this.freezeNow(durableIndex);
     if (this.frozen?.configuration === undefined) return undefined;
@@ -52,14 +56,17 @@ export class Freezer {
     if (this.frozen?.meta.appliedIndex === index) this.frozen.configuration = this.deps.status.configuration;
   }
 
-  /** Called when the frozen state is in the engine, or was dropped because another state replaces it. */
+  /** Called once the frozen state is in the engine, or has been dropped because another state replaces it. */
   thaw(): void {
     if (this.frozen === undefined) return;
     this.state.thaw();
     this.frozen = undefined;
   }
 
-  /** Drops the frozen state, as the state will be replaced; nothing of it is on its way to the engine. */
+  /**
+   * Drops the frozen state, because the state is about to be replaced. No write of the frozen state may be in
+   * flight.
+   */
   drop(): void {
     if (this.frozen !== undefined) this.state.dropFrozen();
     this.frozen = undefined;
@@ -67,7 +74,8 @@ export class Freezer {
 
   private freezeNow(durableIndex: number): Frozen | undefined {
     const { applier, state, clock } = this;
-    // While settled entries are applied again after a rollback, the host's configuration is that of a later index.
+    // While settled entries are reapplied after a rollback, the slot's configuration belongs to a later
+    // index.
     if (applier.isMidEntry || applier.isCatchingUp) return undefined;
     const { index } = applier;
     invariant(index >= durableIndex, 'applied index is behind the last checkpoint', { index, durableIndex });
@@ -79,7 +87,7 @@ export class Freezer {
       keys: state.keys,
     };
     const isCommitted = applier.index === applier.settledIndex;
-    // Applying may have waited for this: there is room for more dirty data now.
+    // The slot may have been stalled, and can now accept more dirty data.
     this.deps.wake();
     return {
       state: state.freeze(),

@@ -1,9 +1,12 @@
 /**
- * Removes the pages of deleted large keys from the engine, in the background and in bounded steps.
+ * Garbage collection of pages: deletes the pages of deleted large keys from the storage engine, in the
+ * background and in steps of limited size.
  *
- * A reclaim row stands for a generation whose pages may be removed. The pages are deleted before the row, and synced: in a crash LevelDB may
- * lose an unsynced batch and keep a later one. After a crash in between, the removal starts again. One round runs at a time,
- * and never during a checkpoint of the same state.
+ * A *reclaim row* marks a generation (one incarnation of a large key) whose pages can be deleted. The pages
+ * are deleted and synced before the row, because in a crash LevelDB may lose an unsynced batch while keeping
+ * a later one. After a crash the deletion restarts.
+ *
+ * Only one round runs at a time, and never during a checkpoint of the same state.
  */
 
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
@@ -21,17 +24,17 @@ import type { Generation } from '../model/value-body.js';
 import type { PagePool } from '../state/pool/page-pool.js';
 import type { PageNumber } from '../tree/tree.js';
 
-/** Pages removed in one step, of one generation or of many. */
+/** Number of pages deleted in one step, from one or more generations. */
 const PAGES_PER_STEP = 1000;
 /** All page numbers are below this. */
 const PAGES_MAX = 2 ** 32 - 1;
-/** Pages that are looked for at a time: a small collection has no more. */
+/** Number of page keys to read from the engine at a time. This covers all pages of a small collection. */
 const PROBE_PAGES_MAX = 16;
-/** Generations whose rows are removed together. */
+/** Maximum number of reclaim rows that are processed together. */
 const GENERATIONS_PER_SCAN_MAX = 64;
-/** How often one round looks for reclaim rows. */
+/** Maximum number of scans for reclaim rows in one round. */
 const SCANS_PER_ROUND_MAX = 64;
-/** Number of states for which an unfinished generation is remembered. */
+/** Maximum number of states for which a resume point is kept. */
 const RESUME_POINTS_MAX = 1024;
 
 export interface PageGcTarget {
@@ -39,22 +42,28 @@ export interface PageGcTarget {
   readonly pages: PagePool;
 }
 
-/** The progress with one reclaim row: its generation's pages with numbers below `from` are deleted. */
+/** Progress on one reclaim row: the pages of its generation with numbers below `from` have been deleted. */
 interface ResumePoint {
   readonly row: Buffer;
   readonly from: PageNumber;
 }
 
 export class PageGc {
-  /** Where to resume an unfinished generation, by state id. Starting over would be slow: an iterator still walks over deleted rows. */
+  /**
+   * Where to resume an unfinished generation, by state id. Starting over would be slow, because an iterator
+   * still has to skip over deleted rows.
+   */
   private readonly resumePoints = new Map<number, ResumePoint>();
 
-  /** The state at which a round had to stop. The next round begins with the state after it, so that none holds up the others. */
+  /**
+   * The state at which the last round had to stop. The next round starts with the state after it, so that no
+   * state starves the others.
+   */
   private stoppedAt: PageGcTarget | undefined;
 
   constructor(private readonly engine: Engine) {}
 
-  /** Reclaims pages as long as `mayContinue` allows, which is called before each step. */
+  /** Deletes pages for as long as `mayContinue`, which is called before each step, allows. */
   async runRound(states: readonly PageGcTarget[], mayContinue: () => Promise<boolean>): Promise<void> {
     const first = this.stoppedAt === undefined ? 0 : states.indexOf(this.stoppedAt) + 1;
     this.stoppedAt = undefined;
@@ -68,7 +77,7 @@ export class PageGc {
     }
   }
 
-  /** Runs `reclaimSome`. If that throws, the state is marked to be searched again. */
+  /** Runs `reclaimSome`. If that throws, marks the state to be scanned again. */
   private async reclaimWithRescanOnError(
     state: PageGcTarget,
     mayContinue: () => Promise<boolean>,
@@ -85,7 +94,7 @@ export class PageGc {
     }
   }
 
-  /** False when it had to stop before everything that it began was done. */
+  /** Processes one batch of reclaim rows. Returns false if it had to stop before finishing them. */
   private async reclaimSome(
     { stateId, pages }: PageGcTarget,
     mayContinue: () => Promise<boolean>,
@@ -110,7 +119,10 @@ export class PageGc {
     return isDone;
   }
 
-  /** Adds all pages of this reclaim row's generation to `steps`. False if the round allows no more steps. */
+  /**
+   * Adds all pages of this reclaim row's generation to `batcher`. Returns false if the round allows no more
+   * steps.
+   */
   private async deleteGeneration(stateId: number, row: Buffer, batcher: DeleteBatcher): Promise<boolean> {
     const generation = parseReclaimKey(row);
     const resume = this.resumePoints.get(stateId);
@@ -130,19 +142,21 @@ export class PageGc {
   }
 
   private saveResumePoint(stateId: number, resume: ResumePoint): void {
-    // States that no longer exist are never removed from here one by one.
+    // Entries of states that no longer exist are never removed individually, so clear the map when it is
+    // full.
     if (this.resumePoints.size >= RESUME_POINTS_MAX) this.resumePoints.clear();
     this.resumePoints.set(stateId, resume);
   }
 }
 
 /**
- * Finds the numbers of a generation's pages, in order. After n consecutive numbers that are in use, the next n are assumed to be in use:
- * finding each page would mean reading all of them, and deleting one that doesn't exist costs next to nothing.
+ * Enumerates the page numbers of a generation in order. After finding n consecutive pages, it assumes that
+ * the next n also exist: finding each page would mean reading all of them, while deleting a page that does
+ * not exist is almost free.
  */
 class PageNumberFinder {
   found: PageNumber[] = [];
-  /** How many consecutive numbers are in use, up to `next`. */
+  /** Length of the run of consecutive page numbers that ends at `next`. */
   private consecutive = 0;
   private isLast = false;
 
@@ -150,11 +164,11 @@ class PageNumberFinder {
     private readonly engine: Engine,
     private readonly stateId: number,
     private readonly generation: Generation,
-    /** All numbers below this one were found. */
+    /** All page numbers below this one have been returned. */
     public next: PageNumber,
   ) {}
 
-  /** Puts up to `most` numbers into `found`; false when none are left. */
+  /** Stores up to `limit` page numbers in `found`. Returns false if none are left. */
   async findNext(limit: number): Promise<boolean> {
     this.found = [];
     if (this.isLast) return false;
@@ -180,12 +194,15 @@ class PageNumberFinder {
   }
 }
 
-/** Collects pages into steps, many small generations in one: there is a pause before each step, whatever it removes. */
+/**
+ * Batches page deletions into steps. Many small generations share one step, because there is a pause before
+ * each step regardless of its size.
+ */
 class DeleteBatcher {
-  /** Reclaim rows of generations whose pages are all removed. */
+  /** Reclaim rows of the generations whose pages have all been deleted. */
   readonly completedRows: Buffer[] = [];
   private pages: Buffer[] = [];
-  /** Reclaim rows of generations whose last pages are removed with the next step. */
+  /** Reclaim rows of the generations whose last pages will be deleted in the next step. */
   private pendingRows: Buffer[] = [];
 
   constructor(
@@ -193,17 +210,20 @@ class DeleteBatcher {
     private readonly mayContinue: () => Promise<boolean>,
   ) {}
 
-  /** Pages that fit into the present step; never 0. */
+  /** Number of pages that still fit into the current step. Never 0. */
   get capacity(): number {
     return PAGES_PER_STEP - this.pages.length;
   }
 
-  /** True when all added pages are removed. */
+  /** True if all added pages have been deleted. */
   get isEmpty(): boolean {
     return this.pages.length === 0;
   }
 
-  /** Adds pages, at most as many as there is `room`. False when no steps are left: then none of the last step's pages was removed. */
+  /**
+   * Adds at most `capacity` pages. Returns false if no more steps are allowed, in which case none of the
+   * current step's pages were deleted.
+   */
   async add(pages: readonly Buffer[]): Promise<boolean> {
     const { capacity } = this;
     invariant(pages.length <= capacity, 'page garbage collection step exceeds its size limit', {
@@ -214,7 +234,7 @@ class DeleteBatcher {
     return this.capacity > 0 || this.flush();
   }
 
-  /** Called when all pages of a generation were added. */
+  /** Called once all pages of a generation have been added. */
   finishGeneration(row: Buffer): void {
     (this.isEmpty ? this.completedRows : this.pendingRows).push(row);
   }

@@ -1,17 +1,22 @@
 /**
- * Decides when the engine compacts the ranges of deleted rows to return their disk space (storage/engine/level-reclaim.ts).
+ * Decides when the storage engine compacts ranges of deleted rows to free their disk space
+ * (`storage/engine/level-reclaim.ts`).
  *
- * Compactions are scheduled only while the disk is low. Once it has room again, the scheduled ones continue at one slice per round.
+ * Compactions are scheduled only while disk space is low. Once there is enough space again, the compactions
+ * that are already scheduled continue at one slice per checkpoint round.
  */
 import type { Env } from '../../runtime/env.js';
 import type { Engine, ReclaimScope } from '../../storage/engine/engine.js';
 
-/** A round starts no further slice after this time, so that the next checkpoint can bring new deletions. */
+/** A round starts no further slice after this long, so that the next checkpoint can write new deletions. */
 const ROUND_MS_MAX = 1000;
 
 export class SpaceReclaimer {
   isDiskLow = false;
-  /** Undefined until the first sample. The engine does not know the deletions of an earlier process, so a start on a low disk compacts everything. */
+  /**
+   * Undefined until the first free space sample. The engine does not know what an earlier process deleted, so
+   * a node that starts with low disk space compacts everything.
+   */
   private mustCompactAll: boolean | undefined;
   private isActive = false;
 
@@ -25,7 +30,10 @@ export class SpaceReclaimer {
     this.mustCompactAll = isLow && (this.mustCompactAll ?? true);
   }
 
-  /** Compacts at least one slice if any is due, and further ones while the disk is low and `mayContinue` allows. */
+  /**
+   * Compacts at least one slice if any is scheduled, and more while disk space is low and `mayContinue`
+   * allows.
+   */
   async runRound(mayContinue: () => boolean): Promise<void> {
     if (!this.isDiskLow && !this.isActive) return;
     const deadlineMs = this.env.monotonicMs() + ROUND_MS_MAX;

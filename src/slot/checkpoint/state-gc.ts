@@ -1,8 +1,11 @@
 /**
- * Removes abandoned states, in the background and in bounded steps: for example those of removed replicas, or replaced by a snapshot or FLUSHALL.
+ * Garbage collection of abandoned states. A state is one version of a replica's data. It is abandoned when
+ * the replica is removed, or when a snapshot or FLUSHALL replaces it. Its rows are deleted in the background,
+ * in steps of limited size.
  *
- * A garbage row marks each state. Its rows are deleted first, synced, and the marker last: after a crash in between, the removal starts again.
- * Left out: when and how much (checkpointer.ts, between whose batches it runs).
+ * Each abandoned state has a garbage marker row. The state's rows are deleted and synced first, and the
+ * marker last, so the deletion restarts after a crash. `Checkpointer` runs the steps between its batches and
+ * decides how many to run.
  */
 
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
@@ -10,22 +13,23 @@ import { readFirstRows, readNextRows } from '../../storage/engine/rows.js';
 import { invariant } from '../../util/assert.js';
 import { nodeAreaRange, nodeKey, parseNodeKey, stateRange } from '../model/key-encoding.js';
 
-/** Rows removed in one step. */
+/** Number of rows deleted in one step. */
 const ROWS_PER_STEP = 1000;
 
 export class StateGc {
-  /** The state that is being cleared, and the row at which to go on. */
+  /** The state that is being deleted, and the row at which to resume. */
   private resumeAt: { readonly stateId: number; readonly from: Buffer } | undefined;
 
   constructor(
     private readonly engine: Engine,
-    /** States that arriving snapshots are written to: not to be cleared. */
+    /** States that must not be deleted, such as those into which incoming snapshots are being written. */
     private readonly reserved: ReadonlySet<number>,
   ) {}
 
   /**
-   * Marks a new state as garbage before its first row is written, so that it is cleared if the node crashes before a pointer names it. `more` is
-   * written with the mark: the counter of state ids, so that the id is never reused. Resolves with the write that removes the mark.
+   * Marks a new state as garbage before its first row is written, so that it is collected if the node crashes
+   * before a state pointer refers to it. `extraWrites` go into the same batch; they update the state id
+   * counter, so that the id is never reused. Resolves with the write that deletes the marker.
    */
   async markAsGarbage(stateId: number, extraWrites: readonly EngineWrite[]): Promise<EngineWrite> {
     const key = nodeKey('garbage', stateId);
@@ -33,7 +37,7 @@ export class StateGc {
     return { kind: 'delete', key };
   }
 
-  /** Clears states as long as `mayContinue` allows, which is called before each step. */
+  /** Deletes garbage states for as long as `mayContinue`, which is called before each step, allows. */
   async collect(mayContinue: () => Promise<boolean>): Promise<void> {
     for (let id = await this.nextGarbageState(); id !== undefined; id = await this.nextGarbageState()) {
       if (!(await this.deleteRows(id, mayContinue))) return;
@@ -46,7 +50,7 @@ export class StateGc {
   }
 
   private async nextGarbageState(): Promise<number | undefined> {
-    // Read one more than there are reserved states: if any state may be cleared, one is among these.
+    // Read one more row than there are reserved states. If any state can be deleted, the result contains one.
     const stateIds = await readFirstRows(
       this.engine,
       nodeAreaRange('garbage'),
@@ -56,10 +60,10 @@ export class StateGc {
     return stateIds.find((stateId) => !this.reserved.has(stateId));
   }
 
-  /** Clears a part of the state. Returns whether nothing of it is left. */
+  /** Deletes some of the state's rows. Returns true if none are left. */
   private async deleteRows(stateId: number, mayContinue: () => Promise<boolean>): Promise<boolean> {
     const { from, to } = stateRange(stateId);
-    // Deleted rows still cost an iterator that walks over them: go on where the last round stopped.
+    // Resume where the last round stopped, because an iterator still has to skip over deleted rows.
     const rows = this.engine.iterate({
       from: this.resumeAt?.stateId === stateId ? this.resumeAt.from : from,
       to,
@@ -72,7 +76,8 @@ export class StateGc {
       invariant(!this.reserved.has(stateId), 'garbage collecting a state that is reserved for a snapshot', {
         stateId,
       });
-      // Synced: the marker, which goes last, may not vanish before what it marks, and LevelDB promises that of no unsynced batch.
+      // Sync, so that the marker's deletion cannot become durable before these deletions. LevelDB gives no
+      // such guarantee for unsynced batches.
       await this.engine.write(batch, { sync: true });
       batch = await nextBatch();
     }

@@ -1,28 +1,34 @@
-/** Allocates state ids. An id that has rows in the node's engine is never given out again, even after a crash. */
+/**
+ * Allocates state ids, the key prefixes under which replicas store their data. An id that has rows in the
+ * node's storage engine is never reused, even after a crash.
+ */
 
 import type { EngineWrite } from '../../storage/engine/engine.js';
 import { u32 } from '../../util/bytes.js';
 import { nodeKey } from '../model/key-encoding.js';
 
 export class StateIds {
-  /** The highest id that the engine's counter covers. */
+  /** The highest id that the counter in the engine covers. */
   private persisted: number;
 
   constructor(private last: number) {
     this.persisted = last;
   }
 
-  /** The next id. The engine's counter is written with the first checkpoint that uses it. */
+  /** Returns a new id. The counter in the engine is updated by the first checkpoint that uses the id. */
   next(): number {
     return ++this.last;
   }
 
-  /** Skips all ids up to this one, which were given out whatever the engine's counter says. */
+  /**
+   * Skips all ids up to `last`, which are known to have been allocated regardless of the counter in the
+   * engine.
+   */
   skipPast(last: number): void {
     this.last = Math.max(this.last, last);
   }
 
-  /** Writes that make the engine's counter cover every id given so far. */
+  /** Returns the writes that advance the counter in the engine to cover every id allocated so far. */
   counterWrites(): EngineWrite[] {
     if (this.last === this.persisted) return [];
     this.persisted = this.last;

@@ -1,6 +1,7 @@
 /**
- * How a replica gets another state: a mark in the binlog names it, and one batch of the engine makes it the replica's own. For snapshots that are
- * received, halves of slots that were split, and restored backups.
+ * Switches a replica to a different state (a complete version of its data). First a snapshot record in the
+ * binlog names the new state, and then one engine batch moves the replica's state pointer to it. Used for
+ * received snapshots, for the halves of a split slot, and for restored backups.
  */
 
 import type { EngineWrite } from '../../storage/engine/engine.js';
@@ -10,7 +11,9 @@ import { nodeKey } from '../model/key-encoding.js';
 
 const SNAPSHOT_RECORD_VERSION = 1;
 
-/** The batch that makes a marked state the replica's own. Idempotent. */
+/**
+ * Returns the batch that points the replica at the new state and marks its old states as garbage. Idempotent.
+ */
 export function rootSwitchWrites(
   replicaId: number,
   stateId: number,
@@ -29,7 +32,10 @@ export function rootSwitchWrites(
   ];
 }
 
-/** The payload of the binlog's mark: the state's id. Members, time and the number of keys are in the state's meta row. */
+/**
+ * Encodes the payload of the binlog's snapshot record, which is the state id. The membership, time and key
+ * count are in the state's meta row.
+ */
 export function encodeSnapshotRecord(stateId: number): Buffer {
   return new ByteWriter(5).u8(SNAPSHOT_RECORD_VERSION).u32(stateId).finish();
 }

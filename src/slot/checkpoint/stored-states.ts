@@ -1,10 +1,11 @@
 /**
- * Reads the engine's state of each replica when a node starts: before the binlog is replayed, because it shows which
- * entries need no replay.
+ * Startup recovery of each replica's state from the storage engine. This runs before the binlog is replayed,
+ * because the stored applied index shows which entries need no replay.
  *
- * Installing a snapshot writes a mark to the binlog, and then moves the pointer in the engine. After a crash in between, the mark
- * counts: `finishInstalls` moves the pointer, before anything is cleared or opened. A mark is ignored if the state that the pointer names
- * has reached its index.
+ * Installing a snapshot writes a snapshot record to the binlog and then moves the replica's state pointer in
+ * the engine. After a crash between the two, the snapshot record wins: `finishInstalls` moves the pointer
+ * before anything is garbage collected or opened. A snapshot record is ignored if the state that the pointer
+ * refers to has already reached its index.
  */
 
 import { CorruptionError } from '../../storage/corruption.js';
@@ -19,23 +20,29 @@ import { decodeSnapshotRecord, rootSwitchWrites } from './state-switch.js';
 export interface StoredState {
   readonly stateId: number;
   readonly meta: StateMeta;
-  /** The replica was made by a split: its log begins after this state, and the binlog may not have recorded that yet. */
+  /**
+   * Set if a split created the replica. Its log starts after this state, but the binlog may not have recorded
+   * that yet.
+   */
   readonly isFromSplit?: true;
 }
 
-/** The pointer of a replica made by a split, until its first checkpoint. Earlier versions refuse an engine with such rows. */
+/**
+ * Encodes the state pointer that a replica created by a split has until its first checkpoint. Earlier
+ * releases refuse to open an engine with such rows.
+ */
 export function encodeSplitPointer(stateId: number): Buffer {
   return Buffer.concat([u32(stateId), Buffer.from([1])]);
 }
 
 export interface StoredStates {
   readonly byReplica: ReadonlyMap<number, StoredState>;
-  /** Complete states that no pointer names: abandoned, or received and not installed. */
+  /** Complete states that no pointer refers to. They were either abandoned, or received but not installed. */
   readonly unreferenced: ReadonlyMap<number, StoredState>;
   readonly lastStateId: number;
 }
 
-/** A replica as the binlog has it. */
+/** A replica as recorded in the binlog. */
 export interface BinlogReplica {
   readonly replicaId: number;
   readonly snapshot: { readonly index: number; readonly term: number; readonly metadata: Buffer } | undefined;
@@ -65,18 +72,25 @@ export async function readStoredStates(engine: Engine): Promise<StoredStates> {
   };
 }
 
-/** The state that the replica goes on from: its pointer's, or that of a newer mark. */
+/**
+ * Returns the state from which the replica resumes: the one that its pointer refers to, or the one in a newer
+ * snapshot record.
+ */
 export function resolveStoredState(states: StoredStates, replica: BinlogReplica): StoredState | undefined {
   const current = states.byReplica.get(replica.replicaId);
   const { snapshot } = replica;
   if (snapshot === undefined || snapshot.index <= (current?.meta.appliedIndex ?? 0)) return current;
   const snapshotState = states.unreferenced.get(decodeSnapshotRecord(snapshot.metadata));
   const { appliedIndex, appliedTerm } = snapshotState?.meta ?? { appliedIndex: 0, appliedTerm: 0 };
-  // The engine may have lost the marked state: then entries are missing between the pointed state and the log, and the replica is damaged.
+  // The engine may have lost the snapshot's state. There is then a gap between the current state and the log,
+  // and the replica is corrupt.
   return appliedIndex === snapshot.index && appliedTerm === snapshot.term ? snapshotState : current;
 }
 
-/** The index from which each replica's log must go on: 0 when the state was made by a split and the log doesn't know it yet. */
+/**
+ * Returns a function that gives the index from which a replica's log must continue. That is 0 if a split
+ * created the state and the binlog has not recorded it yet.
+ */
 export function appliedIndexLookup(states: StoredStates): (replica: BinlogReplica) => number {
   return (replica) => {
     const stored = resolveStoredState(states, replica);
@@ -84,7 +98,10 @@ export function appliedIndexLookup(states: StoredStates): (replica: BinlogReplic
   };
 }
 
-/** Whether the replica was made by a split, and the binlog still lacks the mark with which its log begins. */
+/**
+ * Returns true if a split created the replica and the binlog still lacks the snapshot record with which its
+ * log starts.
+ */
 export function lacksSplitRecord(
   { snapshot }: Pick<BinlogReplica, 'snapshot'>,
   stored: StoredState,
@@ -92,7 +109,10 @@ export function lacksSplitRecord(
   return stored.isFromSplit === true && snapshot === undefined;
 }
 
-/** Moves pointers to the states that their marks name, and returns the state that each replica goes on from. */
+/**
+ * Completes interrupted snapshot installations by moving the state pointers. Returns the state from which
+ * each replica resumes.
+ */
 export async function finishInstalls(
   engine: Engine,
   states: StoredStates,
@@ -115,7 +135,10 @@ export async function finishInstalls(
   return byReplica;
 }
 
-/** The highest state id that a mark names: an engine that has lost its counter must not give it out for another state. */
+/**
+ * Returns the highest state id in any snapshot record. An engine that has lost its counter must not reuse
+ * that id.
+ */
 export function maxSnapshotStateId(replicas: Iterable<BinlogReplica>): number {
   let last = 0;
   for (const { snapshot } of replicas)
@@ -131,7 +154,7 @@ async function readNodeRows(
   return rows.map(([key, value]) => [parseNodeKey(key), value]);
 }
 
-/** States that have a meta row. */
+/** Reads the meta rows of these states, omitting states that have none. */
 async function readMetas(engine: Engine, stateIds: readonly number[]): Promise<Map<number, StoredState>> {
   const rows = await engine.getMany(stateIds.map(metaKey));
   const found = new Map<number, StoredState>();

@@ -1,20 +1,26 @@
-/** Reads several ranges of an engine as one, for range-mapped-engine.ts: sources one after the other, and the ranges of a source merged by key. */
+/**
+ * An iterator that presents several storage engine ranges as one, for `slot/engine/range-mapped-engine.ts`.
+ * Sources are read one after another, and the ranges within a source are merged by key.
+ */
 import type { Engine, EngineIterator, EngineRange } from '../../storage/engine/engine.js';
 
 export interface Source {
-  /** Rows of several ranges are merged by their keys, ignoring the state id (the first four bytes). */
+  /** The rows of these ranges are merged by key, ignoring the state id (the first four bytes). */
   readonly ranges: readonly EngineRange[];
-  /** One filter for each range; without it all rows are kept. */
+  /** One filter per range. If absent, all rows are returned. */
   readonly filters?: readonly ((key: Buffer) => boolean)[];
 }
 
 type Row = readonly [key: Buffer, value: Buffer];
 
-/** Rows read from a range at a time, when several are merged. */
+/** Number of rows to read from a range at a time when merging. */
 const ROWS_PER_READ = 100;
 
 export class MergingIterator implements EngineIterator {
-  /** All iterators are made at once, because a view must know all of its ranges before the next write. */
+  /**
+   * All iterators are created up front, because a read view must know all of its ranges before the next
+   * write.
+   */
   private readonly sources: readonly SourceIterator[];
   private at = 0;
 
@@ -49,7 +55,7 @@ class SourceIterator {
     this.isBackwards = ranges[0]?.isBackwards === true;
   }
 
-  /** The next rows; empty only at the end. */
+  /** Returns the next rows. The result is empty only at the end. */
   async next(count: number): Promise<readonly Row[]> {
     const [first] = this.cursors;
     if (this.cursors.length === 1) return first!.take(count);
@@ -81,7 +87,7 @@ class Cursor {
     private readonly filter: ((key: Buffer) => boolean) | undefined,
   ) {}
 
-  /** True when no row is in memory and there may be more to read. */
+  /** True if no row is buffered and there may be more to read. */
   get needsFill(): boolean {
     return this.head === undefined && !this.isExhausted;
   }
@@ -94,7 +100,7 @@ class Cursor {
     return this.rows[this.at++]!;
   }
 
-  /** Reads until there is a row, or the range has ended. */
+  /** Reads until a row is buffered or the range is exhausted. */
   async fill(count = ROWS_PER_READ): Promise<void> {
     while (this.needsFill) {
       const rows = await this.cursor.next(count);

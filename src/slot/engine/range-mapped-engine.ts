@@ -1,16 +1,21 @@
 /**
- * Lets a split or a merge give rows to another slot without copying them.
+ * A storage engine wrapper that lets a split or merge transfer rows to another slot without copying them.
  *
- * A *state* is one replica's data, and the key of each of its rows begins with a state id (docs/key-layout.md). After a split or a merge the rows
- * keep the id that they were written under, though they belong to a state with another id.
+ * A *state* is one replica's data, and the key of each of its rows starts with a state id
+ * (docs/key-layout.md). After a split or merge, rows keep the id under which they were written (their
+ * *physical id*), even though they now belong to a state with a different id.
  *
- * This is an Engine on top of another Engine. Callers read and write a state under its own id, in the order of its keys. For a state in
- * *parts*, an extra row lists which interval of keys lies under which id; this layer puts that id into the keys, and skips rows of other
- * states. Records and pages are sorted by position in the table, so a part of them is one range. Expiry and reclaim rows are sorted
- * otherwise: all of them are read under each id, and filtered.
+ * Callers read and write a state under its own id, in key order. For a state that has taken over rows, a
+ * mapping row lists which key interval is stored under which physical id. This layer rewrites keys
+ * accordingly and skips the rows of other states. Records and pages are sorted by their position in the
+ * table, so each interval is one contiguous range. Expiry and reclaim rows are sorted differently, so they
+ * are read in full under each physical id and filtered.
  *
- * Invariants: no row belongs to the parts of two states. A page lies in the part of its *home*, the position of the key that it was made for
- * (model/page-keys.ts). A renamed key keeps its pages, so they are copied before a split that would separate them from it (node/splits/splits.ts).
+ * Invariants:
+ * - No row belongs to the mappings of two states.
+ * - A page belongs to the interval that contains its origin: the position of the key for which it was created
+ *   (`slot/model/page-keys.ts`). A renamed key keeps its pages, so they are copied before a split that would
+ *   separate them from the key (`node/splits/splits.ts`).
  */
 
 import { RANGE_MAPPED_VERSION_ROW } from '../../storage/engine/checksum-engine.js';
@@ -47,24 +52,31 @@ import {
 } from '../model/position.js';
 import { MergingIterator, type Source } from './merging-iterator.js';
 
-/** An interval of keys, and the state id under which their rows lie. */
+/** An interval of keys, and the state id under which their rows are physically stored. */
 export interface RangeMapping extends Interval {
   readonly physicalId: number;
 }
 
-// The u16 after the state id says which kind of row a key names. These kinds follow records and pages; `UNMAPPED_AREA` rows always lie under the state's own id.
+// The u16 after the state id identifies the kind of row. These areas follow the records and pages. Rows from
+// `UNMAPPED_AREA` on are always stored under the state's own id.
 const EXPIRY_AREA = 0x8000;
 const RECLAIM_AREA = 0x9000;
 const UNMAPPED_AREA = 0xa000;
 const AREA_END = 0x10000;
 
 export class RangeMappedEngine implements ViewableEngine {
-  /** States whose parts are deleted. Until the next handover they can still be read: a slot uses its old state until it has the new one. */
+  /**
+   * States whose mapping row has been deleted. They remain readable until the next split or merge, because a
+   * slot uses its old state until it has the new one.
+   */
   private readonly deletedStates = new Set<number>();
-  /** Views track the keys under which rows are stored, so a view stays valid when a split or a merge hands its rows to another state. */
+  /**
+   * Read views track physical keys, so a view stays valid when a split or merge transfers its rows to another
+   * state.
+   */
   private readonly views: ReadViews;
 
-  /** `parted` are the parts that `open` has found. */
+  /** `mappingsByState` contains the mappings that `open` read from the engine. */
   constructor(
     private readonly engine: Engine,
     private readonly mappingsByState = new Map<number, readonly RangeMapping[]>(),
@@ -80,12 +92,18 @@ export class RangeMappedEngine implements ViewableEngine {
     );
   }
 
-  /** A state's parts, in order. `whole` is the interval of the whole table. */
+  /**
+   * Returns a state's mappings in key order. A state without a mapping row stores all of `tableInterval`
+   * under its own id.
+   */
   mappingsOf(stateId: number, tableInterval: Interval): readonly RangeMapping[] {
     return this.mappingsByState.get(stateId) ?? [{ ...tableInterval, physicalId: stateId }];
   }
 
-  /** Sets where the state's rows lie from now on. The writes belong into the batch that first names the state. */
+  /**
+   * Sets where the state's rows are stored from now on. The returned writes must be part of the batch that
+   * first refers to the state.
+   */
   setMappings(stateId: number, mappings: readonly RangeMapping[]): readonly EngineWrite[] {
     for (const deletedId of this.deletedStates) this.mappingsByState.delete(deletedId);
     this.deletedStates.clear();
@@ -163,7 +181,10 @@ export class RangeMappedEngine implements ViewableEngine {
     return physicalKey;
   };
 
-  /** Where to look for a row. A read that began before a split may ask for rows that have gone: under the state's own id it finds nothing. */
+  /**
+   * Returns the physical key to read. A read that started before a split may request rows that have since
+   * moved; it then looks under the state's own id and finds nothing.
+   */
   private readonly keyForRead = (key: Buffer): Buffer => this.physicalKeyOf(key) ?? key;
 
   private physicalKeyOf(key: Buffer): Buffer | undefined {
@@ -175,9 +196,9 @@ export class RangeMappedEngine implements ViewableEngine {
   }
 }
 
-/** Rewrites a batch's keys lazily, as the engine asks for its rows (storage/engine/engine.ts). */
+/** Rewrites the keys of a batch lazily, as the engine consumes its rows (`storage/engine/engine.ts`). */
 class MappedBatch implements EngineBatch {
-  /** States whose parts this batch deletes. */
+  /** The states whose mapping row this batch deletes. */
   readonly deletedStates = new Set<number>();
 
   constructor(
@@ -197,7 +218,10 @@ function isMappingKey(key: Buffer): boolean {
   return key.readUInt32BE() === 0 && key.equals(nodeKey('parts', parseNodeKey(key)));
 }
 
-/** The position that decides where a state's row lies; undefined when it always lies under the state's own id. */
+/**
+ * Returns the position that determines which mapping a row belongs to, or undefined if the row is always
+ * stored under the state's own id.
+ */
 export function positionOfRow(row: Buffer, byName: boolean): Position | undefined {
   const area = row.readUInt16BE(4);
   if (area < PAGE_AREA) return byName ? toLatin1(parseRecordKey(row).key) : area;
@@ -206,7 +230,7 @@ export function positionOfRow(row: Buffer, byName: boolean): Position | undefine
   return area === RECLAIM_AREA ? parseReclaimKey(row).home : undefined;
 }
 
-/** The engine's ranges that hold a range of the state's rows, in order. */
+/** Returns the physical ranges that hold a range of the state's rows, in key order. */
 function sourcesOf(stateId: number, mappings: readonly RangeMapping[], range: EngineRange): Source[] {
   const ids = [...new Set(mappings.map(({ physicalId }) => physicalId))];
   const byName = isByName(mappings[0]!.from);
@@ -237,7 +261,7 @@ function sourcesOf(stateId: number, mappings: readonly RangeMapping[], range: En
   return all.filter(({ ranges }) => ranges.some(({ from, to }) => Buffer.compare(from, to) < 0));
 }
 
-/** The part of the range between these keys, under this id. */
+/** Translates `range` to the given physical id and clamps it to [first, end). */
 function clampRange(range: EngineRange, physicalId: number, first: Buffer, end: Buffer): EngineRange {
   const extendsToEnd = range.to.readUInt32BE() !== range.from.readUInt32BE();
   const from = maxKey(withStateId(range.from, physicalId), first);
@@ -253,7 +277,7 @@ function minKey(a: Buffer, b: Buffer): Buffer {
   return Buffer.compare(a, b) < 0 ? a : b;
 }
 
-/** The first key of an area; for `AREA_END` the first key of the next id. */
+/** Returns the first key of an area. For `AREA_END` it returns the first key of the next state id. */
 function areaKey(physicalId: number, area: number): Buffer {
   const out = Buffer.alloc(6);
   out.writeUInt32BE(area === AREA_END ? physicalId + 1 : physicalId);
@@ -267,7 +291,7 @@ function withStateId(key: Buffer, stateId: number): Buffer {
   return out;
 }
 
-/** For each part: its interval (position.ts) | u32 under. */
+/** Encodes each mapping as: interval (`slot/model/position.ts`) | u32 physical id. */
 function encodeMappings(mappings: readonly RangeMapping[]): Buffer {
   const out = new ByteWriter();
   for (const mapping of mappings) {

@@ -1,8 +1,12 @@
-/** The current time according to the wall clocks of the cluster's machines. A node measures it in node/peers/cluster-clock.ts. */
+/**
+ * Cluster time: the current time according to the wall clocks of a majority of hosts. Each node estimates it
+ * in `node/peers/cluster-clock.ts`, and `SlotClock` uses it to correct slot time.
+ */
 
 /**
- * A majority of the machines' clocks has reached `earliestMs`, and a majority has not passed `latestMs`. As long as fewer than half of the clocks are
- * wrong, neither bound is further from the true time than a correct clock on its side.
+ * A majority of the hosts' clocks have reached `earliestMs`, and a majority have not passed `latestMs`. As
+ * long as fewer than half of the clocks are wrong, neither bound is further from the true time than a correct
+ * clock on the same side.
  */
 export interface TimeBounds {
   readonly earliestMs: number;
@@ -10,13 +14,17 @@ export interface TimeBounds {
 }
 
 /**
- * - `local`: the cluster has nodes of an older release, which don't report their clocks. A leader goes by its own clock.
- * - `pending`: this node has just started or its clock has jumped, and it is still waiting for the other nodes' clocks.
- * - `unknown`: no majority of the machines answers.
+ * Either bounds on the current time, or the reason why there are none:
+ *
+ * - `local`: some nodes run an older release that does not report its clock, so each leader uses its own
+ *   clock.
+ * - `pending`: this node has just started or its clock has jumped, and it is still waiting for clock reports
+ *   from the other nodes.
+ * - `unknown`: a majority of the hosts cannot be reached.
  */
 export type ClusterTime = TimeBounds | 'local' | 'pending' | 'unknown';
 
-/** Slot time that is further outside the bounds is stepped. A smaller difference is slewed away. */
+/** Slot time is stepped if it is further than this outside the bounds. Smaller differences are slewed. */
 export const STEP_THRESHOLD_MS = 2000;
 
 /** Returns the time within the bounds that is closest to `timeMs`. */

@@ -1,29 +1,32 @@
 /**
- * A key's hash slot (`hash14`), as Redis Cluster computes it, and which slot of an unsplit table covers it.
+ * Redis Cluster hash slots: computes a key's hash slot (`hash14`), and maps hash slots to the slots (shards)
+ * of a table that has never been split.
  *
- * Written here and not taken from cluster-key-slot, which reads past an empty hash tag (`{}x}`) and sends such keys elsewhere
- * than Redis does. Part of the disk format, so never changed.
+ * The cluster-key-slot package is not used, because it reads past an empty hash tag (`{}x}`) and so maps such
+ * keys differently than Redis. The hash is part of the disk format and must never change.
  */
 export const HASH_SLOTS = 16384;
 
 const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
 
-/** CRC16 (XMODEM) of each byte value. */
+/** Lookup table for CRC16 (XMODEM). */
 const CRC16 = Uint16Array.from({ length: 256 }, (_, byte) => {
   let crc = byte << 8;
   for (let bit = 0; bit < 8; bit++) crc = crc & 0x8000 ? (crc << 1) ^ 0x1021 : crc << 1;
   return crc;
 });
 
-/** CRC16 of the key or of its hash tag, modulo 16,384 (Redis Cluster specification, "Hash tags"). */
+/**
+ * Returns the CRC16 of the key or of its hash tag, modulo 16,384 (Redis Cluster specification, "Hash tags").
+ */
 export function hash14(key: Buffer): number {
   let from = 0;
   let to = key.length;
   const open = key.indexOf(OPEN_BRACE);
   if (open >= 0) {
     const close = key.indexOf(CLOSE_BRACE, open + 1);
-    // An empty tag is no tag, and no later one counts.
+    // If the first tag is empty, the whole key is hashed and later tags are ignored.
     if (close > open + 1) {
       from = open + 1;
       to = close;
@@ -34,12 +37,12 @@ export function hash14(key: Buffer): number {
   return crc & (HASH_SLOTS - 1);
 }
 
-/** The slot, of `slots` in the table, whose contiguous range of hash slots holds `hash`. */
+/** Returns the slot whose range contains hash slot `hash`, in a table with `slots` equally sized slots. */
 export function slotOfHash(hash: number, slots: number): number {
   return Math.floor((hash * slots) / HASH_SLOTS);
 }
 
-/** First and last hash slot of a table's slot, both included. */
+/** Returns the first and last hash slot (both inclusive) that a table's slot covers. */
 export function hashRangeOfSlot(
   slot: number,
   slots: number,

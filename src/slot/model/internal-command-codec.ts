@@ -1,27 +1,36 @@
 /**
- * Steps as they are written in the log and between nodes: as commands whose names begin with a zero byte, which no client can send. The
- * earlier release 859279b writes them alike, except for `see`, `seen`, `names`, `quiet`, `transact` and `digest`. No other file knows these names.
+ * Encoding of internal commands (`slot/model/internal-commands.ts`) for the Raft log and for forwarding
+ * between nodes. Each is encoded as a command whose name starts with a zero byte, which clients cannot send.
+ * No other file knows the encoded names.
  *
- *   lock   unit terms key ...     terms: 1 or 0, whether it waits | `:` and how many keys, the last ones, are shared; nothing where none is
- *   rows   unit row ...           readRows, or without rows confirm. unit: empty for none
- *   see    key ...                readKeys
- *   seen   rows [mark keys] ...   compareKeys. rows, keys: a counted list
- *   names  unit from count hold   listKeys. from: digits, or `=` and a name
- *   quiet  unit mark              compareSlot
- *   commit unit effects [groupId effects] ...
- *   finish unit effects
- *   forget unit
- *   fate   unit                   isOpen
- *   home   key ...                copyPages
- *   range  interval               initialRange; from feature level 7 on
- *   split  interval newSlot
- *   expect [groupId]              expectMerge
- *   leave  target
- *   merge  interval groupId lives
- *   transact txn                  JSON
- *   digest row page bytes         from feature level 7 on
+ *   encoded name and arguments                     kind, if different
+ *   lock     txnId options key ...
+ *   rows     txnId row ...                         readRows, or confirm if there are no rows
+ *   see      key ...                               readKeys
+ *   seen     rows [readVersion keys] ...           compareKeys
+ *   names    txnId from count holdWritesMs         listKeys
+ *   quiet    txnId readVersion                     compareSlot
+ *   commit   txnId writeSet [groupId writeSet] ...
+ *   finish   txnId writeSet
+ *   forget   txnId
+ *   fate     txnId                                 isOpen
+ *   home     key ...                               copyPages
+ *   range    interval                              initialRange (feature level 7 and later)
+ *   split    interval newSlot
+ *   expect   [groupId]                             expectMerge
+ *   leave    target
+ *   merge    interval groupId generationOffset
+ *   transact json
+ *   digest   row page bytes                        (feature level 7 and later)
  *
- * The right column names the step (internal-commands.ts) where its written name differs. Intervals, slots and numbers are written as in range-records.ts.
+ * - An absent `txnId` is encoded as an empty argument.
+ * - The options of `lock` are 1 if it waits and 0 otherwise. If the last n keys are shared, `:n` follows.
+ * - In `seen`, the rows and the keys are length-prefixed lists.
+ * - In `names`, `from` is either a decimal number, or `=` followed by a key name.
+ * - Intervals, slots and numbers are encoded as in `slot/model/range-records.ts`.
+ *
+ * Earlier releases use the same encoding, except for `see`, `seen`, `names`, `quiet`, `transact` and
+ * `digest`.
  */
 
 import type { MetadataTxn } from '../../cluster/metadata-slot.js';
@@ -38,7 +47,7 @@ import * as own from './range-records.js';
 import type { Argv } from './state-machine.js';
 import type { ScanPosition } from './txn.js';
 
-/** The first byte of a step's command name. */
+/** The first byte of an internal command's encoded name. */
 const INTERNAL_PREFIX = 0;
 
 export function isInternalCommand(argv: Argv): boolean {
@@ -114,7 +123,7 @@ export function encodeInternalCommand(command: InternalCommand): Argv {
   }
 }
 
-/** Throws FormatError if `argv` is not a valid step. */
+/** Decodes an internal command. Throws `FormatError` if `argv` is not a valid one. */
 export function decodeInternalCommand(argv: Argv): InternalCommand {
   const input = new ArgReader(argv);
   const name = input.next().toString('latin1', 1);
@@ -249,7 +258,9 @@ function encodeList(args: Argv): Buffer {
   return out.finish();
 }
 
-/** Reads a step's arguments in order. Throws FormatError if one is missing or left over. */
+/**
+ * Reads the arguments of an internal command in order. Throws `FormatError` if there are too few or too many.
+ */
 class ArgReader {
   private at = 0;
 

@@ -1,11 +1,15 @@
 /**
- * What a slot is asked, and logs, besides clients' commands: the steps of a unit over several slots (docs/units.md), those of a split or a merge
- * (docs/architecture.md), transactions on the placement manager's metadata, and those of the consistency check.
+ * Internal commands: the requests that a slot executes, and in most cases logs, in addition to client
+ * commands. They implement cross-slot transactions (docs/units.md), splits and merges (docs/architecture.md),
+ * transactions on the placement manager's metadata, and the consistency check.
  *
- * A *unit* is a command, script or transaction. Its *home* is the slot whose leader drives it and whose log commits it. Its *effects* are its
- * encoded changes to one slot's keys. A *mark* names a moment at a leader, so that a later step can ask whether keys have changed since.
+ * A *cross-slot transaction* is a command, script or MULTI block whose keys span several slots. Its
+ * *coordinator* is the slot whose leader runs the protocol and whose log commits it. A *write set* is the
+ * transaction's encoded changes to the keys of one slot. A *read version* identifies a point in time at a
+ * leader, so that a later command can check whether keys have changed since then.
  *
- * commands/core/internal-commands.ts runs the steps, and internal-command-codec.ts encodes them.
+ * `commands/core/internal-commands.ts` executes these commands, and `slot/model/internal-command-codec.ts`
+ * encodes them.
  */
 
 import type { RowCursor } from '../../cluster/consistency.js';
@@ -19,40 +23,62 @@ import type { ScanPosition } from './txn.js';
 
 export type InternalCommand = TxnCommand | AdminCommand | MetadataCommand | DigestCommand;
 
-/** `unit`: the unit's name, which begins with the group id of its home. */
+/**
+ * The commands of a cross-slot transaction. `txnId` starts with the Raft group id of the transaction's
+ * coordinator.
+ */
 export type TxnCommand =
   | LockCommand
-  /** Reads rows by name: of keys that the unit has locked or, without a unit, the record of any key. */
+  /**
+   * Reads rows of keys that the transaction has locked. Without a `txnId`, it can read the record of any key.
+   */
   | { readonly kind: 'readRows'; readonly txnId: string | undefined; readonly rows: readonly Buffer[] }
-  /** Confirms that this replica still leads and, with a unit, that the unit still has its locks. */
+  /**
+   * Confirms that this replica is still the leader and, if `txnId` is set, that the transaction still holds
+   * its locks.
+   */
   | { readonly kind: 'confirm'; readonly txnId: string | undefined }
-  /** Reads the records of keys without locking them. The reply begins with a mark of that moment. */
+  /** Reads the records of keys without locking them. The reply starts with a read version. */
   | { readonly kind: 'readKeys'; readonly keys: readonly Buffer[] }
   | CompareKeysCommand
   | ListKeysCommand
-  /** Checks that no key of the slot has changed since the mark. */
+  /** Checks that no key in the slot has changed since the read version. */
   | { readonly kind: 'compareSlot'; readonly txnId: string | undefined; readonly readVersion: string }
   | CommitCommand
-  /** In a slot other than the home: applies the unit's effects on this slot, if any, and releases its locks. */
+  /**
+   * Phase two at a participant: applies the transaction's write set for this slot, if any, and releases its
+   * locks.
+   */
   | { readonly kind: 'finish'; readonly txnId: string; readonly writeSet: Buffer }
-  /** In the home: drops the kept effects, once all other slots have finished. */
+  /**
+   * At the coordinator: deletes the transaction record, once all participants have applied their write sets.
+   */
   | { readonly kind: 'forget'; readonly txnId: string }
-  /** In the home: asks whether the unit may yet commit, or has committed and is not forgotten. */
+  /**
+   * At the coordinator: checks whether the transaction can still commit, or has committed and still has a
+   * transaction record.
+   */
   | { readonly kind: 'isOpen'; readonly txnId: string };
 
-/** Locks keys for a unit, and returns their records. */
+/** The prepare phase: locks keys for a transaction and returns their records. */
 export interface LockCommand {
   readonly kind: 'lock';
   readonly txnId: string;
-  /** Only this unit may read or change these keys. */
+  /** Keys that only this transaction may read or change. */
   readonly exclusive: readonly Buffer[];
-  /** Other requests may read these keys; none may change them. */
+  /** Keys that other requests may read but not change. */
   readonly shared: readonly Buffer[];
-  /** Whether the step waits for keys that other units have locked. If not, it is refused. */
+  /**
+   * Whether the command waits for keys that other transactions have locked. If false, it is rejected on a
+   * conflict.
+   */
   readonly waits: boolean;
 }
 
-/** Checks that the keys are unchanged since their marks, and then reads `rows` of them, mostly pages. */
+/**
+ * Checks that the keys have not changed since their read versions, and then reads `rows` of those keys
+ * (usually pages).
+ */
 export interface CompareKeysCommand {
   readonly kind: 'compareKeys';
   readonly readSets: readonly ReadSet[];
@@ -64,17 +90,26 @@ export interface ReadSet {
   readonly keys: readonly Buffer[];
 }
 
-/** Lists the keys from a position on, with a mark of that moment, the slot's size and the next position. `count` 0: only mark and size. */
+/**
+ * Lists keys starting at a position. Also returns a read version, the slot's key count and the next position.
+ * If `count` is 0, it returns only the read version and the key count.
+ */
 export interface ListKeysCommand {
   readonly kind: 'listKeys';
   readonly txnId: string | undefined;
   readonly from: ScanPosition;
   readonly count: number;
-  /** How long other writes are paused, because the unit has found the slot changed too often. */
+  /**
+   * How long to pause other writes. Set when the transaction has failed validation too often because the slot
+   * kept changing.
+   */
   readonly holdWritesMs: number;
 }
 
-/** In the home: commits the unit. Its effects on other slots are kept until those have finished. */
+/**
+ * At the coordinator: commits the transaction. The write sets of the other participants are stored until
+ * those slots have applied them.
+ */
 export interface CommitCommand {
   readonly kind: 'commit';
   readonly txnId: string;
@@ -82,27 +117,33 @@ export interface CommitCommand {
   readonly participants: readonly ParticipantWriteSet[];
 }
 
-/** What a unit did to the keys of another slot than its home (slot/state/write-set.ts). */
+/** A transaction's changes to the keys of one slot other than its coordinator (`slot/state/write-set.ts`). */
 export interface ParticipantWriteSet {
   readonly groupId: number;
   readonly writeSet: Buffer;
 }
 
-/** The steps that a leader logs to set the range of its slot, or to split or merge it. */
+/** The commands that a leader logs to set the key range of its slot, or to split or merge the slot. */
 export type AdminCommand =
-  /** Records the range of a slot that was never split or merged, so that no replica depends on its node's topology for it. */
+  /**
+   * Records the range of a slot that was never split or merged, so that replicas do not depend on their
+   * node's topology for it.
+   */
   | { readonly kind: 'initialRange'; readonly interval: Interval }
-  /** Copies the pages of large values that were renamed, so that they lie at their key's position. */
+  /** Copies the pages of renamed large values to the current position of their keys. */
   | { readonly kind: 'copyPages'; readonly keys: readonly Buffer[] }
-  /** The slot keeps this interval; the positions after it go to the new slot. */
+  /** Splits the slot. It keeps `interval`, and the positions after that move to the new slot. */
   | { readonly kind: 'split'; readonly interval: Interval; readonly newSlot: NewSlot }
-  /** Announces that this group will be merged into the slot; undefined withdraws that. */
+  /**
+   * Announces that this group will be merged into the slot. An undefined `groupId` cancels the announcement.
+   */
   | { readonly kind: 'expectMerge'; readonly groupId: number | undefined }
-  /** The slot gives up all its keys to the target group. */
+  /** Hands all keys of the slot over to the target group of a merge. */
   | { readonly kind: 'leave'; readonly target: MergeTarget }
   /**
-   * The slot grows to this interval, with the keys of a group that has left. `generationOffset` is added to log indexes to number the generations of
-   * large keys from now on, so that no number of that group is used again.
+   * Extends the slot to `interval` with the keys of the source group, which has applied `leave`. From then on
+   * `generationOffset` is added to log indexes to number the generations of large keys, so that they cannot
+   * collide with those of the source.
    */
   | {
       readonly kind: 'merge';
@@ -111,13 +152,19 @@ export type AdminCommand =
       readonly generationOffset: number;
     };
 
-/** What the placement manager logs in its own slot (cluster/metadata-slot.ts). */
+/**
+ * A transaction on cluster metadata, which the built-in placement manager logs in its own slot
+ * (`cluster/metadata-slot.ts`).
+ */
 export interface MetadataCommand {
   readonly kind: 'transact';
   readonly txn: MetadataTxn;
 }
 
-/** Asks every replica for the digest of about `bytes` of its rows, as of this entry (node/consistency/digest.ts). It changes nothing. */
+/**
+ * Makes every replica compute a digest of about `bytes` of its rows as of this entry
+ * (`node/consistency/digest.ts`). It changes no data.
+ */
 export interface DigestCommand {
   readonly kind: 'digest';
   readonly from: RowCursor;
@@ -126,12 +173,15 @@ export interface DigestCommand {
 
 const EMPTY_WRITE_SET = Buffer.alloc(0);
 
-/** The step that releases a unit's locks in a slot without changing any key. */
+/** Returns the command that releases a transaction's locks in a slot without changing any key. */
 export function releaseLocksCommand(txnId: string): TxnCommand {
   return { kind: 'finish', txnId, writeSet: EMPTY_WRITE_SET };
 }
 
-/** The keys that a step names. For a lock, in the order of the records in its reply. */
+/**
+ * Returns the keys that an internal command refers to. For a lock command, they are in the same order as the
+ * records in its reply.
+ */
 export function keysOfInternalCommand(command: InternalCommand): readonly Buffer[] {
   switch (command.kind) {
     case 'lock':
@@ -155,7 +205,10 @@ export function lockSetOf({ exclusive, shared }: LockCommand): KeyLockSet {
   return lock;
 }
 
-/** The cost of a step, counted in arguments. Effects count by the number of keys that they change. */
+/**
+ * Returns the cost of an internal command, measured in arguments. A write set counts as the number of keys
+ * that it changes.
+ */
 export function weightOfInternalCommand(command: InternalCommand): number {
   if (command.kind === 'finish') return writeSetKeyCount(command.writeSet);
   return command.kind === 'commit'
@@ -163,27 +216,33 @@ export function weightOfInternalCommand(command: InternalCommand): number {
     : keysOfInternalCommand(command).length;
 }
 
-/** The number of keys that a unit's effects change; it is their first field. */
+/** Returns the number of keys that a write set changes, which is its first field. */
 export function writeSetKeyCount(writeSet: Buffer): number {
   return writeSet.length === 0 ? 0 : new ByteReader(writeSet).varint();
 }
 
-/** Whether the step changes which keys the slot owns. Its entry removes no expired keys, so that the step's figures stay true. */
+/**
+ * Returns true if the command changes which keys the slot owns. Its entry removes no expired keys, so that
+ * the key counts in the command stay correct.
+ */
 export function changesInterval({ kind }: InternalCommand): boolean {
   return kind === 'split' || kind === 'leave' || kind === 'merge';
 }
 
-/** Whether the step leaves a lock or a commit in this slot. A unit's home may get one without having any of the unit's keys. */
+/**
+ * Returns true if the command leaves a lock or a commit in this slot. A coordinator may receive such a
+ * command even if it owns none of the transaction's keys.
+ */
 export function leavesTxnState({ kind }: InternalCommand): boolean {
   return kind === 'lock' || kind === 'commit';
 }
 
-/** Whether the step concerns all keys of the slot. */
+/** Returns true if the command applies to all keys of the slot. */
 export function coversWholeSlot({ kind }: InternalCommand): boolean {
   return kind === 'listKeys' || kind === 'compareSlot';
 }
 
-/** The unit that releases its locks with this step. */
+/** Returns the id of the transaction whose locks this command releases, if any. */
 export function releasedTxnId(command: InternalCommand): string | undefined {
   return command.kind === 'commit' || command.kind === 'finish' ? command.txnId : undefined;
 }

@@ -1,21 +1,22 @@
 /**
- * Small named rows of a slot's state that no client sees: what the slot itself must remember, alike on every replica.
+ * Internal records: small named rows in a slot's state that clients cannot see. They hold replicated
+ * bookkeeping, such as locks and the slot's key range, and are identical on every replica.
  *
- * All of them are in memory, so reading one never waits; code that adds rows must bound their number. They are a part of
- * checkpoints and snapshots like records, and outlive FLUSHALL.
+ * All internal records are kept in memory, so reading one never waits. Code that adds records must therefore
+ * limit their number. They are included in checkpoints and snapshots, and survive FLUSHALL.
  */
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
 import { readAllRows } from '../../storage/engine/rows.js';
 import { internalKey, internalRange, parseInternalKey } from './key-encoding.js';
 
-/** New values by name; undefined: the row was removed. */
+/** New values by name. An undefined value means that the record was deleted. */
 export type InternalChanges = ReadonlyMap<string, Buffer | undefined>;
 
 export class InternalRecords {
   private dirty = new Map<string, Buffer | undefined>();
-  /** Bytes of names and values that the next freeze will take. */
+  /** Size of the names and values that the next `freeze` will return. */
   dirtyBytes = 0;
-  /** Size of the values whose names begin with the prefix: added up when first asked for, and kept from then on. */
+  /** Total value size per name prefix. Computed on first use and maintained from then on. */
   private readonly bytesByPrefix = new Map<string, number>();
 
   constructor(private readonly rows = new Map<string, Buffer>()) {}
@@ -32,7 +33,10 @@ export class InternalRecords {
     return this.rows.get(name);
   }
 
-  /** Yields names in insertion order, which may differ between replicas: sort them if a result depends on the order. */
+  /**
+   * Yields matching names in insertion order, which may differ between replicas. Sort them if a result
+   * depends on the order.
+   */
   *namesWithPrefix(prefix: string): Iterable<string> {
     for (const name of this.rows.keys()) if (name.startsWith(prefix)) yield name;
   }
@@ -58,7 +62,7 @@ export class InternalRecords {
     }
   }
 
-  /** Marks all rows dirty: the state has a new id, under which the engine holds nothing yet. */
+  /** Marks all records dirty. Called when the state gets a new id, under which the engine has no rows yet. */
   markAllDirty(): void {
     this.dirty = new Map();
     this.dirtyBytes = 0;

@@ -1,16 +1,19 @@
 /**
- * Byte layout of the engine's keys (docs/key-layout.md). Everything of one state shares the prefix `stateId`, and
- * records lie in hash order, so that dropping a state, scanning, counting a hash slot and splitting are ranges.
+ * Encoding of storage engine keys (docs/key-layout.md). All rows of one state (one version of a replica's
+ * data) share the prefix `stateId`, and records are sorted by hash. As a result, dropping a state, scanning,
+ * counting the keys of a hash slot and splitting are all range operations.
  *
  *   record   u32 stateId | u16 hash14 (< 0x4000) | u32 hash32 | escaped key
- *            in a table by range both hashes are 0, so that records lie in the order of their keys
  *   expiry   u32 stateId | u16 0x8000 | u64 expireAtMs | escaped key
  *   internal u32 stateId | u16 0xa000 | name
  *   meta     u32 stateId | u16 0xffff
- *   node     u32 0 | u8 area | u32 id          (state 0 is the node's own book-keeping)
+ *   node     u32 0 | u8 area | u32 id          (state id 0 is reserved for the node's own bookkeeping)
  *
- * Pages and reclaim rows are in page-keys.ts.
- * A key's bytes are escaped (00 -> 00 ff) and end with 00 01, so that no key is a prefix of another and order holds.
+ * In a range-partitioned table both hashes are 0, so records are sorted by key. The keys of pages and reclaim
+ * rows are defined in `slot/model/page-keys.ts`.
+ *
+ * User keys are escaped (00 -> 00 ff) and terminated with 00 01, so that no encoded key is a prefix of
+ * another and the sort order is preserved.
  */
 import { fromLatin1, joinUint64, toLatin1 } from '../../util/bytes.js';
 import { hash14 } from './hash-slot.js';
@@ -20,35 +23,38 @@ const EXPIRY_AREA = 0x8000;
 const INTERNAL_AREA = 0xa000;
 const META_AREA = 0xffff;
 
-/** Where a key stands in hash order. */
+/** The two hashes that determine a key's position in hash order. */
 export interface KeyHashes {
   readonly hash14: number;
   readonly hash32: number;
 }
 
-/** In a table by range both hashes are 0, so that keys sort by name. */
+/** In a range-partitioned table both hashes are 0, so that keys sort by name. */
 const NO_HASHES: KeyHashes = { hash14: 0, hash32: 0 };
 
 export function keyHashesOf(key: Buffer, isByRange = false): KeyHashes {
   return isByRange ? NO_HASHES : { hash14: hash14(key), hash32: hash32(key) };
 }
 
-/** A key as a string for use in maps: one character for each byte, so that equal names mean equal bytes. */
+/**
+ * Converts a key to its *name*: a latin1 string (one character per byte) for use as a map key. Two names are
+ * equal exactly if the keys are.
+ */
 export function toKeyName(key: Buffer): string {
   return toLatin1(key);
 }
 
-/** The inverse of `toKeyName`. */
+/** Converts a name from `toKeyName` back to the key. */
 export function fromKeyName(name: string): Buffer {
   return fromLatin1(name);
 }
 
-/** A key's two hashes as one number below 2^46, by which SCAN orders keys. */
+/** Combines a key's two hashes into one number below 2^46. SCAN visits keys in this order. */
 export function hashPosition(hashes: KeyHashes): number {
   return hashes.hash14 * 4294967296 + hashes.hash32;
 }
 
-/** FNV-1a with a finishing mix; part of the disk format, so never changed. */
+/** Computes FNV-1a with a final avalanche step. The hash is part of the disk format and must never change. */
 export function hash32(key: Buffer): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key[i]!, 0x01000193);
@@ -57,11 +63,15 @@ export function hash32(key: Buffer): number {
   return (hash ^ (hash >>> 16)) >>> 0;
 }
 
-/** Encodes a score as eight bytes that sort as the scores do. Not for NaN; minus zero is stored as zero, which it equals. */
+/**
+ * Encodes a score as eight bytes whose byte order matches numeric order. The score must not be NaN. Negative
+ * zero is stored as zero.
+ */
 export function encodeSortableScore(score: number): Buffer {
   const out = Buffer.allocUnsafe(8);
   out.writeDoubleBE(score === 0 ? 0 : score);
-  // Positive numbers sort as their bits do, once the sign bit puts them above the negative ones, whose bits sort backwards.
+  // Setting the sign bit sorts positive numbers above negative ones. Negative numbers have all bits inverted,
+  // because their bit patterns sort in reverse.
   if (out[0]! < 0x80) out[0]! ^= 0x80;
   else for (let at = 0; at < 8; at++) out[at]! ^= 0xff;
   return out;
@@ -75,7 +85,9 @@ export function decodeSortableScore(bytes: Buffer): number {
   return SCORE_SCRATCH.readDoubleBE(0);
 }
 
-/** A shared scratch buffer: allocating one for each member would double the time to read a large sorted set. */
+/**
+ * A shared scratch buffer: allocating one for each member would double the time to read a large sorted set.
+ */
 const SCORE_SCRATCH = Buffer.alloc(8);
 
 export function recordKey(stateId: number, hashes: KeyHashes, key: Buffer): Buffer {
@@ -87,18 +99,20 @@ export function recordKey(stateId: number, hashes: KeyHashes, key: Buffer): Buff
   return out;
 }
 
-/** A record's engine key without the state id. */
+/** Returns a record's engine key without the state id. */
 export function rowName(key: Buffer, isByRange: boolean): Buffer {
   return keyWithoutState(recordKey(0, keyHashesOf(key, isByRange), key));
 }
 
-/** Reads the client's key and its hashes out of a record's engine key. */
+/** Extracts the user key and its hashes from a record's engine key. */
 export function parseRecordKey(bytes: Buffer): { readonly key: Buffer; readonly hashes: KeyHashes } {
   const hashes = { hash14: bytes.readUInt16BE(4), hash32: bytes.readUInt32BE(6) };
   return { key: unescapeKey(bytes, 10), hashes };
 }
 
-/** The engine key at which a state's records or pages (`area`) from `position` on begin. */
+/**
+ * Returns the first engine key at or after `position` among a state's records or pages, depending on `area`.
+ */
 export function positionKey(stateId: number, area: number, position: Position): Buffer {
   if (!isByName(position)) return areaKey(stateId, area + position);
   if (position === ALL_NAMES.to) return areaKey(stateId, area + 1);
@@ -107,7 +121,7 @@ export function positionKey(stateId: number, area: number, position: Position): 
   return out;
 }
 
-/** Where records at or after a scan position begin. */
+/** Returns the first engine key of the records at or after a scan position. */
 export function recordRangeStart(stateId: number, position: number | string): Buffer {
   if (isByName(position)) return positionKey(stateId, 0, position);
   const out = Buffer.allocUnsafe(10);
@@ -117,7 +131,7 @@ export function recordRangeStart(stateId: number, position: number | string): Bu
   return out;
 }
 
-/** Just past the last record of a state. */
+/** Returns the exclusive upper bound of a state's records. */
 export function recordRangeEnd(stateId: number): Buffer {
   return areaKey(stateId, 0x4000);
 }
@@ -157,12 +171,12 @@ export function metaKey(stateId: number): Buffer {
   return areaKey(stateId, META_AREA);
 }
 
-/** All rows of a state. */
+/** Returns the key range that covers all rows of a state. */
 export function stateRange(stateId: number): { readonly from: Buffer; readonly to: Buffer } {
   return { from: areaKey(stateId, 0), to: areaKey(stateId + 1, 0) };
 }
 
-/** A row's engine key without its state id; `keyInState` puts another id in front. */
+/** Strips the state id from an engine key. `keyInState` is the inverse. */
 export function keyWithoutState(bytes: Buffer): Buffer {
   return bytes.subarray(4);
 }
@@ -175,8 +189,13 @@ export function keyInState(stateId: number, suffix: Buffer): Buffer {
 }
 
 /**
- * `state`: replica -> its state. `garbage`: a state to be cleared. `counter`: the newest state id. `parts`: the ids of other states
- * whose rows a state has taken over in a split or merge (slot/engine/range-mapped-engine.ts).
+ * The kinds of bookkeeping rows that a node stores under state id 0:
+ *
+ * - `state`: the id of a replica's current state (the *state pointer*).
+ * - `garbage`: marks a state for deletion.
+ * - `counter`: the highest allocated state id.
+ * - `parts`: the ids of other states whose rows a state took over in a split or merge
+ *   (`slot/engine/range-mapped-engine.ts`).
  */
 export type NodeArea = 'state' | 'garbage' | 'counter' | 'parts';
 const NODE_AREAS: readonly NodeArea[] = ['state', 'garbage', 'counter', 'parts'];

@@ -1,4 +1,4 @@
-/** Length-prefixed lists, and commands as lists of their arguments, in all of the project's binary formats. */
+/** Encoding of length-prefixed lists, and of commands as lists of arguments. Shared by the binary formats. */
 import type { ByteReader, ByteWriter } from '../../util/bytes.js';
 
 export function encodeArgv(out: ByteWriter, argv: readonly Buffer[]): void {
@@ -6,12 +6,15 @@ export function encodeArgv(out: ByteWriter, argv: readonly Buffer[]): void {
   for (const argument of argv) out.bytes(argument);
 }
 
-/** The arguments alias the input. */
+/** Decodes a command's arguments. The returned buffers alias the input. */
 export function decodeArgv(input: ByteReader): Buffer[] {
   return decodeList(input, decodeBytes);
 }
 
-/** A long list grows as its items are read, so that a huge count from a damaged or hostile source allocates nothing. */
+/**
+ * Decodes a length-prefixed list. A long list grows as its items are read, so a huge count from a corrupt or
+ * hostile source cannot cause a huge allocation.
+ */
 export function decodeList<T>(input: ByteReader, decodeItem: (input: ByteReader) => T): T[] {
   const count = input.varint();
   const items = new Array<T>(Math.min(count, SHORT_LIST_LENGTH));
@@ -19,7 +22,10 @@ export function decodeList<T>(input: ByteReader, decodeItem: (input: ByteReader)
   return items;
 }
 
-/** Lists up to this length are allocated at their exact size: V8 gives an array that grows item by item room for 17 at its first one. */
+/**
+ * Lists up to this length are allocated at their exact size. V8 would otherwise reserve space for 17 elements
+ * on the first push.
+ */
 const SHORT_LIST_LENGTH = 64;
 
 const decodeBytes = (input: ByteReader): Buffer => input.bytes();

@@ -1,14 +1,20 @@
-/** The owners of locked keys: a key has one owner, or any number of units that share it. */
+/**
+ * A table of shared and exclusive key locks, indexed by owner and by key. A key has either one exclusive
+ * owner or any number of shared owners. Used for the locks of cross-slot transactions.
+ */
 import { invariant } from '../../util/assert.js';
 
 export type LockMode = 'shared' | 'exclusive';
 
-/** Keys by name. */
+/** The keys that one owner has locked: a map from key name to lock mode. */
 export type KeyLockSet = ReadonlyMap<string, LockMode>;
 
 export class LockTable<Owner> {
   private readonly locks = new Map<Owner, KeyLockSet>();
-  /** Nearly all keys have one owner: those with several have a Holders in its place. */
+  /**
+   * The owners of each key. Almost every key has a single owner, which is stored directly; a key with several
+   * owners gets a `Holders` object.
+   */
   private readonly owners = new Map<string, Owner | Holders<Owner>>();
 
   get isEmpty(): boolean {
@@ -19,7 +25,7 @@ export class LockTable<Owner> {
     return this.locks.get(owner);
   }
 
-  /** Replaces the owner's locks; undefined removes them. */
+  /** Replaces the owner's locks. Passing undefined releases them. */
   set(owner: Owner, lock: KeyLockSet | undefined): void {
     for (const name of this.locks.get(owner)?.keys() ?? []) this.remove(name, owner);
     this.locks.delete(owner);
@@ -33,7 +39,10 @@ export class LockTable<Owner> {
     this.owners.clear();
   }
 
-  /** Whether another owner's lock on the key conflicts with `mode`. Owners for which `isExempt` is true don't count. */
+  /**
+   * Returns true if an existing lock on the key conflicts with `mode`. Owners for which `isExempt` returns
+   * true are ignored.
+   */
   hasConflict(name: string, mode: LockMode, isExempt: (owner: Owner) => boolean = () => false): boolean {
     const current = this.owners.get(name);
     if (current === undefined) return false;
@@ -69,7 +78,7 @@ export class LockTable<Owner> {
 
 class Holders<Owner> {
   readonly all = new Set<Owner>();
-  /** The owners that don't share the key: only these are in the way of a shared lock. */
+  /** The exclusive owners. Only these conflict with a shared lock. */
   readonly exclusive = new Set<Owner>();
 
   add(owner: Owner, isExclusive: boolean): this {

@@ -1,12 +1,19 @@
 /**
- * What a command entry of the log holds: everything that apply may depend on, decided once by the leader.
+ * Encoding of the Raft log entries that carry commands. An entry contains every input that applying it may
+ * depend on, including the timestamp and the random seed. The leader chooses these once, so that all replicas
+ * compute the same result.
  *
- *   u8 version (1) | varint rules | u64 timeMs | u32 seedHigh | u32 seedLow | varint groups |
- *   per group: u8 kind (0 lone, 1 atomic) | varint commands | per command: varint argc | argc x (varint length, bytes)
+ *   entry = u8 version (1) | varint featureLevel | u64 timeMs | u32 seedHigh | u32 seedLow |
+ *           varint count | count x body
+ *   body  = u8 kind (0 pipelined, 1 atomic) | varint commands |
+ *           per command: varint argc | argc x (varint length, bytes)
  *
- * A group is what one client's request does (request-body.ts); a step of a unit, a split or a merge is written as a command, too (request-body-codec.ts).
- * An entry without groups is a clock entry: it only moves slot time.
- * `rules` is the cluster's feature level when the entry was made, so that replicas of different releases apply it alike.
+ * Each body is the payload of one request (`slot/model/request-body.ts`). Internal commands are encoded like
+ * client commands (`slot/model/request-body-codec.ts`). An entry without bodies is a *clock entry*, which
+ * only advances slot time.
+ *
+ * `featureLevel` is the cluster's feature level when the entry was proposed. It lets replicas of different
+ * releases apply the entry identically.
  */
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import { decodeArgv, decodeList, encodeArgv } from './list-codec.js';
@@ -17,7 +24,7 @@ export const ENTRY_VERSION = 1;
 
 export interface CommandEntry {
   readonly featureLevel: number;
-  /** Slot time, whole milliseconds since the epoch. */
+  /** The entry's timestamp: slot time in whole milliseconds since the Unix epoch. */
   readonly timeMs: number;
   readonly seedHigh: number;
   readonly seedLow: number;
@@ -36,7 +43,10 @@ export function encodeEntry(entry: CommandEntry): Buffer {
   return out.finish();
 }
 
-/** The arguments alias `bytes`. Throws FormatError on anything that encodeEntry does not write. */
+/**
+ * Decodes an entry. The returned arguments alias `bytes`. Throws `FormatError` on any input that
+ * `encodeEntry` cannot produce.
+ */
 export function decodeEntry(bytes: Buffer): CommandEntry {
   const input = new ByteReader(bytes);
   const version = input.u8();
@@ -51,7 +61,7 @@ export function decodeEntry(bytes: Buffer): CommandEntry {
   return { featureLevel, timeMs, seedHigh, seedLow, bodies };
 }
 
-/** Reads an entry's stamp without decoding its commands. */
+/** Reads an entry's timestamp without decoding its commands. */
 export function decodeEntryTimestamp(bytes: Buffer): number {
   const input = new ByteReader(bytes);
   input.u8();
@@ -59,10 +69,10 @@ export function decodeEntryTimestamp(bytes: Buffer): number {
   return input.u64();
 }
 
-/** Most bytes that an entry takes besides its groups. */
+/** Maximum size of an entry, excluding its request bodies. */
 export const ENTRY_HEADER_BYTES_MAX = 33;
 
-/** An upper bound for the bytes that a group adds to an entry. */
+/** Returns an upper bound on the bytes that a request body adds to an entry. */
 export function maxEncodedBytes(body: RequestBody): number {
   let bytes = 8;
   for (const argv of bodyToCommands(body)) {
@@ -72,7 +82,10 @@ export function maxEncodedBytes(body: RequestBody): number {
   return bytes;
 }
 
-/** The number of arguments in the group as it is written. It bounds how many expired keys an entry removes (slot/apply/entry-execution.ts). */
+/**
+ * Returns the number of arguments in the encoded body. This number limits how many expired keys an entry
+ * removes (`slot/apply/entry-execution.ts`).
+ */
 export function argumentCountOf(body: RequestBody): number {
   let count = 0;
   for (const argv of bodyToCommands(body)) count += argv.length;

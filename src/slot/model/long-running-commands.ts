@@ -1,36 +1,45 @@
 /**
- * Commands that alone take longer than a node may be silent, such as one with a million arguments.
+ * Stall announcements for long-running commands. A command cannot yield the event loop, so a very large one
+ * (a million arguments, for example) keeps the node silent for long enough that its peers would consider it
+ * down.
  *
- * A command can't yield the event loop. So the node announces beforehand how long it will be busy, and its peers wait. Every replica
- * announces for itself, because every replica applies the command.
+ * To prevent that, the node first announces how long it expects to stall, and its peers extend their
+ * timeouts. Each replica makes its own announcement, because each replica applies the command.
  */
 import { type Env, yieldToEventLoop } from '../../runtime/env.js';
 import { weightOfInternalCommand } from './internal-commands.js';
 import type { RequestBody } from './request-body.js';
 import type { Argv } from './state-machine.js';
 
-/** A command with fewer arguments ends before peers notice the silence. */
+/** A command with fewer arguments finishes before peers notice the stall. */
 const LONG_RUNNING_ARGUMENTS_MIN = 20_000;
-/** Time for one argument, on a slow or busy machine. */
+/** Estimated time to process one argument on a slow or busy host. */
 const MS_PER_ARGUMENT = 0.02;
-/** Time to read one entry of a collection, on such a machine. */
+/** Estimated time to read one collection entry on a slow or busy host. */
 const MS_PER_ENTRY = 0.005;
-/** A silent peer is given up after this time, whatever it announced. */
+/** Peers wait at most this long for a silent node, regardless of the stall that it announced. */
 export const STALL_MS_MAX = 10_000;
-/** Turns of the event loop to wait: the announcement is sent at the end of the first, and is on its way after the second. */
+/**
+ * Event loop iterations to wait after an announcement. It is flushed at the end of the first iteration and is
+ * in transit after the second.
+ */
 const ITERATIONS_TO_ANNOUNCE = 2;
 
-/** How an entry's run shares the event loop. */
+/** Lets the code that applies an entry share the event loop with other work. */
 export interface LoopControl {
+  /** Returns true if the time budget of the current event loop iteration is used up. */
   shouldYield(): boolean;
-  /** Announces to peers that this node will be silent for this long. */
+  /** Announces to peers that this node will be unresponsive for this long. */
   announceStall(forMs: number): void;
 }
 
 export type CommandWeigher = (argv: Argv) => number;
 export const countArguments: CommandWeigher = (argv) => argv.length;
 
-/** Announces a run that reads this many entries without a break, and resolves when the announcement has been sent. */
+/**
+ * Announces an uninterrupted read of this many collection entries. Resolves once the announcement has been
+ * sent.
+ */
 export async function announceLongRead(
   deps: Pick<LoopControl, 'announceStall'> & { readonly env: Pick<Env, 'defer'> },
   entries: number,
@@ -39,9 +48,9 @@ export async function announceLongRead(
   for (let iteration = 0; iteration < ITERATIONS_TO_ANNOUNCE; iteration++) await yieldToEventLoop(deps.env);
 }
 
-/** Delays a heavy group until its announcement has been sent. */
+/** Announces a long-running request body, and delays it until the announcement has been sent. */
 export class StallAnnouncer {
-  /** Weight of the group last passed to `mustWait`, all its commands together. */
+  /** Total weight of all commands in the body that was last passed to `mustWait`. */
   weight = 0;
   private bodyIndex = -1;
   private iterationsLeft = 0;
@@ -51,7 +60,10 @@ export class StallAnnouncer {
     private readonly weigh = countArguments,
   ) {}
 
-  /** Whether the group at this position must wait another turn. Call it in each turn until it returns false. */
+  /**
+   * Returns true if the body at this position must wait for another event loop iteration. Call it once per
+   * iteration until it returns false.
+   */
   mustWait(position: number, body: RequestBody): boolean {
     if (this.bodyIndex !== position) {
       this.bodyIndex = position;
@@ -63,7 +75,10 @@ export class StallAnnouncer {
     return this.iterationsLeft-- > 0;
   }
 
-  /** The weight that runs without a break: all of an atomic group, else the heaviest command. Also sets `weight`. */
+  /**
+   * Returns the weight that runs without interruption: the total for an atomic batch, otherwise that of the
+   * heaviest command. Also sets `weight`.
+   */
   private measureUninterruptedWeight(body: RequestBody): number {
     if (body.kind === 'step') {
       this.weight = weightOfInternalCommand(body.command);

@@ -1,15 +1,23 @@
 /**
- * Byte layout of the engine's keys for the pages of large collections, and for those that are to be reclaimed
- * (docs/key-layout.md). Both lie inside their state and apart from its records, so that SCAN never meets them.
+ * Encoding of the storage engine keys for the pages of large values, and for the *reclaim rows* that schedule
+ * those pages for garbage collection (docs/key-layout.md). Both are stored under the state's prefix but apart
+ * from its records, so SCAN never sees them.
  *
- *   page      u32 stateId | u16 0x4000 + home | u64 index | u32 ordinal | u32 page
- *   reclaim   u32 stateId | u16 0x9000 | u64 index | u32 ordinal | u16 home
- *   in a table by range, where home is a name: u32 stateId | u16 0x4000 | u32 0 | escaped name | u64 index ...
- *                                              u32 stateId | u16 0x9000 | u64 index | u32 ordinal | u16 0x4000 | name
+ *   page      u32 stateId | u16 0x4000 + origin | u64 index | u32 ordinal | u32 page
+ *   reclaim   u32 stateId | u16 0x9000 | u64 index | u32 ordinal | u16 origin
  *
- * A *generation* is one existence of a large key, from its creation to its end: index of the entry that made it, and how many others that
- * entry had made before. It is never used again, so what is left of a dead generation can't be taken for a part of a new one. `home` is the
- * position, in its table, of the key that the generation was made for; a key that is renamed takes its pages along without moving them.
+ * In a range-partitioned table the origin is a key name instead of a hash slot:
+ *
+ *   page      u32 stateId | u16 0x4000 | u32 0 | escaped name | u64 index | u32 ordinal | u32 page
+ *   reclaim   u32 stateId | u16 0x9000 | u64 index | u32 ordinal | u16 0x4000 | name
+ *
+ * A *generation* is one incarnation of a large key, from creation to deletion (Kvrocks calls this the key's
+ * version). It is identified by the index of the log entry that created it, and by an ordinal within that
+ * entry. Generations are never reused, so the leftover pages of a deleted key cannot be mistaken for pages of
+ * a new one.
+ *
+ * The *origin* is the position in the table of the key for which the generation was created. A renamed key
+ * keeps its pages without moving them.
  */
 
 import type { EngineRange } from '../../storage/engine/engine.js';
@@ -21,7 +29,7 @@ import { createGeneration, type Generation } from './value-body.js';
 
 export const PAGE_AREA = 0x4000;
 const RECLAIM_AREA = 0x9000;
-/** Length of a page key's prefix (state id and home) where the home is a hash slot. */
+/** Length of a page key's prefix (state id and origin) when the origin is a hash slot. */
 const HASH_ORIGIN_BYTES = 6;
 const [GENERATION_BYTES, PAGE_BYTES] = [12, 4];
 
@@ -36,7 +44,7 @@ export function generationOfPageKey(bytes: Buffer): Generation {
   return parseGeneration(bytes, at, parseOriginPosition(bytes.subarray(0, at)));
 }
 
-/** Parses the home from the start of a page's key. */
+/** Parses the origin position from the prefix of a page key. */
 function parseOriginPosition(bytes: Buffer): Position {
   if (bytes.length === HASH_ORIGIN_BYTES) return bytes.readUInt16BE(4) - PAGE_AREA;
   return toLatin1(parseRecordKey(bytes).key);
@@ -46,10 +54,10 @@ export function pageNumberOfKey(bytes: Buffer): PageNumber {
   return bytes.readUInt32BE(bytes.length - PAGE_BYTES);
 }
 
-/** All pages of a generation. */
+/** Returns the key range that covers all pages of a generation. */
 export function generationRange(stateId: number, generation: Generation): EngineRange {
   const from = generationKey(stateId, generation, 0);
-  // Page numbers are below 2^32 - 1, and no page's key is longer.
+  // Page numbers are below 2^32 - 1 and end the key, so this bound sorts after every page of the generation.
   return { from, to: Buffer.concat([from, Buffer.alloc(5, 0xff)]) };
 }
 
@@ -84,7 +92,7 @@ export function reclaimRange(stateId: number): EngineRange {
   return { from: areaStart(RECLAIM_AREA), to: areaStart(RECLAIM_AREA + 1) };
 }
 
-/** The prefix of a generation's page keys, with `extraBytes` of room after it. */
+/** Returns the prefix of a generation's page keys, followed by `extraBytes` uninitialized bytes. */
 function generationKey(stateId: number, generation: Generation, extraBytes: number): Buffer {
   const prefix = positionKey(stateId, PAGE_AREA, generation.home);
   const out = Buffer.allocUnsafe(prefix.length + GENERATION_BYTES + extraBytes);

@@ -1,8 +1,10 @@
 /**
- * Where keys stand in their table, and which of them a slot has: those of an interval of positions.
+ * Key positions and intervals. A *position* locates a key in its table, and each slot owns the keys in one
+ * interval of positions.
  *
- * In a table by hash a key's position is its hash slot; in one by range it is its name (key-encoding.ts), so that keys lie in their own order. Positions
- * of one table are of one kind, and the intervals of its slots lie side by side.
+ * In a hash-partitioned table a key's position is its hash slot (a number). In a range-partitioned table it
+ * is the key's name (a string, see `slot/model/key-encoding.ts`), so keys are in byte order. All positions of
+ * a table have the same type, and the intervals of its slots are contiguous.
  */
 
 import type { Position } from '../../cluster/topology.js';
@@ -14,14 +16,14 @@ export type { Position };
 
 export interface Interval {
   readonly from: Position;
-  /** The first position that is not included. */
+  /** The exclusive end of the interval. */
   readonly to: Position;
 }
 
-/** Most bytes of a name at which a slot is split: PM sends all such names to all nodes. */
+/** Maximum length of a split key. It is limited because PM sends every split key to every node. */
 export const SPLIT_KEY_BYTES_MAX = 128;
 
-/** Sorts after every name, since names have only characters up to 0xff. */
+/** Sorts after every key name, because names contain only characters up to 0xff. */
 const AFTER_ALL_NAMES = '\u0100';
 export const ALL_HASH_SLOTS: Interval = { from: 0, to: HASH_SLOTS };
 export const ALL_NAMES: Interval = { from: '', to: AFTER_ALL_NAMES };
@@ -31,7 +33,8 @@ export function isByName(position: Position): position is string {
 }
 
 export function isBefore(a: Position, b: Position): boolean {
-  // Both are numbers or both are strings, so `<` is right; the casts only satisfy the type checker.
+  // Both positions are numbers or both are strings, so `<` is correct. The casts only satisfy the type
+  // checker.
   return (a as number) < (b as number);
 }
 
@@ -51,7 +54,7 @@ export function isWithin(position: Position, { from, to }: Interval): boolean {
   return !isBefore(position, from) && isBefore(position, to);
 }
 
-/** `byName`: whether the table is by range. */
+/** Returns a key's position. `byName` is true for a range-partitioned table. */
 export function positionOfKey(key: Buffer, byName: boolean): Position {
   return byName ? toLatin1(key) : hash14(key);
 }
@@ -80,12 +83,12 @@ export function intersectIntervals(a: Interval, b: Interval): Interval {
   return { from: maxPosition(a.from, b.from), to: minPosition(a.to, b.to) };
 }
 
-/** The union of two adjacent intervals. */
+/** Returns the union of two adjacent intervals. */
 export function joinIntervals(a: Interval, b: Interval): Interval {
   return { from: minPosition(a.from, b.from), to: maxPosition(a.to, b.to) };
 }
 
-/** An interval as text, for display and comparison: hash slots as `0-1023`, names in quotes. */
+/** Formats an interval for display and comparison: hash slots as `0-1023`, key names in quotes. */
 export function formatInterval({ from, to }: Interval): string {
   if (!isByName(from)) return `${from}-${(to as number) - 1}`;
   return `${formatPosition(from)} to ${to === AFTER_ALL_NAMES ? 'the end' : formatPosition(to)}`;
@@ -95,10 +98,13 @@ export function formatPosition(position: Position): string {
   return isByName(position) ? quoted(fromLatin1(position)) : String(position);
 }
 
-/** Markers in the encoding of a position; all hash slots are smaller. */
+/** Markers in the encoding of a position. Both are larger than any hash slot. */
 const [NAME_MARKER, END_OF_NAMES_MARKER] = [0x8000, 0xffff];
 
-/** u16 hash slot, or u16 0x8000 | varint length | name, or u16 0xffff for the end of all names. */
+/**
+ * Encodes a position as a u16 hash slot, as u16 0x8000 | varint length | name, or as u16 0xffff for the end
+ * of all names.
+ */
 export function encodePosition(out: ByteWriter, position: Position): void {
   if (!isByName(position)) out.u16(position);
   else if (position === AFTER_ALL_NAMES) out.u16(END_OF_NAMES_MARKER);

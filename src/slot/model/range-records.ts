@@ -1,8 +1,10 @@
 /**
- * The records that say which keys a group owns. A slot without them is its table's only one, or takes its range from the topology
- * (table-layout.ts) until its leader has logged it.
+ * The internal records that store which keys a slot owns, and the progress of a split or merge. A slot
+ * without these records either is the only slot of its table, or takes its range from the topology
+ * (`slot/model/table-layout.ts`) until its leader has logged the range.
  *
- * They are internal records of the state, so checkpoints and snapshots include them, and FLUSHALL leaves them.
+ * Like all internal records, they are included in checkpoints and snapshots and survive FLUSHALL. The string
+ * values of the constants are stored on disk and must not change.
  */
 
 import type { MemberId } from '../../raft/message.js';
@@ -11,33 +13,48 @@ import { decodeList } from './list-codec.js';
 import type { Interval } from './position.js';
 import * as position from './position.js';
 
-/** The slot's interval, encoded as in position.ts. */
+/** The slot's interval, encoded as in `slot/model/position.ts`. */
 export const INTERVAL = 'interval';
-/** The interval that the slot had when its table was created. Its leader logs it before its first entry of feature level 7. */
+/**
+ * The interval that the slot had when its table was created. The leader logs it before its first entry at
+ * feature level 7.
+ */
 export const INITIAL_INTERVAL = 'initialInterval';
-/** The slot that a split makes, until its rows are handed over (node/splits/reassign-rows.ts). */
+/**
+ * The new slot (the right-hand side) of a split. Present until its rows have been handed over
+ * (`node/splits/reassign-rows.ts`).
+ */
 export const NEW_SLOT = 'sister';
-/** The group that has taken over all keys of this slot, or is about to. */
+/** The Raft group that has taken over all keys of this slot in a merge, or is about to. */
 export const MERGE_TARGET = 'mergeTarget';
-/** varint: the group that is to be merged into this one. Until then the members of both must not change. */
+/**
+ * The id (varint) of the group that will be merged into this one. The membership of both groups must not
+ * change until the merge is done.
+ */
 export const EXPECTED_SOURCE = 'expected';
-/** varint: the group whose keys a logged merge adds to this state, until its rows are taken in. */
+/**
+ * The id (varint) of the group whose keys a logged merge adds to this state. Present until its rows have been
+ * taken over.
+ */
 export const MERGE_SOURCE = 'guest';
-/** varint: an offset added to the log index when generations are numbered, so that none repeats a number from a merged slot. */
+/**
+ * An offset (varint) that is added to the log index to number generations, so that they cannot collide with
+ * those of a merged slot.
+ */
 export const GENERATION_OFFSET = 'lives';
 
-/** The slot that a split makes. It gets the upper part of the interval. */
+/** The slot that a split creates. It gets the upper part of the interval. */
 export interface NewSlot {
   readonly groupId: number;
   readonly interval: Interval;
-  /** Number of keys that it gets. */
+  /** Number of keys that move to the new slot. */
   readonly keys: number;
   readonly members: readonly MemberId[];
 }
 
 export interface MergeTarget {
   readonly groupId: number;
-  /** True once the target has all keys, and none is left here. Until then requests for these keys wait. */
+  /** True once the target owns all keys and none are left here. Until then, requests for these keys wait. */
   readonly isComplete: boolean;
 }
 

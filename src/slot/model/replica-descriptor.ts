@@ -1,8 +1,9 @@
 /**
- * A replica's identity: written to the binlog, synced, before the replica sends its first message.
+ * The replica descriptor: the identity of a replica. It is synced to the binlog before the replica sends its
+ * first message.
  *
- * A MemberId is `incarnation * 2^32 + nodeId`: the node can be read from it, and a replica that comes back to a
- * node it once left is another member.
+ * A `MemberId` is `incarnation * 2^32 + nodeId`. The node id can therefore be derived from it, and a replica
+ * that is re-added to a node that it left earlier is a different Raft member.
  */
 
 import { lostCommitsReason } from '../../cluster/lost-commits.js';
@@ -11,7 +12,9 @@ import { CorruptionError } from '../../storage/corruption.js';
 import { ByteReader, ByteWriter, FormatError, joinUint64, toSmi } from '../../util/bytes.js';
 import { decodeList } from './list-codec.js';
 
-/** The base version. Flags are added to it: 1 if the group is async, 2 if its table is by range. */
+/**
+ * Base format version. Flags are added to it: 1 if the group is async, 2 if its table is range-partitioned.
+ */
 const VERSION = 1;
 const [ASYNC, BY_RANGE] = [1, 2];
 const NODE_ID_SPACE = 4294967296;
@@ -23,9 +26,9 @@ export interface ReplicaDescriptor {
   readonly memberId: MemberId;
   /** The group's initial voters; empty for a learner that the leader added later. */
   readonly voters: readonly MemberId[];
-  /** Whether the group's leader answers writes after its own append. */
+  /** Whether the leader acknowledges writes after its own append, without waiting for a quorum. */
   readonly isAsync?: boolean;
-  /** Whether the table's keys lie in the order of their names. */
+  /** Whether the table is range-partitioned, which means that its keys are ordered by name. */
   readonly isByRange?: boolean;
 }
 
@@ -37,17 +40,20 @@ export function nodeIdOf(member: MemberId): number {
   return toSmi(member % NODE_ID_SPACE);
 }
 
-/** The distance from `from` forward to `to` in the ring of node ids. */
+/** Returns the forward distance from `from` to `to` on the ring of node ids. */
 export function ringDistance(from: number, to: number): number {
   return (to - from + NODE_ID_SPACE) % NODE_ID_SPACE;
 }
 
-/** Initial voters have incarnation 0. */
+/** Returns the incarnation part of a member id. Initial voters have incarnation 0. */
 export function incarnationOf(member: MemberId): number {
   return Math.floor(member / NODE_ID_SPACE);
 }
 
-/** The error for a member whose log lacks an entry that it has acknowledged: its disk has lost synced data (raft/ready.ts). */
+/**
+ * Creates the error for a member whose log lacks an entry that it acknowledged, which means that its disk
+ * lost synced data (`raft/ready.ts`).
+ */
 export function lostAckedEntryError(
   acknowledged: Index,
   { lastIndex, term }: { lastIndex: Index; term: number },
@@ -56,7 +62,7 @@ export function lostAckedEntryError(
   return new CorruptionError(`${detail}, but its log ends at index ${lastIndex}`);
 }
 
-/** The error for a replica whose leader lacks entries that the replica knows to be committed. */
+/** Creates the error for a replica whose leader lacks entries that the replica knows to be committed. */
 export function lostCommitsError(
   index: Index,
   { commitIndex, term }: { commitIndex: Index; term: number },
@@ -64,7 +70,7 @@ export function lostCommitsError(
   return new CorruptionError(lostCommitsReason(index, commitIndex, term));
 }
 
-/** The configuration before the group's first entry. */
+/** Returns the Raft configuration that is in effect before the group's first entry. */
 export function initialConfiguration({ voters }: Pick<ReplicaDescriptor, 'voters'>): Configuration {
   return { voters, votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
 }
@@ -104,7 +110,7 @@ export function decodeDescriptor(bytes: Buffer): ReplicaDescriptor {
   };
 }
 
-/** The properties that a group gets from its table, and that never change. */
+/** Returns the immutable properties that a Raft group inherits from its table. */
 export function groupFlags(
   isAsync: boolean,
   isByRange: boolean,

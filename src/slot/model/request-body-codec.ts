@@ -1,10 +1,16 @@
 /**
- * Encodes groups (request-body.ts) as lists of commands, for the log and for forwarding. A step becomes one command (internal-command-codec.ts). If a user's rights
- * limit a script, that user is written in front of its command:
+ * Encodes request bodies (`slot/model/request-body.ts`) as lists of commands, for the Raft log and for
+ * forwarding between nodes. An internal command becomes a single command
+ * (`slot/model/internal-command-codec.ts`).
  *
- *     mark  name  rights  eval ...       mark: one byte, 1, that begins no command's name. rights: as ACL writes them, without passwords
+ * If a script runs as a user with restricted ACL permissions, three arguments are prepended to its command:
  *
- * The earlier release 859279b uses the same encoding, so it must not change.
+ *   marker  name  permissions  eval ...
+ *
+ * The marker is the single byte 1, which no command name starts with. The permissions are in ACL syntax,
+ * without passwords.
+ *
+ * Earlier releases use the same encoding, so it must not change.
  */
 import { FormatError } from '../../util/bytes.js';
 import { decodeInternalCommand, encodeInternalCommand, isInternalCommand } from './internal-command-codec.js';
@@ -21,7 +27,10 @@ export function bodyToCommands(body: RequestBody): readonly Argv[] {
   return users === undefined ? commands : commands.map((argv, at) => addUserPrefix(argv, users[at]));
 }
 
-/** Decodes a group. `kind` applies to commands; a step always makes a group of kind `step`. Throws FormatError. */
+/**
+ * Decodes a request body. `kind` applies only to client commands; an internal command always yields an
+ * `InternalBatch`. Throws `FormatError`.
+ */
 export function bodyFromCommands(kind: CommandBatch['kind'], encoded: readonly Argv[]): RequestBody {
   if (encoded.some(isInternalCommand)) {
     if (encoded.length > 1)

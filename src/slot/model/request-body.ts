@@ -1,6 +1,6 @@
 /**
- * The payload of one request to a slot: a client's commands, or one step of a unit, a split or a merge. An entry of the log holds the
- * groups of many requests. (Not a Raft group.)
+ * The payload of one request to a slot: either a batch of client commands, or one internal command (part of a
+ * cross-slot transaction, a split or a merge). One Raft log entry holds the bodies of many requests.
  */
 
 import { type InternalCommand, keysOfInternalCommand } from './internal-commands.js';
@@ -10,10 +10,15 @@ import type { ScriptUser } from './txn.js';
 export type RequestBody = CommandBatch | InternalBatch;
 
 export interface CommandBatch {
-  /** The commands of an `atomic` group take effect together, those of a `lone` group one by one. */
+  /**
+   * The commands of an `atomic` batch take effect together. Those of a `lone` (pipelined) batch are
+   * independent and take effect one by one.
+   */
   readonly kind: 'lone' | 'atomic';
   readonly commands: readonly Argv[];
-  /** For each command, the user whose rights limit its script; missing if none of them is limited. */
+  /**
+   * For each command, the user whose ACL permissions restrict its script. Absent if no command is restricted.
+   */
   readonly users?: readonly (ScriptUser | undefined)[];
   readonly watched?: readonly WatchedKeys[];
 }
@@ -25,11 +30,12 @@ export interface InternalBatch {
 }
 
 /**
- * Keys of one slot that a client has watched together. Its transaction runs only if they are untouched since. That is decided before
- * anything is logged (slot/requests/watch-check.ts), so they are never in the log.
+ * Keys of one slot that a client passed to one WATCH. The client's transaction runs only if they have not
+ * changed since. The leader checks this before proposing (`slot/requests/watch-check.ts`), so watched keys
+ * never appear in the log.
  */
 export interface WatchedKeys {
-  /** The slot's answer to WATCH: it identifies the state at that moment (state/watches.ts). */
+  /** The slot's reply to WATCH, which identifies the state at that moment (`slot/state/watches.ts`). */
   readonly token: string;
   readonly keys: readonly Buffer[];
 }
@@ -38,7 +44,7 @@ export function internalBatch(command: InternalCommand): InternalBatch {
   return { kind: 'step', command };
 }
 
-/** The keys that the group will touch, as far as they are known before it runs. */
+/** Returns the keys that the request will access, as far as they are known before it runs. */
 export function keysOfBody(
   body: RequestBody,
   stateMachine: Pick<StateMachine<unknown>, 'keys'>,
@@ -50,7 +56,7 @@ export function keysOfBody(
     : commands.flatMap((argv) => stateMachine.keys(argv));
 }
 
-/** `keysOfBody`, and the keys that the group's client has watched. */
+/** Returns the keys from `keysOfBody` plus the keys that the client is watching. */
 export function keysIncludingWatched(
   body: RequestBody,
   stateMachine: Pick<StateMachine<unknown>, 'keys'>,
@@ -61,7 +67,7 @@ export function keysIncludingWatched(
     : [...body.watched.flatMap(({ keys }) => keys), ...commandKeys];
 }
 
-/** Whether the step, or one of the commands, names no key. Such a command may access the whole slot. */
+/** Returns true if any command in the body has no keys. Such a command may access the whole slot. */
 export function hasKeylessCommand(
   body: RequestBody,
   stateMachine: Pick<StateMachine<unknown>, 'keys'>,

@@ -1,63 +1,82 @@
 /**
- * Slot time: the time that entries are stamped with, and that reads see.
+ * The slot clock, which maintains *slot time*: the time that a leader stamps on log entries and that reads
+ * observe.
  *
- * Expiries are counted from the stamps in the log. So that no key expires early or late, two stamps must lie as far apart as the moments at
- * which they were made, whichever leaders made them. A replica has four sources of time:
+ * Key expiry is computed from the timestamps ("stamps") in the log. For keys to expire neither early nor
+ * late, the difference between two stamps must match the real time that passed between them, even if
+ * different leaders issued them. A replica has four sources of time:
  *
- * - **Its monotonic clock** gives the time that has passed since it last knew slot time, even if it was paused or cut off meanwhile.
- *   This is the main source.
- * - **A stamp that it applies** may be a moment or an hour old. Slot time is at least that stamp plus the time since it was applied.
- * - **Other members** report their slot time (node/peers/heartbeat-content.ts). A report arrives late, never early, so it may move this
- *   clock forward at once. The leader's report may also move it back, since a leader slews slot time towards the wall clocks, by at most
- *   a tenth of the time that passes (`SLEW_RATE`). A report that lies further back than slewing explains is an old message.
- * - **The wall clocks** of the cluster's machines, of which any minority may be wrong (cluster-time.ts). A leader slews slot time towards
- *   the majority's time, and a difference of more than `STEP_THRESHOLD_MS` is stepped (`align`, slot/clock-correction.ts). Slot time also
- *   starts from the majority's time if a replica that was just opened leads before any member has reported slot time, as after a restart
- *   of all nodes. While no key has an expiry, members report no time: an earlier report from a follower may then be stale and is ignored.
- *   In a cluster with nodes of an older release, a leader slews towards its own wall clock and never steps.
+ * - **Its monotonic clock** is the main source. It measures the time since the replica last knew slot time,
+ *   even across a pause or a partition.
+ * - **An applied stamp** may be arbitrarily old, so it only gives a lower bound: the stamp plus the time
+ *   since it was applied.
+ * - **Other members** report their slot time (`node/peers/heartbeat-content.ts`). A report can only arrive
+ *   late, so it may advance this clock immediately. A report from the leader may also set it back, because
+ *   the leader slews slot time toward the wall clocks by at most a tenth of the elapsed time (`SLEW_RATE`). A
+ *   report that is further behind than slewing can explain is a delayed message.
+ * - **The wall clocks** of the cluster's hosts, of which any minority may be wrong
+ *   (`slot/model/cluster-time.ts`). The leader slews slot time toward the majority's time, and steps it if
+ *   the difference exceeds `STEP_THRESHOLD_MS` (see `align` and `slot/clock-correction.ts`).
  *
- * A leader's clock counts for the group once an entry with its stamp is committed; a time that was never shared is dropped with leadership.
- * A leader counts from when it made a stamp, not from when it applied it: otherwise slot time would lose each entry's commit latency.
+ * Slot time also starts from the majority's time if a newly opened replica becomes leader before any member
+ * has reported slot time, for example after all nodes restart. Members do not report their time while no key
+ * has an expiry, so in that case an earlier report from a follower may be stale and is ignored. If some nodes
+ * run an older release, the leader slews toward its own wall clock and never steps.
+ *
+ * A leader's clock becomes authoritative for the group once an entry with its stamp is committed. A time that
+ * was never shared in this way is discarded when leadership is lost. The leader measures from when it issued
+ * a stamp, not from when it applied it; otherwise slot time would fall behind by the commit latency of every
+ * entry.
  */
 import type { Env } from '../../runtime/env.js';
 import { type ClusterTime, clampTime, STEP_THRESHOLD_MS } from './cluster-time.js';
 
-/** The share of the time that passes by which slot time may be drawn towards the wall clocks. */
+/** Maximum slew toward the wall clocks, as a fraction of the elapsed time. */
 const SLEW_RATE = 0.1;
-/** Shortest time between two readings of the wall clock. */
+/** Minimum interval between two reads of the wall clock. */
 const SLEW_INTERVAL_MS = 1;
 
 /**
- * The result of comparing slot time with the cluster's time.
+ * The result of comparing slot time with cluster time.
  *
- * - `aligned`: nothing is left to do.
- * - `onRollback`: the running time was set back, but not behind any stamp.
+ * - `aligned`: no further action is needed.
+ * - `onRollback`: the running clock was set back, but not to before any stamp.
  * - `ahead`: slot time is ahead, and only a log entry can set it back.
- * - `pending`: slot time is a guess by this node's own clock, and nothing should be stamped with it yet.
+ * - `pending`: slot time is only an estimate from this node's own clock, and must not be used for stamps yet.
  */
 export type Alignment = 'aligned' | 'wentBack' | 'ahead' | 'pending';
 
 export class SlotClock {
-  /** True while a step back is due. The slot takes part in no new cross-slot transaction and no merge until it is done. */
+  /**
+   * True while a backward step is pending. Until it is done, the slot joins no new cross-slot transaction and
+   * no merge.
+   */
   isAhead = false;
-  /** The newest stamp applied. */
+  /** The newest applied stamp. */
   private stampMs = 0;
-  /** Slot time was at least this, ... */
+  /** A lower bound on slot time, as of the monotonic time `lowerBoundAtMs`. */
   private lowerBoundMs = 0;
-  /** ... when the monotonic clock showed this. */
   private lowerBoundAtMs: number;
-  /** Slot time was this, fraction included, ... */
+  /** Slot time, including its fraction, as of the monotonic time `atMs`. */
   private timeMs = 0;
-  /** ... when the monotonic clock showed this. */
   private atMs: number;
-  /** When this clock last agreed with the group's, on the monotonic clock; undefined: not since this process started. */
+  /**
+   * Monotonic time at which this clock was last in sync with the group. Undefined if that has not happened
+   * since the process started.
+   */
   private sharedAtMs: number | undefined;
-  /** True if that time came from a follower, perhaps in an old message: further reports are accepted until the leader sends one. */
+  /**
+   * True if the last sync came from a follower, possibly in a delayed message. Further reports are then
+   * accepted until the leader sends one.
+   */
   private isFromFollower = false;
   private isLeading = false;
-  /** The newest stamp that this leader has made. */
+  /** The newest stamp that this leader has issued. */
   private lastIssuedMs = 0;
-  /** True while this leader's time comes from its own wall clock, because the other nodes' clocks are still awaited. */
+  /**
+   * True while this leader relies on its own wall clock, because the other nodes have not reported their
+   * clocks yet.
+   */
   private isProvisional = false;
 
   constructor(
@@ -72,12 +91,17 @@ export class SlotClock {
     return this.stampMs;
   }
 
-  /** The slot time to report to other members; undefined if this replica has no shared time yet. */
+  /**
+   * The slot time to report to other members, or undefined if this replica has not synced with the group yet.
+   */
   get sharedMs(): number | undefined {
     return this.sharedAtMs === undefined ? undefined : this.nowMs();
   }
 
-  /** Called when an entry with this stamp is applied, or a state that ends with it is opened. */
+  /**
+   * Advances the clock when an entry with this stamp is applied, or when a state whose last entry has this
+   * stamp is opened.
+   */
   observe(stampMs: number): void {
     if (stampMs < this.stampMs) return;
     this.stampMs = stampMs;
@@ -88,18 +112,24 @@ export class SlotClock {
     this.lowerBoundAtMs = atMs;
   }
 
-  /** Called when the newest stamp becomes lower, by an entry that steps back or a snapshot that covers one. */
+  /**
+   * Sets the clock back when the newest stamp decreases, either through a backward-step entry or through a
+   * snapshot that covers one.
+   */
   stepBack(stampMs: number): void {
     this.onRollback(stampMs);
     this.lastIssuedMs = stampMs;
-    // The entry may have been logged a while ago.
+    // The entry may have been logged some time ago.
     const atMs = this.env.monotonicMs();
     const time = this.clusterTime(atMs);
     this.set(typeof time === 'string' ? stampMs : Math.max(stampMs, time.earliestMs), atMs);
     this.isAhead = false;
   }
 
-  /** Steps the running time to the cluster's time if it is far off, as far as that is possible without a log entry. */
+  /**
+   * Steps the running clock to cluster time if the two are far apart, to the extent that this is possible
+   * without a log entry.
+   */
   align(mayStepBack: boolean): Alignment {
     const atMs = this.env.monotonicMs();
     const time = this.clusterTime(atMs);
@@ -120,7 +150,7 @@ export class SlotClock {
     return 'wentBack';
   }
 
-  /** The time within the cluster's bounds that is closest to slot time, in whole milliseconds. */
+  /** Returns the time within the cluster time bounds that is closest to slot time, in whole milliseconds. */
   correctedMs(): number {
     const atMs = this.env.monotonicMs();
     const time = this.clusterTime(atMs);
@@ -128,14 +158,14 @@ export class SlotClock {
     return typeof time === 'string' ? nowMs : Math.floor(clampTime(nowMs, time));
   }
 
-  /** Called when a stamped entry is committed: if this member leads, that makes its time the group's. */
+  /** Called when a stamped entry commits. If this member is the leader, its time is now the group's time. */
   onCommitted(): void {
     if (!this.isLeading) return;
     this.sharedAtMs = this.env.monotonicMs();
     this.isFromFollower = false;
   }
 
-  /** Takes in another member's `sharedMs`, as it was when the message was sent. */
+  /** Processes another member's `sharedMs`, as of the time when its message was sent. */
   onPeerReport(timeMs: number, isFromLeader: boolean): void {
     const { sharedAtMs } = this;
     if (sharedAtMs !== undefined && !this.isFromFollower && (this.isLeading || !isFromLeader)) return;
@@ -149,7 +179,7 @@ export class SlotClock {
     this.isProvisional = false;
   }
 
-  /** Called on election: until `follow`, this clock defines slot time. `hasExpiringKeys`: whether any key of the slot has an expiry. */
+  /** Called on election. This clock defines slot time until `becomeFollower` is called. */
   becomeLeader(hasExpiringKeys = true): void {
     if (this.isLeading) return;
     const atMs = this.env.monotonicMs();
@@ -165,42 +195,54 @@ export class SlotClock {
 
   becomeFollower(): void {
     if (!this.isLeading) return;
-    // A time that was never shared with the group was only a guess: go back to the last stamp.
+    // A time that was never shared with the group was only an estimate, so fall back to the last stamp.
     const atMs = this.env.monotonicMs();
     this.set(this.sharedAtMs === undefined ? this.stampMs : this.slewedMs(atMs), atMs);
     this.isLeading = false;
     this.isProvisional = false;
   }
 
-  /** Called when the state was rolled back to one with this newest stamp. The running time is not set back. */
+  /**
+   * Called when the state was rolled back to one whose newest stamp is `stampMs`. The running clock is not
+   * set back.
+   */
   onRollback(stampMs: number): void {
     this.stampMs = stampMs;
     this.lowerBoundMs = stampMs;
     this.lowerBoundAtMs = this.env.monotonicMs();
-    // The rollback may have undone a step back.
+    // The rollback may have undone a backward step.
     if (stampMs > this.extrapolatedMs(this.lowerBoundAtMs)) this.set(stampMs, this.lowerBoundAtMs);
   }
 
-  /** The stamp for a new entry of this leader, in whole milliseconds. It decreases only after `stepBack`. */
+  /**
+   * Returns the stamp for this leader's next entry, in whole milliseconds. Stamps decrease only after
+   * `stepBack`.
+   */
   nextStamp(): number {
     this.lastIssuedMs = Math.max(this.lastIssuedMs, this.nowMs());
     return this.lastIssuedMs;
   }
 
-  /** Slot time now, in whole milliseconds. */
+  /** Returns the current slot time in whole milliseconds. */
   nowMs(): number {
     return this.timeAt(this.env.monotonicMs());
   }
 
-  /** A cheaper `nowMs` that may be slightly old (`Env.coarseNowMs`). A result based on it counts only if the lease still holds afterwards. */
+  /**
+   * A cheaper `nowMs` that may be slightly stale (see `Env.coarseNowMs`). A result based on it is valid only
+   * if the lease still holds afterward.
+   */
   coarseNowMs(): number {
     return this.timeAt(Math.max(this.atMs, this.env.cachedMonotonicMs()));
   }
 
-  /** `atMs`: a single reading of the monotonic clock; time that passed between two readings would be lost. */
+  /**
+   * Returns slot time at `atMs`. Callers pass a single reading of the monotonic clock, because time that
+   * passed between two readings would be lost.
+   */
   private timeAt(atMs: number): number {
-    // Count anew from here, so that a jump of the wall clock is followed only from then on. Not at every call: reading the clock costs as
-    // much as a small read.
+    // Rebase here, so that a wall clock jump is only followed from this point on. This is not done on every
+    // call, because reading the wall clock costs as much as a small read.
     if (this.isLeading && atMs - this.atMs >= SLEW_INTERVAL_MS) this.set(this.slewedMs(atMs), atMs);
     return Math.floor(this.extrapolatedMs(atMs));
   }
@@ -210,12 +252,12 @@ export class SlotClock {
     this.atMs = atMs;
   }
 
-  /** Slot time by the monotonic clock alone. */
+  /** Extrapolates slot time from the monotonic clock alone. */
   private extrapolatedMs(atMs: number): number {
     return this.timeMs + atMs - this.atMs;
   }
 
-  /** A lower bound for slot time, which allows for leaders having slewed it back at the full rate. */
+  /** Returns a lower bound on slot time, assuming that leaders slewed it back at the maximum rate. */
   private lowerBoundAt(atMs: number): number {
     return this.lowerBoundMs + (1 - SLEW_RATE) * (atMs - this.lowerBoundAtMs);
   }
@@ -229,7 +271,7 @@ export class SlotClock {
     );
   }
 
-  /** The time to slew towards. Without the clocks of a majority there is none. */
+  /** Returns the time to slew toward. Without clock reports from a majority, the clock is not slewed. */
   private targetMs(extrapolatedMs: number, atMs: number): number {
     const time = this.clusterTime(atMs);
     if (time === 'local') return this.env.wallMs();

@@ -1,9 +1,13 @@
 /**
- * Which slot of a table has a key. Each slot has an interval of positions (position.ts). In a table by hash the intervals are equal, and
- * follow from the slot's number, until a slot is split. From then on, and always in a table by range, the table lists where each begins.
+ * Table layout: maps keys to the slots (shards) of a table. Each slot owns an interval of positions
+ * (`slot/model/position.ts`).
  *
- * A slot keeps its number when others are split, so numbers say nothing of the order: `slotAfter` does. When a slot is merged into another,
- * the higher numbers each go down by one.
+ * In a hash-partitioned table the intervals are equally sized and derived from the slot number, until the
+ * first split. After a split, and always in a range-partitioned table, the table lists the start of each
+ * interval.
+ *
+ * A slot keeps its number when other slots are split, so slot numbers do not reflect key order; use
+ * `slotAfter` for that. When a slot is merged into another, every higher slot number decreases by one.
  */
 
 import type { Cut, GroupInfo, GroupMember, Merge, TableInfo } from '../../cluster/topology.js';
@@ -20,13 +24,13 @@ import {
 
 export type TableSlots = Pick<TableInfo, 'by' | 'slots' | 'starts' | 'groups'>;
 
-/** A range of hash slots; `first` and `last` are included. */
+/** A range of hash slots. Both `first` and `last` are inclusive. */
 export interface HashRange {
   readonly first: number;
   readonly last: number;
 }
 
-/** A table's slots in order. Made once, when it is first asked for. */
+/** A table's slots sorted by start position. Built on first use and cached. */
 class Layout {
   private readonly sortedStarts: readonly { readonly from: Position; readonly slot: number }[];
   private readonly intervals: Interval[] = [];
@@ -80,7 +84,7 @@ export function isByRange({ by }: Pick<TableInfo, 'by'>): boolean {
   return by === 'range';
 }
 
-/** The end of the table's positions. */
+/** Returns the exclusive upper bound of the table's positions. */
 function endPositionOf(table: TableSlots): Position {
   return isByRange(table) ? ALL_NAMES.to : HASH_SLOTS;
 }
@@ -119,30 +123,36 @@ export function intervalOf(table: TableSlots, slot: number): Interval {
   return { from: first, to: last + 1 };
 }
 
-/** The value for `SlotRequest.meant`: the slot's interval in this topology; undefined if the table was never split or merged. */
+/**
+ * Returns the value for `SlotRequest.expectedRange`: the slot's interval in this topology, or undefined if
+ * the table was never split or merged.
+ */
 export function expectedRangeOfSlot(table: TableSlots, slot: number): Interval | undefined {
   return table.starts && intervalOf(table, slot);
 }
 
-/** As `expectedRangeOfSlot`, for the slot of this group. */
+/** Like `expectedRangeOfSlot`, but looks up the slot by its Raft group id. */
 export function expectedRangeOfGroup(table: TableSlots, groupId: number): Interval | undefined {
   return table.starts && intervalOfGroup(table, groupId);
 }
 
-/** The interval of a group's slot; undefined if the table has no such group. */
+/** Returns the interval of a Raft group's slot, or undefined if the table has no such group. */
 export function intervalOfGroup(table: TableSlots, groupId: number): Interval | undefined {
   const slot = slotOfGroup(table, groupId);
   return slot === undefined ? undefined : intervalOf(table, slot);
 }
 
-/** undefined: the table has no such group. */
+/** Returns the slot number of a Raft group, or undefined if the table has no such group. */
 export function slotOfGroup({ groups }: Pick<TableInfo, 'groups'>, groupId: number): number | undefined {
   return slotsByGroup(groups).get(groupId);
 }
 
 const slotsByGroupCache = new WeakMap<readonly GroupInfo[], ReadonlyMap<number, number>>();
 
-/** Cached, because callers often look up each of thousands of groups in turn. */
+/**
+ * Returns a map from group id to slot number. It is cached, because callers often look up thousands of groups
+ * in a row.
+ */
 function slotsByGroup(groups: readonly GroupInfo[]): ReadonlyMap<number, number> {
   let slots = slotsByGroupCache.get(groups);
   if (slots === undefined) {
@@ -152,19 +162,19 @@ function slotsByGroup(groups: readonly GroupInfo[]): ReadonlyMap<number, number>
   return slots;
 }
 
-/** The hash slots of a slot in a table by hash. */
+/** Returns the hash slots that a slot of a hash-partitioned table covers. */
 export function hashRangeOf(table: TableSlots, slot: number): HashRange {
   const { from, to } = intervalOf(table, slot);
   return { first: from as number, last: (to as number) - 1 };
 }
 
-/** The slot whose interval follows; undefined: there is none. */
+/** Returns the next slot in key order, or undefined for the last slot. */
 export function slotAfter(table: TableSlots, slot: number): number | undefined {
   const next = intervalOf(table, slot).to;
   return next === endPositionOf(table) ? undefined : slotOf(table, next);
 }
 
-/** The table after one of its slots is split. `members`: those of the new group. */
+/** Returns the table as it is after a split. `members` are the members of the new Raft group. */
 export function tableAfterSplit(table: TableInfo, split: Cut, members: readonly GroupMember[]): TableInfo {
   const starts = startsOf(table);
   const newGroup: GroupInfo = { groupId: split.sisterId, birthNodeIds: [], members, nextIncarnation: 1 };
@@ -179,7 +189,7 @@ export function tableAfterSplit(table: TableInfo, split: Cut, members: readonly 
   };
 }
 
-/** The table after two of its slots are merged. */
+/** Returns the table as it is after a merge. */
 export function tableAfterMerge(table: TableInfo, merge: Merge): TableInfo {
   const [target, source] = [slotOfGroup(table, merge.groupId)!, slotOfGroup(table, merge.guestId)!];
   const starts = [...startsOf(table)];
@@ -200,7 +210,7 @@ function startsOf(table: TableInfo): readonly Position[] {
   return table.starts ?? table.groups.map((_, slot) => intervalOf(table, slot).from);
 }
 
-/** The highest id of the groups that the table has or had, and of those that are going to be made. */
+/** Returns the highest Raft group id that the table uses, has used, or has reserved for a planned split. */
 export function newestGroupIdOf({ cuts = [], groups, newestGroupId = 0 }: TableInfo): number {
   const ids = [...groups.map(({ groupId }) => groupId), ...cuts.map(({ sisterId: rightId }) => rightId)];
   return ids.reduce((newest, id) => Math.max(newest, id), newestGroupId);

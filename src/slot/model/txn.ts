@@ -1,11 +1,13 @@
 /**
- * What a handler may touch: a View of one slot, or a Txn, which is a View plus writes.
+ * The storage API for command handlers. A `View` gives read access to one slot, and a `Txn` adds writes.
+ * (`Txn` is a local storage transaction, not a cross-slot transaction.)
  *
- * Both are synchronous. What memory lacks is a page fault: the access throws PageFault, the run's effects are
- * dropped, the missing records are loaded, and the handler runs again from the start on fresh effects. So a
- * handler must take everything it knows from its arguments, its View and its context, and must not catch
- * PageFault. Records are immutable: to replace a string, put a new record; to change one, or a collection, use its handle
- * (value-handles.ts). What they are made of is not a handler's business.
+ * Both are synchronous. Accessing data that is not in memory throws `PageFault`. The slot then discards the
+ * changes of that attempt, loads the missing data, and runs the handler again from the start. A handler must
+ * therefore depend only on its arguments, its `View` and its context, and must not catch `PageFault`.
+ *
+ * Records are immutable. To replace a string, put a new record. To modify a string or a collection, use its
+ * handle (`slot/model/value-handles.ts`). Handlers must not depend on the internal representation of a value.
  */
 
 import type { Random } from '../../runtime/random.js';
@@ -33,9 +35,15 @@ export type KeyRecord = StringRecord | CollectionRecord | RowsRecord | BytesReco
 
 export interface StringRecord {
   readonly kind: 'string';
-  /** A long string lies in pages, and is read through its handle. `put` takes a Buffer of any length. */
+  /**
+   * A long string is stored in pages and must be read through its handle. `put` accepts a Buffer of any
+   * length.
+   */
   readonly value: Buffer | LongString;
-  /** Slot time in whole milliseconds since the epoch at which the key expires; undefined: never. */
+  /**
+   * Slot time at which the key expires, in whole milliseconds since the Unix epoch. Undefined if the key has
+   * no expiry.
+   */
   readonly expireAtMs: number | undefined;
 }
 
@@ -47,140 +55,200 @@ export interface CollectionRecord {
 
 export interface RowsRecord {
   readonly kind: RowsKind;
-  /** Metadata that the value's commands keep beside its rows; one character a byte. */
+  /** Header: metadata that the type's commands store next to the rows, as a latin1 string. */
   readonly head: string;
   readonly body: Body;
   readonly expireAtMs: number | undefined;
 }
 
-/** A value of a module that is a head and a long run of bytes, most of which may be zeros (slot/state/values/sparse-bytes.ts). */
+/**
+ * A module value that consists of a header and a long byte array, most of which may be zero
+ * (`slot/state/values/sparse-bytes.ts`).
+ */
 export interface BytesRecord {
   readonly kind: ModuleKind;
   readonly head: string;
-  /** A short run is a string of one character a byte. */
+  /** A short array is stored as a latin1 string. */
   readonly bytes: string | LongString;
   readonly expireAtMs: number | undefined;
 }
 
-/** A key's place in the order of its slot's keys: `hash14 * 2^32 + hash32`, below 2^46, or in a table by range the key's name. */
+/**
+ * A key's position in scan order: `hash14 * 2^32 + hash32` (below 2^46), or the key's name in a
+ * range-partitioned table.
+ */
 export type ScanPosition = number | string;
 
-/** A range of a slot's keys, to be visited in order. */
+/** A range of a slot's keys to scan in order. */
 export interface ScanRange {
   readonly from: ScanPosition;
-  /** The end of the range; undefined: the end of the slot. */
+  /** The exclusive end of the range. Undefined means the end of the slot. */
   readonly to?: ScanPosition | undefined;
-  /** About how many keys one call returns. */
+  /** Approximate number of keys to return per call. */
   readonly count: number;
-  /** Walks from `to` down to `from`; only in a table by range. */
+  /** Scans from `to` down to `from`. Supported only in range-partitioned tables. */
   readonly isBackwards?: boolean;
-  /** A filter. Names that it rejects still count toward `count`, but may be left out of the result. */
+  /** Keys that the filter rejects still count toward `count`, but may be omitted from the result. */
   readonly filter?: KeyFilter | undefined;
 }
 
-/** Whether the name in `bytes`, from `from` to `to`, is wanted. */
+/** Returns true if the key stored in `bytes` between offsets `from` and `to` should be included. */
 export type KeyFilter = (bytes: Buffer, from: number, to: number) => boolean;
 
 export interface ScanPage {
   readonly keys: readonly { readonly key: Buffer; readonly kind: KeyRecord['kind'] }[];
-  /** The next `from`, or for a backward walk the next `to`; undefined at the end. Keys that share a position come in the same page. */
+  /**
+   * The next `from` (or the next `to` in a backward scan), or undefined at the end. Keys that share a
+   * position are always in the same page.
+   */
   readonly next: ScanPosition | undefined;
 }
 
 export interface View {
-  /** The key's record; undefined if there is none or it has expired. */
+  /** Returns the key's record, or undefined if the key does not exist or has expired. */
   get(key: Buffer): KeyRecord | undefined;
-  /** A short string as memory keeps it, one character a byte. undefined in all other cases: use `get` then. */
+  /**
+   * Fast path that returns a short string value in its cached latin1 form. Returns undefined in all other
+   * cases; fall back to `get` then.
+   */
   shortText(key: Buffer): string | undefined;
-  /** Names keys that the run will need, so that one fault loads them together. */
+  /** Declares keys that the handler will need, so that a single page fault loads all of them. */
   prefetch(keys: readonly Buffer[]): void;
-  /** The number of keys in the slot. It includes expired keys while thousands of them wait to be removed (slot/state/expiry/active-expiry.ts). */
+  /**
+   * Returns the number of keys in the slot. This includes expired keys while there is a large backlog of them
+   * (`slot/state/expiry/active-expiry.ts`).
+   */
   size(): number;
-  /** Starts tracking changes to these keys for WATCH. Returns the token that the transaction presents later (slot/requests/watch-check.ts). */
+  /**
+   * Starts tracking changes to these keys for WATCH. Returns the token that the transaction presents later
+   * (`slot/requests/watch-check.ts`).
+   */
   watch(keys: readonly Buffer[]): string;
-  /** Marks the present state of the keys for `isUnchanged`; for units that read without locks. */
+  /**
+   * Returns a read version of the keys for `isUnchanged`. Used by cross-slot transactions that read without
+   * locks.
+   */
   takeReadVersion(keys: readonly Buffer[]): string;
-  /** Whether the keys have not changed or expired since the mark, and no unit has locked them to change them. */
+  /**
+   * Returns true if the keys have not changed or expired since the read version, and no transaction has
+   * locked them exclusively.
+   */
   isUnchanged(keys: readonly Buffer[], takeReadVersion: string): boolean;
-  /** `isUnchanged` for all keys of the slot. Locks of `unit`, the caller, don't count. */
+  /**
+   * Like `isUnchanged`, but for all keys of the slot. Ignores the locks of the calling transaction `txnId`.
+   */
   isSlotUnchanged(takeReadVersion: string, txnId: string): boolean;
-  /** Whether the table is by range, so that its keys lie in the order of their names. */
+  /** Whether the table is range-partitioned, which means that its keys are ordered by name. */
   readonly isByRange: boolean;
-  /** The next keys of a walk. A short or empty page is not the end: only `next` shows that. */
+  /**
+   * Returns the next page of keys in the range. A short or empty page does not mean that the scan is
+   * complete; check `next`.
+   */
   scan(scanRange: ScanRange): ScanPage;
-  /** A key that is likely to outlive the others; it may not exist. Replicas may differ in this, so no logged command may use it. */
+  /**
+   * Returns a key that is likely to outlive the others, although it may not exist. The result can differ
+   * between replicas, so logged commands must not use it.
+   */
   longLivedKey?(): Buffer | undefined;
-  /** The number that stands for a name in a SCAN cursor (slot/state/scan/cursors.ts). */
+  /** Returns the numeric SCAN cursor that represents a key name (`slot/state/scan/cursors.ts`). */
   cursorForName(name: string): number;
-  /** undefined: this replica doesn't know the cursor, or not any more. */
+  /**
+   * Returns the key name that a cursor represents, or undefined if this replica never issued the cursor or
+   * has evicted it.
+   */
   nameForCursor(cursor: number): string | undefined;
-  /** The string at the key; an empty one where there is nothing. */
+  /** Returns a handle to the string at the key. A missing key reads as an empty string. */
   text(key: Buffer): Text;
-  /** Loads what reading the strings at these keys whole will need, together; keys of other types are passed over. */
+  /** Loads the complete strings at these keys in one batch. Keys of other types are skipped. */
   prefetchTexts(keys: readonly Buffer[]): void;
-  /** Loads all of the hashes, sets and sorted sets by member at these keys, together; keys of other types are passed over. */
+  /**
+   * Loads all fields or members of the hashes, sets and sorted sets at these keys in one batch. Keys of other
+   * types are skipped.
+   */
   prefetchMembers(keys: readonly Buffer[]): void;
-  /** The hash or set at the key; an empty one where there is nothing. */
+  /** Returns a handle to the hash or set at the key. A missing key reads as an empty collection. */
   fields(key: Buffer): Fields;
   sorted(key: Buffer): Sorted;
   items(key: Buffer): Items;
-  /** A stream, or a value of another kind that has rows. */
+  /** Returns a handle to a stream, or to another value type that consists of rows. */
   stream(key: Buffer, kind?: RowsKind): Stream;
   sparseBytes(key: Buffer, kind: ModuleKind): SparseBytes;
-  /** For scripts, which name keys while they run: throws ForeignKeys where one may lie in another slot. `all`: all keys of the table. */
+  /**
+   * Declares keys that a script accesses at run time. Throws `CrossSlotAccess` if one of them may belong to
+   * another slot. `'all'` means every key of the table.
+   */
   claimKeys(keys: readonly Buffer[] | 'all'): void;
   /**
-   * Runs a script's command as if its keys were empty, after a page fault on them. The reply is worthless, but lets the script go on and
-   * reveal which other keys it needs.
+   * Runs a script's command as if its keys did not exist, after a page fault on them. The reply is
+   * meaningless, but it lets the script continue and reveal which other keys it needs.
    */
   dryRun<Result>(run: () => Result): Result;
-  /** For units over several slots: what the engine would hold under these names (slot/state/write-set.ts). */
+  /**
+   * Returns the rows with these names in their storage engine encoding. Used by cross-slot transactions
+   * (`slot/state/write-set.ts`).
+   */
   rows(names: readonly Buffer[]): readonly (Buffer | undefined)[];
-  /** Reads an internal record, which no client sees (model/internal-records.ts). Never a page fault. */
+  /**
+   * Reads an internal record, which clients cannot see (`slot/model/internal-records.ts`). Never throws
+   * `PageFault`.
+   */
   internal(name: string): Buffer | undefined;
-  /** The names of internal records that begin with the prefix, in byte order. */
+  /** Returns the names of the internal records that start with the prefix, in byte order. */
   internalNames(prefix: string): readonly string[];
-  /** The total size of the values of internal records whose names begin with the prefix. */
+  /** Returns the total value size of the internal records whose names start with the prefix. */
   internalBytes(prefix: string): number;
 }
 
-/** What a write's handler works on. `WriteTxn` (state/write-txn.ts) implements it; `ReadOnlyTxn` for a trial that may not change anything. */
+/**
+ * The interface that write handlers use. `WriteTxn` (`slot/state/write-txn.ts`) implements it, and
+ * `ReadOnlyTxn` implements it for the read-only fast path.
+ */
 export interface Txn extends View {
-  /** Makes or replaces the key whole, expiry included. */
+  /** Creates or replaces the key, including its expiry. */
   put(key: Buffer, record: KeyRecord): void;
-  /** Returns whether a live key was there. */
+  /** Deletes the key. Returns true if it existed and had not expired. */
   delete(key: Buffer): boolean;
   /** Removes every key of the slot. */
   clear(): void;
-  /** Makes the key with its first `write`. */
+  /** Returns an editing handle to a string. The first `write` creates the key. */
   editText(key: Buffer): EditableText;
   editFields(key: Buffer, kind: 'hash' | 'set'): EditableFields;
   editSorted(key: Buffer): EditableSorted;
   editItems(key: Buffer): EditableItems;
   editStream(key: Buffer, kind?: RowsKind): EditableStream;
   editSparseBytes(key: Buffer, kind: ModuleKind): EditableSparseBytes;
-  /** Sends a message or key event to its subscribers once the entry is applied, unless the command fails. */
+  /**
+   * Sends a Pub/Sub message or keyspace event to its subscribers once the entry is applied, unless the
+   * command fails.
+   */
   publish(notice: Notice): void;
-  /** Starts recording changes to keys, and returns a function that lists them. undefined if no client listens to key events. */
+  /**
+   * Starts recording changes to keys, and returns a function that lists them. Returns undefined if no client
+   * subscribes to keyspace events.
+   */
   trackChanges(): (() => readonly KeyChange[]) | undefined;
-  /** Copies the value and expiry of `from` to `to`. False if `from` doesn't exist. */
+  /** Copies the value and expiry of `from` to `to`. Returns false if `from` does not exist. */
   copy(from: Buffer, to: Buffer): boolean;
   /**
-   * Copies `from` to the key `to` of another table. False if `from` doesn't exist, or `to` exists and must not be replaced. Only a unit has
-   * this method, since a slot knows no other table (node/txn/table-txn.ts).
+   * Copies `from` to the key `to` in another table. Returns false if `from` does not exist, or if `to` exists
+   * and must not be replaced. Only cross-slot transactions implement this method, because a slot has no
+   * access to other tables (`node/txn/table-txn.ts`).
    */
   copyInto?(tableId: number, from: Buffer, to: Buffer, options: CopyIntoOptions): boolean;
-  /** Applies what a unit did to keys of this slot (slot/state/write-set.ts). */
+  /** Applies a cross-slot transaction's write set to this slot (`slot/state/write-set.ts`). */
   applyWriteSet(writeSet: Buffer): void;
-  /** Sets an internal record; undefined removes it. */
+  /** Sets an internal record, or deletes it if `value` is undefined. */
   putInternal(name: string, value: Buffer | undefined): void;
-  /** Returns a function that undoes all changes made after this call. Call such functions newest first, and each at most once. */
+  /**
+   * Returns a function that undoes all changes made after this call. Roll back savepoints newest first, and
+   * each at most once.
+   */
   savepoint(): () => void;
 }
 
 export interface CopyIntoOptions {
   readonly mayReplace: boolean;
-  /** The key event that is published for the destination key. */
+  /** The keyspace event to publish for the destination key. */
   readonly event: string;
 }
 
@@ -190,7 +258,9 @@ export interface ChannelMessage {
   readonly isSharded: boolean;
 }
 
-/** What happened to a key, as Redis' keyspace notifications name it: a class of one letter, and an event. */
+/**
+ * A keyspace event, in the terms of Redis keyspace notifications: a one-letter event class and an event name.
+ */
 export interface KeyEvent {
   readonly key: Buffer;
   readonly eventClass: string;
@@ -199,14 +269,17 @@ export interface KeyEvent {
   readonly writer?: string;
 }
 
-/** Means that any key of a slot may have changed. For clients that follow changes; Redis has no such event. */
+/**
+ * Signals that any key of the slot may have changed. It is sent to clients that track changes; Redis has no
+ * such event.
+ */
 export const ANY_KEY: KeyEvent = { key: Buffer.alloc(0), eventClass: '-', event: 'any' };
 
 export type Notice = ChannelMessage | KeyEvent;
 
 export interface KeyChange {
   readonly key: Buffer;
-  /** The key before the change. It may have expired already, without having been removed. */
+  /** The key before the change. It may already have expired without having been removed. */
   readonly before: KeySummary | undefined;
   readonly after: KeySummary | undefined;
 }
@@ -214,67 +287,86 @@ export interface KeyChange {
 export interface KeySummary {
   readonly kind: KeyRecord['kind'];
   readonly expireAtMs: number | undefined;
-  /** The key is a hash, and `expireAtMs` is the time at which its last field expires. */
+  /** True if the key is a hash and `expireAtMs` is the expiry time of its last field. */
   readonly expiresWithFields?: boolean;
 }
 
-/** A user with limited rights. Every replica must decide alike what a script may call, so the rights are logged with the command. */
+/**
+ * A user with restricted ACL permissions. The permissions are logged with the command, so that every replica
+ * makes the same decision about what a script may call.
+ */
 export interface ScriptUser {
   readonly name: string;
-  /** As ACL writes them, without passwords. */
+  /** The permissions in ACL syntax, without passwords. */
   readonly permissions: string;
 }
 
-/** The only clock a handler has. */
+/** A handler's only source of time and randomness. */
 export interface ReadContext {
-  /** Slot time, whole milliseconds since the epoch; the same for the whole entry or read. */
+  /** Slot time in whole milliseconds since the Unix epoch. It is constant for the whole entry or read. */
   readonly nowMs: number;
   /**
-   * Begins anew at each run of the same command. In a write it is a pure function of the entry's seed and the command's
-   * position in it.
+   * Produces the same sequence on each attempt of a command. For a write, the sequence depends only on the
+   * entry's seed and the command's position in the entry.
    */
   readonly random: Random;
   /** True for a read that is not part of a transaction. */
   readonly isStandalone?: boolean;
-  /** The user whose rights limit a script's calls; undefined: no limit. */
+  /** The user whose permissions restrict a script's calls. Undefined means unrestricted. */
   readonly user?: ScriptUser | undefined;
 }
 
 export interface WriteContext extends ReadContext {
   /** The Raft index of the entry. */
   readonly index: number;
-  /** The cluster's feature level when the entry was made. A handler whose behaviour changed between levels chooses by this. */
+  /**
+   * The cluster's feature level when the entry was proposed. A handler whose behavior changed between levels
+   * must branch on this.
+   */
   readonly featureLevel: number;
 }
 
-/** Thrown by `claim`: the run's effects are dropped, and it starts again as a unit over several slots. */
+/**
+ * Thrown by `claimKeys`. The attempt's changes are discarded, and the command restarts as a cross-slot
+ * transaction.
+ */
 export class CrossSlotAccess {}
 
-/** Thrown by a View whose memory lacks something. Caught by the slot, never by a handler. */
+/** Thrown by a `View` when required data is not in memory. The slot catches it; handlers must not. */
 export class PageFault {
   constructor(
     readonly needs: readonly PageNeed[],
-    /** True if the data is missing in another View than the one on which the command runs. */
+    /** True if the data is missing from a different `View` than the one on which the command runs. */
     readonly isInOtherView = false,
   ) {}
 }
 
-/** A trial (slot/state/read-only-txn.ts) would have changed something. */
+/**
+ * Thrown when a command on the read-only fast path (`slot/state/read-only-txn.ts`) tries to write. The
+ * command must then go through the log.
+ */
 export class WriteAttempted extends PageFault {
   constructor() {
     super([{ kind: 'log' }]);
   }
 }
 
+/** Something that must be loaded, or must happen, before a command that threw `PageFault` can be retried. */
 export type PageNeed =
   | { readonly kind: 'record'; readonly key: Buffer }
   | { readonly kind: 'page'; readonly generation: Generation; readonly page: number }
   | { readonly kind: 'range'; readonly scanRange: ScanRange }
   /** The next part of the expiry index. */
   | { readonly kind: 'expiries' }
-  /** A read met an expired key, but no applied entry has a stamp that late: the read waits for a clock entry. */
+  /**
+   * A read found an expired key, but no applied entry has a timestamp that late. The read must wait for a
+   * clock entry.
+   */
   | { readonly kind: 'clock'; readonly untilMs: number }
-  /** The run reads so many entries of collections without a break that the node must first announce its silence to its peers. */
+  /**
+   * The command reads so many collection entries without yielding that the node must first announce the stall
+   * to its peers.
+   */
   | { readonly kind: 'silence'; readonly entries: number }
   /** The command would write, so it must go through the log. */
   | { readonly kind: 'log' };

@@ -1,13 +1,19 @@
 /**
- * What a collection, or a long string, is made of, as plain immutable data in its key's record.
+ * In-memory representation of collections and long strings. The *body* of a value is plain immutable data
+ * stored in its key's record; a change creates a new body.
  *
- * A body has one *tree*, a sorted set two: its members in hash order (with their scores), and its scores in order. A hash that has had
- * field expiries has three (slot/state/expiry/field-expiry.ts). Small collections hold their trees *inline*, as sorted arrays; larger ones are *paged*:
- * the record holds the roots of B+trees whose pages lie in the pool and the engine beside the records. A paged body never becomes inline
- * again. A changed body is a new object.
+ * A body consists of one or more *trees*. Most types have one. A sorted set has two: members in hash order
+ * (with their scores), and members in score order. A hash that has had field expiries has three
+ * (`slot/state/expiry/field-expiry.ts`).
  *
- * A pair's key begins with the hash of its name (hash, set, members) or with the score (scores); see key-encoding.ts. What is inline is kept
- * as JavaScript strings of one character a byte, as small strings are (slot/state/pool/cached-record.ts): found and copied without a call out of JavaScript.
+ * Small collections store their trees *inline*, as sorted arrays. Larger ones are *paged*: the record holds
+ * the roots of B+trees, whose pages are stored separately in the buffer pool and the storage engine. A paged
+ * body is never converted back to inline.
+ *
+ * An entry's key starts with the hash of the field or member name, or with the score in the score tree (see
+ * `slot/model/key-encoding.ts`). Inline data uses latin1 strings (one character per byte), like small string
+ * values (`slot/state/pool/cached-record.ts`), so it can be searched and copied without calling into native
+ * code.
  */
 
 import type { ModuleKind } from '../../util/module-kinds.js';
@@ -15,7 +21,10 @@ import { PAGE_BYTES_TARGET, type TreeRoot } from '../tree/tree.js';
 import type { Position } from './position.js';
 
 export type CollectionKind = 'hash' | 'set' | 'zset' | 'list';
-/** Kinds of value that have a head and one tree of rows. Their commands define what both mean. */
+/**
+ * Value types that consist of a header (`head`) and one tree of rows. The commands of each type define the
+ * meaning of both.
+ */
 export type RowsKind = 'stream' | ModuleKind;
 export type BodyKind = CollectionKind | RowsKind;
 
@@ -24,7 +33,7 @@ export interface InlinePairs {
   readonly keys: readonly string[];
   /** One value for each key. */
   readonly values: readonly string[];
-  /** Bytes of keys and values. */
+  /** Total size of the keys and values. */
   readonly bytes: number;
 }
 
@@ -44,11 +53,14 @@ export type Body =
 export interface SortedBody {
   readonly form: 'sorted';
   readonly members: InlinePairs;
-  /** The members in score order: built when first needed, and kept up to date from then on (`InlineScores`). */
+  /** The members in score order. Built on first use and maintained from then on (see `InlineScores`). */
   scores: InlinePairs | undefined;
 }
 
-/** A small hash of which some fields expire. `expiries` has their times by field, `byExpiry` the same by time (slot/state/expiry/field-expiry.ts). */
+/**
+ * A small hash with expiring fields. `expiries` indexes the expiry times by field, and `byExpiry` indexes
+ * them by time.
+ */
 export interface ExpiringBody {
   readonly form: 'expiring';
   readonly members: InlinePairs;
@@ -57,11 +69,15 @@ export interface ExpiringBody {
   readonly fieldExpiry: FieldExpirySummary;
 }
 
-/** A summary of a hash's field expiries, kept in its record so that it can be read without opening the hash. */
+/**
+ * Summary of a hash's field expiries. It is stored in the record, so it can be read without opening the hash.
+ */
 export interface FieldExpirySummary {
-  /** When the first field expires. */
+  /** The earliest expiry time of any field. */
   readonly firstMs: number;
-  /** When the last field expires, and the key with it; undefined: some fields never expire. */
+  /**
+   * The time at which the last field, and therefore the key, expires. Undefined if some field has no expiry.
+   */
   readonly lastMs: number | undefined;
 }
 
@@ -70,13 +86,18 @@ export type InlineBody = Exclude<Body, PagedBody>;
 export interface PagedBody {
   readonly form: 'paged';
   readonly generation: Generation;
-  /** Two for a sorted set (members, scores), three for a hash with expiries, else one. */
+  /**
+   * Two roots for a sorted set (members, scores), three for a hash with field expiries, and one otherwise.
+   */
   readonly roots: readonly TreeRoot[];
-  /** undefined: no field expires. */
+  /** Undefined if no field has an expiry. */
   readonly fieldExpiry: FieldExpirySummary | undefined;
 }
 
-/** A string in pages of one size: page n holds what follows the first (n - 1) * chunkBytes bytes; only the last may be short. */
+/**
+ * A string stored in fixed-size pages. Page n starts at offset (n - 1) * `chunkBytes`. Only the last page may
+ * be shorter.
+ */
 export interface LongString {
   readonly form: 'chunks';
   readonly generation: Generation;
@@ -84,12 +105,21 @@ export interface LongString {
   readonly chunkBytes: number;
 }
 
-/** One existence of a paged key; see page-keys.ts. */
+/**
+ * Identifies one incarnation of a paged key, like a key's "version" in Kvrocks. See
+ * `slot/model/page-keys.ts`.
+ */
 export interface Generation {
+  /** Index of the log entry that created the generation, plus the slot's `generationOffset`. */
   readonly index: number;
+  /** Number of generations that the same log entry created before this one. */
   readonly ordinal: number;
+  /**
+   * Position of the key for which the generation was created. The pages stay at this position if the key is
+   * renamed.
+   */
   readonly home: Position;
-  /** Its key in maps; computed once, because every access to a page needs it. */
+  /** Map key of this generation. Precomputed, because every page access needs it. */
   readonly name: string;
 }
 
@@ -97,15 +127,18 @@ export function createGeneration(index: number, ordinal: number, originPosition:
   return { index, ordinal, home: originPosition, name: `${index}.${ordinal}.${originPosition}` };
 }
 
-/** The sizes at which bodies turn from inline to paged. They must be the same on every node; tests choose their own. */
+/**
+ * Size thresholds at which a body is converted from inline to paged. They must be identical on every node;
+ * tests use their own.
+ */
 export interface BodyLimits {
   readonly inlineEntriesMax: number;
-  /** Largest value without pages, counted in bytes of keys and values, or items. */
+  /** Maximum size of an inline body: the total bytes of its keys and values, or of its list items. */
   readonly inlineBytesMax: number;
   readonly pageBytesTarget: number;
-  /** A longer string is put in pages, and stays paged until it is replaced. */
+  /** Longer strings are stored in pages, and stay paged until they are replaced. */
   readonly stringBytesMax: number;
-  /** Bytes of a long string in one page: a change of one byte writes this much. */
+  /** Page size of a long string. Changing one byte rewrites this many bytes. */
   readonly chunkBytes: number;
 }
 
@@ -149,11 +182,11 @@ export function bodyCount(body: Body): number {
   return body.form === 'items' ? body.list.items.length : body.members.keys.length;
 }
 
-/** Memory overhead of a pair with its two strings, and of an item with its string; measured, rounded up. */
+/** Memory overhead of a pair (two strings) and of a list item (one string). Measured and rounded up. */
 const PAIR_OVERHEAD_BYTES = 72;
 const ITEM_OVERHEAD_BYTES = 40;
 
-/** What a paged value counts for in memory, without its pages. */
+/** Memory charged for a paged value, excluding its pages. */
 export const PAGED_BYTES = 320;
 
 export function fitsInline(body: InlineBody, { inlineEntriesMax, inlineBytesMax }: BodyLimits): boolean {
@@ -166,13 +199,14 @@ function inlineBytes(body: InlineBody): number {
   return body.form === 'expiring' ? bytes + body.expiries.bytes + body.byExpiry.bytes : bytes;
 }
 
-/** What the body costs in memory, without its pages. */
+/** Returns the memory cost of a body, excluding its pages. */
 export function bodyBytes(body: Body): number {
   switch (body.form) {
     case 'pairs':
       return pairsBytes(body.members);
     case 'sorted':
-      // Counts both trees even if the second is not built yet: a body's cost must not change while it is cached.
+      // Count both trees even if the score tree is not built yet, because the cost of a body must not change
+      // while it is cached.
       return 2 * pairsBytes(body.members);
     case 'expiring':
       return pairsBytes(body.members) + pairsBytes(body.expiries) + pairsBytes(body.byExpiry);

@@ -1,11 +1,14 @@
 /**
- * The handles to values: what a handler sees of a string, hash, set, sorted set, list or stream, whatever it is made of.
+ * Value handles: the interfaces through which command handlers access a string, hash, set, sorted set, list
+ * or stream, regardless of how it is stored.
  *
- * Any call, and any step of an iteration, may throw PageFault (see txn.ts). Iterations are lazy: what is not asked for is
- * not read. Nothing may be edited while an iteration over it is under way. An editing handle makes the key with the first element
- * and removes it with the last one; a stream may be empty.
+ * Any call, and any step of an iteration, may throw `PageFault` (see `slot/model/txn.ts`). Iteration is lazy,
+ * so elements that are not consumed are not read. A value must not be modified while it is being iterated. An
+ * editing handle creates the key when the first element is added and deletes it when the last element is
+ * removed; only a stream may be empty.
  *
- * Left out: type checks. A handler checks the type (View.get) before it opens a handle; a handle of the wrong kind is a bug.
+ * Handles do not check types. A handler must check the type with `View.get` before it opens a handle; opening
+ * the wrong kind of handle is a bug.
  */
 
 export interface Pair {
@@ -16,36 +19,41 @@ export interface Pair {
 /** A string's bytes. */
 export interface Text {
   readonly length: number;
-  /** The bytes from `from` up to but excluding `to`, which must all exist. Only their pages are read. */
+  /**
+   * Returns the bytes in [from, to), which must be within the string. Reads only the pages that contain them.
+   */
   slice(from: number, to: number): Buffer;
 }
 
 export interface EditableText extends Text {
-  /** May write beyond the end: the gap is filled with zeros. */
+  /** Writes bytes at an offset. If the offset is past the end, the gap is filled with zeros. */
   write(at: number, bytes: Buffer): void;
 }
 
-/** A key's new value; undefined deletes the key. */
+/** A new value for a key. An undefined value deletes the key. */
 export interface Change {
   readonly key: Buffer;
   readonly value: Buffer | undefined;
 }
 
-/** `up` goes to higher ranks, `down` to lower ones. */
+/** `up` iterates toward higher ranks, and `down` toward lower ranks. */
 export type Direction = 'up' | 'down';
 
-/** Pairs in the byte order of their keys; ranks count from 0. */
+/** Key-value pairs sorted by key in byte order. Ranks start at 0. */
 export interface Ordered {
   readonly count: number;
   get(key: Buffer): Buffer | undefined;
-  /** Looks up all keys in one pass; they may come in any order. */
+  /** Looks up all keys in one pass. The keys may be in any order. */
   getAll(keys: readonly Buffer[]): readonly (Buffer | undefined)[];
   at(rank: number): Pair | undefined;
-  /** The number of keys that sort before this one, which need not exist. */
+  /** Returns the number of keys that sort before `key`, which does not have to exist. */
   countBelow(key: Buffer): number;
-  /** Iterates from the pair at `rank`. `most`: an upper bound on the pairs, of which nearly all will be read; they are loaded together. */
+  /**
+   * Iterates from the pair at `rank`, yielding at most `limit` pairs. Pass a limit only if nearly all of
+   * those pairs will be read, because they are loaded in one batch.
+   */
   iterateFrom(rank: number, direction: Direction, limit?: number): Iterable<Pair>;
-  /** Loads what the run will need of these ranks, together. */
+  /** Loads the pairs at these ranks in one batch. */
   prefetchRanks(ranks: readonly number[]): void;
 }
 
@@ -54,32 +62,48 @@ export interface EditableOrdered extends Ordered {
   put(key: Buffer, value: Buffer): Buffer | undefined;
   /** Returns the previous value. */
   delete(key: Buffer): Buffer | undefined;
-  /** Applies the changes in one pass; they must be sorted by key, each key once. Returns each key's previous value. */
+  /**
+   * Applies the changes in one pass. They must be sorted by key and free of duplicates. Returns the previous
+   * value of each key.
+   */
   change(changes: readonly Change[]): readonly (Buffer | undefined)[];
   /** Removes the pairs with `from` <= rank < `to`. */
   deleteRange(from: number, to: number): void;
 }
 
-/** Fields of a hash, members of a set, members of a sorted set with their scores: by name, in hash order. */
+/**
+ * The fields of a hash, the members of a set, or the members of a sorted set with their scores. They are
+ * looked up by name and stored in hash order.
+ */
 export interface Fields {
   readonly count: number;
   get(name: Buffer): Buffer | undefined;
   /** Looks up all names in one pass. */
   getAll(names: readonly Buffer[]): readonly (Buffer | undefined)[];
-  /** Pairs at these ranks in hash order, which is how random ones are picked. All of the ranks exist. */
+  /**
+   * Returns the pairs at these ranks in hash order, all of which must exist. Used to pick random elements.
+   */
   atRanks(ranks: readonly number[]): Pair[];
   all(): Iterable<Pair>;
-  /** All members of a set or sorted set in stored form, with their hashes, so that `putStored` need not compute these again. */
+  /**
+   * Yields all members of a set or sorted set in stored form (with their hash prefix), so that `putStored`
+   * does not have to hash them again.
+   */
   storedPairs(): Iterable<Pair>;
-  /** About `count` pairs from a position in hash order (0 <= position < 2^32). Names that share a position come in the same page. */
+  /**
+   * Returns about `count` pairs starting at a position in hash order (0 <= position < 2^32). Names that share
+   * a position are always in the same page.
+   */
   scan(position: number, count: number): FieldPage;
-  /** For a hash: when each of these fields expires; undefined: never, or it isn't there. */
+  /**
+   * Returns the expiry time of each hash field, or undefined if the field has no expiry or does not exist.
+   */
   expiries(names: readonly Buffer[]): readonly (number | undefined)[];
-  /** For a hash: when the next of its fields expires; undefined: none ever does. */
+  /** The time at which the next hash field expires, or undefined if no field has an expiry. */
   readonly nextExpiryMs: number | undefined;
 }
 
-/** `atMs` undefined: never. */
+/** A hash field and its expiry time. An undefined `atMs` means no expiry. */
 export interface FieldExpiry {
   readonly name: Buffer;
   readonly atMs: number | undefined;
@@ -87,40 +111,55 @@ export interface FieldExpiry {
 
 export interface FieldPage {
   readonly pairs: readonly Pair[];
-  /** Where to go on; undefined at the end. */
+  /** The position at which to continue, or undefined at the end. */
   readonly next: number | undefined;
 }
 
 export interface EditableFields extends Fields {
   put(name: Buffer, value: Buffer): Buffer | undefined;
   delete(name: Buffer): Buffer | undefined;
-  /** Puts the pairs in one pass, with the same result as one by one. Returns how many names are new. */
+  /**
+   * Puts the pairs in one pass, with the same result as putting them one by one. Returns the number of new
+   * names.
+   */
   putAll(pairs: readonly Pair[]): number;
-  /** `putAll` for members in stored form (`kept`). */
+  /** Like `putAll`, for members in stored form (see `storedPairs`). */
   putStored(members: readonly Pair[]): number;
-  /** Deletes in one pass. Returns how many of the names existed. */
+  /** Deletes the names in one pass. Returns how many of them existed. */
   deleteAll(names: readonly Buffer[]): number;
-  /** For a hash: sets the expiries of fields, which must exist and be named once. Putting a field again removes its expiry. */
+  /**
+   * Sets the expiry of hash fields, which must exist and be distinct. Putting a field again clears its
+   * expiry.
+   */
   expire(expiries: readonly FieldExpiry[]): void;
 }
 
-/** A sorted set: `scores` are pairs of score and member in one key (see sortKeyOf in key-encoding.ts), without values. */
+/**
+ * A sorted set. In `scores`, each key is the encoded score (see `encodeSortableScore`) followed by the
+ * member, and the values are empty.
+ */
 export interface Sorted {
   readonly members: Fields;
   readonly scores: Ordered;
 }
 
 export interface EditableSorted extends Sorted {
-  /** `score`: eight sortable bytes. Returns the previous score. */
+  /** Sets a member's score, which is given as eight sortable bytes. Returns the previous score. */
   put(member: Buffer, score: Buffer): Buffer | undefined;
   delete(member: Buffer): Buffer | undefined;
-  /** Puts members with their scores in one pass, with the same result as one by one. Returns how many members are new. */
+  /**
+   * Puts members with their scores in one pass, with the same result as putting them one by one. Returns the
+   * number of new members.
+   */
   putAll(scored: readonly Pair[]): number;
-  /** `putAll` for members in stored form (`kept`). `join` combines two scores that are given for one member. */
+  /**
+   * Like `putAll`, for members in stored form (see `storedPairs`). `join` combines two scores that are given
+   * for the same member.
+   */
   putStored(scored: readonly Pair[], join: (earlier: Buffer, later: Buffer) => Buffer): number;
-  /** Deletes in one pass. Returns how many of the members existed. */
+  /** Deletes the members in one pass. Returns how many of them existed. */
   deleteAll(members: readonly Buffer[]): number;
-  /** Deletes by rank in the order of scores. */
+  /** Deletes the members whose rank in score order is in [from, to). */
   deleteRange(from: number, to: number): void;
 }
 
@@ -128,63 +167,69 @@ export interface EditableSorted extends Sorted {
 export interface Items {
   readonly count: number;
   at(rank: number): Buffer | undefined;
-  /** See `Ordered.from`. */
+  /** See `Ordered.iterateFrom`. */
   iterateFrom(rank: number, direction: Direction, limit?: number): Iterable<Buffer>;
-  /** Yields, lazily, the ranks at which `item` occurs among the items that `from` would give. */
+  /** Lazily yields the ranks at which `item` occurs, among the items that `iterateFrom` would yield. */
   ranksOf(item: Buffer, rank: number, direction: Direction, limit?: number): Iterable<number>;
 }
 
 export interface EditableItems extends Items {
   set(rank: number, item: Buffer): void;
-  /** Inserts the items, in their order, before the item at `rank`; `rank` = count appends. */
+  /** Inserts the items, in order, before the item at `rank`. A `rank` equal to `count` appends them. */
   insert(rank: number, items: readonly Buffer[]): void;
   deleteRange(from: number, to: number): void;
 }
 
 /**
- * A stream: a head, and rows in the order of their keys. It exists as long as it has a head, even without rows. Its commands define what
- * both mean (commands/streams/storage-format.ts).
+ * A stream: a header (`head`) and rows sorted by key. It exists as long as it has a header, even without
+ * rows. The stream commands define the meaning of both (`commands/streams/storage-format.ts`).
  */
 export interface Stream {
-  /** undefined: there is no stream. */
+  /** Undefined if the stream does not exist. */
   readonly head: Buffer | undefined;
   readonly rows: Ordered;
-  /** All rows are in memory: there is nothing to load ahead. */
+  /** True if all rows are in memory, so that prefetching is unnecessary. */
   readonly isLoaded: boolean;
 }
 
 export interface EditableStream extends Stream {
   /**
-   * Applies the changes in one pass, with the same result as one by one. `head` replaces the head, and creates the stream if there is none.
-   * Returns by how many bytes the rows have grown.
+   * Applies the changes in one pass, with the same result as applying them one by one. If `head` is given, it
+   * replaces the header and creates the stream if necessary. Returns the growth of the rows in bytes.
    */
   write(changes: readonly Change[], head?: Buffer): number;
   /** Marks the key as written without changing it. */
   touch(): void;
-  /** Replaces all rows and the head; the key keeps its expiry. */
+  /** Replaces all rows and the header. The key keeps its expiry. */
   replace(rows: readonly Pair[], head: Buffer): void;
-  /** Deletes by rank among the rows. */
+  /** Deletes the rows whose rank is in [from, to). */
   deleteRange(from: number, to: number): void;
 }
 
-/** A head and a long run of bytes, in which unwritten bytes are zero. The value exists as long as it has a head. */
+/**
+ * A header and a long byte array in which unwritten bytes read as zero. The value exists as long as it has a
+ * header.
+ */
 export interface SparseBytes {
-  /** undefined: there is no value. */
+  /** Undefined if the value does not exist. */
   readonly head: Buffer | undefined;
   readonly length: number;
-  /** All of it is in memory: there is nothing to load ahead. */
+  /** True if the whole array is in memory, so that prefetching is unnecessary. */
   readonly isLoaded: boolean;
-  /** Names offsets that the run will read, so that one fault loads them together. */
+  /** Declares offsets that the handler will read, so that a single page fault loads all of them. */
   prefetch(offsets: readonly number[]): void;
   at(offset: number): number;
-  /** The bytes from `from` up to but excluding `to`. */
+  /** Returns the bytes in [from, to). */
   slice(from: number, to: number): Buffer;
 }
 
-/** Changes are visible through this handle at once, and through others after `save`. */
+/** Changes are visible through this handle immediately, and through other handles after `save`. */
 export interface EditableSparseBytes extends SparseBytes {
   set(offset: number, byte: number): void;
   write(offset: number, bytes: Buffer): void;
-  /** Makes the value if there is none. `length`: a longer one than before adds zeros, a shorter one truncates the bytes. */
+  /**
+   * Stores the changes, creating the value if necessary. A larger `length` pads the array with zeros, and a
+   * smaller one truncates it.
+   */
   save(head: Buffer, length?: number): void;
 }

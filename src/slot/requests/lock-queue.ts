@@ -1,14 +1,17 @@
 /**
- * Holds requests back, before the slot admits them (admission.ts), while units over several slots have their keys locked.
+ * The lock wait queue: holds requests before admission (`slot/admission.ts`) while cross-slot transactions
+ * have their keys locked.
  *
- * - A write waits until the lock's release is logged, and so follows it in the log.
- * - A read waits until the release is applied. A read of one key ignores locks that came after it, and sees the old value. A read of
- *   several keys waits for those, too, since it must see all its keys at one moment.
- * - A read of the whole slot (KEYS, DBSIZE) waits for the locks that existed when it arrived. A write of the whole slot (FLUSHDB) waits
- *   for all locks, and no further lock is granted meanwhile.
+ * - A write waits until the lock's release is logged, so that it follows the release in the log.
+ * - A read waits until the release is applied. A single-key read ignores locks that were acquired after it
+ *   arrived, and sees the old value. A multi-key read waits for those locks too, because it must see all of
+ *   its keys at one point in time.
+ * - A read of the whole slot (KEYS, DBSIZE) waits for the locks that existed when it arrived. A write to the
+ *   whole slot (FLUSHDB) waits for all locks, and no new lock is granted in the meantime.
  *
- * A session's later requests wait behind its earlier ones. A lock doesn't overtake an earlier request that waits for the same keys. A
- * request is refused at its deadline: the unit that has its keys may be waiting for a slot without a majority.
+ * A session's requests stay in order, and a lock request does not overtake an earlier request that waits for
+ * the same keys. A request is rejected at its deadline, because the transaction that holds its keys may be
+ * waiting for a slot that has no quorum.
  */
 
 import type { Timer } from '../../runtime/env.js';
@@ -29,7 +32,7 @@ import type { PendingRequest, PendingWrite } from './pending-request.js';
 import type { RejectionReason, SlotRequest } from './request.js';
 import type { ServedSlot } from './served-slot.js';
 
-/** What a unit wants to lock. */
+/** A transaction's lock command, and the keys that it wants to lock. */
 interface LockRequest {
   readonly command: LockCommand;
   readonly lock: KeyLockSet;
@@ -39,37 +42,52 @@ interface QueueEntry<R> {
   readonly pending: PendingRequest<R>;
   readonly lockRequest: LockRequest | undefined;
   /**
-   * Ordinal of the newest lock when the request arrived. undefined until a new leader has applied the entries of earlier terms: any lock in
-   * them may belong to a unit that committed before the request arrived.
+   * Ordinal of the newest lock when the request arrived. Undefined until a new leader has applied the entries
+   * of earlier terms, because any lock in those entries may belong to a transaction that committed before the
+   * request arrived.
    */
   newestLock: number | undefined;
 }
 
-/** Time between two checks for requests past their deadline. */
+/** Interval between checks for requests that have passed their deadline. */
 const TIMEOUT_CHECK_MS = 10;
 
 export interface LockQueueListener<R> {
-  /** No lock is in the request's way any more. */
+  /** Called when no lock blocks the request any longer. */
   onLocksCleared(pending: PendingRequest<R>): void;
 }
 
 export class LockQueue<R> {
   /** Number of requests in `waiting` and `unchecked`. */
   size = 0;
-  /** True while the slot is about to be split or merged: no unit gets its first lock here. */
+  /**
+   * True while the slot is about to be split or merged. No transaction can acquire its first lock here during
+   * that time.
+   */
   isClosed = false;
-  /** Set while other writes are paused for a unit that reads the whole slot, and would otherwise never find it unchanged. */
+  /**
+   * Set while other writes are paused for a transaction that reads the whole slot and would otherwise never
+   * pass validation.
+   */
   pause: { readonly txnId: string | undefined } | undefined;
   private waiting: QueueEntry<R>[] = [];
-  /** The requests that the running `checkAll` has not come to yet. They come after those in `waiting`. */
+  /**
+   * The requests that the running `checkAll` has not reached yet. They are ordered after those in `waiting`.
+   */
   private unchecked = new Queue<QueueEntry<R>>();
   /** Number of requests in `waiting`, by session. */
   private readonly sessions = new Map<string, number>();
-  /** The keys that waiting requests need: no later lock may take them first. */
+  /** The keys that waiting requests need. A later lock request must not acquire them first. */
   private readonly reservations = new LockTable<QueueEntry<R>>();
-  /** Number of writes in `waiting` that need the whole slot: no later lock may take any key first. */
+  /**
+   * Number of writes in `waiting` that need the whole slot. While there are any, later lock requests must
+   * wait.
+   */
   private wholeSlotWrites = 0;
-  /** The conditions at the last `recheck`: while they stay the same, checking the requests again is useless. */
+  /**
+   * The conditions at the last `recheck`. As long as they are unchanged, checking the requests again would
+   * have no effect.
+   */
   private lastChecked = { releaseCount: 0, isUpToDate: false };
   private timer: Timer | undefined;
   private readonly locks: KeyLocks;
@@ -83,14 +101,15 @@ export class LockQueue<R> {
     this.stateMachine = slot.stateMachine;
   }
 
-  /** Passes the request on to the admission, now or later, or refuses it. */
+  /** Passes the request on to admission, now or later, or rejects it. */
   add(pending: PendingRequest<R>): void {
     const { body, allowFollowerRead } = pending.request;
     this.pauseWritesIfRequested(body);
     const newestLock = allowFollowerRead || this.slot.isLeaderUpToDate ? this.locks.newestOrdinal : undefined;
     const entry = { pending, lockRequest: lockRequestOf(body), newestLock };
     if (this.unchecked.length === 0) return this.check(entry);
-    // A reply given during `checkAll` has brought the session's next request: it must stay behind those not checked yet.
+    // A reply sent during `checkAll` has triggered the session's next request, which must stay behind the
+    // unchecked requests.
     pending.transitionTo('locked');
     this.unchecked.push(entry);
     this.size++;
@@ -99,7 +118,8 @@ export class LockQueue<R> {
   private check(entry: QueueEntry<R>): void {
     const { pending, lockRequest } = entry;
     if (this.mayPass(entry)) return this.pass(entry);
-    // The unit has keys elsewhere, so waiting could deadlock (node/txn/lock-set.ts). It may wait for a unit that is already releasing its locks.
+    // The transaction holds locks in other slots, so waiting could deadlock (`node/txn/lock-set.ts`). It may
+    // only wait for a transaction that is already releasing its locks.
     if (lockRequest?.command.waits === false && !this.mayPass(entry, true)) return reject(entry, 'busy');
     pending.transitionTo('locked');
     this.waiting.push(entry);
@@ -109,7 +129,10 @@ export class LockQueue<R> {
     this.scheduleTimeoutCheck();
   }
 
-  /** Whether the request may go on now; those in `waiting` came before it. `ignoreReleasing`: ignore locks whose release is under way. */
+  /**
+   * Returns true if the request may proceed now, given that those in `waiting` arrived before it. If
+   * `ignoreReleasing` is set, locks that are being released are ignored.
+   */
   private mayPass(entry: QueueEntry<R>, ignoreReleasing = false): boolean {
     const { lockRequest } = entry;
     const { body, kind, session, allowFollowerRead } = entry.pending.request;
@@ -126,7 +149,9 @@ export class LockQueue<R> {
     return !this.isWriteBlocked(body, lockRequest, ignoreReleasing);
   }
 
-  /** Passes a request on. A lock or a release counts from now until it is answered. */
+  /**
+   * Passes a request on to admission. A lock or release is tracked as pending from now until it completes.
+   */
   private pass({ pending, lockRequest }: QueueEntry<R>): void {
     const { request } = pending;
     const txnId = this.txnReleasedBy(request.body);
@@ -140,14 +165,14 @@ export class LockQueue<R> {
       this.locks.releasing.add(txnId);
       pending.request = withCompletionHook(request, (isRejected) => {
         this.locks.releasing.delete(txnId);
-        // Lock requests that were allowed to wait for this release are refused now.
+        // The release failed, so reject the lock requests that were allowed to wait for it.
         if (isRejected) this.checkAll();
       });
     }
     this.admission.onLocksCleared(pending);
   }
 
-  /** Whether a read that arrives now may bypass this queue. */
+  /** Returns true if a read that arrives now may bypass this queue. */
   canBypass(session: string, body: RequestBody): boolean {
     this.pauseWritesIfRequested(body);
     if (this.size === 0 && this.locks.isEmpty && !this.isClosed) return this.slot.isLeaderUpToDate;
@@ -157,8 +182,9 @@ export class LockQueue<R> {
   }
 
   /**
-   * Whether a read that was taken earlier must not run now, because of a lock. At the leader a read of one key may still see the old value,
-   * but a read of several must not mix old values with new ones. A follower can't tell whether the read or the lock came first.
+   * Returns true if a lock prevents a read that was admitted earlier from running now. On the leader, a
+   * single-key read may still return the old value, but a multi-key read must not mix old and new values. A
+   * follower cannot tell whether the read or the lock came first.
    */
   blocksAdmittedRead({ allowFollowerRead, body }: SlotRequest<R>): boolean {
     if (this.locks.isEmpty) return false;
@@ -166,20 +192,26 @@ export class LockQueue<R> {
     return mayBeStale && this.isReadBlocked(body, allowFollowerRead ? this.locks.newestOrdinal : 0);
   }
 
-  /** Whether a request that its lane held back (pending-request.ts) is blocked by a lock that was granted meanwhile. */
+  /**
+   * Returns true if a request that was held behind a barrier (`slot/requests/pending-request.ts`) is blocked
+   * by a lock that was granted in the meantime.
+   */
   blocksHeldRequest({ body, kind }: SlotRequest<R>): boolean {
     if (kind === 'read') return this.isReadBlocked(body, this.locks.newestOrdinal);
     return body.kind !== 'step' && this.isWriteBlocked(body, undefined);
   }
 
-  /** Called when the leader has appended these writes to its log, in this order. Every request taken from now on follows them. */
+  /**
+   * Called when the leader has appended these writes to its log, in this order. Every request accepted from
+   * now on is ordered after them.
+   */
   onLogged(writes: readonly PendingWrite<R>[]): void {
     for (const { request } of writes)
       if (request.body.kind === 'step') this.onInternalCommandLogged(request.body.command);
     this.recheck();
   }
 
-  /** Called when something was logged or applied: keys may be free now. */
+  /** Rechecks the waiting requests if an entry that was logged or applied may have freed keys. */
   recheck(): void {
     if (this.waiting.length === 0) return;
     const { releaseCount } = this.locks;
@@ -190,14 +222,17 @@ export class LockQueue<R> {
   }
 
   /**
-   * Whether this request would free a unit's keys at once. False at a new leader that isn't up to date: the step would wait here, and so would each
-   * repetition of it.
+   * Returns true if this request would release a transaction's locks without waiting. Returns false on a new
+   * leader that is not up to date, where the command and each of its retries would wait in this queue.
    */
   releasesLocks(body: RequestBody): boolean {
     return this.slot.isLeaderUpToDate && this.txnReleasedBy(body) !== undefined;
   }
 
-  /** The unit whose locks here this step releases. undefined also if another release of that unit is under way. */
+  /**
+   * Returns the transaction whose locks in this slot the request releases. Returns undefined if there is
+   * none, or if another release for that transaction is in progress.
+   */
   private txnReleasedBy(body: RequestBody): string | undefined {
     const txnId = body.kind === 'step' ? releasedTxnId(body.command) : undefined;
     return txnId !== undefined && this.locks.hasLockHolder(txnId) && !this.locks.releasing.has(txnId)
@@ -225,7 +260,10 @@ export class LockQueue<R> {
     for (const entry of all) reject(entry, reason);
   }
 
-  /** Pauses other writes if a `listKeys` step asks for it. This only helps the unit to finish: its reads are validated later in any case. */
+  /**
+   * Pauses other writes if a `listKeys` command requests it. The pause only helps the transaction to make
+   * progress; its reads are validated later in any case.
+   */
   private pauseWritesIfRequested(body: RequestBody): void {
     if (body.kind !== 'step' || body.command.kind !== 'listKeys' || this.pause !== undefined) return;
     const { txnId, holdWritesMs } = body.command;
@@ -248,7 +286,10 @@ export class LockQueue<R> {
     this.locks.removePending(command);
   }
 
-  /** Checks all waiting requests again, in order. A reentrant call leaves the work to the call that is under way. */
+  /**
+   * Rechecks all waiting requests in order. A reentrant call leaves the work to the call that is already
+   * running.
+   */
   checkAll(): void {
     const isRunning = this.unchecked.length > 0;
     this.unchecked = new Queue([...this.takeWaiting(() => true), ...this.unchecked]);
@@ -258,7 +299,7 @@ export class LockQueue<R> {
       entry.pending.transitionTo('arrived');
       this.check(entry);
     }
-    // A wrong `size` of 0 would let requests bypass this queue.
+    // If `size` were wrongly 0, requests would bypass this queue.
     const { size, waiting } = this;
     invariant(size === waiting.length, 'lock queue size does not match its contents', {
       size,
@@ -266,7 +307,7 @@ export class LockQueue<R> {
     });
   }
 
-  /** Takes requests out of `waiting`. The caller counts them out of `size`. */
+  /** Removes and returns the matching requests from `waiting`. The caller must update `size`. */
   private takeWaiting(predicate: (entry: QueueEntry<R>) => boolean): readonly QueueEntry<R>[] {
     const chosen = this.waiting.filter(predicate);
     this.waiting = this.waiting.filter((entry) => !predicate(entry));
@@ -286,7 +327,10 @@ export class LockQueue<R> {
     else this.sessions.set(session, count);
   }
 
-  /** The keys that must all be free at once for the request. They are reserved, or units could lock them in turn for ever. */
+  /**
+   * Returns the keys that must all be free at the same time for the request. They are reserved, because
+   * transactions could otherwise starve the request by locking them alternately.
+   */
   private keysToReserve({ kind, body }: SlotRequest<R>): KeyLockSet | undefined {
     const keys = keysIncludingWatched(body, this.stateMachine);
     if (kind === 'read' && keys.length < 2) return undefined;
@@ -298,7 +342,7 @@ export class LockQueue<R> {
     return this.wholeSlotWrites > 0;
   }
 
-  /** Whether a lock blocks this read. */
+  /** Returns true if a lock blocks this read. */
   private isReadBlocked(body: RequestBody, newestLock: number): boolean {
     const { locks } = this;
     if (locks.isEmpty || ignoresLocks(body)) return false;
@@ -307,7 +351,10 @@ export class LockQueue<R> {
     return keys.some((key) => locks.blocksRead(toKeyName(key), keys.length > 1 ? undefined : newestLock));
   }
 
-  /** Whether a lock blocks this write. A write guarded by WATCH waits until the release is applied, since its check must see the unit's changes. */
+  /**
+   * Returns true if a lock blocks this write. A write with watched keys waits until the release is applied,
+   * because the WATCH check must see the transaction's changes.
+   */
   private isWriteBlocked(
     body: RequestBody,
     lockRequest: LockRequest | undefined,
@@ -353,7 +400,10 @@ function lockRequestOf(body: RequestBody): LockRequest | undefined {
     : undefined;
 }
 
-/** Locks don't block steps, except `readKeys`, by which a unit reads keys without locking them. */
+/**
+ * Returns true for internal commands, which locks do not block. The exception is `readKeys`, with which a
+ * transaction reads keys without locking them.
+ */
 function ignoresLocks(body: RequestBody): boolean {
   return body.kind === 'step' && body.command.kind !== 'readKeys';
 }
@@ -362,7 +412,7 @@ function reject<R>({ pending }: QueueEntry<R>, reason: RejectionReason): void {
   pending.complete({ kind: 'refused', reason });
 }
 
-/** The same request, which calls `first` before it is answered. */
+/** Returns a copy of the request that calls `hook` before it completes. */
 function withCompletionHook<R>(request: SlotRequest<R>, hook: (isRejected: boolean) => void): SlotRequest<R> {
   return {
     ...request,

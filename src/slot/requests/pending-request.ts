@@ -1,39 +1,44 @@
 /**
- * A request that the slot has taken, from then until its answer: its state, which says what it waits for, and the lane of its session.
+ * Pending requests: the state of a request from the time a slot accepts it until it completes, and the
+ * ordering of requests within a session. The state shows what the request is waiting for:
  *
- *   arrived ─┬─▶ locked or held ─▶ arrived, again
- *            ├─▶ a write: queued ─▶ logged
- *            └─▶ a read: asking ─▶ asked ─▶ (parked) ─▶ ready ◀─▶ loading
+ *   arrived ─┬─▶ locked or held ─▶ arrived (again)
+ *            ├─▶ write: queued ─▶ logged
+ *            └─▶ read: asking ─▶ asked ─▶ (parked) ─▶ ready ◀─▶ loading
  *
- * Invariants: a request is answered once, in any of these states. A write is refused only before it is logged, and its outcome is unknown
- * only after that.
+ * Invariants:
+ * - A request completes exactly once, from any of these states.
+ * - A write can be rejected only before it is logged, and can have an unknown outcome only after that.
  */
 import { invariant } from '../../util/assert.js';
 import type { LoadProgress } from '../state/scan/scan-index-loader.js';
 import type { Outcome, SlotRequest } from './request.js';
 
 export type RequestState =
-  /** Its admission is being decided (admission.ts). */
+  /** Admission is deciding what to do with the request (`slot/admission.ts`). */
   | 'arrived'
-  /** It waits for keys that a unit has locked, or behind a request that does (lock-queue.ts). */
+  /**
+   * Waiting for keys that a cross-slot transaction has locked, or behind a request that is
+   * (`slot/requests/lock-queue.ts`).
+   */
   | 'locked'
-  /** It waits for a barrier of its lane. */
+  /** Waiting for a barrier read of the same session. */
   | 'held'
-  /** A write waits for the next entry. */
+  /** A write that is waiting to be proposed in the next entry. */
   | 'queued'
-  /** A write waits until its entry is applied. */
+  /** A write that is waiting for its entry to be applied. */
   | 'logged'
-  /** A read waits for the next read-index round. */
+  /** A read that is waiting for the next read index round to start. */
   | 'asking'
-  /** A read waits for the end of its round. */
+  /** A read that is waiting for its read index round to complete. */
   | 'asked'
-  /** A read waits for its session's earlier writes. */
+  /** A read that is waiting for earlier writes of the same session. */
   | 'parked'
-  /** A read waits until its index is applied, and for the slot's turn. */
+  /** A read that is waiting for its read index to be applied and for the slot to be scheduled. */
   | 'ready'
-  /** A read waits for records or pages from the disk. */
+  /** A read that is waiting for records or pages from disk. */
   | 'loading'
-  /** It may still stand in a list, where it is skipped. */
+  /** The request has completed. It may still be in a list, where it is skipped. */
   | 'answered';
 
 const NEXT_STATES: Readonly<Record<RequestState, readonly RequestState[]>> = {
@@ -45,7 +50,8 @@ const NEXT_STATES: Readonly<Record<RequestState, readonly RequestState[]>> = {
   asking: ['asked', 'answered'],
   asked: ['ready', 'parked', 'answered'],
   parked: ['ready', 'answered'],
-  // A read that has run may have to wait for slot time, for the disk, or for another round if the lease has ended.
+  // After an attempt, a read may have to wait for slot time, for the disk, or for another read index if the
+  // lease has expired.
   ready: ['answered', 'ready', 'loading', 'asking'],
   loading: ['ready', 'answered'],
   answered: [],
@@ -55,9 +61,12 @@ export type PendingRequest<R> = PendingWrite<R> | PendingRead<R>;
 
 abstract class BasePendingRequest<R> {
   state: RequestState = 'arrived';
-  /** Set when the request has passed the locks. */
+  /** Set once the request has passed the lock queue. */
   sessionOrder!: SessionOrder<R>;
-  /** How many of the lane's writes come before this request. Set when it is queued, or asks for a read index. */
+  /**
+   * Number of the session's writes that precede this request. Set when the request is queued as a write or
+   * read.
+   */
   writesBefore = 0;
 
   constructor(public request: SlotRequest<R>) {}
@@ -84,53 +93,69 @@ abstract class BasePendingRequest<R> {
 
 export class PendingWrite<R> extends BasePendingRequest<R> {
   readonly kind = 'write';
-  /** The slot time at which a watched key or field expires: the write is refused if its entry is stamped at or after it. */
+  /**
+   * The slot time at which a watched key or field expires. The write is rejected if its entry's timestamp is
+   * at or after this time.
+   */
   watchExpiresAtMs: number | undefined;
 }
 
 export class PendingRead<R> extends BasePendingRequest<R> {
   readonly kind = 'read';
-  /** The session's later writes wait for it. */
+  /** True if the session's later writes must wait for this read. */
   isBarrier = false;
-  /** Its read index, known once Raft has answered. */
+  /** The read index, once Raft has provided it. */
   index = 0;
-  /** The read relies on the leader's lease, which must still hold when it has run. */
+  /** True if the read relies on the leader lease, which must still hold after the read has run. */
   leased = false;
-  /** The replies of a run that outlasted the lease. They are sent once Raft confirms that this replica still leads. */
+  /**
+   * The replies of an attempt that outlasted the lease. They are sent once Raft confirms that this replica is
+   * still the leader.
+   */
   unconfirmedReplies: readonly R[] | undefined;
-  /** Fixed at the first run, so that reruns see the same time. */
+  /** Fixed at the first attempt, so that retries see the same time. */
   nowMs: number | undefined;
-  /** The read met a key that has expired by this slot time: it runs again once an entry with at least this stamp is applied. */
+  /**
+   * Set if the read found a key that has expired by this slot time. The read is retried once an entry with at
+   * least this timestamp is applied.
+   */
   untilStampMs = 0;
-  /** What was loaded for the read; set at its first load. The loader keeps that in memory until the read is answered. */
+  /**
+   * State that is kept across attempts. Set at the first load. The loader pins the loaded data in memory
+   * until the read completes.
+   */
   progress: LoadProgress | undefined;
-  /** Drawn when a run first needs random numbers. Later runs must pick the same elements, or each would fault on other pages. */
+  /**
+   * Chosen when an attempt first needs random numbers. Later attempts must pick the same elements, or each
+   * would fault on different pages.
+   */
   seed: number | undefined;
 }
 
 /**
- * Keeps the requests of one session (one client connection) in order, at one slot.
+ * Keeps the requests of one session (one client connection) to one slot in order.
  *
- * A read waits for the session's earlier writes. A write normally doesn't wait: earlier reads that are still open when it is applied run
- * right before it (reads.ts). It does wait for reads that would hold up the whole slot if they ran there (*barriers*): reads of all keys,
- * and reads that wait for the disk.
+ * A read waits for the session's earlier writes. A write normally does not wait for earlier reads: any that
+ * are still pending run immediately before the write is applied (`slot/requests/reads.ts`). The exception is
+ * *barriers*, reads that would block the whole slot if they ran at that point. These are reads of all keys,
+ * and reads that are waiting for the disk.
  */
 export class SessionOrder<R> {
-  /** Unanswered reads; `barriers` counts the barriers among them. */
+  /** Number of pending reads. `barriers` counts the barriers among them. */
   pendingReadCount = 0;
   barriers = 0;
   writesQueued = 0;
   writesSettled = 0;
-  /** A write that waits behind a barrier, and all requests that came after it. */
+  /** A write that is waiting behind a barrier, and all requests that arrived after it. */
   readonly held: PendingRequest<R>[] = [];
-  /** The reads in the order taken; an answered one is removed when it reaches the front. */
+  /** The reads in arrival order. A completed read is removed when it reaches the front. */
   private readonly reads: PendingRead<R>[] = [];
 
   get isIdle(): boolean {
     return this.pendingReadCount === 0 && this.writesQueued === this.writesSettled && this.held.length === 0;
   }
 
-  /** Whether the request may go on, once no earlier one is held. */
+  /** Returns true if the request may proceed, provided that no earlier request is held. */
   admits({ kind }: PendingRequest<R>): boolean {
     return kind === 'read' || this.barriers === 0;
   }
@@ -141,14 +166,14 @@ export class SessionOrder<R> {
     this.reads.push(read);
   }
 
-  /** Drops answered reads from the front, and returns the rest. Later ones among these may be answered, too. */
+  /** Drops completed reads from the front and returns the rest, which may still include completed reads. */
   pendingReads(): readonly PendingRead<R>[] {
     const { reads } = this;
     while (reads[0]?.state === 'answered') reads.shift();
     return reads;
   }
 
-  /** The unanswered reads that the session sent before this write. */
+  /** Returns the pending reads that the session sent before this write. */
   pendingReadsBefore(write: PendingWrite<R>): readonly PendingRead<R>[] {
     const pending: PendingRead<R>[] = [];
     for (const read of this.pendingReads()) {
@@ -159,16 +184,19 @@ export class SessionOrder<R> {
   }
 }
 
-/** With this many lanes, the idle ones are dropped. */
+/** Idle sessions are dropped once this many sessions are tracked. */
 const PRUNE_THRESHOLD_MIN = 64;
 
 /**
- * The lanes of a slot, by session. Some idle ones are kept: a map that is emptied and refilled for each request allocates a new hash table
- * each time, in V8's old generation if the map is old, and only a full garbage collection frees it.
+ * The ordering state of each session at one slot. Some idle sessions are retained, because a map that is
+ * emptied and refilled for each request allocates a new hash table every time. If the map is in V8's old
+ * generation, so are those tables, and only a full garbage collection frees them.
  */
 export class SessionOrders<R> {
   private readonly bySession = new Map<string, SessionOrder<R>>();
-  /** Grows with the lanes in use, so that not every new lane causes a search for idle ones. */
+  /**
+   * Grows with the number of active sessions, so that not every new session triggers a search for idle ones.
+   */
   private pruneThreshold = PRUNE_THRESHOLD_MIN;
 
   get size(): number {
@@ -184,7 +212,7 @@ export class SessionOrders<R> {
     return sessionOrder;
   }
 
-  /** Whether the session has requests under way here. */
+  /** Returns true if the session has pending requests in this slot. */
   hasPending(session: string): boolean {
     return this.bySession.get(session)?.isIdle === false;
   }
@@ -193,13 +221,13 @@ export class SessionOrders<R> {
     return [...this.bySession.keys()].filter((session) => this.hasPending(session));
   }
 
-  /** The unanswered reads of all lanes. */
+  /** Returns the pending reads of all sessions. */
   pendingReads(): PendingRead<R>[] {
     const reads = [...this.bySession.values()].flatMap((sessionOrder) => sessionOrder.pendingReads());
     return reads.filter(({ state }) => state !== 'answered');
   }
 
-  /** Drops all lanes, and returns the requests that they held back, session by session. */
+  /** Drops all sessions and returns their held requests, grouped by session. */
   takeHeld(): PendingRequest<R>[] {
     const held = [...this.bySession.values()].flatMap((sessionOrder) => sessionOrder.held.splice(0));
     this.bySession.clear();

@@ -1,9 +1,14 @@
 /**
- * Makes the entries that a slot's leader proposes: the queued writes in one stamped entry, or an empty entry that only advances slot time.
- * The empty one is needed when keys have expired and no write comes, or more have expired than a write's entry may remove.
+ * Builds the log entries that a slot's leader proposes. An entry either batches the queued writes under one
+ * timestamp, or is an empty *clock entry* that only advances slot time. A clock entry is needed when keys
+ * have expired and no write arrives, or when more keys have expired than an entry with writes may remove.
  *
- * Invariants: a write is refused, or put back, or stands in exactly one entry; slot time is stamped when the entry is made.
- * Left out: when the leader may propose (slot.ts), and what becomes of the entries (request-tracker.ts).
+ * Invariants:
+ * - Each write is rejected, returned to the queue, or included in exactly one entry.
+ * - The timestamp is taken when the entry is built.
+ *
+ * `slot/slot.ts` decides when the leader may propose, and `slot/requests/request-tracker.ts` tracks the
+ * proposed writes.
  */
 import { RANGE_CHECK_LEVEL } from '../../cluster/features.js';
 import type { Raft } from '../../raft/raft.js';
@@ -16,16 +21,19 @@ import type { RequestTracker } from './request-tracker.js';
 import type { ServedSlot } from './served-slot.js';
 
 /**
- * An entry takes no further command once it has this many arguments. Its commands are answered when all of it is applied, and that time
- * depends on arguments more than on bytes: a tenth of a second on a slow machine.
+ * No more commands are added to an entry once it has this many arguments. Its commands are acknowledged only
+ * when the whole entry is applied, and that time depends more on arguments than on bytes. This many take
+ * about 100 ms on a slow host.
  */
 const ENTRY_ARGUMENTS_TARGET = 4096;
 
 export class Proposals<R> implements ClockEntryProposer {
   private needsClockEntry = false;
-  /** Index of the newest entry without commands; Infinity: one is wanted and not proposed yet. */
+  /**
+   * Index of the latest entry without commands, or Infinity if one has been requested but not proposed yet.
+   */
   private sweepIndex = 0;
-  /** Index of the newest entry that this leader knows to be in its log. Applying it advances slot time. */
+  /** Index of the latest entry that this leader knows to be in its log. Applying it advances slot time. */
   private newestIndex = 0;
   /** The term in which this leader proposed the slot's initial range. */
   private rangeProposedInTerm = 0;
@@ -43,7 +51,7 @@ export class Proposals<R> implements ClockEntryProposer {
     this.needsClockEntry = true;
   }
 
-  /** Asks for an entry without commands, which may remove more expired keys than one with commands. */
+  /** Requests an entry without commands, which may remove more expired keys than an entry with commands. */
   requestSweep(): void {
     this.needsClockEntry = true;
     this.sweepIndex = Number.POSITIVE_INFINITY;
@@ -53,12 +61,15 @@ export class Proposals<R> implements ClockEntryProposer {
     return appliedIndex >= this.sweepIndex;
   }
 
-  /** Whether no entry beyond `appliedIndex` is under way that would advance slot time. */
+  /** Returns true if no entry after `appliedIndex` is in flight that would advance slot time. */
   isIdleAt(appliedIndex: number): boolean {
     return appliedIndex >= this.newestIndex;
   }
 
-  /** Called on election. Entries that this replica proposed beyond `lastIndex` in an earlier term were cut off, and will never be applied. */
+  /**
+   * Called on election. Any entries after `lastIndex` that this replica proposed in an earlier term have been
+   * truncated and will never be applied.
+   */
   becomeLeader(lastIndex: number): void {
     this.newestIndex = lastIndex;
   }
@@ -80,7 +91,8 @@ export class Proposals<R> implements ClockEntryProposer {
     return this.requests.takeQueued(({ body }) => {
       const bodyBytes = maxEncodedBytes(body);
       const isFull = bytes >= entryBytesTarget || argumentCount >= ENTRY_ARGUMENTS_TARGET;
-      // Stay within Raft's limit: a large command must not get the others of its entry refused.
+      // Stay within Raft's size limit, so that one large command does not get the other commands in its entry
+      // rejected.
       if (argumentCount > 0 && (isFull || bytes + bodyBytes > raft.proposalBytesMax)) return false;
       bytes += bodyBytes;
       argumentCount += Math.max(1, argumentCountOf(body));
@@ -88,7 +100,10 @@ export class Proposals<R> implements ClockEntryProposer {
     });
   }
 
-  /** False when Raft refuses: this replica doesn't lead, is handing over, or its uncommitted log is full. The writes stay in the queue. */
+  /**
+   * Proposes the writes as one entry. Returns false and requeues them if Raft rejects the proposal, because
+   * this replica is not the leader, is transferring leadership, or has too many uncommitted entries.
+   */
   private propose(batch: readonly PendingWrite<R>[]): boolean {
     const timeMs = this.slot.clock.nextStamp();
     const writes = this.rejectExpiredWatches(batch, timeMs);
@@ -111,14 +126,20 @@ export class Proposals<R> implements ClockEntryProposer {
     return false;
   }
 
-  /** Proposes an entry that holds only this step, for which no request waits. False: Raft refuses it now. */
+  /**
+   * Proposes an entry that contains only this internal command, for which no request is waiting. Returns
+   * false if Raft rejects it.
+   */
   proposeInternal(command: InternalCommand): boolean {
     const result = this.append(this.slot.clock.nextStamp(), [internalBatch(command)]);
     if (result.kind === 'accepted') this.newestIndex = result.index;
     return result.kind === 'accepted';
   }
 
-  /** Proposes an entry without commands with this stamp, and returns its index; undefined if Raft rejects it now. */
+  /**
+   * Proposes an entry without commands that has the given timestamp. Returns its index, or undefined if Raft
+   * rejects it.
+   */
   proposeClockEntry(timeMs: number): number | undefined {
     const result = this.append(timeMs, []);
     if (result.kind !== 'accepted') return undefined;
@@ -127,8 +148,9 @@ export class Proposals<R> implements ClockEntryProposer {
   }
 
   /**
-   * Appends an entry, preceded by the slot's range if the log does not hold that yet. The topology's range is right here: this leader has applied
-   * all entries of earlier terms, and none of them was a split or merge.
+   * Appends an entry. If the log does not record the slot's range yet, an entry with the range is appended
+   * first. The range from the topology is correct at this point, because this leader has applied all entries
+   * of earlier terms and none of them was a split or merge.
    */
   private append(timeMs: number, bodies: readonly RequestBody[]): ReturnType<Raft['propose']> {
     const { peers, raft, state } = this.slot;
@@ -155,7 +177,10 @@ export class Proposals<R> implements ClockEntryProposer {
     return raft.propose(data, env.monotonicMs());
   }
 
-  /** Refuses the transactions of which a watched key or field has expired by `timeMs`, and returns the other writes. */
+  /**
+   * Rejects the transactions for which a watched key or field has expired by `timeMs`, and returns the
+   * remaining writes.
+   */
   private rejectExpiredWatches(
     writes: readonly PendingWrite<R>[],
     timeMs: number,

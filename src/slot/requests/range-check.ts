@@ -1,6 +1,7 @@
 /**
- * Checks that a slot owns every key of a request. The sender's topology may be arbitrarily stale or premature, so nothing that the sender
- * believes can waive this check. Log entries are checked once more when they are applied (slot/apply/entry-execution.ts).
+ * Checks that a slot owns every key of a request, like the region range check in TiKV. The sender's topology
+ * may be arbitrarily stale, or ahead of this replica, so nothing that the sender claims can skip this check.
+ * Log entries are checked again when they are applied (`slot/apply/entry-execution.ts`).
  */
 
 import {
@@ -31,11 +32,13 @@ export function ownsRequest(
   if (interval === undefined && expectedRange === undefined && !isMergedAway) return true;
   const ownsKey = (key: Buffer): boolean =>
     !isMergedAway && (interval === undefined || containsKey(interval, key));
-  // A request without keys concerns the whole range, so both sides must agree on what that is.
+  // A request without keys applies to the slot's entire range, so the sender and the slot must agree on that
+  // range.
   const matchesRange = !isMergedAway && isExpectedRange(ownership, expectedRange);
   if (body.kind === 'step') {
     const { command } = body;
-    // A slot that was merged into another is about to be removed, and a transaction's lock or commit would be lost with it.
+    // A slot that was merged into another is about to be removed, and a transaction's lock or commit would be
+    // lost with it.
     if (isMergedAway && leavesTxnState(command)) return false;
     return coversWholeSlot(command) ? matchesRange : keysReadBy(command).every(ownsKey);
   }
@@ -45,7 +48,10 @@ export function ownsRequest(
   });
 }
 
-/** Whether the slot's range is the one that the sender expects. A sender that names none expects a slot that was never split or merged. */
+/**
+ * Returns true if the slot's range is the one that the sender expects. An undefined range means that the
+ * sender expects a slot that was never split or merged.
+ */
 export function isExpectedRange(ownership: KeyOwnership, expected: RoutedRequest['expectedRange']): boolean {
   return expected === undefined
     ? ownership.interval === undefined
@@ -54,11 +60,14 @@ export function isExpectedRange(ownership: KeyOwnership, expected: RoutedRequest
 
 function keysReadBy(command: InternalCommand): readonly Buffer[] {
   if (command.kind !== 'readRows') return keysOfInternalCommand(command);
-  // Pages are read only for keys whose records were read before.
+  // Page rows need no check, because they are read only for keys whose records were read earlier.
   return command.rows.filter((row) => !isPageRow(row)).map((row) => parseRecordKey(keyInState(0, row)).key);
 }
 
-/** A blocked client that only waits reads just the keys that it waits for. The destination of its BLMOVE may belong to another slot. */
+/**
+ * Returns the keys to check. A blocking command that is only waiting reads just the keys that it waits for;
+ * the destination of a BLMOVE may belong to another slot.
+ */
 function keysUsedBy(
   argv: Argv,
   { kind, blockingPart }: RoutedRequest,

@@ -1,10 +1,13 @@
 /**
- * Runs reads: at once if nothing holds them up, otherwise when their read index is known and applied.
+ * Executes linearizable reads. A read runs immediately under the leader lease if nothing blocks it, and
+ * otherwise once its read index is known and applied.
  *
- * A read sees one time and one state: its time is fixed at its first run, unless slot time is set back, and after a page fault it runs again from the start. A read that
- * relies on the lease is answered only if the lease still holds after it has run: then no other leader can have written before the state
- * was read, however long the process was paused. A read that outlasts the lease asks Raft again, and its result counts if this member has
- * led all the while.
+ * A read sees a single time and a single state. Its time is fixed at the first attempt, unless slot time is
+ * stepped back, and after a page fault it restarts from the beginning.
+ *
+ * A lease read replies only if the lease still holds after the read has run. That proves that no other leader
+ * wrote before the state was read, however long the process was paused. If the lease has expired, the read
+ * requests a new read index, and its result is valid if this member has remained the leader throughout.
  */
 import { type Random, seededRandom } from '../../runtime/random.js';
 import type { EntryExecution } from '../apply/entry-execution.js';
@@ -19,12 +22,18 @@ import type { RequestTracker } from './request-tracker.js';
 import type { ServedSlot } from './served-slot.js';
 
 const NO_PROGRESS: ReadonlyLoadProgress = new LoadProgress();
-/** Raft doesn't see reads that are answered at once, so they wake its group explicitly, at most once in this time. */
+/**
+ * Raft does not see reads that are served immediately, so they keep the group from quiescing explicitly, at
+ * most once per this interval.
+ */
 const KEEP_AWAKE_INTERVAL_MS = 100;
 
 export class Reads<R> {
   private keptAwakeAtMs = Number.NEGATIVE_INFINITY;
-  /** True from when slot time went back until the reads that waited for a later stamp have been released. */
+  /**
+   * True from a backward step of slot time until the reads that were waiting for a later timestamp have been
+   * released.
+   */
   private hasSteppedBack = false;
 
   constructor(
@@ -34,8 +43,9 @@ export class Reads<R> {
   ) {}
 
   /**
-   * Answers a read at once, under the lease. The caller has checked that the session has nothing under way here, and that all committed
-   * entries are applied. undefined if the read must wait: then nothing has happened, and the caller has to queue it.
+   * Serves a read immediately under the lease. The caller must have checked that the session has no pending
+   * requests here and that all committed entries are applied. Returns undefined, without side effects, if the
+   * read must wait; the caller must then queue it.
    */
   tryNow(body: RequestBody): readonly R[] | undefined {
     const nowMs = this.slot.clock.coarseNowMs();
@@ -47,7 +57,10 @@ export class Reads<R> {
     }
   }
 
-  /** Like `now`, for a write of one command that may turn out to change nothing. Throws NeedsLog if it would change something. */
+  /**
+   * Like `tryNow`, for a single write command that may turn out to change nothing. Throws `WriteAttempted` if
+   * the command tries to write.
+   */
   tryAsRead({ commands, users }: CommandBatch): readonly R[] | undefined {
     const nowMs = this.slot.clock.nowMs();
     try {
@@ -73,14 +86,17 @@ export class Reads<R> {
     }
   }
 
-  /** Checks the lease after a read has run, not before: the process may have been paused in between. */
+  /**
+   * Checks the lease. This must happen after the read has run and not before, because the process may have
+   * been paused in between.
+   */
   private confirmLease(nowMs: number): boolean {
     if (!this.leaseHolds()) return false;
     this.keepGroupAwake(nowMs);
     return true;
   }
 
-  /** Whether the lease holds by the clock as it is now. */
+  /** Returns true if the lease holds according to a fresh clock reading. */
   private leaseHolds(): boolean {
     return this.slot.raft.hasValidLease(this.slot.env.monotonicMs());
   }
@@ -91,12 +107,15 @@ export class Reads<R> {
     this.slot.unquiesce();
   }
 
-  /** Called when slot time went back: a stamp that a read waits for may now be hours away. */
+  /**
+   * Called when slot time has been stepped back. A timestamp that a read is waiting for may now be hours
+   * away.
+   */
   onClockStepBack(): void {
     this.hasSteppedBack = true;
   }
 
-  /** Runs the reads that may run on a state applied up to `appliedIndex`, until the turn of the event loop is used up. */
+  /** Runs the reads that are ready at `appliedIndex`, until the time slice is used up. */
   serve(appliedIndex: number): void {
     const stampMs = this.hasSteppedBack ? Number.POSITIVE_INFINITY : this.slot.clock.lastStampMs;
     this.hasSteppedBack = false;
@@ -113,14 +132,17 @@ export class Reads<R> {
   }
 
   /**
-   * Runs reads at their place in the log: right before a write that their session sent after them. Otherwise a client that pipelines reads
-   * and writes would wait for a commit at each change between them.
+   * Runs the pending reads that a session sent before `write`, immediately before that write is applied.
+   * Otherwise a client that pipelines reads and writes would wait for a commit at every switch between the
+   * two.
    *
-   * That log position is as good as a read index: the write was proposed after the read arrived, in the same term. So every write that was answered
-   * before the read arrived precedes it in the log, and no other leader can have answered anything in between. This holds once the write is
-   * committed. The leader of an async group applies earlier, and therefore checks its lease.
+   * This log position is as good as a read index, because the write was proposed after the read arrived, in
+   * the same term. Every write that was acknowledged before the read arrived therefore precedes it in the
+   * log, and no other leader can have acknowledged anything in between. This holds once the write is
+   * committed. The leader of an async group applies entries earlier, so it checks its lease instead.
    *
-   * Throws PageFault if memory lacks something: the entry then waits for the load, and this is called again.
+   * Throws `PageFault` if data is not in memory. The entry then waits for the load, and this method is called
+   * again.
    */
   runBeforeWrite(write: PendingWrite<R>, execution: EntryExecution<R>, isCommitted: boolean): void {
     for (const read of write.sessionOrder.pendingReadsBefore(write))
@@ -155,7 +177,10 @@ export class Reads<R> {
     }
   }
 
-  /** Throws PageFault if memory lacks something. `seedHolder` keeps the random seed for further runs. */
+  /**
+   * Runs the read and returns its replies. Throws `PageFault` if data is not in memory. `seedHolder` keeps
+   * the random seed for later attempts.
+   */
   private execute(
     body: RequestBody,
     nowMs: number,
@@ -185,7 +210,7 @@ export class Reads<R> {
     return replies;
   }
 
-  /** Refuses the read with `notLeader`, so that it is routed again from the start. */
+  /** Rejects the read with `notLeader`, so that it is routed again from the start. */
   private rejectForRetry(read: PendingRead<R>): void {
     this.requests.settleRead(read, { kind: 'refused', reason: 'notLeader' });
   }
@@ -202,7 +227,8 @@ export class Reads<R> {
       if (!this.slot.serving.activeExpiry.requestClockEntry())
         return this.requests.settleRead(read, { kind: 'refused', reason: 'notLeader' });
       read.untilStampMs = need.untilMs;
-      // A count of keys may have its stamp already, and must not run again before more keys are removed.
+      // A key count may already have the timestamp that it needs, but must not run again until another entry
+      // has removed more expired keys.
       read.index = this.slot.applier.index + 1;
       this.requests.retryRead(read);
       return;
@@ -210,9 +236,10 @@ export class Reads<R> {
     this.requests.markLoading(read);
     read.progress ??= new LoadProgress();
     void this.slot.loader.loadThrottled(needs, read.progress, read).then(() => {
-      // The read was answered while it waited for the load, so only this call can release what was loaded for it.
+      // The read completed while it was waiting for the load, so only this call can unpin the data that was
+      // loaded for it.
       if (read.state === 'answered') return this.slot.loader.release(read);
-      // A finished load is progress: it postpones time-outs, though no request is answered yet.
+      // A completed load counts as progress and postpones timeouts, even though no request has completed yet.
       this.requests.recordProgress();
       if (this.slot.loader.bytesLoadedFor(read) > this.slot.settings.readBytesMax) this.rejectTooLarge(read);
       else this.requests.retryRead(read);
@@ -220,14 +247,14 @@ export class Reads<R> {
     });
   }
 
-  /** Refuses a read whose reply would be too large to send, and costly to hold in memory. */
+  /** Rejects a read whose reply would be too large to send and expensive to hold in memory. */
   private rejectTooLarge(read: PendingRead<R>): void {
     this.slot.shared.stats.readsRejected++;
     this.requests.settleRead(read, { kind: 'refused', reason: 'replyTooLarge' });
   }
 }
 
-/** Swallows the page fault of a read that was tried at once, and rethrows anything else. */
+/** Ignores the page fault of a read that was attempted immediately, and rethrows any other error. */
 function ignorePageFault(error: unknown): undefined {
   if (!(error instanceof PageFault) || error instanceof WriteAttempted) throw error;
 }

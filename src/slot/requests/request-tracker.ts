@@ -1,10 +1,13 @@
 /**
- * The requests that have passed a slot's locks and are not answered yet: a list for each state (pending-request.ts), and the events that move a
- * request from one to the next. Different sessions don't wait for each other.
+ * Tracks the requests that have passed a slot's lock queue and have not completed yet. It keeps a list for
+ * each request state (`slot/requests/pending-request.ts`) and handles the events that move a request between
+ * states. Sessions do not wait for each other.
  *
- * Once a write is logged, its outcome is what the log says at that index, or unknown. A time-out counts only while the slot makes no
- * progress (stall-timeout.ts).
- * Left out: which list a request enters, and when (admission.ts); making entries (proposals.ts); running reads (reads.ts).
+ * Once a write is logged, its outcome is either determined by the log entry at its index or unknown. Timeouts
+ * run only while the slot makes no progress (`slot/requests/stall-timeout.ts`).
+ *
+ * See also `slot/admission.ts` (when a request enters a list), `slot/requests/proposals.ts` (building
+ * entries) and `slot/requests/reads.ts` (running reads).
  */
 import { invariant } from '../../util/assert.js';
 import { ChurnMap } from '../../util/churn-map.js';
@@ -21,15 +24,18 @@ import type { Outcome, RejectionReason, SlotRequest } from './request.js';
 import type { ServedSlot } from './served-slot.js';
 import { StallTimeout } from './stall-timeout.js';
 
-/** The two events here that let other requests go on (admission.ts). */
+/** The two events that can unblock other requests. `Admission` handles them. */
 export interface RequestTrackerListener<R> {
-  /** The writes are appended to the log. Every request admitted from now on follows them. */
+  /**
+   * Called when the writes have been appended to the log. Every request admitted from now on is ordered after
+   * them.
+   */
   onLogged(writes: readonly PendingWrite<R>[]): void;
-  /** Called when a read is answered while its lane holds requests back. */
+  /** Called when a read completes while its session has held requests. */
   onReadCompleted(sessionOrder: SessionOrder<R>): void;
 }
 
-/** Writes that stand in one entry of this leader. */
+/** The writes in one entry that this leader proposed. */
 interface LoggedEntry<R> extends LogPosition {
   readonly writes: readonly PendingWrite<R>[];
 }
@@ -37,13 +43,16 @@ interface LoggedEntry<R> extends LogPosition {
 export class RequestTracker<R> {
   readonly sessionOrders = new SessionOrders<R>();
   private queued: PendingWrite<R>[] = [];
-  /** In the order of the log. Entries come and go at its ends, and a map would burden the garbage collector (see `SessionOrders`). */
+  /**
+   * In log order. This is an array because entries are added and removed at its ends, and a map would put
+   * pressure on the garbage collector (see `SessionOrders`).
+   */
   private readonly logged: LoggedEntry<R>[] = [];
   private needsReadIndex: PendingRead<R>[] = [];
-  /** The reads of each read-index round in flight, by the round's context. */
+  /** The reads of each read index round in flight, keyed by the round's context. */
   private readonly awaitingReadIndex = new ChurnMap<number, PendingRead<R>[]>();
   private ready: PendingRead<R>[] = [];
-  /** Number of requests here, those that lanes hold back included. */
+  /** Number of tracked requests, including those held behind a barrier. */
   outstanding = 0;
   /** `expire` has nothing to do before this time. */
   nextDeadlineMs = Number.POSITIVE_INFINITY;
@@ -56,19 +65,19 @@ export class RequestTracker<R> {
     this.timeout = new StallTimeout(() => slot.env.monotonicMs(), slot.settings.requestTimeoutMs);
   }
 
-  /** Counts a request in, and gives it its session's lane. */
+  /** Starts tracking a request and attaches the ordering state of its session. */
   track(pending: PendingRequest<R>): SessionOrder<R> {
     this.outstanding++;
     pending.sessionOrder = this.sessionOrders.getOrCreate(pending.request.session);
     return pending.sessionOrder;
   }
 
-  /** Stops counting held requests that go back to the lock queue. */
+  /** Stops tracking held requests that return to the lock queue. */
   untrack(held: readonly PendingRequest<R>[]): void {
     this.outstanding -= held.length;
   }
 
-  /** Answers a request that was counted in. */
+  /** Completes a tracked request. */
   complete(pending: PendingRequest<R>, outcome: Outcome<R>): void {
     if (pending.state === 'answered') return;
     if (this.outstanding === 0)
@@ -77,7 +86,7 @@ export class RequestTracker<R> {
     pending.complete(outcome);
   }
 
-  // The way of a write.
+  // Write path.
 
   queueWrite(write: PendingWrite<R>): void {
     write.transitionTo('queued');
@@ -93,14 +102,14 @@ export class RequestTracker<R> {
     return this.logged.length;
   }
 
-  /** Takes writes off the head of the queue, for one entry; `fits` says when it is full. */
+  /** Removes writes for one entry from the head of the queue, until `fits` returns false. */
   takeQueued(fits: (request: SlotRequest<R>) => boolean): PendingWrite<R>[] {
     let count = 0;
     while (count < this.queued.length && fits(this.queued[count]!.request)) count++;
     return this.queued.splice(0, count);
   }
 
-  /** Puts back writes from `takeQueued` that could not be appended now. */
+  /** Returns writes from `takeQueued` to the head of the queue, because they could not be appended. */
   requeueWrites(writes: readonly PendingWrite<R>[]): void {
     this.queued = [...writes, ...this.queued];
   }
@@ -111,28 +120,35 @@ export class RequestTracker<R> {
 
   onAppended(index: number, term: number, writes: readonly PendingWrite<R>[]): void {
     for (const write of writes) write.transitionTo('logged');
-    // An entry of an earlier term at this index was cut off this log, but may survive on other members.
+    // An entry from an earlier term at this index was truncated from this log, but may survive on other
+    // members.
     const replaced = this.takeLogged(index);
     if (replaced !== undefined) this.completeAsUnknown(replaced);
-    // Entries with higher indexes stay until their indexes are appended again, or applied.
+    // Entries with higher indexes stay in the list until those indexes are appended again or applied.
     const before = this.logged.findLastIndex((entry) => entry.index < index);
     this.logged.splice(before + 1, 0, { index, term, writes });
     this.admission.onLogged(writes);
   }
 
-  /** The writes of an entry that this replica proposed, one for each of its groups; undefined for another leader's entry. */
+  /**
+   * Returns the writes of an entry that this replica proposed, one per request body. Returns undefined for
+   * another leader's entry.
+   */
   writesOf({ index, term }: LogPosition): readonly PendingWrite<R>[] | undefined {
     const entry = this.logged.find((candidate) => candidate.index === index);
     return entry?.term === term ? entry.writes : undefined;
   }
 
-  /** What the writes that are logged or queued will do, in their order. */
+  /** Returns the bodies of all logged and queued writes, in order. */
   unapplied(): readonly RequestBody[] {
     const logged = this.logged.flatMap(({ writes }) => writes);
     return [...logged, ...this.queued].map(({ request }) => request.body);
   }
 
-  /** Called when an entry is applied. The writes at its index get the replies, or `unknown` if they were appended in another term. */
+  /**
+   * Completes the writes at the index of an applied entry. They get the replies, or an `unknown` outcome if
+   * they were appended in a different term.
+   */
   onApplied(index: number, term: number, replies: readonly (readonly R[])[]): void {
     this.recordProgress();
     const entry = this.takeLogged(index);
@@ -151,7 +167,10 @@ export class RequestTracker<R> {
     });
   }
 
-  /** Called when a snapshot has replaced the entries up to `index`: the outcome of their writes is unknown. */
+  /**
+   * Completes the writes logged up to `index` with an `unknown` outcome. Called when a snapshot has replaced
+   * those entries.
+   */
   abandonUpTo(index: number): void {
     const count = this.logged.findLastIndex((entry) => entry.index <= index) + 1;
     for (const entry of this.logged.splice(0, count)) this.completeAsUnknown(entry);
@@ -168,7 +187,9 @@ export class RequestTracker<R> {
     for (const write of writes) this.settleWrite(write, { kind: 'unknown' });
   }
 
-  /** Ends a write, which its deadline may have answered before. The reads that were parked behind it may run. */
+  /**
+   * Finishes a write, which may already have timed out, and releases the reads that were parked behind it.
+   */
   private settleWrite(write: PendingWrite<R>, outcome: Outcome<R>): void {
     const { sessionOrder } = write;
     if (++sessionOrder.writesSettled > sessionOrder.writesQueued)
@@ -181,7 +202,7 @@ export class RequestTracker<R> {
     }
   }
 
-  // The way of a read.
+  // Read path.
 
   queueRead(read: PendingRead<R>, isBarrier: boolean): void {
     read.writesBefore = read.sessionOrder.writesQueued;
@@ -190,12 +211,12 @@ export class RequestTracker<R> {
     this.queueForReadIndex(read);
   }
 
-  /** Whether reads wait for a round, and another round may begin. */
+  /** Whether reads are waiting for a read index and another round may start. */
   get wantsReadIndex(): boolean {
     return this.needsReadIndex.length > 0 && this.awaitingReadIndex.size < this.slot.settings.readRoundsMax;
   }
 
-  /** Assigns all reads that arrived since the last read-index round to the round `context`. */
+  /** Assigns all reads that arrived since the last read index round to the round `context`. */
   startReadIndexRound(context: number): void {
     invariant(this.awaitingReadIndex.get(context) === undefined, 'read index round was started twice', {
       context,
@@ -223,7 +244,10 @@ export class RequestTracker<R> {
     return this.ready.length > 0;
   }
 
-  /** Removes and returns the reads that may run on a state applied up to `applied`, whose newest stamp is `stampMs`. */
+  /**
+   * Removes and returns the reads that may run on a state that is applied up to `appliedIndex` and whose
+   * newest timestamp is `stampMs`.
+   */
   takeRunnable(appliedIndex: number, stampMs: number): PendingRead<R>[] {
     const runnable: PendingRead<R>[] = [];
     const later: PendingRead<R>[] = [];
@@ -234,24 +258,29 @@ export class RequestTracker<R> {
     return runnable;
   }
 
-  /** Puts back reads that `takeRunnable` took: they come first the next time. */
+  /** Returns reads from `takeRunnable` to the head of the ready list. */
   requeueReads(reads: readonly PendingRead<R>[]): void {
     this.ready = [...reads, ...this.ready];
   }
 
-  /** Makes a read that waits for the disk a barrier: otherwise the entry of the session's next write would wait for it, and the whole slot, too. */
+  /**
+   * Marks a read as waiting for the disk, and makes it a barrier. Otherwise the entry with the session's next
+   * write would wait for the read, and would block the whole slot.
+   */
   markLoading(read: PendingRead<R>): void {
     if (!isPending(read)) return;
     read.transitionTo('loading');
     if (!read.isBarrier) this.markAsBarrier(read);
   }
 
-  /** Queues a read that could not finish for another run. */
+  /** Queues a read that could not finish for another attempt. */
   retryRead(read: PendingRead<R>): void {
     if (this.mayWaitAgain(read)) this.markReady(read);
   }
 
-  /** Queues a read for a new read index, because the lease under which it got the first has ended. */
+  /**
+   * Queues a read for a new read index, because the lease under which it obtained the first one has expired.
+   */
   renewReadIndex(read: PendingRead<R>): void {
     if (this.mayWaitAgain(read)) this.queueForReadIndex(read);
   }
@@ -282,7 +311,7 @@ export class RequestTracker<R> {
     this.needsReadIndex.push(read);
   }
 
-  /** Removes and returns the unanswered reads of a round that has succeeded or failed. */
+  /** Removes and returns the pending reads of a read index round that has succeeded or failed. */
   private takeRoundReads(context: number): readonly PendingRead<R>[] {
     const reads = this.awaitingReadIndex.get(context) ?? [];
     this.awaitingReadIndex.delete(context);
@@ -300,7 +329,10 @@ export class RequestTracker<R> {
     this.ready.push(read);
   }
 
-  /** False for a read that is answered, also by this call: a closed slot gets no more turns. */
+  /**
+   * Returns false if the read has completed. On a closed slot, which is no longer scheduled, this call
+   * rejects the read.
+   */
   private mayWaitAgain(read: PendingRead<R>): boolean {
     if (!isPending(read)) return false;
     this.trackDeadline(read);
@@ -308,19 +340,22 @@ export class RequestTracker<R> {
     return isPending(read);
   }
 
-  // Time-outs and refusals, for reads and writes alike.
+  // Timeouts and rejections, for both reads and writes.
 
-  /** Makes `expire` run by the deadline of a request that is being queued. */
+  /** Ensures that `expire` runs by the deadline of a request that is being queued. */
   trackDeadline({ request }: PendingRequest<R>): void {
     this.nextDeadlineMs = Math.min(this.nextDeadlineMs, request.deadlineMs);
   }
 
-  /** Postpones time-outs. Skipped while no request waits, as is usual on a follower. */
+  /** Postpones timeouts. Does nothing while no request is waiting, which is the usual case on a follower. */
   recordProgress(): void {
     if (this.outstanding > 0) this.timeout.recordProgress();
   }
 
-  /** Answers requests past their deadline with what is known of them. A read that is loading is left to the end of its load. */
+  /**
+   * Times out the requests that have passed their deadline: logged writes as `unknown`, all others as
+   * rejected. A read that is loading is handled when its load finishes.
+   */
   expire(nowMs: number): void {
     if (nowMs < this.nextDeadlineMs) return;
     this.nextDeadlineMs = Number.POSITIVE_INFINITY;
@@ -338,10 +373,14 @@ export class RequestTracker<R> {
     for (const read of timedOutReads) this.settleRead(read, { kind: 'refused', reason: 'timeout' });
   }
 
-  /** Refuses all requests that are not in the log, as when leadership is lost. Logged writes stay until the log or their deadline decides. */
+  /**
+   * Rejects all requests that are not in the log, for example when leadership is lost. Logged writes stay
+   * until they are applied or time out.
+   */
   rejectUnlogged(reason: RejectionReason = 'notLeader'): void {
     const { queued } = this;
-    // Barriers may be loading. When the load ends, the state may have been replaced by one without their keys.
+    // Include barriers, which may be loading. By the time the load finishes, the state may have been replaced
+    // by one without their keys.
     const reads = [
       ...this.waitingReads(),
       ...this.sessionOrders.pendingReads().filter(({ isBarrier }) => isBarrier),
@@ -357,13 +396,13 @@ export class RequestTracker<R> {
     for (const pending of held) this.complete(pending, rejection);
   }
 
-  /** Answers all requests with what is known, since nothing more will be learned here. */
+  /** Completes all requests, because this replica will learn nothing more about them. */
   close(): void {
     this.rejectUnlogged();
     this.abandonUpTo(Number.POSITIVE_INFINITY);
   }
 
-  /** The unanswered reads, except those that are running or loading. */
+  /** Returns the pending reads, except those that are running or loading. */
   private waitingReads(): PendingRead<R>[] {
     const awaitingReadIndex = [...this.awaitingReadIndex].flatMap(([, reads]) => reads);
     const parked = this.sessionOrders.pendingReads().filter(({ state }) => state === 'parked');

@@ -1,14 +1,14 @@
-/** A client's request as it comes to a slot, and its outcome. */
+/** A client request as submitted to a slot, and its possible outcomes. */
 import type { LogPosition } from '../apply/applier.js';
 import type { Interval } from '../model/position.js';
 import type { RequestBody } from '../model/request-body.js';
 
 export type Outcome<R> =
-  /** `at`: for a write, its place in the log. */
+  /** For a write, `logPosition` identifies its log entry. */
   | { readonly kind: 'done'; readonly replies: readonly R[]; readonly logPosition?: LogPosition }
-  /** Definite: nothing happened, and nothing will. */
+  /** A definite failure: the request had no effect and never will. */
   | { readonly kind: 'refused'; readonly reason: RejectionReason }
-  /** May have happened, may yet happen, may never happen. */
+  /** The request may have taken effect, may still take effect, or may never do so. */
   | { readonly kind: 'unknown' };
 
 export type RejectionReason =
@@ -18,37 +18,55 @@ export type RejectionReason =
   | 'diskFull'
   | 'timeout'
   | 'replyTooLarge'
-  /** A key that the client has watched (WATCH) may have changed, or has expired. */
+  /** A watched key (WATCH) may have changed, or has expired. */
   | 'touched'
-  /** The keys belong to another slot by now. */
+  /** The keys now belong to another slot. */
   | 'moved';
 
-/** Callbacks that report a traced write's progress. */
+/** Callbacks that report the progress of a traced write. */
 export interface WriteTrace {
   onLogged(): void;
   onApplying(): void;
 }
 
-/** `B`: the type of the payload; a node's router also carries requests that no slot runs. */
+/**
+ * `B` is the type of the body. It is a parameter because the node's router also carries requests that no slot
+ * executes.
+ */
 export interface SlotRequest<R, B = RequestBody> {
-  /** The client connection that sent the request; unique in the cluster. */
+  /** Identifies the client connection that sent the request. Unique in the cluster. */
   readonly session: string;
-  /** The node of a client that caches what it reads; that node is notified when the keys change (slot/state/client-tracking.ts). */
+  /**
+   * Set if the client uses client-side caching: the node to notify when the keys change
+   * (`slot/state/client-tracking.ts`).
+   */
   readonly trackingNodeId?: number | undefined;
   readonly kind: 'read' | 'write';
-  /** Whether this replica may serve the read as a follower. */
+  /** Whether a follower may serve this read. */
   readonly allowFollowerRead: boolean;
   readonly body: B;
-  /** For a table that has been split: the slot's interval in the sender's topology. A command that names no key is meant for all of it. */
+  /**
+   * The slot's interval in the sender's topology, if the table has been split. A command without keys applies
+   * to this entire interval.
+   */
   readonly expectedRange?: Interval | undefined;
-  /** Monotonic; after it the outcome is `unknown`, or `refused` if nothing was appended. */
+  /**
+   * Deadline on the monotonic clock. After it, the outcome is `unknown` if the request was logged and
+   * `refused` otherwise.
+   */
   readonly deadlineMs: number;
-  /** Set for a blocking command: the number of this part of the client's call (slot/blocked/blocked-clients.ts). */
+  /**
+   * Set for a blocking command. Identifies which part of the client's call this request is
+   * (`slot/blocked/blocked-clients.ts`).
+   */
   readonly blockingPart?: number | undefined;
-  /** The node that sent it here; undefined: this one. */
+  /** The node that forwarded the request, or undefined if the client is connected to this node. */
   readonly from?: number | undefined;
   /** Set if the request is traced. */
   readonly trace?: WriteTrace | undefined;
-  /** Takes the outcome, once. For a client of this node it is `QueuedRequest.done` (node/routing/session-queue.ts). */
+  /**
+   * Called exactly once with the outcome. For a client of this node, this is `QueuedRequest.done`
+   * (`node/routing/session-queue.ts`).
+   */
   done(outcome: Outcome<R>): void;
 }

@@ -1,6 +1,9 @@
 /**
- * The sessions whose commands a slot has just refused as `moved`. More of such a session's pipeline may be on its way, routed by the same old
- * topology. If the slot ran those commands whose keys have stayed, they would overtake the refused ones, which then could not be sent again.
+ * Preserves pipeline order across a split or merge, by remembering the sessions whose commands the slot has
+ * just rejected as `moved`.
+ *
+ * More commands from such a session may be in flight, routed with the same stale topology. If the slot ran
+ * the ones whose keys stayed, they would overtake the rejected commands, which then could not be retried.
  */
 import { EXPECTED_RANGE_LEVEL } from '../../cluster/features.js';
 import type { Env, Timer } from '../../runtime/env.js';
@@ -9,8 +12,9 @@ import { isExpectedRange } from './range-check.js';
 import type { SlotRequest } from './request.js';
 
 /**
- * How long a session is remembered. The rest of a pipeline comes well within this time. There is a limit because a node that can't learn the
- * new topology should still reach the keys that stayed. If a command is overtaken all the same, its node refuses it (node/routing/overtaken.ts).
+ * How long a session is remembered. The rest of a pipeline arrives well within this time. The limit exists so
+ * that a node that cannot learn the new topology can still reach the keys that stayed. If a command is
+ * overtaken anyway, its node rejects it (`node/routing/overtaken.ts`).
  */
 const RETENTION_MS = 2000;
 
@@ -31,7 +35,7 @@ export class ReroutedSessions {
     this.scheduleCleanup();
   }
 
-  /** Whether the request must be refused too, wherever its keys are. */
+  /** Returns true if the request must also be rejected, regardless of where its keys are. */
   mustReject(ownership: KeyOwnership, { session, body, expectedRange }: RoutedRequest): boolean {
     if (this.untilMs.size === 0 || body.kind === 'step') return false;
     return (

@@ -1,4 +1,7 @@
-/** The slot (slot.ts) as the code that serves its requests sees it. */
+/**
+ * The members and settings of `Slot` (`slot/slot.ts`) that the request-handling code uses. This interface
+ * avoids an import cycle.
+ */
 
 import type { Raft } from '../../raft/raft.js';
 import type { Env } from '../../runtime/env.js';
@@ -13,17 +16,23 @@ import type { PoolStats } from '../state/pool/pool-stats.js';
 import type { SlotState } from '../state/slot-state.js';
 
 export interface RequestSettings {
-  /** Raft refuses an entry that is larger than `proposalBytesMax`. */
+  /** Raft rejects entries larger than `proposalBytesMax`. */
   readonly raft: { readonly proposalBytesMax: number };
-  /** An entry takes no further command once it is this large. */
+  /** No more commands are added to an entry once it has reached this size. */
   readonly entryBytesTarget: number;
-  /** Most requests that may be taken and not yet answered; further ones are refused. */
+  /** Maximum number of accepted requests that have not completed. Further requests are rejected. */
   readonly outstandingRequestsMax: number;
-  /** A request without an answer for this long is refused, or answered `unknown` if it is in the log. */
+  /**
+   * A request that has not completed after this long is rejected, or completes as `unknown` if it is in the
+   * log.
+   */
   readonly requestTimeoutMs: number;
-  /** Most read-index rounds in flight; later reads wait and share the next round. */
+  /** Maximum number of read index rounds in flight. Later reads wait and share the next round. */
   readonly readRoundsMax: number;
-  /** Bytes of pages that one read may load: its reply is hardly smaller, and a larger one can't be sent. */
+  /**
+   * Maximum bytes of pages that one read may load. The reply is about as large as the pages, and a larger
+   * reply could not be sent.
+   */
   readonly readBytesMax: number;
 }
 
@@ -42,23 +51,26 @@ export interface ServedSlot<R> {
   readonly clock: SlotClock;
   readonly state: SlotState;
   readonly loader: Loader;
-  /** The last entry that is applied. */
+  /** The position of the last applied entry. */
   readonly applier: LogPosition;
   readonly splitMerge: { holdOutOfRangeRequests(): boolean };
   readonly serving: { readonly activeExpiry: ActiveExpiry };
   readonly isLeader: boolean;
-  /** Whether it leads and has applied all entries of earlier terms. Only then does it know every lock and every stamp. */
+  /**
+   * True if this replica is the leader and has applied all entries of earlier terms. Only then does it know
+   * every lock and every timestamp.
+   */
   readonly isLeaderUpToDate: boolean;
   readonly isClosed: boolean;
-  /** Whether a read may see the state now. */
+  /** Returns true if reads may access the state now. */
   mayRead(): boolean;
-  /** Whether the group's disks are too full for this write. */
+  /** Returns true if the disks of the Raft group are too full for this write. */
   isDiskFullFor(body: RequestBody): boolean;
   shouldYield(): boolean;
   wake(): void;
-  /** Continues in the next turn of the event loop, after the other slots. */
+  /** Resumes in the next event loop iteration, after the other slots. */
   wakeLast(): void;
   wakeToPropose(): void;
-  /** Keeps the Raft group awake. */
+  /** Wakes the Raft group, or keeps it from quiescing. */
   unquiesce(): void;
 }

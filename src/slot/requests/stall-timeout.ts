@@ -1,11 +1,14 @@
 /**
- * The time-out of requests in a queue: it counts while the queue stands still.
+ * A progress-based timeout for queued requests: it runs only while the queue is stalled.
  *
- * A time-out means that no answer can be expected any more. A client that has sent ten thousand commands at once can expect all answers, so the time
- * begins anew whenever the queue makes progress.
+ * A timeout should mean that no reply can be expected. A client that pipelines ten thousand commands can
+ * expect all of the replies, so the timer restarts whenever the queue makes progress.
  */
 
-/** Progress postpones a request's deadline by this much at most: its own answer may be lost while others arrive. */
+/**
+ * Maximum time by which progress extends a request's deadline. There is a limit because one reply may be lost
+ * while others keep arriving.
+ */
 const EXTENSION_MS_MAX = 60_000;
 
 export class StallTimeout {
@@ -13,7 +16,7 @@ export class StallTimeout {
 
   constructor(
     private readonly nowMs: () => number,
-    /** How long a queue may stand still. */
+    /** How long the queue may be stalled. */
     private readonly timeoutMs: number,
   ) {}
 
@@ -21,7 +24,10 @@ export class StallTimeout {
     this.lastProgressMs = this.nowMs();
   }
 
-  /** The time at which a request with this deadline times out, unless the queue makes further progress. */
+  /**
+   * Returns the time at which a request with this deadline times out, unless the queue makes further
+   * progress.
+   */
   effectiveDeadlineMs(deadlineMs: number): number {
     return Math.min(
       Math.max(deadlineMs, this.lastProgressMs + this.timeoutMs),

@@ -1,30 +1,32 @@
 /**
- * For WAIT: the leader answers how many other members have an entry on their disks.
+ * Implements WAIT at the leader: reports how many other members have a log entry on disk.
  *
- * It counts by Raft's `match`, which grows only once a member's disk has the entry. An entry that is not in the leader's log was lost in a
- * change of leader: its count is 0 for good. A compacted entry can't be looked up. It counts as present if it is of the leader's own term,
- * or if the group is a quorum group, where it was committed before it was answered. Otherwise the leader can't prove that it has the entry,
- * and answers 0.
+ * The count is based on Raft's `match` index, which advances only once a member has persisted the entry. An
+ * entry that is not in the leader's log was lost in a leader change, and its count is permanently 0.
+ *
+ * A compacted entry cannot be looked up. It counts as present if it is from the leader's own term, or if the
+ * group is a quorum group, where entries commit before they are acknowledged. Otherwise the leader cannot
+ * prove that it has the entry, and reports 0.
  */
 import type { PeerProgress } from '../../raft/progress.js';
 
 export interface AckQuery {
   readonly index: number;
   readonly term: number;
-  /** The question is answered as soon as this many members have the entry. */
+  /** The query completes as soon as this many members have the entry. */
   readonly needed: number;
-  /** At this time the question is answered with the count reached so far. */
+  /** At this time the query completes with the count reached so far. */
   readonly deadlineMs: number;
   reply(reply: AckReply): void;
 }
 
 export type AckReply =
-  /** `lost`: the leader's log lacks the entry, so the count will never grow. */
+  /** `lost` means that the leader's log does not contain the entry, so the count will never grow. */
   | { readonly kind: 'acks'; readonly count: number; readonly lost: boolean }
-  /** This replica doesn't lead, is outdated, or has too many questions waiting. */
+  /** This replica is not the leader, has a stale term, or has too many waiting queries. */
   | { readonly kind: 'refused' };
 
-/** The parts of Raft that are used here. */
+/** The parts of `Raft` that this file uses. */
 export interface AckSource {
   readonly status: { readonly term: number; readonly commitIndex: number };
   readonly peers: readonly PeerProgress[];
@@ -32,7 +34,7 @@ export interface AckSource {
 }
 
 export class AckWaiters {
-  /** The questions that are not answered yet. */
+  /** The queries that have not completed yet. */
   waiting: AckQuery[] = [];
 
   constructor(
@@ -41,14 +43,17 @@ export class AckWaiters {
     private readonly queriesMax: number,
   ) {}
 
-  /** Refuses a question about a later term: a deposed leader would wrongly report its successor's writes as lost. */
+  /**
+   * Adds a query. Rejects a query about a later term, because a deposed leader would wrongly report its
+   * successor's writes as lost.
+   */
   add(query: AckQuery): void {
     const isKnownTerm = query.term <= this.raft.status.term;
     if (isKnownTerm && this.waiting.length < this.queriesMax) this.waiting.push(query);
     else query.reply({ kind: 'refused' });
   }
 
-  /** Answers the questions whose entry has enough acknowledgements by now, or is lost. */
+  /** Replies to the queries whose entry now has enough acknowledgments, or is lost. */
   replyToSatisfied(): void {
     this.waiting = this.waiting.filter((query) => {
       const reply = this.countAcks(query);
@@ -69,14 +74,20 @@ export class AckWaiters {
     for (const query of this.waiting.splice(0)) query.reply({ kind: 'refused' });
   }
 
-  /** Counts by index, but only if the leader's log has this very entry there, and not one of another term. */
+  /**
+   * Counts the members that have reached the entry's index, provided that the leader's log has this entry
+   * there and not one from another term.
+   */
   private countAcks(query: AckQuery): Extract<AckReply, { kind: 'acks' }> {
     const lost = !this.hasEntry(query);
     const count = lost ? 0 : this.raft.peers.filter(({ match }) => match >= query.index).length;
     return { kind: 'acks', count, lost };
   }
 
-  /** Whether this leader's log holds the entry, whose write was answered earlier. */
+  /**
+   * Returns true if this leader's log contains the entry, whose write has already been acknowledged to the
+   * client.
+   */
   private hasEntry({ index, term }: AckQuery): boolean {
     const { status } = this.raft;
     const isCommitted = !this.isAsync && index <= status.commitIndex;

@@ -1,8 +1,9 @@
 /**
- * Decides whether a transaction may run whose client has watched keys (WATCH).
+ * The WATCH check: decides whether a transaction whose client has watched keys may run.
  *
- * The leader checks when it takes the transaction in. Earlier writes that are not applied yet count as touching the keys that they name, or
- * all keys if they name none. A watched key or field that expires is caught later, by the entry's stamp (proposals.ts).
+ * The leader runs the check when it admits the transaction. Earlier writes that are not applied yet count as
+ * modifying the keys in their arguments, or all keys if they have none. The expiry of a watched key or field
+ * is detected later, using the entry's timestamp (`slot/requests/proposals.ts`).
  */
 import { minOf } from '../../util/lists.js';
 import { toKeyName } from '../model/key-encoding.js';
@@ -10,12 +11,15 @@ import { hasKeylessCommand, keysOfBody, type RequestBody, type WatchedKeys } fro
 import type { StateMachine } from '../model/state-machine.js';
 import { tokenExpiryMs, type Watches } from '../state/watches.js';
 
-/** The slot time at which the first of the watched keys, or a field of one, expires. */
+/** Returns the earliest slot time at which a watched key, or one of its hash fields, expires. */
 export function firstWatchedExpiryMs(watched: readonly WatchedKeys[]): number {
   return minOf(watched.map(({ token }) => tokenExpiryMs(token)));
 }
 
-/** Whether no write has touched the watched keys. `pending`: earlier writes that are not applied yet. */
+/**
+ * Returns true if no write has modified the watched keys. `pending` contains the earlier writes that are not
+ * applied yet.
+ */
 export function areWatchedKeysUnchanged(
   watched: readonly WatchedKeys[],
   watches: Watches,
@@ -26,7 +30,8 @@ export function areWatchedKeysUnchanged(
   if (!watched.every(({ token }, at) => watches.isUntouched(names[at]!, token))) return false;
   const watchedNames = new Set(names.flat());
   for (const body of pending) {
-    // A unit locks the keys that it changes: if they included a watched one, this request would still be in the lock queue.
+    // A cross-slot transaction locks the keys that it changes. If they included a watched key, this request
+    // would still be in the lock queue.
     if (body.kind === 'step') continue;
     if (
       hasKeylessCommand(body, stateMachine) ||

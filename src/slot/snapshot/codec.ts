@@ -1,18 +1,22 @@
 /**
- * Messages between two nodes about one snapshot: down the `snapshot` lane from the leader, up the `snapshotAck` lane from the member.
+ * Wire format of the snapshot transfer protocol. The leader sends messages on the `snapshot` stream, and the
+ * receiving member replies on the `snapshotAck` stream.
  *
  *   frame     = u8 version (1) | u8 kind | text transferId | the fields of the kind
- *   begin     = varint groupId | varint from | varint to | varint term | meta (as in the engine, slot/state/record-codec.ts)
- *   chunk     = varint sequence, from 1 | u32 CRC32C of the bytes | bytes: a piece of the stream of rows (row-stream.ts)
- *   end       = varint sequence of the last chunk | varint rows | u32 CRC32C of all chunks' bytes, one after the other
- *   cancel    = nothing more comes
- *   written   = varint sequence: all chunks up to it are on disk; 0: send the first
- *   busy      = not now: too many come in at once
- *   refused   = text why: nothing more is wanted
- *   installed = nothing more is needed
+ *   begin     = varint groupId | varint from | varint to | varint term | meta (encoded as in the engine)
+ *   chunk     = varint sequence, starting at 1 | u32 CRC32C of the bytes | bytes (part of the row stream)
+ *   end       = varint sequence of the last chunk | varint rows | u32 CRC32C of all chunks, concatenated
+ *   cancel    = no fields; the sender has aborted the transfer
+ *   written   = varint sequence; all chunks up to it are on disk (0 requests the first chunk)
+ *   busy      = no fields; the receiver has too many incoming snapshots
+ *   refused   = text reason; the receiver has aborted the transfer
+ *   installed = no fields; the transfer has succeeded
  *
- * A transferId is never used twice, also not after a restart of its node: an acknowledgement may arrive on a later
- * connection than the one that carried its message. Malformed input throws FormatError and nothing else.
+ * See `slot/state/record-codec.ts` for the meta encoding and `slot/snapshot/row-stream.ts` for the row
+ * stream.
+ *
+ * A transfer id is never reused, even after a node restart, because an acknowledgment may arrive on a later
+ * connection than the message that it refers to. Malformed input throws only `FormatError`.
  */
 import { crc32c } from '@node-rs/crc32';
 import type { MemberId } from '../../raft/message.js';
@@ -26,7 +30,7 @@ export interface SnapshotBegin {
   readonly from: MemberId;
   readonly to: MemberId;
   readonly term: number;
-  /** Describes the state that is sent: its index, term and configuration are the snapshot's mark. */
+  /** Describes the state being sent. Its index, term and configuration form the Raft snapshot metadata. */
   readonly meta: StateMeta;
 }
 
@@ -57,13 +61,13 @@ export type SnapshotAck =
   | { readonly kind: 'refused'; readonly transferId: string; readonly reason: string }
   | { readonly kind: 'installed'; readonly transferId: string };
 
-/** Larger chunks are refused: they would hold up what shares their connection. */
+/** Larger chunks are rejected, because they would delay other traffic on the same connection. */
 export const SNAPSHOT_CHUNK_BYTES_MAX = 256 * 1024;
 const VERSION = 1;
 const TRANSFER_ID_BYTES_MAX = 64;
 const REASON_BYTES_MAX = 1024;
 
-/** In the order of their codes. Append only. */
+/** The index of each kind is its wire code, so these lists are append-only. */
 const MESSAGE_KINDS: readonly SnapshotMessage['kind'][] = ['begin', 'chunk', 'end', 'cancel'];
 const ACK_KINDS: readonly SnapshotAck['kind'][] = ['written', 'refused', 'installed', 'busy'];
 
@@ -86,7 +90,7 @@ export function encodeSnapshotMessage(message: SnapshotMessage): Buffer {
   return out.finish();
 }
 
-/** A chunk's bytes alias the input. */
+/** Decodes a message. The bytes of a chunk alias the input. */
 export function decodeSnapshotMessage(bytes: Buffer): SnapshotMessage {
   const { input, kind, transferId } = decodeHeader(bytes, MESSAGE_KINDS);
   switch (kind) {

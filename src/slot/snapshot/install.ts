@@ -1,13 +1,15 @@
 /**
- * Installs a received snapshot as a replica's state and log: one commit point, the rest follows from it.
+ * Installs a received Raft snapshot as a replica's state and log. The installation has a single commit point:
  *
- *   1. In the pump's turn, after this replica's other records, a *mark* that names the snapshot goes to the binlog. Once it is synced the
- *      snapshot *is* the replica's state: the next start after a crash finishes what is left (slot/checkpoint/stored-states.ts). Until then the old state counts.
- *   2. One synced engine batch: the pointer names the new state, and the old one is marked as garbage in its place.
- *   3. Memory switches, and Raft's log starts after the mark.
+ * 1. In a scheduler pass, after this replica's other records, a *snapshot record* is appended to the binlog.
+ *    Once it is synced, the snapshot is the replica's state, and after a crash the next startup completes the
+ *    remaining steps (`slot/checkpoint/stored-states.ts`). Until then the old state is valid.
+ * 2. One synced engine batch points the replica at the new state and marks the old state as garbage.
+ * 3. The in-memory state is switched, and the Raft log restarts after the snapshot's index.
  *
- * From the mark to the switch the replica takes no messages, proposes nothing and applies nothing: its log must not move under the
- * mark. Messages lost meanwhile are repeated. No checkpoint is under way (the caller ensures that).
+ * Between steps 1 and 3 the replica does not process messages, propose or apply, because its log must not
+ * change during the installation. Messages dropped in the meantime are retransmitted. The caller ensures that
+ * no checkpoint is in progress.
  */
 import type { MemberId } from '../../raft/message.js';
 import type { BinlogRecord } from '../../storage/binlog/binlog.js';
@@ -17,46 +19,64 @@ import type { RetentionNeed } from '../log-compaction.js';
 import type { ResidentState } from '../state/pool/resident.js';
 import type { StateMeta } from '../state/record-codec.js';
 
-/** A whole state in the engine that no pointer names yet. */
+/** A complete state in the engine that no state pointer refers to yet. */
 export interface ReceivedSnapshot {
   /** Term of the leader that sent it. */
   readonly term: number;
   readonly stateId: number;
   readonly meta: StateMeta;
-  /** The part of the state that is always in memory, loaded beforehand, so that the switch waits for nothing. */
+  /**
+   * The part of the state that is always in memory. It is loaded in advance, so that the switch does not have
+   * to wait.
+   */
   readonly resident: ResidentState;
 }
 
-/** The node's service that sends a slot's snapshots. */
+/** The node service that sends a slot's snapshots. */
 export interface SlotSnapshots<S> {
-  /** Called when a member needs entries that the log no longer has. `snapshotReported` follows, however it ends. */
+  /**
+   * Called when a member needs entries that have been compacted. `Slot.reportSnapshot` is called later,
+   * whatever the outcome.
+   */
   onSnapshotNeeded(slot: S, member: MemberId): void;
-  /** The entries that members will need after the snapshots that they are getting. */
+  /** Returns the log entries that members will need after the snapshots that they are currently receiving. */
   retentionNeed(slot: S): RetentionNeed;
   onInstalled(slot: S): void;
 }
 
-/** The slot (slot.ts) as an installation sees it. */
+/** The members of `Slot` that the installer uses. */
 export interface InstallerDeps {
   readonly replicaId: number;
   readonly applier: { readonly isMidEntry: boolean };
-  /** `obsoleteStateIds`: the states that are garbage after the installation. */
+  /** `obsoleteStateIds` lists the states that become garbage after the installation. */
   readonly state: { readonly obsoleteStateIds: readonly number[] };
-  /** Whether the snapshot is still useful: the term is that leader's, and it has more than is committed here. */
+  /**
+   * Returns true if the snapshot is still useful: `term` is the current term, and `index` is beyond the local
+   * commit index.
+   */
   wantsSnapshot(term: number, index: number): boolean;
   switchToSnapshot(snapshot: ReceivedSnapshot): void;
   wake(): void;
   fatal(error: unknown): void;
 }
 
-/** `left`: the slot closed after the mark was written. The state is the replica's, and the next start installs it: it must not be cleared. */
+/**
+ * `left` means that the slot closed after the snapshot record was written. The state then belongs to the
+ * replica and is installed at the next startup, so it must not be garbage collected.
+ */
 export type InstallOutcome = 'installed' | 'unwanted' | 'left';
 
-/** The installations of one slot, one after the other. */
+/** Installs the snapshots of one slot, one at a time. */
 export class SnapshotInstaller {
-  /** Set by a split: the engine's pointer names the new state already, and no checkpoint may write memory's older state over it. */
+  /**
+   * Set by a split. The engine's state pointer already refers to the new state, so no checkpoint may
+   * overwrite it with the older in-memory state.
+   */
   isSnapshotExpected = false;
-  /** True when a snapshot waits for its turn or is being installed: no further entry is begun. */
+  /**
+   * True while a snapshot is waiting to be installed or is being installed. No new entry is applied during
+   * that time.
+   */
   isPending = false;
   private current: Installation | undefined;
   private closed = false;
@@ -66,7 +86,10 @@ export class SnapshotInstaller {
     private readonly deps: InstallerDeps,
   ) {}
 
-  /** True from when the mark is being written until memory has switched: the replica does nothing else meanwhile. */
+  /**
+   * True from the time the snapshot record is written until the in-memory state has been switched. The
+   * replica does nothing else in the meantime.
+   */
   get isInstalling(): boolean {
     return this.current?.isRecordWritten === true;
   }
@@ -75,16 +98,16 @@ export class SnapshotInstaller {
     return this.isSnapshotExpected || this.isInstalling;
   }
 
-  /** Installs a snapshot. The caller prevents checkpoints until it resolves. */
+  /** Installs a snapshot. The caller must prevent checkpoints until the promise resolves. */
   async install(snapshot: ReceivedSnapshot): Promise<InstallOutcome> {
-    // A closed slot gets no more turns: the installation would wait for ever, and every checkpoint with it.
+    // A closed slot is no longer scheduled, so the installation would wait forever and block all checkpoints.
     if (this.closed) return 'unwanted';
     const installation = new Installation(snapshot, this.engine, this.deps);
     this.current = installation;
     this.isPending = true;
     this.deps.wake();
     const outcome = await installation.done;
-    // If the next start finishes it, the replica stays as it is until then.
+    // If the next startup has to complete the installation, the replica stays blocked until then.
     if (outcome !== 'left') {
       this.current = undefined;
       this.isPending = false;
@@ -93,7 +116,7 @@ export class SnapshotInstaller {
     return outcome;
   }
 
-  /** Called in the pump's turn, after everything that the slot has to save. */
+  /** Called in each scheduler pass, after the slot has added all of its other records. */
   advance(records: BinlogRecord[], afterSave: (() => void)[]): void {
     this.current?.advance(records, afterSave);
   }
@@ -107,7 +130,7 @@ export class SnapshotInstaller {
 
 class Installation {
   readonly done: Promise<InstallOutcome>;
-  /** True when the mark may be in the binlog. */
+  /** True once the snapshot record may be in the binlog. */
   isRecordWritten = false;
   private ended = false;
   private isSwitching = false;
@@ -136,7 +159,10 @@ class Installation {
     afterSave.push(() => void this.switchRoot().catch((error) => this.deps.fatal(error)));
   }
 
-  /** Stops the installation. After the mark the next start finishes it. A batch that is being written still ends. */
+  /**
+   * Cancels the installation. If the snapshot record has been written, the next startup completes it. An
+   * engine batch that is in flight still finishes.
+   */
   cancel(): void {
     if (!this.isSwitching) this.end(this.isRecordWritten ? 'left' : 'unwanted');
   }

@@ -1,13 +1,15 @@
 /**
- * Receives one snapshot: its rows go under a state id of their own, which is garbage until it is installed.
+ * Receives one Raft snapshot. Its rows are written under a new state id, which is marked as garbage until the
+ * snapshot is installed.
  *
- * The garbage row of that id is on disk, synced, before the first row; however the transfer ends, also by a crash, the
- * rows are found and removed. Each chunk is one synced batch (an unsynced one may vanish although a later one stays) and is
- * acknowledged when it is on disk. When the last is, and count and checksum are right, the meta row makes the state whole,
- * and it is installed in a turn of its own between two rounds of checkpoints (install.ts).
+ * The garbage marker is synced before the first row is written, so the rows are cleaned up however the
+ * transfer ends, even after a crash. Each chunk is written as one synced batch (an unsynced batch could be
+ * lost while a later one survives) and is acknowledged once it is on disk. After the last chunk, if the row
+ * count and checksum match, the meta row completes the state. The snapshot is then installed between two
+ * checkpoint rounds (`slot/snapshot/install.ts`).
  *
- * The transfer ends if a chunk comes out of order, or no message comes for too long. One step is worked on at a
- * time; what waits is bounded, as the sender's window is.
+ * The transfer is aborted if a chunk arrives out of order or the sender is silent for too long. Chunks are
+ * processed one at a time, and the number of queued chunks is limited.
  */
 
 import type { Env, Timer } from '../../runtime/env.js';
@@ -38,23 +40,28 @@ export interface SnapshotReceiverDeps {
   readonly install: (snapshot: ReceivedSnapshot) => Promise<InstallOutcome>;
 }
 
-/** Most chunks that wait to be written; a sender's window is smaller. */
+/** Maximum number of chunks waiting to be written. A sender's window is smaller than this. */
 export const RECEIVED_CHUNKS_MAX = 64;
-/** Checks within each `silenceMs`: for a silent sender or, during the installation, to send it a sign of life. */
+/**
+ * Number of timer checks per `silenceMs`. Each check detects a silent sender or, during the installation,
+ * sends it a keepalive.
+ */
 const CHECKS_PER_TIMEOUT = 4;
 
 export class SnapshotReceiver {
   bytes = 0;
-  /** Why the transfer ended without an installation; empty until then. */
+  /** The reason why the transfer was aborted. Empty until then. */
   reason = '';
   private stateId = 0;
   private readonly rows = new RowAssembler();
-  /** The newest chunk that arrived, and the newest on disk. */
+  /** Sequence number of the last chunk received. `written` is that of the last chunk on disk. */
   private sequence = 0;
   private written = 0;
   private complete = false;
   private installing = false;
-  /** True when the next start will install the state: no checkpoint of this process may clear it. */
+  /**
+   * True if the next startup will install the state, in which case this process must not garbage collect it.
+   */
   private isDeferredToRestart = false;
   private lastMessageMs: number;
   private work: Promise<void> = Promise.resolve();
@@ -69,12 +76,17 @@ export class SnapshotReceiver {
     return this.deps.begin.transferId;
   }
 
-  /** True when the state is complete and being installed: the transfer can't be stopped any more. */
+  /**
+   * True while the complete state is being installed. The transfer can no longer be canceled at that point.
+   */
   get isInstalling(): boolean {
     return this.installing;
   }
 
-  /** Resolves with true when the snapshot is installed. Rejects when the engine failed. After a failure the id is garbage for the checkpointer to clear. */
+  /**
+   * Runs the transfer. Resolves to true if the snapshot was installed, and rejects if the engine failed.
+   * After a failed transfer, the checkpointer garbage collects the state.
+   */
   async run(): Promise<boolean> {
     const finished = new Promise<boolean>((resolve) => {
       this.finish = resolve;
@@ -82,7 +94,7 @@ export class SnapshotReceiver {
     this.scheduleTimeoutCheck();
     this.enqueue(() => this.reserve());
     const installed = await finished.finally(() => this.timeoutTimer?.cancel());
-    // Wait for a write that is under way: it must not land after the state is cleared.
+    // Wait for any write in flight, so that it cannot complete after the state has been garbage collected.
     await this.work;
     if (!this.isDeferredToRestart) this.deps.checkpointer.releaseState(this.stateId);
     return installed;
@@ -109,7 +121,7 @@ export class SnapshotReceiver {
       return this.cancel(`unexpected chunk ${sequence} after chunk ${this.sequence}`);
     this.sequence = sequence;
     this.bytes += bytes.length;
-    // Copied, as its message may be part of much larger memory.
+    // Copy the bytes, because the message may be a slice of a much larger buffer.
     const copy = Buffer.from(bytes);
     this.enqueue(() => this.write(sequence, copy));
   }
@@ -128,7 +140,7 @@ export class SnapshotReceiver {
   private async write(sequence: number, chunk: Buffer): Promise<void> {
     if (this.deps.diskLow()) return this.cancel('the disk is nearly full');
     const { stateId, written } = this;
-    // Id 0 is the node's own area of the engine.
+    // State id 0 is reserved for the node's own bookkeeping.
     invariant(stateId !== 0, 'snapshot rows were written before their state id was reserved', { sequence });
     invariant(sequence === written + 1, 'snapshot chunks were written out of order', { sequence, written });
     const batch = this.rows.add(chunk).map(({ key, value }): EngineWrite => {
@@ -186,14 +198,15 @@ export class SnapshotReceiver {
         this.cancel(error.message);
       }
     });
-    // The end of the transfer awaits `work`, and sees the error.
+    // `run` awaits `work` and rethrows the error.
     this.work.catch(() => this.finish(false));
   }
 
   private scheduleTimeoutCheck(): void {
     const { env, silenceMs } = this.deps;
     this.timeoutTimer = env.after(silenceMs / CHECKS_PER_TIMEOUT, () => {
-      // The sender sends nothing while it waits for the installation. So this side sends acknowledgements to show that it is alive.
+      // The sender sends nothing while it waits for the installation, so the receiver sends acknowledgments
+      // as keepalives.
       if (this.complete) this.acknowledge();
       else if (env.monotonicMs() - this.lastMessageMs >= silenceMs)
         this.cancel('timed out waiting for the sender');
@@ -202,7 +215,10 @@ export class SnapshotReceiver {
   }
 }
 
-/** Whether the error only ends the transfer: a malformed message, or a disk without room for the rest. */
+/**
+ * Returns true if the error only aborts the transfer and is not fatal, such as a malformed message or a full
+ * disk.
+ */
 function isTransferError(error: unknown): error is Error {
   return (
     error instanceof FormatError ||

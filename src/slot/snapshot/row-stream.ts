@@ -1,10 +1,12 @@
 /**
- * Turns a state's rows into one stream of bytes, cut into chunks of one size whatever the rows' sizes, and back.
+ * Serializes a state's rows into a byte stream of fixed-size chunks for a snapshot, and reassembles the rows
+ * from the chunks.
  *
  *   row = u32 key length | u32 value length | key without its state id | value
  *
- * A value may be 64 MiB and a chunk is at most 256 KiB: so a row may be spread over many chunks, and a large value
- * holds up nothing that travels beside it. The receiver holds one unfinished row, at most ROW_BYTES_MAX.
+ * A value can be 64 MiB while a chunk is at most 256 KiB, so a row may span many chunks. This keeps a large
+ * value from delaying other traffic on the connection. The receiver buffers one incomplete row of at most
+ * `ROW_BYTES_MAX`.
  */
 import { crc32c } from '@node-rs/crc32';
 import { FormatError } from '../../util/bytes.js';
@@ -16,12 +18,12 @@ export interface Row {
 }
 
 const HEADER_BYTES = 8;
-/** Larger than any row of an entry, with every byte of its key escaped. */
+/** Larger than any row that a log entry can produce, even if every byte of its key is escaped. */
 const ROW_BYTES_MAX = 256 * 1024 * 1024;
 
 export class RowChunker {
   rows = 0;
-  /** CRC32C of all that was taken. */
+  /** CRC32C of all chunks returned so far. */
   checksum = 0;
   private buffers: Buffer[] = [];
   private bytes = 0;
@@ -37,7 +39,7 @@ export class RowChunker {
     this.rows++;
   }
 
-  /** Complete chunks of what was added; with `rest` also the last, smaller one. */
+  /** Yields the full chunks that are buffered. If `flush` is set, also yields the final partial chunk. */
   *takeChunks(flush: boolean): Iterable<Buffer> {
     const data = Buffer.concat(this.buffers, this.bytes);
     let at = 0;
@@ -51,7 +53,10 @@ export class RowChunker {
     this.bytes = data.length - at;
   }
 
-  /** Whether there is a complete chunk. Checked after each row, so that not every row is copied twice. */
+  /**
+   * Whether a full chunk is buffered. Callers check this before `takeChunks`, to avoid copying the buffered
+   * data after every row.
+   */
   get hasFullChunk(): boolean {
     return this.bytes >= this.chunkBytes;
   }
@@ -62,10 +67,10 @@ export class RowAssembler {
   checksum = 0;
   private buffers: Buffer[] = [];
   private bytes = 0;
-  /** Bytes that must be there before the first unfinished row can be read. */
+  /** Number of bytes that must be buffered before the next row can be parsed. */
   private neededBytes = HEADER_BYTES;
 
-  /** The rows that this chunk ends. They alias their chunk. */
+  /** Adds a chunk and returns the rows that it completes. The rows alias the buffered data. */
   add(chunk: Buffer): Row[] {
     this.checksum = crc32c(chunk, this.checksum);
     this.buffers.push(chunk);
@@ -86,12 +91,12 @@ export class RowAssembler {
     return rows;
   }
 
-  /** True when no part of a row is left over. */
+  /** True if no partial row is buffered. */
   get isComplete(): boolean {
     return this.bytes === 0;
   }
 
-  /** The end of the row at `at`, or the end of its head when that is not there yet. */
+  /** Returns the end offset of the row at `at`, or the end of its header if the header is incomplete. */
   private rowEnd(bytes: Buffer, at: number): number {
     if (bytes.length - at < HEADER_BYTES) return at + HEADER_BYTES;
     const keyBytes = bytes.readUInt32BE(at);

@@ -1,13 +1,15 @@
 /**
- * Sends one snapshot to one member: the stored state, read through a point-in-time view while the leader keeps working.
+ * Sends one Raft snapshot to one member. The snapshot is the last checkpoint, read through a point-in-time
+ * view while the leader keeps serving.
  *
- * The engine holds a slot's state after exactly the entries that its meta names (slot/checkpoint/checkpointer.ts). The view is opened between two rounds of
- * checkpoints, so meta and rows belong to the same moment. Later checkpoints save the old values of the rows that the transfer has not reached
- * yet (storage/engine/read-view.ts).
+ * The engine holds exactly the state as of the applied index in the slot's meta row (see `Checkpointer`). The
+ * view is opened between two checkpoint rounds, so the meta row and the data are consistent. Later
+ * checkpoints preserve the old values of rows that the transfer has not reached yet
+ * (`storage/engine/read-view.ts`).
  *
- * Chunks go out ahead of their acknowledgements within a window, at the node's pace. The transfer ends when the member reports the
- * installation, refuses, or is silent for too long; or when it is of no use any more: another term, another leader, a
- * member removed. However it ends, `run` resolves.
+ * Chunks are sent with a sliding window, subject to the node's rate limit. The transfer ends when the member
+ * reports that it has installed the snapshot, rejects it, or times out. It also ends when the term or leader
+ * changes, or the member is removed. `run` resolves in all of these cases.
  */
 
 import type { MemberId } from '../../raft/message.js';
@@ -25,17 +27,20 @@ import type { Throttle } from './throttle.js';
 
 export interface SnapshotSettings {
   readonly chunkBytes: number;
-  /** Chunks sent and not yet written by the receiver. */
+  /** Maximum number of chunks that have been sent but not yet written by the receiver. */
   readonly windowChunks: number;
-  /** Bytes a second for all snapshots that a node sends together. */
+  /** Rate limit for all snapshots that a node sends, combined. */
   readonly bytesPerSecond: number;
-  /** A transfer ends when the other node is silent for this long. */
+  /** A transfer is aborted if the other node is silent for this long. */
   readonly silenceMs: number;
-  /** Delay before a failure is reported to Raft, so that it doesn't ask again at once. */
+  /** Delay before a failure is reported to Raft, so that it does not retry immediately. */
   readonly retryMs: number;
-  /** Bytes of a slot's log that are kept beyond the tail for a member that is getting a snapshot of it. */
+  /** Additional bytes of a slot's log to retain for a member that is receiving a snapshot. */
   readonly logBytesMax: number;
-  /** Snapshots under way, out of and into this node; further ones wait, or are refused. */
+  /**
+   * Maximum numbers of concurrent outgoing and incoming snapshots on this node. Further outgoing snapshots
+   * wait, and further incoming ones are rejected.
+   */
   readonly outgoingMax: number;
   readonly incomingMax: number;
 }
@@ -56,29 +61,32 @@ export interface SnapshotSenderDeps {
   readonly to: MemberId;
   readonly term: number;
   readonly openView: () => Promise<SnapshotView | undefined>;
-  /** Sends a message. False when the lane is full. */
+  /** Sends a message. Returns false if the stream's send buffer is full. */
   readonly send: (message: SnapshotMessage) => boolean;
-  /** Whether the transfer is still useful: this replica still leads in that term, and the member still belongs to the group. */
+  /** Returns true if this replica is still the leader of that term and the member is still in the group. */
   readonly isStillNeeded: () => boolean;
 }
 
-/** Rows taken from the engine at once; it takes fewer where they are large. */
+/** Number of rows to read from the engine at a time. The engine returns fewer if the rows are large. */
 const ROWS_PER_READ = 1000;
-/** A full lane is tried again after this. */
+/** Delay before retrying a send on a full stream. */
 const STREAM_FULL_RETRY_MS = 10;
 
-/** Ends the transfer with a reason. It is no error of the program. */
+/** Aborts the transfer with a reason. It does not indicate a bug. */
 class TransferAborted extends Error {}
 
 export class SnapshotSender {
   bytes = 0;
-  /** The snapshot's last entry, known once its view is open. Later entries must stay in the log. */
+  /**
+   * Index of the snapshot's last entry, known once the view is open. Later entries must be retained in the
+   * log.
+   */
   index: number | undefined;
-  /** Why it failed; empty until it did. */
+  /** The reason why the transfer failed. Empty until then. */
   reason = '';
-  /** True when it failed only because the member's node is receiving enough snapshots already. */
+  /** True if the transfer failed only because the member's node is already receiving too many snapshots. */
   busy = false;
-  /** The newest chunk that the receiver has on disk; -1 until it has accepted the transfer. */
+  /** Sequence number of the last chunk that the receiver has on disk, or -1 until it accepts the transfer. */
   private written = -1;
   private sequence = 0;
   private installed = false;
@@ -87,7 +95,10 @@ export class SnapshotSender {
 
   constructor(private readonly deps: SnapshotSenderDeps) {}
 
-  /** Resolves with true when the member has installed the snapshot. Rejects only when the engine can't be read. */
+  /**
+   * Runs the transfer. Resolves to true if the member installed the snapshot. Rejects only if the engine
+   * cannot be read.
+   */
   async run(): Promise<boolean> {
     let view: SnapshotView | undefined;
     try {
@@ -122,7 +133,7 @@ export class SnapshotSender {
     this.resume();
   }
 
-  /** Checks whether the transfer is still useful. */
+  /** Makes the transfer check whether it is still needed. */
   recheck(): void {
     this.resume();
   }
@@ -194,7 +205,7 @@ export class SnapshotSender {
     return new TransferAborted(reason);
   }
 
-  /** Restarts the time-out for the member's next answer. */
+  /** Restarts the timeout for the member's next acknowledgment. */
   private resetTimeout(): void {
     const { env, settings } = this.deps;
     this.timeoutTimer?.cancel();
@@ -204,7 +215,10 @@ export class SnapshotSender {
   }
 }
 
-/** Opens the slot's last checkpoint for reading. undefined when the slot has none, and can't get one now. */
+/**
+ * Opens a read view of the slot's last checkpoint. Returns undefined if the slot has no checkpoint and cannot
+ * write one now.
+ */
 export async function openSnapshotView(
   engine: ViewableEngine,
   checkpointer: Checkpointer,
@@ -219,7 +233,10 @@ export async function openSnapshotView(
   });
 }
 
-/** All rows except the meta, which the receiver writes last. `check` is called before each read, and may throw. */
+/**
+ * Yields the chunks for all rows except the meta row, which the receiver writes last. `check` is called
+ * before each read and may throw.
+ */
 export async function* snapshotChunks(
   view: SnapshotView,
   chunker: RowChunker,

@@ -1,23 +1,24 @@
 /**
- * Client tracking: keys that clients read on this replica and keep copies of, and the nodes to inform when one changes.
+ * The replica's tracking table for client-side caching (CLIENT TRACKING). It records which nodes have clients
+ * that cache a key, so that those nodes can be notified when the key changes.
  *
- * A read is remembered before it runs. A change of the key is reported once: a client that
- * reads it again is remembered again. When the changed keys can't be
- * listed (another leader, a replaced state, FLUSHALL), the nodes are notified that all of their copies may be stale.
+ * A read is tracked before it runs. Each key is invalidated once, and is tracked again on the next read. When
+ * the changed keys cannot be listed (after a leader change, a state replacement or FLUSHALL), the nodes are
+ * told to invalidate all keys.
  */
 
 export interface Invalidation {
   readonly nodeId: number;
-  /** Undefined: all keys. */
+  /** Undefined means all keys. */
   readonly names: readonly string[] | undefined;
-  /** The session that changed them, where that is known. */
+  /** The session that changed the keys, if known. */
   readonly writer: string;
 }
 
 export class TrackedKeys {
   /** The session whose commands are being applied. */
   writer = '';
-  /** False until the first read is remembered: until then no change is of interest. */
+  /** False until the first read is tracked. Until then, changes need not be reported. */
   isInUse = false;
   private readonly nodesByKey = new Map<string, Set<number>>();
   private invalidations: { nodeId: number; names: string[] | undefined; writer: string }[] = [];
@@ -26,7 +27,7 @@ export class TrackedKeys {
     return this.invalidations.length > 0;
   }
 
-  /** Remembers a read. Beyond `keysMax` the key that was read first is forgotten, and reported as changed. */
+  /** Tracks a read. If more than `keysMax` keys are tracked, the oldest ones are invalidated and dropped. */
   track(nodeId: number, names: readonly string[], keysMax: number): void {
     this.isInUse = true;
     for (const name of names) {
@@ -54,7 +55,7 @@ export class TrackedKeys {
     for (const nodeId of nodes) this.invalidations.push({ nodeId, names: undefined, writer: '' });
   }
 
-  /** Changes since the last call, in their order. */
+  /** Returns the invalidations since the last call, in order. */
   takeInvalidations(): readonly Invalidation[] {
     const { invalidations } = this;
     this.invalidations = [];

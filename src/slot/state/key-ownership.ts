@@ -1,4 +1,7 @@
-/** Which of its table's keys a state owns, and the split or merge that is under way, as read from its internal records. */
+/**
+ * Tracks which keys of its table a slot owns, and any split or merge in progress. The values are decoded from
+ * the slot's internal records (`slot/model/range-records.ts`).
+ */
 
 import type { InternalChanges, InternalRecords } from '../model/internal-records.js';
 import type { Interval } from '../model/position.js';
@@ -30,39 +33,42 @@ const RECORD_NAMES = [
 ];
 
 export class KeyOwnership {
-  /** The interval of keys that it had when its table was created; undefined when the table has no other slots. */
+  /** The slot's interval when its table was created. Undefined if the table has no other slots. */
   initialInterval: Interval | undefined;
   /**
-   * Whether `all` comes from the log, and is therefore the same on every replica. Otherwise it comes from the node's topology, which on a
-   * lagging replica may already reflect a later split or merge.
+   * True if `currentInterval` comes from the log, and is therefore the same on every replica. Otherwise it
+   * comes from the node's topology, which on a lagging replica may already reflect a later split or merge.
    */
   isLogged = false;
   /** The interval after the last split or merge, if any. */
   interval: Interval | undefined;
-  /** The slot that a split makes, until its rows are handed over. */
+  /** The slot that a split creates. Set until its rows have been handed over. */
   newSlot: NewSlot | undefined;
-  /** The merged group whose keys this state has to take in. */
+  /** The source group of an applied merge, whose rows this state has yet to take over. */
   mergeSource: number | undefined;
   /** The group that will be merged into this one. */
   expectedSource: number | undefined;
-  /** The group that has taken over its keys, or is about to. */
+  /** The group that has taken over this slot's keys in a merge, or is about to. */
   mergeTarget: MergeTarget | undefined;
-  /** Set on the leader while it counts the keys that a split would take away. */
+  /** Set on the leader while it counts the keys that a split would move. */
   splitKeyCounter: SplitKeyCounter | undefined;
-  /** Added to the log's index to number the generations of large keys. */
+  /** Added to the log index to number the generations of large keys. */
   generationOffset = 0;
 
-  /** The slot's present interval. */
+  /** The interval that the slot currently owns. */
   get currentInterval(): Interval | undefined {
     return this.interval ?? this.initialInterval;
   }
 
-  /** True while this slot is being merged away, and the target doesn't have all its keys yet. */
+  /** True while this slot is being merged into another, and the target does not own all of its keys yet. */
   get isMergingAway(): boolean {
     return this.mergeTarget?.isComplete === false;
   }
 
-  /** True while keys have to be handed over or taken in: that comes first. */
+  /**
+   * True while rows must be handed over or taken over after a split or merge. This takes priority over all
+   * other work.
+   */
   get needsHandover(): boolean {
     return this.newSlot !== undefined || this.mergeSource !== undefined;
   }

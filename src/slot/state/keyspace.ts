@@ -1,35 +1,39 @@
 /**
- * What every type's handlers share about a key as a whole: its type's name and its expiry.
+ * Helpers for the properties that keys of all types share: the type name and the expiry. Used by command
+ * handlers.
  *
- * Invariant: a record that has expired is never put. A write that would leave one deletes the key instead, as Redis
- * does, so that an expired key is never seen in SCAN or DBSIZE on the way to its removal.
- * Left out: the removal of expired keys (the log does that, see expiry), and anything about a type's own value.
+ * Invariant: an expired record is never stored. As in Redis, a write that would store one deletes the key
+ * instead, so that SCAN and DBSIZE never see it. Keys that expire later are removed by log entries
+ * (`slot/state/expiry/active-expiry.ts`).
  */
 import type { KeyRecord, Txn, View } from '../model/txn.js';
 
-/** What TYPE answers for the key. */
+/** Returns the reply of TYPE for the record. */
 export function typeName(record: KeyRecord | undefined): KeyRecord['kind'] | 'none' {
   return record === undefined ? 'none' : record.kind;
 }
 
-/** The same value with another expiry. */
+/** Returns a copy of the record with a different expiry. */
 export function withExpiry(record: KeyRecord, expireAtMs: number | undefined): KeyRecord {
   return { ...record, expireAtMs };
 }
 
-/** Whether a key with this expiry has expired at `nowMs`. */
+/** Returns true if a key with this expiry has expired at `nowMs`. */
 export function hasExpired(expireAtMs: number | undefined, nowMs: number): boolean {
   return expireAtMs !== undefined && expireAtMs <= nowMs;
 }
 
-/** When the key or the first of its fields expires; Infinity when none does. */
+/**
+ * Returns the earliest time at which the key or one of its hash fields expires, or Infinity if none has an
+ * expiry.
+ */
 export function nextExpiryMs(view: View, key: Buffer): number {
   const record = view.get(key);
   const fieldExpiryMs = record?.kind === 'hash' ? view.fields(key).nextExpiryMs : undefined;
   return Math.min(record?.expireAtMs ?? Number.POSITIVE_INFINITY, fieldExpiryMs ?? Number.POSITIVE_INFINITY);
 }
 
-/** Puts the record, or removes the key when the record has expired already. */
+/** Stores the record, or deletes the key if the record has already expired. */
 export function putUnlessExpired(txn: Txn, key: Buffer, record: KeyRecord, nowMs: number): void {
   if (hasExpired(record.expireAtMs, nowMs)) txn.delete(key);
   else txn.put(key, record);

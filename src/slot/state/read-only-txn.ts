@@ -1,5 +1,6 @@
 /**
- * A Txn for a run that may turn out to change nothing (slot/read-only-fast-path.ts): it reads as a read does, and ends the run as soon as something would change.
+ * The `Txn` for the read-only fast path (`slot/read-only-fast-path.ts`). It reads like a `ReadView`, and
+ * throws `WriteAttempted` as soon as the command would change anything.
  */
 import { type Txn, WriteAttempted } from '../model/txn.js';
 import { ReadView } from './view.js';
@@ -13,7 +14,7 @@ export class ReadOnlyTxn extends ReadView implements Txn {
     return this.get(from) !== undefined && this.abortOnWrite();
   }
 
-  /** Does nothing, as there are no changes to undo. */
+  /** Returns a no-op, because there are never any changes to undo. */
   savepoint(): () => void {
     return () => {};
   }

@@ -1,11 +1,13 @@
 /**
- * Encodes a key's record and a state's meta for the engine.
+ * On-disk encoding of a key's record and of a state's meta row.
  *
- *   record  u8 version (1) | u8 type (1 string, 2 hash, 3 set, 4 sorted set, 5 list, 6 long string, 7 stream, from 8 on util/module-kinds.ts) |
- *           u8 has expiry | [u64 expireAtMs] | value
- *   value   a string's bytes, or what a long string or a collection is made of (slot/state/values/body-codec.ts); where there is a head,
- *           varint length and bytes of it before that
+ *   record  u8 version (1) | u8 type | u8 has expiry | [u64 expireAtMs] | value
+ *   type    1 string, 2 hash, 3 set, 4 sorted set, 5 list, 6 long string, 7 stream, 8 and up: module types
  *   meta    u8 version (1) | varint appliedIndex | varint appliedTerm | u64 timeMs | varint keys | configuration
+ *
+ * The value is a string's bytes, or the encoded body of a collection or long string
+ * (`slot/state/values/body-codec.ts`). For types with a header, the header's varint length and bytes come
+ * first. Module types are numbered in the order of `MODULE_KINDS`.
  */
 
 import type { Configuration } from '../../raft/message.js';
@@ -25,7 +27,7 @@ import {
 } from './values/body-codec.js';
 
 const VERSION = 1;
-/** A kind's index here is its number on disk. */
+/** The index of each kind is its type code on disk. */
 const TYPES = [
   undefined,
   'string',
@@ -37,14 +39,14 @@ const TYPES = [
   'stream',
   ...MODULE_KINDS,
 ] as const;
-/** Only the disk has this type: everywhere else it is a string. */
+/** This type exists only on disk. Everywhere else a long string has the kind `string`. */
 const LONG_STRING = 6;
 
-/** What one checkpoint writes about its state, in the same atomic batch as the records. */
+/** The metadata that a checkpoint writes for a state, in the same atomic batch as the records. */
 export interface StateMeta {
   readonly appliedIndex: number;
   readonly appliedTerm: number;
-  /** Slot time of the last entry applied. */
+  /** Timestamp (slot time) of the last applied entry. */
   readonly timeMs: number;
   readonly keys: number;
   readonly configuration: Configuration;

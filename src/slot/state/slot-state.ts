@@ -1,13 +1,17 @@
 /**
- * One slot's state in memory, over its part of the engine: the buffer pool of records and of large collections' pages.
+ * The in-memory state of one slot: a write-back cache (buffer pool) of records and pages on top of the slot's
+ * rows in the storage engine.
  *
  * Invariants:
- * - `cachedRecords` holds every key that the engine does not hold as it is now: `dirty` (changed since the last freeze) and
- *   `frozen` (being written by a checkpoint) are subsets of it. Those are never evicted.
- * - `complete`: a key without a cached record does not exist. True for an empty state, until something is evicted.
- * - `keys`, `expiry` and the cached records change together, and only between the runs of handlers (see view.ts).
- * - A cleared state moves to a new stateId in memory at once; the engine follows with the next checkpoint, in whose
- *   batch the pointer switches. The old id becomes garbage, cleared in the background (slot/checkpoint/checkpointer.ts).
+ * - `cachedRecords` holds every key whose current version is not in the engine. Those records are either
+ *   `dirty` (changed since the last freeze) or `frozen` (being written by a checkpoint), and are never
+ *   evicted.
+ * - While `complete` is true, a key without a cached record does not exist. This holds for a state that
+ *   starts empty, until the first eviction.
+ * - `keys`, `expiry` and the cached records change together, and never while a handler is running (see
+ *   `slot/state/view.ts`).
+ * - Clearing the state switches to a new `stateId` in memory immediately. The next checkpoint switches the
+ *   state pointer in the engine, and the old id is garbage collected in the background (see `Checkpointer`).
  */
 
 import type { Engine } from '../../storage/engine/engine.js';
@@ -45,12 +49,12 @@ import { decodeRecord } from './record-codec.js';
 import { type LoadedRange, ScanIndex, scanPinName } from './scan/scan-index.js';
 import { Watches } from './watches.js';
 
-/** Options that a slot's state is made with. */
+/** Options for creating a slot's state. */
 export interface StateOptions {
   readonly limits: BodyLimits;
-  /** Number of expiries in memory. It changes no result. */
+  /** Number of expiry index entries to keep in memory. It does not affect any result. */
   readonly expiryWindowSize: number;
-  /** Whether the table is by range. */
+  /** Whether the table is range-partitioned. */
   readonly isByRange: boolean;
   readonly groupId: number;
 }
@@ -62,10 +66,10 @@ const DEFAULT_OPTIONS: StateOptions = {
   groupId: 0,
 };
 
-/** What one checkpoint writes of this state. */
+/** The changes that one checkpoint writes for this state. */
 export interface FrozenState {
   readonly stateId: number;
-  /** Ids of states that are garbage after this checkpoint. */
+  /** Ids of the states that become garbage with this checkpoint. */
   readonly abandonedStateIds: readonly number[];
   readonly cachedRecords: DirtyRecords;
   readonly pages: FrozenPages;
@@ -76,7 +80,7 @@ export class SlotState {
   readonly pages = new PagePool();
   readonly watches = new Watches();
   readonly locks = new KeyLocks();
-  /** The part of the table's keys that it has. */
+  /** Which of the table's keys this slot owns. */
   readonly ownership = new KeyOwnership();
   readonly longestLived = new LongestLivedKey();
   readonly order: RecordOrder;
@@ -86,15 +90,18 @@ export class SlotState {
   private frozen: FrozenState | undefined;
   private abandoned: number[] = [];
   expiry: ExpiryWindow;
-  /** False as long as no key of this replica has had an expiry: `expiry` is empty then. */
+  /** False until some key of this replica has had an expiry. `expiry` is empty until then. */
   usesExpiry = false;
   internal: InternalRecords;
   private complete: boolean;
   keys: number;
   private recordsBytes = 0;
-  /** Changes whenever the engine's content may have changed, which invalidates loads under way. (Not the generation of a large key.) */
+  /** Incremented whenever the engine's content may have changed, which invalidates loads in flight. */
   engineVersion = 0;
-  /** Counts calls of `freeze`. Until it changes, the engine gets no change of this state that is applied later than now. */
+  /**
+   * Number of calls to `freeze`. As long as it is unchanged, no change applied from now on reaches the
+   * engine.
+   */
   freezeCount = 0;
   readonly options: StateOptions;
 
@@ -115,7 +122,7 @@ export class SlotState {
     this.keys = existing?.keys ?? 0;
   }
 
-  /** The positions of the keys that this state owns. It is empty once the slot has been merged into another. */
+  /** The interval of keys that this state owns. It is empty once the slot has been merged into another. */
   get range(): Interval {
     const interval = this.ownership.currentInterval ?? this.order.tableInterval;
     return this.ownership.mergeTarget?.isComplete ? { from: interval.from, to: interval.from } : interval;
@@ -126,7 +133,7 @@ export class SlotState {
     return this.unfrozenBytes + (frozen === undefined ? 0 : frozen.cachedRecords.bytes + frozen.pages.bytes);
   }
 
-  /** Bytes that the next freeze will take. A slot may have only so much to write. */
+  /** Size of the dirty data that the next freeze will capture. The slot stalls if this grows too large. */
   get unfrozenBytes(): number {
     return this.dirty.bytes + this.pages.unfrozenBytes + this.internal.dirtyBytes;
   }
@@ -135,7 +142,7 @@ export class SlotState {
     return this.recordsBytes + this.pages.bytes + this.scanIndex.bytes;
   }
 
-  /** Whether every existing key has a cached record: then nothing needs to be loaded. */
+  /** Whether every existing key has a cached record, so that no record needs to be loaded. */
   get isFullyCached(): boolean {
     return this.complete;
   }
@@ -145,24 +152,27 @@ export class SlotState {
     return this.dirty.size > 0 || hasNewId || this.pages.hasUnwritten || this.internal.hasUnwritten;
   }
 
-  /** Loads the part that is always in memory. Called once, before anything else. */
+  /** Loads the part of the state that is always in memory. Must be called once, before any other method. */
   async open(): Promise<void> {
     this.setResident(await loadResidentState(this.engine, this.stateId, this.options.expiryWindowSize));
   }
 
-  /** State ids that the engine may still point to or hold, once this state is replaced. */
+  /**
+   * The state ids that the engine may still refer to or hold data for, and that become garbage when this
+   * state is replaced.
+   */
   get obsoleteStateIds(): readonly number[] {
     const { frozen } = this;
     const frozenIds = frozen === undefined ? [] : [...frozen.abandonedStateIds, frozen.stateId];
     return [...new Set([...frozenIds, ...this.abandoned, this.stateId])];
   }
 
-  /** An id for a state that is empty at first. */
+  /** Allocates an id for a new, empty state. */
   allocateStateId(): number {
     return this.newStateId();
   }
 
-  /** Replaces the state: the engine has another one now, or an older one, and nothing in memory is valid any more. */
+  /** Switches to a different or older state in the engine, and discards everything in memory. */
   replace(stateId: number, keys: number, resident: ResidentState): void {
     invariant(this.frozen === undefined, 'state was replaced while frozen', { stateId });
     this.watches.clear();
@@ -174,7 +184,10 @@ export class SlotState {
     this.setResident(resident);
   }
 
-  /** The cached record, `absent` where the key is known not to exist, undefined where only the engine knows. */
+  /**
+   * Returns the cached record, `'absent'` if the key is known not to exist, or undefined if the key must be
+   * loaded from the engine.
+   */
   find(name: string): CachedRecord | 'absent' | undefined {
     const cached = this.cachedRecords.get(name);
     if (cached !== undefined) return cached.record === undefined ? 'absent' : cached;
@@ -182,8 +195,9 @@ export class SlotState {
   }
 
   /**
-   * Publishes a change. The key's presence must be known (see `find`). The key's former generation is retired, unless a key that the same
-   * run wrote still has it: then it is in `kept`.
+   * Commits a change to a key. It must be known whether the key exists (see `find`). The key's previous
+   * generation is retired, unless it is in `liveGenerations` because a key written by the same transaction
+   * still refers to it.
    */
   publish(
     name: string,
@@ -220,7 +234,7 @@ export class SlotState {
     this.order.writeSampler?.observe(name);
   }
 
-  /** Removes every key at once; the data on disk is removed later. */
+  /** Removes all keys immediately. The data on disk is garbage collected later. */
   clear(): void {
     this.abandoned.push(this.stateId);
     this.stateId = this.newStateId();
@@ -233,7 +247,10 @@ export class SlotState {
     this.internal.markAllDirty();
   }
 
-  /** Whether the key still has this expiry. For a locked key the entry counts as stale: it is added again when the lock is released. */
+  /**
+   * Checks whether an expiry index entry still matches its key. The entry of a locked key counts as stale,
+   * and is added again when the lock is released.
+   */
   classifyExpiry = ({ name, expireAtMs }: ExpiryEntry): ExpiryStatus => {
     if (this.locks.isHeld(name)) return 'stale';
     const cached = this.cachedRecords.get(name);
@@ -241,14 +258,15 @@ export class SlotState {
     return nextExpiryOf(cached.record) === expireAtMs ? 'due' : 'stale';
   };
 
-  /** Brings records into memory; a key that got a cached record meanwhile keeps it. */
+  /** Loads records from the engine. A key that was cached in the meantime is not overwritten. */
   async load(keys: readonly Buffer[]): Promise<void> {
     const stateId = this.stateId;
     const engineVersion = this.engineVersion;
     const missing = keys.filter((key) => !this.cachedRecords.has(toKeyName(key)));
     const engineKeys = missing.map((key) => recordKey(stateId, this.order.hashesOf(key), key));
     const values = await this.engine.getMany(engineKeys);
-    // A checkpoint ended or the state was replaced meanwhile: what was read may be older than a record that was written and evicted since.
+    // If a checkpoint completed or the state was replaced during the read, the result may be older than a
+    // record that has since been written and evicted.
     if (stateId !== this.stateId || engineVersion !== this.engineVersion) return;
     missing.forEach((key, i) => {
       const name = toKeyName(key);
@@ -258,20 +276,21 @@ export class SlotState {
     });
   }
 
-  /** Like `load`, for pages; returns how many bytes were added. */
+  /** Like `load`, for pages. Returns the number of bytes added. */
   loadPages(needs: readonly PageId[]): Promise<number> {
     const { stateId, engineVersion } = this;
     const isStillValid = (): boolean => stateId === this.stateId && engineVersion === this.engineVersion;
     return this.pages.load(this.engine, stateId, needs, isStillValid);
   }
 
-  /** Brings the next part of the expiry index into memory. */
+  /** Loads the next batch of the expiry index. */
   async loadExpiries(): Promise<void> {
     const { stateId, engineVersion, expiry } = this;
     const { horizon } = expiry;
     if (horizon === undefined) return;
     const { part, next } = await readExpiries(this.engine, stateId, horizon, expiry.windowSize);
-    // A checkpoint that ended meanwhile may have written expiries that `part` lacks. And if the horizon has moved, another part is needed.
+    // A checkpoint that completed during the read may have written entries that `part` lacks. If the horizon
+    // has moved, a different batch is needed.
     if (stateId !== this.stateId || engineVersion !== this.engineVersion || horizon !== expiry.horizon)
       return;
     expiry.extend(part, next, this.unwrittenExpiries());
@@ -284,7 +303,7 @@ export class SlotState {
     }
   }
 
-  /** Freezes everything dirty, to be written by one checkpoint. */
+  /** Freezes all dirty data, to be written by one checkpoint. */
   freeze(): FrozenState {
     invariant(this.frozen === undefined, 'state was frozen twice');
     this.freezeCount++;
@@ -296,13 +315,13 @@ export class SlotState {
     return this.frozen;
   }
 
-  /** Drops the frozen changes, as another state replaces this one. */
+  /** Drops the frozen changes, because another state is replacing this one. */
   dropFrozen(): void {
     this.frozen = undefined;
     this.pages.dropFrozen();
   }
 
-  /** Called when the frozen changes are in the engine, synced. */
+  /** Called once the frozen changes are synced to the engine. */
   thaw(): void {
     const { frozen } = this;
     invariant(frozen !== undefined, 'state was thawed without being frozen');
@@ -311,17 +330,20 @@ export class SlotState {
     this.pages.thaw();
     if (frozen.stateId !== this.stateId) return;
     for (const written of frozen.cachedRecords) {
-      // Most writes change no expiry, and then the lookup would change nothing.
+      // Most writes do not change the expiry, so the lookup can be skipped.
       if (written.record !== undefined && written.storedExpireAtMs === nextExpiryOf(written.record)) continue;
       const current = this.cachedRecords.get(written.name);
       if (current === undefined) continue;
       current.storedExpireAtMs = nextExpiryOf(written.record);
-      // Removed keys are forgotten when their absence is known anyway.
+      // A tombstone is unnecessary while the cache is complete.
       if (current === written && written.record === undefined && this.complete) this.drop(current);
     }
   }
 
-  /** Drops names, clean cached records and pages, each in proportion, until the pool holds at most `bytes` or `most` are dropped. */
+  /**
+   * Evicts scan index blocks, clean records and clean pages in proportion to their sizes, until the pool
+   * holds at most `bytes` or `limit` items have been evicted.
+   */
   evict(bytes: number, pinned: PinSet = NO_NAMES, limit = Number.POSITIVE_INFINITY): EvictionResult {
     if (this.poolBytes <= bytes) return { records: 0, pages: 0, hasMore: false };
     const pagesBytes = Math.floor((this.pages.bytes * bytes) / this.poolBytes);
@@ -330,11 +352,11 @@ export class SlotState {
     let records = 0;
     let remaining = hasMore ? 0 : this.cachedRecords.size;
     for (const cached of this.cachedRecords.values()) {
-      // Stop when no clean record is left: otherwise every load would search all records in vain.
+      // Stop when no clean record is left. Otherwise every load would scan all records for nothing.
       const cleanBytes = this.recordsBytes - this.unwrittenRecordBytes;
       if (this.poolBytes <= bytes || pages + records >= limit || cleanBytes <= 0 || remaining-- === 0) break;
       if (pinned.has(cached.name) || this.dirty.has(cached) || this.frozen?.cachedRecords.has(cached)) {
-        // Move it to the end of the map, so that the next search doesn't meet it again.
+        // Move the record to the end of the map, so that the next eviction does not examine it again.
         this.cachedRecords.delete(cached.name);
         this.cachedRecords.set(cached.name, cached);
         continue;
@@ -350,7 +372,10 @@ export class SlotState {
     return this.dirty.bytes + (this.frozen?.cachedRecords.bytes ?? 0);
   }
 
-  /** Every cached record that the engine does not hold yet, in its newest version, roughly from one position to another. */
+  /**
+   * Yields the newest version of every cached record that is not in the engine yet, approximately restricted
+   * to the given range.
+   */
   *unwritten(from?: ScanPosition, to?: ScanPosition): Iterable<CachedRecord> {
     if (this.frozen?.stateId === this.stateId) {
       for (const cached of this.frozen.cachedRecords.between(from, to))
@@ -359,12 +384,15 @@ export class SlotState {
     yield* this.dirty.between(from, to);
   }
 
-  /** The names of the internal records that the engine may not hold as they are now. */
+  /** Returns the names of the internal records whose current version may not be in the engine. */
   unwrittenInternalNames(): readonly string[] {
     return [...(this.frozen?.internal.keys() ?? []), ...this.internal.dirtyNames];
   }
 
-  /** Ends a walk early enough to include only about `count` unwritten records: merging them with the engine's rows takes time, too. */
+  /**
+   * Returns an end position that limits a scan range to about `count` unwritten records, because merging them
+   * with the engine's rows also takes time.
+   */
   limitScanEnd(count: number, { from, to }: ScanRange): ScanPosition | undefined {
     const ends = [this.dirty, this.frozen?.cachedRecords].map((records) =>
       records?.positionAfter(count, from),
@@ -375,7 +403,7 @@ export class SlotState {
     );
   }
 
-  /** Adds loaded names. `walk` is the walk that lacked them. */
+  /** Adds loaded keys to the scan index. `scanRange` is the missing range that caused the load. */
   addScanRange(loaded: LoadedRange, scanRange: ScanRange): void {
     this.scanIndex.add(loaded, scanPinName(scanRange), this.unwritten(loaded.from, loaded.to));
   }

@@ -1,9 +1,14 @@
 /**
- * Counts on the leader what a split of a slot at a position would take away, while the slot keeps serving.
+ * Counts the keys that a split would move to the new slot. It runs on the leader while the slot keeps
+ * serving.
  *
- * It walks over the records of a checkpoint, and follows every change since. So that both are of one moment, it begins right when the
- * state was written and nothing has changed yet (slot/checkpoint/checkpointer.ts, writeAlone). It also finds keys whose pages lie on the other side of the split point:
- * a renamed key's pages stay at its old position. Such pages must be copied first, because a split hands pages over by their position.
+ * The counter scans the records of a checkpoint and also tracks every change after it. For the two to be
+ * consistent, it must start right after the state was checkpointed, before anything changes (see
+ * `Checkpointer.checkpointSlotNow`).
+ *
+ * It also finds *misplaced* keys, whose pages are on the other side of the split key. This happens because a
+ * renamed key's pages stay at its old position. Such pages must be copied before the split, which assigns
+ * pages to slots by position.
  */
 import type { EngineIterator } from '../../storage/engine/engine.js';
 import { type UndoSpace, type ViewableEngine, ViewExpired } from '../../storage/engine/read-view.js';
@@ -12,24 +17,32 @@ import { isBefore, isByName, type Position } from '../model/position.js';
 import { type CachedRecord, type CompactRecord, generationOf, hashSlotOf } from './pool/cached-record.js';
 import { decodeRecord } from './record-codec.js';
 
-/** Rows that are read at a time, so that others can use the engine in between. */
+/** Number of rows to read at a time, so that others can use the engine in between. */
 const ROWS_PER_READ = 200;
 
 export class SplitKeyCounter {
   /** Number of keys that the new slot would get. */
   keys = 0;
-  /** Names of keys whose pages lie on the other side of the split point. */
+  /** Names of the keys whose pages are on the other side of the split key. */
   readonly misplaced = new Set<string>();
-  /** Keys that have changed since the walk began, and are or were misplaced: the walk's records of them are stale. */
+  /**
+   * Keys that have changed since the scan started and that are or were misplaced. The scan's records for them
+   * are stale.
+   */
   private readonly changedSinceScan = new Set<string>();
-  /** The state was replaced: the result is invalid. */
+  /**
+   * True if the count was canceled, for example because the state was replaced. The result is then invalid.
+   */
   isCanceled = false;
   private rows: EngineIterator | undefined;
 
-  /** `at` is the first position that goes to the new slot. */
+  /** `splitKey` is the first position that moves to the new slot. */
   constructor(readonly splitKey: Position) {}
 
-  /** Opens a view of the records as they are now. `changed` counts later changes, so the walk must not see them too. */
+  /**
+   * Opens a point-in-time view of the records. `onKeyChanged` counts later changes, so the scan must not see
+   * them as well.
+   */
   open(engine: ViewableEngine, stateId: number, undo: UndoSpace): void {
     this.rows = engine.openView({ from: recordRangeStart(stateId, 0), to: recordRangeEnd(stateId) }, undo);
   }
@@ -38,7 +51,7 @@ export class SplitKeyCounter {
     this.isCanceled = true;
   }
 
-  /** Walks over everything. False when it was stopped before its end. */
+  /** Scans all records. Returns false if the scan was stopped before the end. */
   async run(pause: () => Promise<void>): Promise<boolean> {
     const cursor = this.rows!;
     try {
@@ -57,7 +70,7 @@ export class SplitKeyCounter {
     }
   }
 
-  /** Follows a change of the state. */
+  /** Updates the count for a changed key. */
   onKeyChanged(before: CachedRecord | undefined, after: CachedRecord): void {
     const oldRecord = before?.record;
     const newRecord = after.record;

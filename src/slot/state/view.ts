@@ -1,8 +1,10 @@
 /**
- * The common part of View and Txn (write-txn.ts) over one slot's state, and the View.
+ * Implements `View`, the read access that command handlers have to a slot's state. `BaseView` is shared with
+ * write transactions (`slot/state/write-txn.ts`), and `ReadView` serves reads.
  *
- * Expired keys are invisible to both. A Txn removes those that it meets. A View first asks for a clock entry, unless an entry stamped at or
- * after the expiry is applied already. So a key that was once seen as expired stays so on every replica.
+ * Expired keys are invisible to both. A write transaction deletes the expired keys that it finds. A read that
+ * finds one first waits for a clock entry, unless an entry with a timestamp at or after the expiry is already
+ * applied. This guarantees that a key that was once observed as expired stays expired on every replica.
  */
 import { minOf } from '../../util/lists.js';
 import type { ModuleKind } from '../../util/module-kinds.js';
@@ -46,16 +48,16 @@ import { pagesOfLongStrings, readText } from './values/string-handles.js';
 import { tokenExpiryMs } from './watches.js';
 import { readRows } from './write-set.js';
 
-/** A read of fewer entries ends before peers notice the node's silence. */
+/** A read of fewer entries finishes before peers notice that the node has stalled. */
 const LONG_READ_ENTRIES = 50_000;
 const EMPTY_PAGE: ScanIndexPage = { rows: [], next: undefined };
 
 export abstract class BaseView implements View, PageReader {
   private lastKey: Buffer | undefined;
   private lastKeyName = '';
-  /** Entries of collections that this run walks through. */
+  /** Number of collection entries that this attempt reads. */
   protected entriesRead = 0;
-  /** True within `dryRun`: stored keys count as absent. */
+  /** True inside `dryRun`, where stored keys are treated as absent. */
   private isDryRun = false;
 
   constructor(
@@ -66,11 +68,11 @@ export abstract class BaseView implements View, PageReader {
 
   abstract get(key: Buffer): KeyRecord | undefined;
   abstract size(): number;
-  /** The run's unpublished changes, which a scan merges in; undefined if there are none. */
+  /** Returns the uncommitted changes that a scan must merge in, or undefined if there are none. */
   protected abstract overlay(): Iterable<CachedRecord> | undefined;
-  /** True when the run has cleared the slot: it sees only its own changes. */
+  /** True if the transaction has cleared the slot, after which it sees only its own changes. */
   protected abstract readonly isCleared: boolean;
-  /** Called when an expired key was met. */
+  /** Called when an expired key is found. */
   protected abstract onExpiredKey(key: Buffer, expireAtMs: number): void;
   abstract onExpiredFields(expiredAtMs: number): void;
 
@@ -159,7 +161,7 @@ export abstract class BaseView implements View, PageReader {
   }
 
   prefetchMembers(keys: readonly Buffer[]): void {
-    // The first step of a walk over all of a collection loads it, a level of its tree at a time.
+    // The first step of a full iteration loads the entire collection, one tree level at a time.
     const needs = keys.flatMap((key) =>
       collectNeeds(() => this.membersAt(key)?.all()[Symbol.iterator]().next()),
     );
@@ -231,7 +233,7 @@ export abstract class BaseView implements View, PageReader {
     return page;
   }
 
-  /** A page of zeros, for a page that was never written in a generation that is wholly in memory. */
+  /** Returns a page of zeros for a sparse page that was never written, if its generation is fully cached. */
   private zeroPageAt({ generation, page }: PageId): TreePage | undefined {
     return isSparse(page) && this.isFullyCached(generation) ? ZERO_PAGE : undefined;
   }
@@ -252,7 +254,10 @@ export abstract class BaseView implements View, PageReader {
       throw new PageFault([{ kind: 'silence', entries: this.entriesRead }]);
   }
 
-  /** Handlers ask for one key several times, by the same Buffer: its name is made, and hashed, once. */
+  /**
+   * Returns the key's name. The last result is cached, because handlers often access one key several times
+   * with the same Buffer.
+   */
   protected keyName(key: Buffer): string {
     if (key !== this.lastKey) {
       this.lastKey = key;
@@ -261,7 +266,7 @@ export abstract class BaseView implements View, PageReader {
     return this.lastKeyName;
   }
 
-  /** Undefined when memory lacks the page. */
+  /** Returns the page, or undefined if it is not in memory. */
   protected pageAt(pageId: PageId): TreePage | undefined {
     return this.state.pages.find(pageId);
   }
@@ -281,7 +286,7 @@ export abstract class BaseView implements View, PageReader {
     return expireAtMs !== undefined && expireAtMs <= this.nowMs;
   }
 
-  /** Merges the stored page with this run's changes, in the order of the walk. */
+  /** Merges a page from the scan index with the transaction's uncommitted changes, in scan order. */
   private merge(
     { rows, next }: ScanIndexPage,
     scanRange: ScanRange,
@@ -338,12 +343,15 @@ function compareByName(a: ScanEntry, b: ScanEntry): number {
 
 export class ReadView extends BaseView {
   protected override readonly isCleared = false;
-  /** Keys that the handler found and missed; several accesses to one key in a row count once. */
+  /** Keyspace hits and misses. Consecutive accesses to the same key count once. */
   hits = 0;
   misses = 0;
   private lastCountedKey: Buffer | undefined;
 
-  /** `lastStampMs` is the time of the last entry applied. Keys that were due by then have expired on every replica, removed or not. */
+  /**
+   * `lastStampMs` is the timestamp of the last applied entry. Keys that were due by then have expired on
+   * every replica, whether or not they have been removed.
+   */
   constructor(
     state: SlotState,
     nowMs: number,
@@ -397,8 +405,9 @@ export class ReadView extends BaseView {
 }
 
 /**
- * Throws ForeignKeys when a key may lie in another slot, or is locked by a unit over several slots. A script that names its keys beforehand has
- * waited for the locks; any other has to run as a unit, too.
+ * Throws `CrossSlotAccess` if a key may belong to another slot or is locked by a cross-slot transaction. A
+ * script that declared its keys has already waited for their locks. Any other script must itself run as a
+ * cross-slot transaction.
  */
 function requireLocalKeys({ locks, ownership }: SlotState, keys: readonly Buffer[] | 'all'): void {
   const interval = ownership.currentInterval;
@@ -408,7 +417,7 @@ function requireLocalKeys({ locks, ownership }: SlotState, keys: readonly Buffer
   if (keys === 'all' || !keys.every(isLocalAndUnlocked)) throw new CrossSlotAccess();
 }
 
-/** Runs the access, and returns the needs of its page fault; none if it succeeds. */
+/** Runs `access` and returns the needs of its page fault, or an empty list if it succeeds. */
 function collectNeeds(access: () => void): readonly PageNeed[] {
   try {
     access();
@@ -420,10 +429,10 @@ function collectNeeds(access: () => void): readonly PageNeed[] {
 }
 
 /**
- * Checks whether a state may still hold, and so count, keys that have expired by a given time.
+ * Returns true if the state may still contain, and therefore count, keys that have expired by `nowMs`.
  *
- * A hash of which only some fields have expired is due as well, but is no expired key: a
- * count of keys must not wait until a million fields are removed.
+ * A hash in which only some fields have expired is also due in the expiry index, but it is not an expired
+ * key. Counting keys must not wait for a million fields to be removed.
  */
 function mayHoldExpiredKeys(state: SlotState, nowMs: number): boolean {
   const { expiry, classifyExpiry } = state;

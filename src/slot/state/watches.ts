@@ -1,13 +1,15 @@
 /**
- * Keys that clients watch, and whether they were touched since: for transactions that are to be done only if nothing they were
- * computed from has changed.
+ * Change tracking for WATCH (optimistic transactions): records which watched keys have been modified
+ * ("touched") since they were watched. The same hooks also notify blocked clients, client-side caching and
+ * optimistic cross-slot reads.
  *
- * Kept by the slot's leader in memory. Where it can't tell (another leader, a replaced state, a key forgotten beyond `WATCHED_KEYS_MAX`)
- * the answer is "touched", and the client begins again.
+ * The slot's leader keeps this data in memory. When it cannot tell whether a key has changed (after a leader
+ * change, a state replacement, or an eviction beyond `WATCHED_KEYS_MAX`), it reports the key as touched, and
+ * the client retries.
  */
 import { TrackedKeys } from './client-tracking.js';
 
-/** With more keys the one that was watched first is forgotten. */
+/** Maximum number of watched keys. Beyond this, the least recently watched key is evicted. */
 const WATCHED_KEYS_MAX = 10_000;
 
 export interface ChangeListener {
@@ -16,20 +18,26 @@ export interface ChangeListener {
 }
 
 export class Watches {
-  /** False until the first WATCH, mark or blocked client: until then `touched` need not be called. */
+  /** False until the first WATCH, read version or blocked client. Until then, `touch` need not be called. */
   isInUse = false;
-  /** Receives every change, too, for clients that are blocked on keys. */
+  /** Notified of every change, on behalf of blocked clients. */
   private listener: ChangeListener | undefined;
-  /** Clients that keep copies of keys. */
+  /** The tracking table for client-side caching. */
   readonly trackedKeys = new TrackedKeys();
   readonly readVersions = new ReadVersions();
-  /** The count at which each name was last touched. */
+  /** The value of `changeCount` at which each watched key was last touched. */
   private readonly touchedAt = new Map<string, number>();
-  /** Counts changes. It is never reset, even when names are forgotten: a later WATCH must not hide earlier changes. */
+  /**
+   * Counts changes. It is never reset, even when keys are evicted, because a later WATCH must not hide
+   * earlier changes.
+   */
   private changeCount = 0;
   private epoch = 0;
 
-  /** Makes all earlier tokens invalid. `epoch` is random, so that another leader's tokens are not mistaken for this one's. */
+  /**
+   * Invalidates all earlier tokens. `epoch` is random, so that another leader's tokens are not mistaken for
+   * this leader's.
+   */
   reset(epoch: number): void {
     this.epoch = epoch;
     this.readVersions.reset(epoch);
@@ -41,13 +49,16 @@ export class Watches {
     this.listener = listener;
   }
 
-  /** The present moment, for `marks.isUnchanged`. */
+  /** Returns the current read version, for `readVersions.isUnchanged`. */
   takeReadVersion(): string {
     this.isInUse = true;
     return this.readVersions.current();
   }
 
-  /** Returns a token for `isUntouched`. `untilMs`: when the first of the keys or their fields expires, since expiry counts as no touch. */
+  /**
+   * Watches the keys and returns a token for `isUntouched`. `untilMs` is the earliest expiry of the keys or
+   * their fields. The token includes it because expiry does not count as a touch.
+   */
   watch(names: readonly string[], untilMs = Number.POSITIVE_INFINITY): string {
     this.isInUse = true;
     for (const name of names) {
@@ -69,7 +80,7 @@ export class Watches {
     if (this.touchedAt.size > 0 && this.touchedAt.has(name)) this.touchedAt.set(name, ++this.changeCount);
   }
 
-  /** Forgets everything: all keys count as touched. */
+  /** Drops all watches, so that every key counts as touched. */
   clear(): void {
     this.listener?.touchAll();
     this.trackedKeys.invalidateAll();
@@ -78,7 +89,7 @@ export class Watches {
     this.changeCount++;
   }
 
-  /** Called when all keys were removed: that touches those that existed. */
+  /** Called when all keys have been removed. Touches the keys that existed. */
   onFlush(wasAbsent: (name: string) => boolean): void {
     this.listener?.touchAll();
     this.trackedKeys.invalidateAll();
@@ -96,7 +107,10 @@ export class Watches {
   }
 }
 
-/** When the first key or field of this token expires: a transaction that depends on it must have run before. */
+/**
+ * Returns the earliest expiry of the keys or fields that a token covers. A transaction that depends on the
+ * token must run before that time.
+ */
 export function tokenExpiryMs(token: string): number {
   return parseToken(token)[2] ?? Number.NEGATIVE_INFINITY;
 }
@@ -105,27 +119,32 @@ function parseToken(token: string): readonly number[] {
   return token.split(':').map(Number);
 }
 
-/** Number of counters, a power of two. */
+/** Number of change counters. Must be a power of two. */
 const COUNTER_COUNT = 8192;
 
 /**
- * Checks whether keys have changed since a moment, for reads over several slots that take no locks (docs/units.md).
+ * Validates optimistic cross-slot reads, which take no locks, by checking whether keys have changed since a
+ * read version (docs/units.md).
  *
- * The slot's leader counts changes from the first such read on. Many keys share a counter, so an unchanged key may be reported as changed, but never
- * the other way round. Marks of another leader, or of this one in an earlier term, prove nothing.
+ * The slot's leader counts changes from the first such read on. Keys are hashed to a fixed number of
+ * counters, so an unchanged key may be reported as changed, but never the reverse. A read version from
+ * another leader, or from an earlier term, always fails validation.
  */
 class ReadVersions {
   private counters: Float64Array | undefined;
   private changeCount = 0;
   private epoch = 0;
 
-  /** Forgets all marks. `epoch` is random, so that another leader's marks are not mistaken for this one's. */
+  /**
+   * Invalidates all read versions. `epoch` is random, so that another leader's read versions are not mistaken
+   * for this leader's.
+   */
   reset(epoch: number): void {
     this.epoch = epoch;
     this.counters = undefined;
   }
 
-  /** The present moment, for `isUnchanged`. */
+  /** Returns the current read version, for `isUnchanged`. */
   current(): string {
     this.counters ??= new Float64Array(COUNTER_COUNT);
     return `${this.epoch}:${this.changeCount}`;
@@ -139,7 +158,10 @@ class ReadVersions {
     this.counters?.fill(++this.changeCount);
   }
 
-  /** `names` is undefined for all keys that the slot has, or might have. */
+  /**
+   * Returns true if the keys have not changed since the read version. If `names` is undefined, checks the
+   * entire slot, including newly created keys.
+   */
   isUnchanged(names: readonly string[] | undefined, readVersion: string): boolean {
     const { counters } = this;
     const [epoch, versionCount] = readVersion.split(':').map(Number);

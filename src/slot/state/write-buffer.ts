@@ -1,10 +1,16 @@
-/** The changes that a run has made and not yet published (write-txn.ts): to keys, and to pages. */
+/**
+ * Write buffers with savepoints. They hold the uncommitted changes of a local transaction
+ * (`slot/state/write-txn.ts`) to records and to pages.
+ */
 import type { KeyRecord } from '../model/txn.js';
 import type { PageNumber, TreePage } from '../tree/tree.js';
 import type { PageId } from './pool/page-pool.js';
 import type { GenerationChanges } from './write-set.js';
 
-/** A name's value before it was set; `wasSet` is false when it had none. */
+/**
+ * An undo log entry: the buffered value of a name before it was set. `wasSet` is false if the buffer had no
+ * entry for the name.
+ */
 interface PreviousValue<Value> {
   readonly name: string;
   readonly wasSet: boolean;
@@ -12,16 +18,16 @@ interface PreviousValue<Value> {
 }
 
 /**
- * The changes that a run made to keys: name -> record, undefined for one that is removed. Most runs change one key, and for one there is no Map.
- * Changes of the slot's own small rows are kept in the same way.
+ * Buffers changes to keys, as a map from name to record in which undefined means deleted. Most commands
+ * change a single key, so no Map is allocated for the first one. Also used for changes to internal records.
  */
 export class WriteBuffer<Value = KeyRecord> {
   private size = 0;
   private name = '';
   private record: Value | undefined;
-  /** All changes, once there are two. */
+  /** All changes, once more than one key has changed. */
   private all: Map<string, Value | undefined> | undefined;
-  /** Changes since the first mark, in their order. */
+  /** The undo log, which is recorded from the first savepoint on. */
   private undoLog: PreviousValue<Value>[] | undefined;
 
   has(name: string): boolean {
@@ -67,13 +73,19 @@ export class WriteBuffer<Value = KeyRecord> {
     this.undoLog = undefined;
   }
 
-  /** A mark that `rollBackTo` can go back to. It must be cheap, because a script takes one for each of its commands. */
+  /**
+   * Returns a savepoint for `rollBackTo`. This must be cheap, because a script takes one for each of its
+   * commands.
+   */
   savepoint(): number {
     this.undoLog ??= [];
     return this.undoLog.length;
   }
 
-  /** The values at the mark of all names that were set since, in the order of their first change. */
+  /**
+   * Returns the value at the savepoint of each name that was set since then, in the order of their first
+   * change.
+   */
   changedSince(savepoint: number): readonly PreviousValue<Value>[] {
     const first = new Map<string, PreviousValue<Value>>();
     for (const store of this.undoLog!.slice(savepoint))
@@ -93,13 +105,13 @@ export class WriteBuffer<Value = KeyRecord> {
 }
 
 interface GenerationWrites extends GenerationChanges {
-  /** Pages from this number on did not exist before the run. */
+  /** Pages with this number or higher did not exist before the transaction. */
   newFrom: PageNumber;
-  /** Pages by number; undefined: freed. */
+  /** Pages by number. An undefined value means that the page was freed. */
   readonly pages: Map<PageNumber, TreePage | undefined>;
 }
 
-/** How to undo one change. */
+/** Describes how to undo one page write. */
 interface UndoRecord {
   readonly pages: Map<PageNumber, TreePage | undefined>;
   readonly page: PageNumber;
@@ -107,12 +119,10 @@ interface UndoRecord {
   readonly content: TreePage | undefined;
 }
 
-/**
- * The changes that a run made to the pages of large values, by generation, until they are published or dropped.
- */
+/** Buffers changes to the pages of large values, by generation, until they are committed or discarded. */
 export class PageWriteBuffer {
   private readonly generations = new Map<string, GenerationWrites>();
-  /** Kept from the first savepoint on. */
+  /** The undo log, which is recorded from the first savepoint on. */
   private undoLog: UndoRecord[] | undefined;
 
   get all(): Iterable<GenerationChanges> {
@@ -135,7 +145,7 @@ export class PageWriteBuffer {
     pages.set(page, content);
   }
 
-  /** Returns a function that goes back to here. */
+  /** Returns a function that rolls back to this point. */
   savepoint(): () => void {
     this.undoLog ??= [];
     const { undoLog } = this;

@@ -1,12 +1,18 @@
 /**
- * Lets a unit over several slots, which runs elsewhere, read and change keys of this slot (docs/units.md).
+ * The participant's data path for cross-slot transactions (docs/units.md). The transaction executes at its
+ * coordinator. This slot sends it records and pages in their storage encoding, and receives the changes back
+ * as a *write set*.
  *
- * Their records and pages go out as the engine would hold them, and what was done to them comes back as *effects*. A generation that
- * began elsewhere has no entry's index yet: it gets this slot's own when its effects are applied.
+ *   write set  = varint keys | per key: bytes key | u8 exists | [record]
+ *              | varint generations | per generation: generation
+ *   generation = varint index (0 if new) | varint ordinal | origin position | varint first new page
+ *              | varint pages | per page: varint page | u8 exists | [page]
  *
- *   effects = varint keys  | per key:  bytes key | u8 there | record, if there (record-codec.ts)
- *           | varint lives | per generation: varint index (0: new) | varint ordinal | home (position.ts) | varint first new page |
- *                            varint pages | per page: varint page | u8 there | page, if there (tree/page.ts)
+ * Records are encoded by `slot/state/record-codec.ts`, positions by `slot/model/position.ts`, and pages by
+ * `slot/tree/page.ts`.
+ *
+ * A generation that was created at the coordinator has no log index yet. It is assigned a generation of this
+ * slot when the write set is applied.
  */
 
 import { ByteReader, ByteWriter } from '../../util/bytes.js';
@@ -23,9 +29,9 @@ import { generationOf, toCompactRecord } from './pool/cached-record.js';
 import { decodeRecord, encodeRecord } from './record-codec.js';
 import type { EditHandleDeps, ReadHandleDeps } from './values/handle-deps.js';
 
-/** The changes of a run, before they are published. */
+/** The uncommitted changes of a transaction. */
 export interface WriteSet {
-  /** undefined: removed. */
+  /** An undefined value means that the key was deleted. */
   readonly records: ReadonlyMap<string, KeyRecord | undefined>;
   readonly generations: readonly GenerationChanges[];
 }
@@ -36,7 +42,7 @@ export interface GenerationChanges {
   readonly pages: ReadonlyMap<PageNumber, TreePage | undefined>;
 }
 
-/** Areas of a state's rows from this one on hold pages; those below hold records. */
+/** Areas from this one on hold pages, and lower areas hold records. */
 const FIRST_PAGE_AREA = 0x4000;
 const ANY_STATE = 0;
 
@@ -44,7 +50,10 @@ export function isPageRow(row: Buffer): boolean {
   return row.readUInt16BE() >= FIRST_PAGE_AREA;
 }
 
-/** The rows with these names, which are engine keys without their state; undefined where there is no such row. */
+/**
+ * Returns the encoded rows with these names (engine keys without the state id), or undefined for a row that
+ * does not exist.
+ */
 export function readRows(deps: ReadHandleDeps, names: readonly Buffer[]): readonly (Buffer | undefined)[] {
   const needs: PageNeed[] = [];
   const rows = names.map((name) => {
@@ -56,7 +65,7 @@ export function readRows(deps: ReadHandleDeps, names: readonly Buffer[]): readon
       return undefined;
     }
   });
-  // All at once, so that many cost one load.
+  // Throw a single fault, so that all missing rows are loaded together.
   if (needs.length > 0) throw new PageFault(needs);
   return rows;
 }
@@ -87,7 +96,10 @@ export function encodeWriteSet({ records, generations }: WriteSet): Buffer {
   return out.finish();
 }
 
-/** Applies a unit's effects. The keys are still as the unit read them, because it has locked them. */
+/**
+ * Applies a transaction's write set. The keys are unchanged since the transaction read them, because it holds
+ * their locks.
+ */
 export function applyWriteSet(deps: EditHandleDeps, writeSet: Buffer, nowMs: number): void {
   if (writeSetKeyCount(writeSet) === 0) return;
   const input = new ByteReader(writeSet);

@@ -1,8 +1,10 @@
 /**
- * The Txn that handlers get, over one slot's state: the writes of one lone command, or of all the commands of an atomic group.
+ * The local write transaction that command handlers use. It covers one pipelined command, or all commands of
+ * an atomic batch, on one slot's state.
  *
- * A run's effects, on records and on pages, live in an overlay until `commit`; a run that threw is dropped with its overlay,
- * so a page fault or a failing handler leaves no trace. Pages that a run wrote for a key that it then deleted are never published.
+ * Changes to records and pages are buffered until `commit`. If a handler throws, the buffer is discarded, so
+ * a page fault or a failed command leaves no trace. Pages written for a key that the same transaction then
+ * deletes are never committed.
  */
 import { invariant } from '../../util/assert.js';
 import type { ModuleKind } from '../../util/module-kinds.js';
@@ -51,7 +53,10 @@ import { BaseView } from './view.js';
 import { PageWriteBuffer, WriteBuffer } from './write-buffer.js';
 import { applyWriteSet, type WriteSet } from './write-set.js';
 
-/** Numbers the generations that an entry makes, over all its commands; see page-keys.ts. */
+/**
+ * Numbers the generations that one log entry creates, across all of its commands. See
+ * `slot/model/page-keys.ts`.
+ */
 export interface GenerationCounter {
   readonly index: number;
   allocated: number;
@@ -59,12 +64,12 @@ export interface GenerationCounter {
 
 export class WriteTxn extends BaseView implements Txn, PageWriter {
   private writes = new WriteBuffer();
-  /** Changed pages; most commands change none. */
+  /** Buffered page writes. Allocated lazily, because most commands have none. */
   private pageWrites: PageWriteBuffer | undefined;
-  /** Changed internal records; most commands change none. */
+  /** Buffered writes to internal records. Allocated lazily, because most commands have none. */
   private internalWrites: WriteBuffer<Buffer> | undefined;
   private generationsAllocated = 0;
-  /** Messages and events that the run sends; most send none. */
+  /** The Pub/Sub messages and keyspace events that the transaction publishes. */
   readonly notices: Notice[] = [];
   private cleared = false;
   private sizeChange = 0;
@@ -74,7 +79,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     nowMs: number,
     progress: LoadProgress,
     private readonly generationCounter: GenerationCounter,
-    /** Whether any client listens to key events. */
+    /** Whether any client subscribes to keyspace events. */
     private readonly keyspaceEventsEnabled = false,
   ) {
     super(state, nowMs, progress);
@@ -157,7 +162,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
 
   putInternal(name: string, value: Buffer | undefined): void {
     this.internalWrites ??= new WriteBuffer();
-    // Copied, as a request's bytes may be a part of much larger memory.
+    // Copy the value, because it may be a slice of a much larger request buffer.
     this.internalWrites.set(name, value && Buffer.from(value));
   }
 
@@ -175,7 +180,8 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
         before: summarizeKey(wasSet ? record : this.committedRecord(name)),
         after: summarizeKey(writes.get(name)),
       }));
-    // `clear` replaces `effects`: after a command that cleared the slot there are no single keys to report.
+    // `clear` replaces `writes`. After a command that cleared the slot, there are no individual keys to
+    // report.
     return () => (writes === this.writes ? listChanges() : []);
   }
 
@@ -224,7 +230,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     };
   }
 
-  /** Resets the transaction for the next command: changes that are not published are dropped. */
+  /** Resets the transaction for the next command, discarding any uncommitted changes. */
   reset(): void {
     this.entriesRead = 0;
     this.writes.clear();
@@ -236,7 +242,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     this.sizeChange = 0;
   }
 
-  /** The changes that `commit` would publish, for other slots. */
+  /** Returns the changes that `commit` would apply, as a write set for a cross-slot transaction. */
   toWriteSet(): WriteSet {
     const records = new Map<string, KeyRecord | undefined>();
     this.writes.forEach((record, name) => void records.set(name, record));
@@ -251,7 +257,10 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     applyWriteSet(this, writeSet, this.nowMs);
   }
 
-  /** Publishes the run's effects. `touchesWatches`: they count as changes for clients that watch the keys. */
+  /**
+   * Applies the buffered changes to the slot's state. If `touchesWatches` is set, they count as modifications
+   * for WATCH.
+   */
   commit(touchesWatches = true): void {
     if (this.cleared) this.state.clear();
     const liveGenerations = this.referencedGenerations();
@@ -268,14 +277,14 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     const { internal, locks, cachedRecords, expiry, ownership } = this.state;
     internal.publish(internalWrites);
     ownership.applyChanges(internalWrites, internal);
-    // Keys that expired while they were locked are due again. Their records are in memory.
+    // Keys that expired while they were locked become due again. Their records are in memory.
     for (const name of locks.applyChanges(internalWrites)) {
       const expireAtMs = nextExpiryOf(cachedRecords.get(name)?.record);
       if (expireAtMs !== undefined) expiry.add({ expireAtMs, name });
     }
   }
 
-  /** Names of the generations that the run's written records refer to. */
+  /** Returns the names of the generations that the written records refer to. */
   private referencedGenerations(): ReadonlySet<string> {
     let liveGenerations: Set<string> | undefined;
     this.writes.forEach((record) => {
@@ -317,19 +326,23 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   }
 
   protected override onExpiredKey(key: Buffer): void {
-    // A scan may meet a key whose record is not in memory, and a removal can only be published over a known record.
+    // A scan may find a key whose record is not in memory, and a deletion can be committed only once the
+    // record is loaded.
     if (this.needsLoad(key)) throw new PageFault([{ kind: 'record', key }]);
     this.remove(this.keyName(key));
   }
 
-  /** Does nothing: later entries remove expired fields (slot/apply/entry-execution.ts), and each access skips them. */
+  /**
+   * Does nothing. Later entries remove expired fields (`slot/apply/entry-execution.ts`), and every access
+   * skips them until then.
+   */
   override onExpiredFields(): void {}
 
   removeExpiredFields(key: Buffer, limit: number): number {
     return removeExpiredFields(this, key, limit);
   }
 
-  /** Whether this run has made the generation. */
+  /** Returns true if this transaction created the generation. */
   private isNew({ index, ordinal }: Generation): boolean {
     return index === this.generationCounter.index && ordinal >= this.generationCounter.allocated;
   }

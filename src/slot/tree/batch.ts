@@ -1,12 +1,13 @@
 /**
- * Reads or changes many keys of an ordered tree in one pass.
+ * Batched lookups and updates for the ordered B+tree: reads or changes many keys in one pass.
  *
- * The sorted keys are divided among the children at each level, so each page is read once, however many of them lie in it, and what memory
- * lacks of a level is loaded together. A change then makes each page anew once, from the leaves up; one that got too large
- * becomes as many as it needs. A tree that was empty is built full.
+ * The sorted keys are partitioned among the children at each level. Each page is therefore read once, however
+ * many of the keys it holds, and the missing pages of a level are loaded together. An update then rebuilds
+ * each affected page once, from the leaves up, and splits an overfull page into as many pages as it needs. An
+ * empty tree is bulk-loaded with full pages.
  *
- * Pages that became underfull are joined with their neighbours after the pass (splice.ts). The pass prefetches the neighbours of all such
- * leaves together.
+ * Pages that became underfull are merged with their siblings after the pass (`slot/tree/splice.ts`). The pass
+ * prefetches the siblings of all underfull leaves together.
  */
 import { invariant } from '../../util/assert.js';
 import { type ByteList, byteListOf, type ListSlice, NO_BYTES, replaceRange, stringAt } from './byte-list.js';
@@ -42,32 +43,32 @@ import {
 
 export interface KeyChange {
   readonly key: Buffer;
-  /** Undefined removes the key. */
+  /** The new value, or undefined to delete the key. */
   readonly value: Buffer | undefined;
 }
 
-/** A child without a separator keeps that of the row that it replaces. */
+/** A child without a separator keeps the separator of the cell that it replaces. */
 type StoredChild = Omit<Child, 'separator'> & Partial<Pick<Child, 'separator'>>;
 
 export interface ChangedTree {
   readonly root: TreeRoot;
-  /** Each key's previous value. */
+  /** The previous value of each key. */
   readonly previous: readonly (Buffer | undefined)[];
 }
 
-/** A page that some of the keys lead to. */
+/** A page on the path to at least one of the keys. */
 class VisitedPage {
   page!: TreePage;
-  /** The leaf's new page; `page` itself when nothing changes. */
+  /** For a leaf, the page after the update. Identical to `page` if nothing changed. */
   content!: TreePage;
-  /** Its children that keys lead to, in order. */
+  /** The children that are on the path to at least one key, in order. */
   visitedChildren: readonly VisitedPage[] = NO_CHILDREN;
 
   constructor(
     readonly number: PageNumber,
-    /** Its row in its parent. */
+    /** The page's index in its parent. */
     readonly index: number,
-    /** The keys from `from` to before `to` belong in it or below. */
+    /** The keys with indexes in [`from`, `to`) belong in this page's subtree. */
     readonly from: number,
     readonly to: number,
   ) {}
@@ -80,7 +81,7 @@ class VisitedPage {
 
 const NO_CHILDREN: readonly VisitedPage[] = [];
 
-/** The values of these keys, which are in order. */
+/** Returns the values of `keys`, which must be sorted. */
 export function lookupKeys(pages: Pages, root: TreeRoot, keys: readonly Buffer[]): (Buffer | undefined)[] {
   const values: (Buffer | undefined)[] = [];
   for (const { page, from, to } of visitLevels(pages, root, keys).at(-1) ?? []) {
@@ -93,7 +94,7 @@ export function lookupKeys(pages: Pages, root: TreeRoot, keys: readonly Buffer[]
   return root.height === 0 ? keys.map(() => undefined) : values;
 }
 
-/** `changes` are in the order of their keys, each key once. */
+/** Applies `changes`, which must be sorted by key and contain no key twice. */
 export function changeKeys(
   pages: Pages,
   shape: TreeShape,
@@ -108,7 +109,9 @@ export function changeKeys(
   return { root: newRoot, previous: update.previous };
 }
 
-/** The pages that sorted keys lead to, level by level; none for an empty tree. */
+/**
+ * Returns the pages on the paths to the sorted `keys`, level by level. Returns no levels for an empty tree.
+ */
 function visitLevels(pages: Pages, root: TreeRoot, keys: readonly Buffer[]): VisitedPage[][] {
   if (root.height === 0 || keys.length === 0) return [];
   const levels: VisitedPage[][] = [];
@@ -131,7 +134,7 @@ function visitLevels(pages: Pages, root: TreeRoot, keys: readonly Buffer[]): Vis
   }
 }
 
-/** Divides a page's keys among the children that they belong to. */
+/** Partitions an inner page's keys among its children. */
 function partitionKeys({ page, from, to }: VisitedPage, keys: readonly Buffer[]): VisitedPage[] {
   const visits: VisitedPage[] = [];
   const inner = page as InnerPage;
@@ -148,11 +151,16 @@ function partitionKeys({ page, from, to }: VisitedPage, keys: readonly Buffer[])
 
 class BatchUpdate {
   readonly previous: (Buffer | undefined)[] = [];
-  /** Keys that lead to pages that got small. */
+  /**
+   * One key from each page that became underfull. The keys are used to find these pages again for merging.
+   */
   readonly underfullKeys: Buffer[] = [];
   private readonly writer: PageWriter;
   private readonly keys: readonly Buffer[];
-  /** The new keys and values, two strings for each change; built only if several changes fall into one leaf. */
+  /**
+   * The new keys and values, two strings per change. Built lazily, because a single change in a leaf does not
+   * need it.
+   */
   private addedCache: ByteList | undefined;
   private fillPolicy: FillPolicy = 'even';
 
@@ -196,7 +204,7 @@ class BatchUpdate {
     return this.writer.storeRoot({ page: leafFromSlices(2, slices), separator: NO_BYTES }, [], 'first', 1);
   }
 
-  /** The leaf with its changes; itself when there are none. */
+  /** Returns the leaf with its changes applied, or the same leaf if nothing changed. */
   private applyToLeaf({ page, from, to }: VisitedPage): LeafPage {
     const leaf = page as LeafPage;
     if (to === from + 1) return this.applyOneToLeaf(leaf, this.changes[from]!);
@@ -217,7 +225,7 @@ class BatchUpdate {
     return leafFromSlices(2, slices);
   }
 
-  /** The fast path for a single change in a leaf, which is the usual case in a large tree. */
+  /** Applies a single change to a leaf. This fast path is the usual case in a large tree. */
   private applyOneToLeaf(leaf: LeafPage, { key, value }: KeyChange): LeafPage {
     const index = findKeyIndex(leaf, key);
     const previous = hasKeyAt(leaf, index, key) ? stringAt(leaf.strings, 2 * index + 1) : undefined;
@@ -228,7 +236,7 @@ class BatchUpdate {
     return { kind: 'leaf', width: 2, strings };
   }
 
-  /** Prefetches the neighbours that underfull leaves will be joined with. */
+  /** Prefetches the siblings that underfull leaves will be merged with. */
   private prefetchSiblings(parents: readonly VisitedPage[]): void {
     const wanted: PageNumber[] = [];
     for (const { page, visitedChildren } of parents) {
@@ -242,7 +250,10 @@ class BatchUpdate {
     if (wanted.length > 0) prefetchAll(this.pages, wanted);
   }
 
-  /** Stores the changed pages below this one, and returns its new content: `visit.page` itself if nothing has changed. */
+  /**
+   * Stores the changed pages below `visit` and returns its new content, or `visit.page` itself if nothing
+   * changed.
+   */
   private applyToSubtree(visit: VisitedPage): TreePage {
     if (visit.page.kind === 'leaf') return visit.content;
     const { page, visitedChildren } = visit;
@@ -279,8 +290,9 @@ class BatchUpdate {
   }
 
   /**
-   * Stores a changed child. Nearly always one page replaces another and keeps its separator, which is then left out: making a Buffer of it
-   * would cost as much as the search.
+   * Stores a changed child. In nearly all cases one page replaces another and keeps its separator. The
+   * separator is then omitted from the result, because allocating a Buffer for it would cost as much as the
+   * search.
    */
   private store(parent: InnerPage, child: VisitedPage): StoredChild[] {
     const page = this.applyToSubtree(child);
@@ -306,7 +318,7 @@ class BatchUpdate {
       if (this.becameUnderfull(visit, page)) this.underfullKeys.push(this.keys[visit.from]!);
       return;
     }
-    // Around an entry that fills most of a page the outer pieces may be small.
+    // Splitting around an entry that fills most of a page can leave the first or last part underfull.
     if (page.kind === 'inner' || this.fillPolicy !== 'even') return;
     const splitPoints = computeSplitPoints(page, target, this.fillPolicy);
     const isPartUnderfull = (from: number, to: number): boolean =>
@@ -323,7 +335,10 @@ class BatchUpdate {
   }
 }
 
-/** Pages are filled completely if all keys are new at one end of the tree, since the next keys are expected there, too. */
+/**
+ * Chooses how to split pages. If all keys are inserted at one end of the tree, pages are filled completely,
+ * because later keys are likely to be inserted there too.
+ */
 function chooseFillPolicy(levels: readonly (readonly VisitedPage[])[], keys: readonly Buffer[]): FillPolicy {
   if (levels.some(({ length }) => length > 1)) return 'even';
   const pages = levels.map(([visit]) => visit!);

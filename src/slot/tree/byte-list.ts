@@ -1,32 +1,39 @@
 /**
- * A list of byte strings in one piece of memory: what the pages of a collection are made of.
+ * `ByteList`: an immutable list of byte strings packed into one allocation. B+tree pages store their keys and
+ * values in this form.
  *
- * A page of thirty entries as sixty Buffers would take several times its bytes, and burden the garbage collector: freeing three hundred
- * thousand Buffers at once takes half a second. So a small list is one JavaScript string of one character a byte. The end offsets are in
- * that string, too: a write to a large collection usually meets a page that is in no processor cache, and a separate array would double the
- * memory accesses. A list larger than a usual page is a Buffer, which is quick to copy and lies outside the bounded heap.
+ * Storing a page of 30 entries as 60 Buffers would take several times the size of the data and burden the
+ * garbage collector: freeing 300,000 Buffers at once takes half a second. A small list is therefore a single
+ * JavaScript string with one character per byte. The end offsets are stored in the same string, because a
+ * write to a large collection usually touches a page that is not in the CPU cache, and a separate array would
+ * double the memory accesses. A list larger than a typical page is a Buffer, which is fast to copy and is
+ * stored outside the size-limited heap.
  *
- * A list never changes, and owns its memory: joining copies, so that a list keeps nothing larger alive (a log entry, a shared slab).
- * Strings given out are Buffers of their own, or parts of one that was made for them together.
+ * A list owns its memory. Concatenation copies, so that a list never keeps a larger allocation (a log entry
+ * or a shared slab) alive. Strings are returned as separate Buffers, or as slices of one Buffer that was
+ * allocated for all of them.
  */
 import { invariant } from '../../util/assert.js';
 import { copyIfSmallSlice, fromLatin1 } from '../../util/bytes.js';
 
 export interface ByteList {
   readonly count: number;
-  /** A Buffer holds only the strings. A JavaScript string begins with their end offsets: two characters each, the low byte first. */
+  /**
+   * A Buffer holds only the concatenated strings. A JavaScript string starts with their end offsets, two
+   * characters each, low byte first.
+   */
   readonly bytes: string | Buffer;
-  /** Where each string of a Buffer ends; it begins where the one before ends. */
+  /** The end offset of each string if `bytes` is a Buffer. Each string starts where the previous one ends. */
   readonly ends: readonly number[] | undefined;
 }
 
-/** A list unpacked for reading all of it: strings taken from it alias its Buffer. */
+/** A list that has been unpacked for reading in full. Strings taken from it alias its Buffer. */
 export interface UnpackedList extends ByteList {
   readonly bytes: Buffer;
   readonly ends: readonly number[];
 }
 
-/** The strings from `from` up to but excluding `to`. */
+/** The strings of a list with indexes in [`from`, `to`). */
 export interface ListSlice {
   readonly list: ByteList;
   readonly from: number;
@@ -35,18 +42,23 @@ export interface ListSlice {
 
 export const NO_BYTES = Buffer.alloc(0);
 
-/** Up to here strings are compared byte by byte: for short ones a call out of JavaScript costs more than the loop. */
+/**
+ * The first this many bytes are compared in JavaScript, because for short strings a native call costs more
+ * than the loop.
+ */
 const INLINE_COMPARE_BYTES = 32;
-/** A list that is larger than this, end offsets included, is a Buffer. */
+/** A list larger than this, including its end offsets, is stored as a Buffer. */
 const STRING_BYTES_MAX = 4096;
 const END_BYTES = 2;
-/** Small lists are put together here. */
+/** Scratch space in which small lists are assembled. */
 const scratch = Buffer.alloc(STRING_BYTES_MAX);
 
-/** A list that is being built. Only one may exist at a time, since small ones share `scratch`. */
+/**
+ * Builds a list of known size. Only one builder may be in use at a time, because small lists share `scratch`.
+ */
 class ByteListBuilder {
   private readonly out: Buffer;
-  /** Where the strings begin in `out`. */
+  /** Offset in `out` at which the strings start. */
   private readonly base: number;
   private readonly ends: number[] | undefined;
   private added = 0;
@@ -68,7 +80,7 @@ class ByteListBuilder {
     this.pushEnd(this.used);
   }
 
-  /** Appends the strings of another list from `from` up to but excluding `to`. */
+  /** Appends the strings of `list` with indexes in [`from`, `to`). */
   addRange(list: ByteList, from: number, to: number): void {
     if (from >= to) return;
     const start = startOffset(list, from);
@@ -82,7 +94,7 @@ class ByteListBuilder {
 
   finish(): ByteList {
     const { count, ends, out, added, used } = this;
-    // `out` is not cleared: what is left unfilled would hold other values' bytes.
+    // `out` is not zeroed, so any unfilled part would expose bytes of other values.
     if (added !== count || used !== this.bytes)
       invariant(false, 'byte list does not match its declared count and size', {
         count,
@@ -113,7 +125,7 @@ export function byteListOf(strings: readonly Uint8Array[]): ByteList {
   return builder.finish();
 }
 
-/** Takes strings with one character a byte. */
+/** Builds a list from Latin-1 strings (one character per byte). */
 export function byteListFromLatin1(texts: readonly string[]): ByteList {
   let end = 0;
   const ends = texts.map((text) => {
@@ -127,11 +139,14 @@ export function unpackedListOf(bytes: Buffer, ends: readonly number[]): Unpacked
   return { count: ends.length, bytes, ends };
 }
 
-/** Converts an open list to the stored form. A large one keeps its Buffer, unless that is a part of a larger allocation. */
+/**
+ * Converts an unpacked list to the stored form. A large list keeps its Buffer, unless the Buffer is a slice
+ * of a larger allocation.
+ */
 export function packList(list: UnpackedList): ByteList {
   const { count, bytes, ends } = list;
   if (bytes.length + END_BYTES * count > STRING_BYTES_MAX)
-    // Copy `ends`: an array that grew item by item has up to half as much spare capacity.
+    // Copy `ends`, because an array that grew by appending has up to 50% unused capacity.
     return { count, bytes: copyIfSmallSlice(bytes), ends: ends.slice() };
   return concatLists([{ list, from: 0, to: count }]);
 }
@@ -141,25 +156,28 @@ export function unpackList(list: ByteList): UnpackedList {
   return unpackedListOf(concatenatedBytes(list), ends ?? readEndOffsets(list, count));
 }
 
-/** A plain loop: a large collection is opened leaf by leaf, and array methods took a fifth of reading it. */
+/**
+ * Returns the end offsets as an array. It uses a plain loop because every leaf of a large collection is
+ * unpacked, and array methods took 20% of the read time.
+ */
 function readEndOffsets(list: ByteList, count: number): number[] {
   const ends = new Array<number>(count);
   for (let i = 0; i < count; i++) ends[i] = endOffset(list, i);
   return ends;
 }
 
-/** All strings concatenated; may be the list's own memory. */
+/** Returns all strings concatenated. The result may alias the list's memory. */
 export function concatenatedBytes(list: ByteList): Buffer {
   const content = rawContent(list);
   return typeof content === 'string' ? fromLatin1(content) : content;
 }
 
-/** Like `concatenatedBytes`, but a JavaScript string is not converted to a Buffer. */
+/** Like `concatenatedBytes`, but does not convert a JavaScript string to a Buffer. */
 export function rawContent(list: ByteList): string | Buffer {
   return typeof list.bytes === 'string' ? list.bytes.slice(dataOffset(list)) : list.bytes;
 }
 
-/** The byte at an offset in the concatenated strings; 0 beyond the end. */
+/** Returns the byte at `offset` in the concatenated strings, or 0 beyond the end. */
 export function byteAt(list: ByteList, offset: number): number {
   const { bytes } = list;
   return (typeof bytes === 'string' ? bytes.charCodeAt(dataOffset(list) + offset) : bytes[offset]!) | 0;
@@ -173,14 +191,14 @@ export function stringAt(list: ByteList, i: number): Buffer {
   return typeof bytes === 'string' ? fromLatin1(bytes.slice(start, end)) : bytes.subarray(start, end);
 }
 
-/** Where a string ends, counted from where the first begins. */
+/** Returns the end offset of string `i`, relative to the start of the first string. */
 export function endOffset({ bytes, ends }: ByteList, i: number): number {
   if (ends !== undefined) return ends[i]!;
   const at = END_BYTES * i;
   return (bytes as string).charCodeAt(at) | ((bytes as string).charCodeAt(at + 1) << 8);
 }
 
-/** Total length of the strings from `from` up to but excluding `to`. */
+/** Returns the total length of the strings with indexes in [`from`, `to`). */
 export function bytesBetween(list: ByteList, from: number, to: number): number {
   return startOffset(list, to) - startOffset(list, from);
 }
@@ -197,7 +215,7 @@ export function concatLists(slices: readonly ListSlice[]): ByteList {
   return builder.finish();
 }
 
-/** The list with `added` in place of the strings from `from` up to but excluding `to`. */
+/** Returns a new list in which the strings with indexes in [`from`, `to`) are replaced by `added`. */
 export function replaceRange(
   list: ByteList,
   from: number,
@@ -220,7 +238,10 @@ function copyBytes(from: string | Buffer, start: number, end: number, to: Buffer
     : from.copy(to, at, start, end);
 }
 
-/** Bytewise: negative where string `i` is before `key`, 0 where they are equal. */
+/**
+ * Compares string `i` with `key` bytewise. The result is negative if the string sorts first, 0 if they are
+ * equal, and positive otherwise.
+ */
 export function compareAt(list: ByteList, i: number, key: Buffer): number {
   const { bytes } = list;
   const base = dataOffset(list);
@@ -231,7 +252,10 @@ export function compareAt(list: ByteList, i: number, key: Buffer): number {
     : compareBytes(bytes, start, end, key, 0, key.length);
 }
 
-/** Whether string `i` equals `value`. Checks the length and the last byte first: numbered or sorted values tend to begin alike. */
+/**
+ * Returns whether string `i` equals `value`. Checks the length and the last byte first, because numbered or
+ * sorted values tend to share a prefix.
+ */
 export function equalsAt(list: ByteList, i: number, value: Buffer): boolean {
   const { bytes } = list;
   const { length } = value;
@@ -243,7 +267,7 @@ export function equalsAt(list: ByteList, i: number, value: Buffer): boolean {
   return last === value[length - 1] && compareAt(list, i, value) === 0;
 }
 
-/** Like `compareAt`, for two strings of one list. */
+/** Like `compareAt`, but compares two strings of the same list. */
 export function compareWithin(list: UnpackedList, i: number, j: number): number {
   const { bytes, ends } = list;
   return compareBytes(bytes, startOffset(list, i), ends[i]!, bytes, startOffset(list, j), ends[j]!);
@@ -291,7 +315,7 @@ function startOffset(list: ByteList, i: number): number {
   return i === 0 ? 0 : endOffset(list, i - 1);
 }
 
-/** Where the strings begin in `bytes`. */
+/** Returns the offset in `bytes` at which the strings start. */
 function dataOffset({ count, ends }: ByteList): number {
   return ends === undefined ? END_BYTES * count : 0;
 }

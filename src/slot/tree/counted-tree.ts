@@ -1,7 +1,9 @@
 /**
- * What the tree by key (ordered-tree.ts) and the tree by rank (positional-tree.ts) share: the root, and access by rank. Both are counted B+trees (tree.ts).
+ * Base class of the two counted B+trees (`slot/tree/tree.ts`) that store large collections: `OrderedTree`,
+ * which is indexed by key, and `PositionalTree`, which is indexed by rank. It holds the root and implements
+ * the rank-based operations that they share.
  *
- * An entry's rank is its place in the tree's order, from 0. A range of ranks excludes `to`.
+ * An entry's rank is its zero-based position in the tree's order. Rank ranges exclude `to`.
  */
 
 import { invariant } from '../../util/assert.js';
@@ -13,7 +15,7 @@ import { PAGE_BYTES_TARGET, type Pages, readAhead, type TreeRoot, type TreeShape
 export abstract class CountedTree {
   protected readonly shape: TreeShape;
 
-  /** `width`: the number of strings in an entry. */
+  /** `width` is the number of strings per entry. */
   protected constructor(
     protected readonly pages: Pages,
     public root: TreeRoot,
@@ -27,19 +29,19 @@ export abstract class CountedTree {
     return this.root.count;
   }
 
-  /** Fills an empty tree. `texts` holds the entries in order, `width` strings for each; a character stands for one byte. */
+  /** Bulk-loads an empty tree. `texts` holds the entries in order, as `width` Latin-1 strings per entry. */
   build(texts: readonly string[]): void {
     invariant(this.count === 0, 'cannot bulk-load a tree that is not empty');
     if (texts.length > 0)
       this.root = splice(this.pages, this.shape, this.root, [], [], byteListFromLatin1(texts));
   }
 
-  /** Loads the pages of these ranks at once, for a command that will read them all. */
+  /** Prefetches the pages for the ranks in [`from`, `to`), for a command that will read all of them. */
   readAhead(from: number, to: number): void {
     readAhead(this.pages, this.root, Math.max(0, from), Math.min(to, this.count));
   }
 
-  /** Deletes a range of ranks, and returns how many entries it had. */
+  /** Deletes the entries with ranks in [`from`, `to`) and returns how many were deleted. */
   deleteRange(from: number, to: number): number {
     const before = this.count;
     this.root = removeRange(this.pages, this.shape, this.root, from, to);

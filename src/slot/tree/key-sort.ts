@@ -1,23 +1,28 @@
 /**
- * Sorts many keys bytewise, much faster than a comparing sort does: by four bytes at a time, as numbers.
+ * Radix-style sort for the keys of a batched B+tree operation. It sorts bytewise by treating four bytes at a
+ * time as a number, which is much faster than a comparison sort on Buffers.
  *
- * Most keys begin with a hash or a score (slot/state/values/hash-ordered-fields.ts), so four bytes distinguish nearly all of them, and eight the rest.
+ * Most keys start with a hash or a score (`slot/state/values/hash-ordered-fields.ts`), so the first four
+ * bytes distinguish nearly all of them, and eight bytes distinguish the rest.
  */
 
-/** Most keys for the numeric sort: four bytes of a key (32 bits) and its index (21 bits) must fit into one double. */
+/**
+ * Maximum number of keys for the numeric sort. Four key bytes (32 bits) and the key's index (21 bits) must
+ * fit in one double.
+ */
 const KEYS_MAX = 2 ** 21;
-/** Up to this many keys are sorted by comparing them. */
+/** Up to this many keys are sorted with a plain comparison sort. */
 const COMPARISON_SORT_MAX = 16;
 const PREFIX_BYTES_MAX = 8;
 
-/** Sorts by key. Of several items with one key the last stays. */
+/** Sorts items by key. If several items have the same key, only the last one is kept. */
 export function sortKeepingLast<Keyed extends { readonly key: Buffer }>(
   items: readonly Keyed[],
 ): readonly Keyed[] {
   return sortMergingDuplicates(items, (_earlier, later) => later);
 }
 
-/** Sorts by key. `join` makes one of two items that have the same key, in the order in which they are given. */
+/** Sorts items by key. Items with the same key are combined by `merge`, in their original order. */
 export function sortMergingDuplicates<Keyed extends { readonly key: Buffer }>(
   items: readonly Keyed[],
   merge: (earlier: Keyed, later: Keyed) => Keyed,
@@ -34,14 +39,14 @@ export function sortMergingDuplicates<Keyed extends { readonly key: Buffer }>(
   return result;
 }
 
-/** Compares in JavaScript: the first bytes nearly always differ, and a native call would cost more. */
+/** Compares in JavaScript, because the first bytes nearly always differ and a native call would cost more. */
 function keysEqual(a: Buffer, b: Buffer): boolean {
   if (a.length !== b.length) return false;
   for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
   return true;
 }
 
-/** The indexes of the keys in sorted order; equal keys stay as they are given. */
+/** Returns the indexes of `keys` in sorted order. The sort is stable. */
 export function sortedIndexes(keys: readonly Buffer[]): number[] {
   return sortFromOffset(
     keys,
@@ -50,7 +55,7 @@ export function sortedIndexes(keys: readonly Buffer[]): number[] {
   );
 }
 
-/** Sorts the indexes in `order`, whose keys all agree in the bytes before `offset`. */
+/** Sorts the indexes in `order`, whose keys are all equal in the bytes before `offset`. */
 function sortFromOffset(keys: readonly Buffer[], order: number[], offset: number): number[] {
   if (order.length <= COMPARISON_SORT_MAX || order.length > KEYS_MAX || offset >= PREFIX_BYTES_MAX) {
     return order.sort((a, b) => Buffer.compare(keys[a]!, keys[b]!) || a - b);
@@ -70,7 +75,10 @@ function sortFromOffset(keys: readonly Buffer[], order: number[], offset: number
   return out;
 }
 
-/** Four bytes of the key as a number. Zeros stand for bytes beyond its end: such keys are compared with the others in the next step. */
+/**
+ * Returns the four key bytes at `offset` as a number, padded with zeros beyond the key's end. Ties caused by
+ * the padding are resolved in the next round.
+ */
 function prefixAt(key: Buffer, offset: number): number {
   if (key.length >= offset + 4) return key.readUInt32BE(offset);
   let prefix = 0;

@@ -1,5 +1,7 @@
 /**
- * Inserts, replaces and removes entries, for both kinds of tree (ordered-tree.ts, positional-tree.ts). The general case is in splice.ts.
+ * B+tree mutations: inserts, replaces and removes entries in both kinds of tree (`ordered-tree.ts` and
+ * `positional-tree.ts`). Changes that fit in one leaf take a fast path here. Changes that split or merge
+ * pages go to `slot/tree/splice.ts`.
  */
 import { invariant } from '../../util/assert.js';
 import { pushAll } from '../../util/lists.js';
@@ -18,13 +20,17 @@ import {
   type TreeShape,
 } from './tree.js';
 
-/** Most bytes that one splice appends, unless a single entry is larger: bounds the memory that it takes at a time. */
+/**
+ * Maximum bytes that one splice appends, unless a single entry is larger. This limits the memory in use at
+ * one time.
+ */
 const APPEND_BYTES_MAX = 64 * 1024;
 const NO_STRINGS: readonly Uint8Array[] = [];
 
 /**
- * Replaces `removed` (0 or 1) entries at the path's end by those of `added`. Usually the leaf needs no split or join: then only it and the
- * counts above it are written. Otherwise this calls `splice`, which would give the same result in the usual case, too.
+ * Replaces `removed` (0 or 1) entries at the end of `path` with the entries in `added`, and returns the new
+ * root. Usually the leaf needs no split or merge, and only the leaf and the counts above it are written.
+ * Otherwise this calls `splice`, which would also produce the same result in the usual case.
  */
 export function replaceEntry(
   pages: Pages,
@@ -55,7 +61,10 @@ export function replaceEntry(
   return { page: root.page, height: root.height, count: root.count + delta, nextPage: root.nextPage };
 }
 
-/** The changed leaf; undefined when it would be empty, too large, or so small that it has to be joined with a neighbour. */
+/**
+ * Returns the updated leaf, or undefined if it would be empty, overfull, or so small that it must be merged
+ * with a sibling.
+ */
 function tryUpdateLeaf(
   { pageBytesTarget, width }: TreeShape,
   path: Path,
@@ -76,7 +85,7 @@ function tryUpdateLeaf(
   return { kind: 'leaf', width, strings: replaceRange(strings, index * width, end, added) };
 }
 
-/** Removes the entries of the ranks from `from` to before `to`. */
+/** Removes the entries with ranks in [`from`, `to`). */
 export function removeRange(
   pages: Pages,
   shape: TreeShape,
@@ -93,7 +102,7 @@ export function removeRange(
   return splice(pages, shape, root, left!, pathAfterEntry(right!), byteListOf(NO_STRINGS));
 }
 
-/** Appends entries at the end, many with each splice. */
+/** Appends entries to the end of the tree, in batches of one splice each. */
 export function appendAll(
   pages: Pages,
   shape: TreeShape,

@@ -1,8 +1,10 @@
 /**
- * A tree of keys in bytewise order, each with a value: hash, set, sorted set, stream.
+ * `OrderedTree`: a counted B+tree that maps keys to values in bytewise key order. It stores large hashes,
+ * sets, sorted sets and streams.
  *
- * An instance serves one run of a command; the caller stores `root` in the key's record. Bytes passed in are copied; those returned never
- * change. Ranks are from 0, ranges of ranks exclude their end; an iteration must not continue after a change.
+ * An instance lasts for one execution attempt of a command, and the caller stores `root` in the key's record
+ * afterward. Bytes that are passed in are copied, and returned bytes never change. Ranks are zero-based, and
+ * rank ranges exclude their end. An iterator must not be used after the tree has been modified.
  */
 import { invariant } from '../../util/assert.js';
 import { changeKeys, type KeyChange, lookupKeys } from './batch.js';
@@ -29,7 +31,7 @@ export interface TreeEntry {
   readonly value: Buffer;
 }
 
-/** How many keys sort before a key, and whether the tree has that key. */
+/** The number of keys that sort before a given key, and whether the tree contains that key. */
 export interface KeyRank {
   readonly rank: number;
   readonly found: boolean;
@@ -45,7 +47,7 @@ export class OrderedTree extends CountedTree {
     return pathHasKey(path, key) ? valueAt(path) : undefined;
   }
 
-  /** Returns the key's previous value. */
+  /** Sets the key's value and returns its previous value. */
   put(key: Buffer, value: Buffer): Buffer | undefined {
     const path = this.pathTo(key);
     const previous = pathHasKey(path, key) ? valueAt(path) : undefined;
@@ -54,7 +56,7 @@ export class OrderedTree extends CountedTree {
     return previous;
   }
 
-  /** Returns the key's previous value. */
+  /** Deletes the key and returns its previous value. */
   delete(key: Buffer): Buffer | undefined {
     const path = this.pathTo(key);
     if (!pathHasKey(path, key)) return undefined;
@@ -62,12 +64,15 @@ export class OrderedTree extends CountedTree {
     return valueAt(path);
   }
 
-  /** The values of these keys, which are in order. */
+  /** Returns the values of `keys`, which must be sorted. */
   getAll(keys: readonly Buffer[]): (Buffer | undefined)[] {
     return lookupKeys(this.pages, this.root, keys);
   }
 
-  /** Changes many keys in one pass. `changes` are in the order of their keys, each key once. Returns the former values. */
+  /**
+   * Applies many changes in one pass and returns the previous values. `changes` must be sorted by key and
+   * contain no key twice.
+   */
   change(changes: readonly KeyChange[]): readonly (Buffer | undefined)[] {
     const { root, previous } = changeKeys(this.pages, this.shape, this.root, changes);
     this.root = root;
@@ -84,18 +89,18 @@ export class OrderedTree extends CountedTree {
     return entryAt(leafOf(path).strings, path.at(-1)!.index);
   }
 
-  /** The number of keys at or above `low` and below `high`. */
+  /** Returns the number of keys in [`low`, `high`). */
   countBetween(low: Buffer, high: Buffer): number {
     const [from, to] = this.ranks([low, high]) as [KeyRank, KeyRank];
     return Math.max(0, to.rank - from.rank);
   }
 
-  /** The ranks of these keys. What memory lacks is loaded together. */
+  /** Returns the ranks of `keys`. Pages that are not in memory are loaded together. */
   ranks(keys: readonly Buffer[]): KeyRank[] {
     return this.pathsTo(keys).map((path, i) => keyRank(path, keys[i]!));
   }
 
-  /** Loads what a run will need of these keys, together. */
+  /** Loads the pages on the paths to `keys` together, before the command needs them. */
   prefetch(keys: readonly Buffer[]): void {
     this.pathsTo(keys);
   }
@@ -104,23 +109,26 @@ export class OrderedTree extends CountedTree {
     return scanEntries(this.pages, this, from, to, 1, entryAt);
   }
 
-  /** Entries from the one before `to` down to the one at `from`. */
+  /** Yields the entries with ranks in [`from`, `to`), in descending order. */
   descend(from = 0, to = this.count): Generator<TreeEntry> {
     return scanEntries(this.pages, this, from, to, -1, entryAt);
   }
 
-  /** Entries from the first key at or above `key` on. */
+  /** Yields entries in ascending order, starting at the first key >= `key`. */
   *ascendFrom(key: Buffer): Generator<TreeEntry> {
     yield* this.ascend(this.rank(key).rank);
   }
 
-  /** Entries from the last key at or below `key` down. */
+  /** Yields entries in descending order, starting at the last key <= `key`. */
   *descendFrom(key: Buffer): Generator<TreeEntry> {
     const { rank, found } = this.rank(key);
     yield* this.descend(0, found ? rank + 1 : rank);
   }
 
-  /** Appends sorted entries, all above the present ones: the quick way to build a tree, which gets full pages. */
+  /**
+   * Appends sorted entries, which must all sort after the existing ones. This is the fast way to build a
+   * tree, and it produces full pages.
+   */
   append(entries: Iterable<TreeEntry>): void {
     this.root = appendAll(this.pages, this.shape, this.root, this.checkedEntries(entries));
   }

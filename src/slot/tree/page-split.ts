@@ -1,17 +1,24 @@
 /**
- * Decides where an overfull page is cut, and when a page is underfull. Pure.
+ * B+tree page split policy: decides where to split an overfull page, and when a page is underfull. All
+ * functions are pure.
  *
- * Pieces are `pageBytesTarget` at most, except one that is a single larger entry or has three children at most: an inner page
- * with a single child would not be worth its level.
- * - `even`: halves, again where a half is still too large, so that there is room on both sides of whatever comes next
- * - `first`: pieces are filled from the first row on, and the rest is at the end, where the next rows are expected
- * - `last`: the same from the other end
+ * Each resulting page is at most `pageBytesTarget` bytes, unless it holds a single oversized entry or at most
+ * three children. (Splitting those would leave an inner page with one child, which wastes a level.) The fill
+ * policy selects the split points:
+ *
+ * - `even`: split in half, recursively, so that each page has free space for later inserts.
+ * - `first`: fill pages from the first cell on. The remainder goes in the last page, where the next inserts
+ *   are expected.
+ * - `last`: the mirror image of `first`.
  */
 import { cellCount, sizeOfCells, type TreePage } from './page.js';
 
 export type FillPolicy = 'even' | 'first' | 'last';
 
-/** The rows at which pieces begin, the first of them 0; none for a page without rows. */
+/**
+ * Returns the index of the first cell of each resulting page, starting with 0. Returns no indexes for an
+ * empty page.
+ */
 export function computeSplitPoints(page: TreePage, bytesTarget: number, fillPolicy: FillPolicy): number[] {
   const cells = cellCount(page);
   if (cells === 0) return [];
@@ -20,17 +27,17 @@ export function computeSplitPoints(page: TreePage, bytesTarget: number, fillPoli
   return fillPolicy === 'first' ? fillForward(page, bytesTarget) : fillBackward(page, bytesTarget);
 }
 
-/** Whether these rows may be one page. */
+/** Returns whether the cells in [`from`, `to`) can be stored as one page. */
 export function fitsInPage(page: TreePage, from: number, to: number, bytesTarget: number): boolean {
   return to - from <= unsplittableCells(page) || sizeOfCells(page, from, to) <= bytesTarget;
 }
 
-/** Pages with this many rows are never cut for their size. */
+/** Returns the number of cells up to which a page is never split, whatever its size. */
 export function unsplittableCells(page: TreePage): number {
   return page.kind === 'leaf' ? 1 : 3;
 }
 
-/** A page is joined with a neighbour when it is smaller than this part of the target. */
+/** A page smaller than this fraction of the target size is merged with a sibling. */
 const UNDERFULL_FRACTION = 1 / 3;
 
 export function isUnderfullSize(
@@ -57,7 +64,10 @@ function splitEvenly(page: TreePage, bytesTarget: number): number[] {
   return splitPoints;
 }
 
-/** The row that halves the bytes most evenly, with at least two children on either side of an inner page. */
+/**
+ * Returns the index that divides the bytes most evenly. For an inner page, each side keeps at least two
+ * children.
+ */
 function findMidpoint(page: TreePage, from: number, to: number): number {
   const cellsMin = page.kind === 'leaf' ? 1 : 2;
   let low = from + cellsMin;

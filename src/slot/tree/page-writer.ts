@@ -1,8 +1,10 @@
 /**
- * Turns contents (splice.ts) into pages: cuts, numbers and writes them, and builds the levels above them up to the root.
+ * `PageWriter` stores the result of a B+tree change. It splits drafts (pages of unlimited size, see
+ * `slot/tree/splice.ts`) into pages, numbers and writes them, and builds the levels above them up to the
+ * root.
  *
- * A page whose content did not change is not written and keeps its number. Changed pages reuse the numbers of those that they replace
- * before new ones are allocated. Numbers that are left over are freed.
+ * An unchanged page is not written and keeps its number. Changed pages reuse the numbers of the pages that
+ * they replace before new numbers are allocated. Leftover numbers are freed.
  */
 import { invariant } from '../../util/assert.js';
 import { byteListOf, NO_BYTES, stringAt } from './byte-list.js';
@@ -20,21 +22,21 @@ import {
 import { computeSplitPoints, type FillPolicy } from './page-split.js';
 import type { Pages, TreeRoot, TreeShape } from './tree.js';
 
-/** What a page's parent keeps of it. */
+/** An inner page's reference to one child. */
 export interface Child {
   readonly number: PageNumber;
   readonly count: number;
   readonly separator: Buffer;
 }
 
-/** One level's content, before it is cut into pages. */
+/** The new content of one level, before it is split into pages. */
 export interface PageDraft {
   readonly page: TreePage;
-  /** Its bound in the parent. */
+  /** The draft's lower bound in its parent. */
   readonly separator: Buffer;
 }
 
-/** A page that this content takes the place of. */
+/** An existing page that a draft replaces. */
 export interface ReplacedPage {
   readonly number: PageNumber;
   readonly page: TreePage;
@@ -51,7 +53,7 @@ export class PageWriter {
     this.nextPage = root.nextPage;
   }
 
-  /** Stores a content as pages, and frees the replaced pages whose numbers it doesn't reuse. */
+  /** Stores a draft as pages, and frees the replaced pages whose numbers are not reused. */
   store(draft: PageDraft, replaced: readonly ReplacedPage[], fillPolicy: FillPolicy): Child[] {
     const drafts = this.split(draft, fillPolicy);
     const unused = [...replaced];
@@ -93,12 +95,14 @@ export class PageWriter {
     return number;
   }
 
-  /** The root for a change that left the root page as it was: only `nextPage` may have grown. */
+  /**
+   * Returns the root after a change that left the root page unchanged. Only `nextPage` may have increased.
+   */
   unchangedRoot(root: TreeRoot): TreeRoot {
     return this.nextPage === root.nextPage ? root : { ...root, nextPage: this.nextPage };
   }
 
-  /** Stores the top level's content, adding or removing levels as needed, and returns the new root. */
+  /** Stores the top level's draft, adds or removes levels as needed, and returns the new root. */
   storeRoot(
     draft: PageDraft,
     replaced: readonly ReplacedPage[],
@@ -122,7 +126,10 @@ export class PageWriter {
     return { page: children[0]!.number, height: levels, count, nextPage: this.nextPage };
   }
 
-  /** Frees pages with a single child from `top` down; the first other page becomes the root. */
+  /**
+   * Frees single-child pages from `top` downward. The first leaf or page with several children becomes the
+   * root.
+   */
   private collapseRoot(top: PageNumber, height: number, count: number): TreeRoot {
     let number = top;
     let levels = height;
@@ -136,7 +143,10 @@ export class PageWriter {
     return { page: number, height: levels, count, nextPage: this.nextPage };
   }
 
-  /** An inner page of these children. The first separator is left empty, since the parent holds that bound. */
+  /**
+   * Builds an inner page from `children`. The first separator is left empty, because the parent stores that
+   * bound.
+   */
   buildInnerPage(children: readonly Child[]): InnerPage {
     return {
       kind: 'inner',

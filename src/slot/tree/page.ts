@@ -1,16 +1,24 @@
 /**
- * A page of a collection's tree: plain data that never changes, its rows, and how it is stored.
+ * B+tree pages: their immutable in-memory form and their on-disk encoding. Large collections are stored as
+ * trees of these pages (`slot/tree/tree.ts`).
  *
- * A leaf's row is an entry: a value, or a key and a value. An inner page's row is a child: its page number, the count of entries below it,
- * and in an ordered tree a separator: keys in the child's subtree are >= the separator, and keys in earlier children are < it. The
- * first row's separator is empty: its bound is the one that the page itself has in its parent.
+ * A page is a sequence of cells. A leaf cell is an entry: either a value, or a key and a value. An inner cell
+ * refers to a child. It holds the child's page number, the number of entries in the child's subtree and, in
+ * an ordered tree, a separator. Keys in the child's subtree are >= the separator, and keys in earlier
+ * children are < the separator. The first cell's separator is empty, because the parent stores that lower
+ * bound.
  *
- *   u8 version (1) | u8 kind | varint rows | inner: rows x (varint page, varint count) |
- *   varint length of each string | the strings
- *   kind: 0 leaf of values, 1 leaf of keys and values, 2 inner, 3 inner with separators
+ * An encoded page consists of:
  *
- * Checked when read: lengths, page numbers, counts, and the order of keys and separators. Whether it is the
- * page that its parent refers to is left to the engine's checksum and the tree's checks.
+ * - u8 version (1)
+ * - u8 kind: 0 = leaf of values, 1 = leaf of keys and values, 2 = inner page, 3 = inner page with separators
+ * - varint number of cells
+ * - for an inner page, per cell: varint page number, varint entry count
+ * - varint length of each string
+ * - the strings
+ *
+ * Decoding validates lengths, page numbers, counts, and the order of keys and separators. Detecting that a
+ * page is not the one its parent refers to is left to the engine's checksum and the tree's own checks.
  */
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import {
@@ -31,13 +39,13 @@ import {
   unpackedListOf,
 } from './byte-list.js';
 
-/** From 1 to 2^32 - 1; 0 stands for no page. */
+/** A page number, from 1 to 2^32 - 1. Zero means no page. */
 export type PageNumber = number;
 export type TreePage = LeafPage | InnerPage;
 
 export interface LeafPage {
   readonly kind: 'leaf';
-  /** Strings in a row: 1 for a value, 2 for a key and a value. */
+  /** Number of strings per entry: 1 for a value, 2 for a key and a value. */
   readonly width: 1 | 2;
   readonly strings: ByteList;
 }
@@ -45,33 +53,37 @@ export interface LeafPage {
 export interface InnerPage {
   readonly kind: 'inner';
   readonly children: readonly PageNumber[];
-  /** Entries below each child. */
+  /** Number of entries in each child's subtree. */
   readonly counts: readonly number[];
-  /** One separator for each child, the first one empty; undefined in a tree without keys. */
+  /** One separator per child; the first one is empty. Undefined in a tree without keys. */
   readonly separators: ByteList | undefined;
 }
 
-/** The rows of a page from `from` up to but excluding `to`. */
+/** The cells of a page with indexes in [`from`, `to`). */
 export interface PageSlice {
   readonly page: TreePage;
   readonly from: number;
   readonly to: number;
-  /** The page's own bound in its parent, for its first row. */
+  /** The page's separator in its parent, which is the lower bound of its first cell. */
   readonly separator: Buffer;
 }
 
 const VERSION = 1;
 const PAGE_NUMBER_MAX = 0xffffffff;
-/** Estimated bytes of a string's length, and of a child's number and count: about their usual varints. */
+/**
+ * Size estimates, based on typical varint sizes: `LENGTH_BYTES` for a string's length, `CHILD_BYTES` for a
+ * child's page number and count.
+ */
 export const LENGTH_BYTES = 2;
 export const CHILD_BYTES = 6;
 const EMPTY_SEPARATOR = byteListOf([NO_BYTES]);
 
+/** Returns the number of cells in the page: entries in a leaf, children in an inner page. */
 export function cellCount(page: TreePage): number {
   return page.kind === 'leaf' ? page.strings.count / page.width : page.children.length;
 }
 
-/** Entries in the page and below. */
+/** Returns the number of entries in the page's subtree. */
 export function subtreeCount(page: TreePage): number {
   if (page.kind === 'leaf') return cellCount(page);
   let count = 0;
@@ -79,7 +91,7 @@ export function subtreeCount(page: TreePage): number {
   return count;
 }
 
-/** Estimated size of the rows as a page of their own. */
+/** Returns the estimated encoded size of the cells in [`from`, `to`) as a page of their own. */
 export function sizeOfCells(page: TreePage, from: number, to: number): number {
   const cells = to - from;
   if (cells <= 0) return 0;
@@ -96,7 +108,10 @@ export function pageSize(page: TreePage): number {
   return sizeOfCells(page, 0, cellCount(page));
 }
 
-/** Joins the slices' rows into one page, however large. All slices must be of the same kind of page as `template`. */
+/**
+ * Concatenates the slices into one page, regardless of its size. All slices must come from the same kind of
+ * page as `template`.
+ */
 export function concatSlices(template: TreePage, slices: readonly PageSlice[]): TreePage {
   const pageSlices = slices.filter(({ from, to }) => from < to);
   return template.kind === 'leaf'
@@ -142,7 +157,7 @@ export function pagesEqual(a: TreePage, b: TreePage): boolean {
   return listsEqual(a.separators, b.separators);
 }
 
-/** The first row whose key is at or above `key`; the number of rows where there is none. */
+/** Returns the index of the first entry whose key is >= `key`, or the number of entries if there is none. */
 export function findKeyIndex(leaf: LeafPage, key: Buffer): number {
   return lowerBound(leaf.strings, leaf.width, cellCount(leaf), key);
 }
@@ -151,19 +166,19 @@ export function hasKeyAt(leaf: LeafPage, index: number, key: Buffer): boolean {
   return index < cellCount(leaf) && compareAt(leaf.strings, index * leaf.width, key) === 0;
 }
 
-/** The child below which `key` belongs. */
+/** Returns the index of the child whose subtree covers `key`. */
 export function findChildIndex(page: InnerPage, key: Buffer): number {
   const { separators, children } = page;
   const index = lowerBound(separators!, 1, children.length, key);
   return index < children.length && compareAt(separators!, index, key) === 0 ? index : Math.max(0, index - 1);
 }
 
-/** Whether `key` belongs before the child of this row, which is not the first. */
+/** Returns whether `key` sorts before the child at `index`, which must not be the first child. */
 export function isKeyBeforeChild(page: InnerPage, index: number, key: Buffer): boolean {
   return compareAt(page.separators!, index, key) > 0;
 }
 
-/** The shortest string that is above `below` and not above `above`: a prefix of `above`. */
+/** Returns the shortest string that is > `below` and <= `above`. It is a prefix of `above`. */
 export function shortestSeparator(below: Buffer, above: Buffer): Buffer {
   let common = 0;
   while (common < below.length && below[common] === above[common]) common++;
@@ -204,7 +219,7 @@ function writeStrings(out: ByteWriter, strings: ByteList): void {
   else out.raw(content);
 }
 
-/** Throws FormatError on anything that encodePage does not write. */
+/** Decodes a page. Throws a `FormatError` on any input that `encodePage` could not have produced. */
 export function decodePage(bytes: Buffer): TreePage {
   const input = new ByteReader(bytes);
   const version = input.u8();
@@ -240,7 +255,10 @@ function stringsOf(page: TreePage): ByteList | undefined {
   return page.kind === 'leaf' ? page.strings : page.separators;
 }
 
-/** Each length takes at least a byte of input, so a huge count from a damaged source fails before much is allocated. */
+/**
+ * Reads `count` strings. Each length consumes at least one input byte, so a huge count in corrupt data fails
+ * before much memory is allocated.
+ */
 function readStrings(input: ByteReader, count: number): UnpackedList {
   const ends: number[] = [];
   let end = 0;

@@ -1,8 +1,9 @@
 /**
- * A tree of values by rank: a list.
+ * `PositionalTree`: a counted B+tree of values indexed by rank. It stores large lists.
  *
- * An instance serves one run of a command; the caller stores `root` in the key's record. Bytes passed in are copied; those returned never
- * change. Ranks are from 0, ranges of ranks exclude their end; an iteration must not continue after a change.
+ * An instance lasts for one execution attempt of a command, and the caller stores `root` in the key's record
+ * afterward. Bytes that are passed in are copied, and returned bytes never change. Ranks are zero-based, and
+ * rank ranges exclude their end. An iterator must not be used after the tree has been modified.
  */
 import { invariant } from '../../util/assert.js';
 import { stringAt } from './byte-list.js';
@@ -21,14 +22,14 @@ export class PositionalTree extends CountedTree {
     return path && valueAt(path);
   }
 
-  /** Inserts the values: the first of them is at `rank` afterwards. */
+  /** Inserts the values so that the first one ends up at `rank`. */
   insertAt(rank: number, values: readonly Buffer[]): void {
     invariant(rank >= 0 && rank <= this.count, 'insert rank is out of range', { rank, count: this.count });
     if (values.length === 0) return;
     this.root = insertAtRank(this.pages, this.shape, this.root, rank, values);
   }
 
-  /** Replaces a value, and returns the former one; changes nothing when there is none. */
+  /** Replaces the value at `rank` and returns the previous value. Does nothing if `rank` is out of range. */
   setAt(rank: number, value: Buffer): Buffer | undefined {
     const path = this.pathTo(rank);
     if (path === undefined) return undefined;
@@ -38,7 +39,7 @@ export class PositionalTree extends CountedTree {
     return previous;
   }
 
-  /** Removes a value, and returns it. */
+  /** Removes and returns the value at `rank`. */
   removeAt(rank: number): Buffer | undefined {
     const path = this.pathTo(rank);
     if (path === undefined) return undefined;
@@ -46,7 +47,7 @@ export class PositionalTree extends CountedTree {
     return valueAt(path);
   }
 
-  /** Appends the values in this order. */
+  /** Appends the values in the given order. */
   pushLast(values: Iterable<Buffer>): void {
     this.root = appendAll(this.pages, this.shape, this.root, toEntries(values));
   }
@@ -68,12 +69,12 @@ export class PositionalTree extends CountedTree {
     return scanEntries(this.pages, this, from, to, 1, stringAt);
   }
 
-  /** Values from the one before `to` down to the one at `from`. */
+  /** Yields the values with ranks in [`from`, `to`), in descending order. */
   descend(from = 0, to = this.count): Generator<Buffer> {
     return scanEntries(this.pages, this, from, to, -1, stringAt);
   }
 
-  /** Ranks of the value from `from` to before `to`. */
+  /** Yields the ranks in [`from`, `to`) at which `value` occurs. */
   ranksOf(value: Buffer, from: number, to: number, direction: Direction): Generator<number> {
     return scanRanksOfValue(this.pages, this, value, from, to, direction);
   }

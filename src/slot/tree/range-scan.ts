@@ -1,46 +1,58 @@
 /**
- * Reads a range of ranks, leaf by leaf, either way.
+ * B+tree range scans: iterates over a range of ranks leaf by leaf, in either direction.
  *
- * Pages are read when the reader gets to them, and prefetched in windows that grow: a reader that stops early has loaded little,
- * and one that goes on is restarted by few page faults. A caller that needs the whole range calls `readAhead` first, which reads
- * only the inner pages at each restart.
+ * Pages are read lazily and prefetched in growing windows. A scan that stops early has loaded few pages, and
+ * a long scan causes few page faults, each of which restarts the command. A caller that needs the entire
+ * range calls `readAhead` first, which reads only inner pages on each restart.
  */
 import { invariant } from '../../util/assert.js';
 import { type ByteList, equalsAt, unpackList } from './byte-list.js';
 import { cellCount, type InnerPage, type LeafPage } from './page.js';
 import { descend, type Pages, prefetchAll, selectByRank, type TreeRoot } from './tree.js';
 
-/** The first prefetch window, in pages. */
+/** Size of the first prefetch window, in pages. */
 const READ_AHEAD_PAGES_MIN = 4;
-/** The largest window: a reader that may stop at any time should not have loaded much more than it has read. */
+/**
+ * Size of the largest prefetch window. A scan may stop at any time, and should not have loaded much more than
+ * it has read.
+ */
 const WINDOW_PAGES_MAX = 256;
 
-/** A reader that has read this many entries is assumed to read the whole range, which is then announced (`Pages.willRead`). */
+/**
+ * A scan that has read more than this many entries is assumed to read its entire range, and announces that
+ * with `Pages.willRead`.
+ */
 const FULL_SCAN_THRESHOLD = 4096;
 
-/** Up to this many rows are taken out of a leaf one by one; for more it is unpacked whole, which costs as much as a dozen rows. */
+/**
+ * Up to this many entries are extracted from a leaf individually. For more, the entire leaf is unpacked,
+ * which costs about as much as extracting a dozen entries.
+ */
 const UNPACK_THRESHOLD = 16;
 
 export type Direction = 1 | -1;
 
-/** Rows of one leaf, from `from` up to but excluding `to`; read downwards if the direction is -1. */
+/**
+ * The entries of one leaf with indexes in [`from`, `to`). They are read in descending order if the direction
+ * is -1.
+ */
 interface LeafRange {
   readonly leaf: LeafPage;
   readonly from: number;
   readonly to: number;
 }
 
-/** An inner page on the path, and how far its children were prefetched. */
+/** An inner page on the scan's path, with the progress of prefetching its children. */
 interface Level {
   readonly page: InnerPage;
   index: number;
-  /** The first child, in the direction of reading, that was not prefetched. */
+  /** Index of the first child, in scan direction, that has not been prefetched. */
   prefetchFrom: number;
 }
 
 /**
- * The entries of the ranks from `from` up to but excluding `to`, upwards or downwards, as `entryAt` takes them from a leaf. Lazy: a page is
- * read when the reader gets there; so the tree must not have changed meanwhile.
+ * Yields the entries with ranks in [`from`, `to`) in the given direction, using `entryAt` to extract each one
+ * from its leaf. Pages are read lazily, so the tree must not be modified during the iteration.
  */
 export function* scanEntries<T>(
   pages: Pages,
@@ -62,7 +74,10 @@ export function* scanEntries<T>(
   }
 }
 
-/** Like `scanEntries`, but yields the ranks of the values that equal `value`. Other values cost a comparison each, and no allocation. */
+/**
+ * Like `scanEntries`, but yields the ranks of the values that equal `value`. Each other value costs one
+ * comparison and no allocation.
+ */
 export function* scanRanksOfValue(
   pages: Pages,
   tree: { readonly root: TreeRoot },
@@ -117,7 +132,7 @@ function* scanLeaves(
   }
 }
 
-/** Advances `levels` to the next leaf, and returns it. The caller ensures that there is one. */
+/** Advances `levels` to the next leaf and returns it. The caller must ensure that there is a next leaf. */
 function nextLeaf(
   pages: Pages,
   levels: Level[],
@@ -139,7 +154,7 @@ function nextLeaf(
   }
 }
 
-/** Prefetches the next children, up to the window's size or the entries that are left to read. */
+/** Prefetches the next children, until the window is full or they cover the remaining entries. */
 function prefetchChildren(
   pages: Pages,
   level: Level,

@@ -1,22 +1,25 @@
 /**
- * The general way a tree changes: the entries between two places are replaced by others (none, one, many). Simple changes bypass it
- * (mutations.ts); changes of many keys (batch.ts) use it only to join pages that got small.
+ * B+tree splice, the general algorithm for modifying a tree: replaces the entries between two positions with
+ * zero or more new entries, and splits and merges pages as needed. Simple changes bypass it (`mutations.ts`),
+ * and batched changes (`slot/tree/batch.ts`) use it only to merge underfull pages.
  *
- * From the leaves up, each level builds one *content*, a page of any size: the rows kept left of the change, the result of the level below,
- * and the rows kept right of it. It cuts the content into pages (page-split.ts), and passes these to the level above. So insertion, removal, and
- * the removal of a long range, whose two ends meet in one content, are the same few lines.
+ * The splice works from the leaves up. At each level it builds one draft, a page of unlimited size that
+ * consists of the cells left of the change, the result of the level below, and the cells right of the change.
+ * It splits the draft into pages (`page-split.ts`) and passes them to the level above. Inserts, deletes and
+ * long range deletes (whose two ends meet in one draft) all use this code.
  *
- * - A content that shrank below a third of a page is joined with a neighbour: one with which it fits in a page, or else one with which
- *   it is cut in halves. Only children of one parent are neighbours.
- * - If a leaf is cut around an entry that fills most of a page, the small pieces at its ends join the neighbours where they fit.
- *   Otherwise repeated inserts next to such an entry would make a page each.
- * - Entries added at either end of the tree fill their pages completely, even one by one. So the last page of a level may be small while
- *   it grows; only a content that shrank is joined.
- * - A page whose content did not change is not written, and keeps its number. Once a page comes out unchanged, the levels above it are
- *   left alone.
- * - An underfull content may have no neighbour until its parent is joined with another page. Such a *stranded* content is visited once
- *   more, from the new root.
- * - All neighbours that may be needed, on all levels, are loaded in one prefetch.
+ * - A draft that shrank below a third of a page is merged with a sibling. A sibling that fits in one page
+ *   with the draft is preferred. Otherwise the merged result is split in half. Only children of the same
+ *   parent are siblings.
+ * - If a leaf is split around an entry that fills most of a page, the small parts at its ends are merged into
+ *   the siblings if they fit. Otherwise every insert next to such an entry would create a page.
+ * - Entries added at either end of the tree fill their pages completely, even when added one at a time. The
+ *   last page of a level may therefore be small while it grows. Only a draft that shrank is merged.
+ * - An unchanged page is not written and keeps its number. Once a page comes out unchanged, the levels above
+ *   it are skipped.
+ * - An underfull draft may have no sibling until its parent is merged with another page. Such an orphan is
+ *   revisited in another pass from the new root.
+ * - All siblings that may be needed, on all levels, are loaded in one prefetch.
  */
 import { pushAll } from '../../util/lists.js';
 import { type ByteList, byteListOf, NO_BYTES } from './byte-list.js';
@@ -63,8 +66,9 @@ import {
 } from './tree.js';
 
 /**
- * Replaces the entries from the end of path `left` up to but excluding the end of path `right` with `entries`. Both paths
- * are empty in an empty tree; `right` never leads to a leaf's first row unless `left` leads to the same leaf.
+ * Replaces the entries from the end of path `left` up to but excluding the end of path `right` with
+ * `entries`, and returns the new root. Both paths are empty for an empty tree. `right` must not point to the
+ * first entry of a leaf, unless `left` points into the same leaf.
  */
 export function splice(
   pages: Pages,
@@ -80,7 +84,7 @@ export function splice(
   return orphanRank === undefined ? newRoot : rebalancePath(pages, shape, newRoot, selectByRank(orphanRank));
 }
 
-/** Joins the underfull pages on one path with their neighbours. No entry changes. */
+/** Merges the underfull pages on one path with their siblings. No entries change. */
 export function rebalancePath(
   pages: Pages,
   shape: TreeShape,
@@ -89,7 +93,7 @@ export function rebalancePath(
 ): TreeRoot {
   let newRoot = root;
   let next: ChildSelector | undefined = selector;
-  // Each pass deals with one stranded level, so the height of the tree bounds the passes.
+  // Each pass fixes the orphan of one level, so the tree's height limits the number of passes.
   for (
     let passesLeft = root.height;
     passesLeft > 0 && next !== undefined && newRoot.height > 0;
@@ -110,12 +114,15 @@ interface Sibling extends ReplacedPage, PageDraft {}
 
 class Splice {
   private readonly writer: PageWriter;
-  /** The first and last row of the parent level that the content replaces. */
+  /** `firstIndex` and `lastIndex` are the first and last cell in the parent level that the draft replaces. */
   private firstIndex = 0;
   private lastIndex = 0;
-  /** The rank of the first entry of an underfull content that could not be joined with a neighbour. */
+  /** Rank of the first entry of an underfull draft that could not be merged with a sibling. */
   private unmergedRank: number | undefined;
-  /** `unmergedRank`, set once a page above that content was joined with another, so that it may have neighbours now. */
+  /**
+   * Set to `unmergedRank` once an ancestor of that draft has been merged, because the underfull page may then
+   * have siblings.
+   */
   orphanRank: number | undefined;
 
   constructor(
@@ -124,7 +131,7 @@ class Splice {
     private readonly root: TreeRoot,
     private readonly left: Path,
     private readonly right: Path,
-    /** True if this splice only joins underfull pages, and changes no entry. */
+    /** True if this splice only merges underfull pages and changes no entries. */
     private readonly isRebalanceOnly = false,
   ) {
     this.writer = new PageWriter(pages, shape, root);
@@ -163,7 +170,10 @@ class Splice {
     return { page, separator: this.separatorAt(this.leafDepth) };
   }
 
-  /** The usual case, without taking the page apart: one child, the same as before, and only its count may differ. */
+  /**
+   * Updates the parent without rebuilding it in the usual case, in which a single child kept its page number
+   * and only its count may differ. Returns undefined in all other cases.
+   */
   private tryUpdateCount(depth: number, children: readonly Child[]): TreePage | undefined {
     const { page, number } = this.left[depth]!;
     const child = children[0];
@@ -187,7 +197,7 @@ class Splice {
     ]);
   }
 
-  /** Stores a level's content as pages, after joining it with neighbours if it is underfull. */
+  /** Stores a level's draft as pages, after merging it with siblings if it is underfull. */
   private storeLevel(depth: number, draft: PageDraft): Child[] {
     this.firstIndex = this.left[depth - 1]!.index;
     this.lastIndex = this.right[depth - 1]!.index;
@@ -224,7 +234,10 @@ class Splice {
     return merged;
   }
 
-  /** The sizes of the outer pieces that a leaf's content will be cut into, where they are underfull. */
+  /**
+   * Returns the sizes of the first and last parts that a leaf draft will be split into, for those that would
+   * be underfull.
+   */
   private underfullEnds(depth: number, page: TreePage): [side: Side, sizeBytes: number][] {
     const target = this.shape.pageBytesTarget;
     if (depth !== this.leafDepth || fitsInPage(page, 0, cellCount(page), target)) return [];
@@ -238,7 +251,10 @@ class Splice {
     return ends.filter(([, sizeBytes]) => isUnderfullSize('leaf', 1, sizeBytes, target));
   }
 
-  /** The page beside the content, below the same parent; undefined if there is none, or it is joined already. */
+  /**
+   * Reads the draft's sibling on the given side. Returns undefined if there is none or it has already been
+   * merged.
+   */
   private readSibling(side: Side, depth: number): Sibling | undefined {
     const { parent, index, number } = this.locateSibling(side, depth);
     const isMerged = side === 'left' ? this.firstIndex <= index : this.lastIndex >= index;
@@ -269,7 +285,8 @@ class Splice {
     if (side === 'left') this.firstIndex--;
     else this.lastIndex++;
     const [first, second] = side === 'left' ? [sibling, draft] : [draft, sibling];
-    // An empty content takes the neighbour's page as it is: that page may be large, and must not be rewritten.
+    // An empty draft takes over the sibling's page unchanged, because that page may be large and must not be
+    // rewritten.
     const page =
       cellCount(draft.page) === 0
         ? sibling.page
@@ -292,7 +309,10 @@ class Splice {
     return isAtStart(this.left, depth) ? 'last' : 'even';
   }
 
-  /** Prefetches all neighbours that may be read: those of the leaf, and of each inner page that may become underfull. */
+  /**
+   * Prefetches all siblings that may be read: those of the leaf, and those of each inner page that may become
+   * underfull.
+   */
   private prefetchSiblings({ page }: PageDraft): void {
     const depthOfLeaf = this.leafDepth;
     if (depthOfLeaf === 0) return;
@@ -314,7 +334,10 @@ class Splice {
     if (existing.length > 0) prefetchAll(this.pages, existing);
   }
 
-  /** Whether the inner page may become underfull, assuming that the child on the path and both its neighbours are removed. */
+  /**
+   * Returns whether the inner page would be underfull if the child on the path and both of its siblings were
+   * removed.
+   */
   private mayUnderflow(depth: number): boolean {
     const left = this.left[depth]!;
     const right = this.right[depth]!;
@@ -325,12 +348,12 @@ class Splice {
     return isUnderfullSize('inner', cellsLeft + cellsRight, sizeBytes, this.shape.pageBytesTarget);
   }
 
-  /** Whether the two paths go through different pages at this depth. */
+  /** Returns whether the two paths go through different pages at this depth. */
   private pathsDiverge(depth: number): boolean {
     return this.left[depth]!.number !== this.right[depth]!.number;
   }
 
-  /** Frees the pages that lie wholly between the two paths. */
+  /** Frees the subtrees that are entirely between the two paths. */
   private freeBetween(): void {
     if (!this.pathsDiverge(this.leafDepth)) return;
     for (let depth = 0; depth < this.leafDepth; depth++) {

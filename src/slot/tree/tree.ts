@@ -1,25 +1,34 @@
 /**
- * The counted B+tree that large collections live in: its interfaces, and how it is walked.
+ * Counted B+tree (an order-statistic tree), the storage structure of large collections. This file defines its
+ * interfaces and traversal. There are two kinds of tree:
  *
- *   ordered (ordered-tree.ts)        hash: field -> value; set: member -> nothing; sorted set: member -> score, and
- *                                    score and member -> nothing; stream: id -> fields
- *   positional (positional-tree.ts)  list: values by rank
+ * - Ordered (`ordered-tree.ts`). A hash maps fields to values, a set stores members with empty values, and a
+ *   stream maps IDs to fields. A sorted set maps members to scores, and also stores (score, member) keys with
+ *   empty values.
+ * - Positional (`positional-tree.ts`). A list stores values by rank, that is, by zero-based position.
  *
- * Every inner row counts the entries below it, so that ranks are found as fast as keys. Pages are small (about
- * `pageBytesTarget`), because a change writes its whole page, and all above it where a count changes.
+ * An inner page stores the number of entries under each child, so a lookup by rank is as fast as a lookup by
+ * key. Pages are small (about `pageBytesTarget`), because a change rewrites its entire page, and all
+ * ancestors if a count changes.
  *
  * Invariants, checked by test/slot/tree-check.ts:
- * - all leaves are at one depth; no page is empty; the root of two levels or more has at least two children
- * - rows' counts and separators match what is below
- * - a page holds at most `pageBytesTarget`, or one entry that is larger by itself, or three children or fewer
- * - where entries are small, a page is a third full at least; at the tree's two edges it need not be, because it fills up there
  *
- * An entry larger than a page stands alone in a leaf of its size: it is read and written whole anyway, and its neighbours change
- * without it. A chain of pages would save nothing: all of it would be read, and written, whenever one of its pages is.
+ * - All leaves are at the same depth, and no page is empty. A root that is an inner page has at least two
+ *   children.
+ * - The counts and separators of an inner page match its subtrees.
+ * - A page holds at most `pageBytesTarget` bytes, unless it holds a single oversized entry or at most three
+ *   children.
+ * - If entries are small, a page is at least a third full. Pages at the two edges of the tree are exempt,
+ *   because they are still filling up.
  *
- * `Pages.read` throws if a page is not in memory; nothing here catches it. The run is dropped with all it wrote, the page is loaded,
- * and the run begins anew. Reading goes level by level, and loads known pages ahead (`prefetch`), so that an
- * operation on a wholly cold tree is run at most depth + 2 times, and once more for each group of pages where it reads or frees many.
+ * An entry larger than a page gets a leaf of its own. Its neighbors can then change without rewriting it.
+ * Overflow pages would save nothing, because an entry is always read and written in full.
+ *
+ * `Pages.read` throws a page fault if a page is not in memory, and the tree code never catches it. The
+ * command's attempt is discarded with all its writes, the page is loaded, and the command restarts. Reads
+ * proceed level by level and prefetch pages that are known to be needed. An operation on a completely cold
+ * tree therefore takes at most depth + 2 attempts, plus one per prefetch batch if it reads or frees many
+ * pages.
  */
 import { invariant } from '../../util/assert.js';
 import {
@@ -34,57 +43,77 @@ import {
 
 export type { PageNumber, TreePage } from './page.js';
 
-/** The pages of one collection as a run sees them. All trees of a key share them, and their numbers. */
+/**
+ * The pages of one collection, as seen by one execution attempt of a command. All trees of a key share these
+ * pages and their numbering.
+ */
 export interface Pages {
-  /** Throws, to have the run repeated, when memory lacks the page. */
+  /**
+   * Returns the page. If the page is not in memory, throws so that the command is retried after loading it.
+   */
   read(page: PageNumber): TreePage;
-  /** `content` never changes; a changed page is a new object. */
+  /** Stores a page. `content` is immutable: a changed page must be a new object. */
   write(page: PageNumber, content: TreePage): void;
-  /** A number that the collection never had: at or above the `nextPage` of all its roots. */
+  /**
+   * Returns a page number that the collection has never used. It is >= the `nextPage` of all the collection's
+   * roots.
+   */
   allocate(): PageNumber;
   free(page: PageNumber): void;
-  /** Throws like `read`, naming every one of these pages that is not in memory, so that they are loaded together. */
+  /**
+   * Throws like `read` if any of these pages is not in memory, and reports all the missing ones so that they
+   * are loaded together.
+   */
   prefetch?(pages: readonly PageNumber[]): void;
-  /** Announces that so many entries are going to be read. May throw like `read`. */
+  /** Announces that this many entries are about to be read. May throw like `read`. */
   willRead?(entries: number): void;
 }
 
-/** What a key's record keeps of a tree. */
+/** The descriptor of a tree, which is stored in the key's record. */
 export interface TreeRoot {
-  /** 0 where the tree is empty. */
+  /** The root page, or 0 if the tree is empty. */
   readonly page: PageNumber;
-  /** Levels; 0 where the tree is empty. */
+  /** Number of levels, or 0 if the tree is empty. */
   readonly height: number;
   readonly count: number;
-  /** Above every page number that this tree was ever given. */
+  /** Greater than every page number ever allocated to this tree. */
   readonly nextPage: PageNumber;
 }
 
 export interface TreeShape {
   readonly pageBytesTarget: number;
-  /** Strings in an entry: 1 for a value, 2 for a key and a value. */
+  /** Number of strings per entry: 1 for a value, 2 for a key and a value. */
   readonly width: 1 | 2;
 }
 
 export const EMPTY_ROOT: TreeRoot = { page: 0, height: 0, count: 0, nextPage: 1 };
 export const PAGE_BYTES_TARGET = 1024;
-/** Most pages in one prefetch: a run that reads a whole tree holds up to this many more at each restart. */
+/**
+ * Maximum number of pages in one prefetch. A command that reads an entire tree holds up to this many more
+ * pages after each restart.
+ */
 export const READ_AHEAD_PAGES_MAX = 16_384;
 
-/** One level of a path. In a leaf, `row` is where an entry is or would be; in an inner page, the child taken. */
+/**
+ * One level of a path. In a leaf, `row` is the index at which the entry is or would be inserted. In an inner
+ * page, it is the index of the child that the path follows.
+ */
 export interface PathStep {
   readonly number: PageNumber;
   readonly page: TreePage;
   readonly index: number;
 }
 
-/** From the root to a leaf; empty in an empty tree. */
+/** A path from the root to a leaf. Empty for an empty tree. */
 export type Path = readonly PathStep[];
 
-/** Chooses the row of each page on the way down, root first. */
+/** Chooses the index to follow in each page of a descent. It is called once per level, root first. */
 export type ChildSelector = (page: TreePage) => number;
 
-/** Aims at the entry of this rank; if the rank is the count, just past the last entry. */
+/**
+ * Returns a selector for the entry at `rank`. If `rank` equals the entry count, it selects the position after
+ * the last entry.
+ */
 export function selectByRank(rank: number): ChildSelector {
   let remaining = rank;
   return (page) => {
@@ -96,7 +125,10 @@ export function selectByRank(rank: number): ChildSelector {
   };
 }
 
-/** Aims at the first entry at or above the key, or past the end of the leaf where the key belongs. */
+/**
+ * Returns a selector for the first entry >= `key` in the leaf that covers `key`, or for the end of that leaf
+ * if it has no such entry.
+ */
 export function selectByKey(key: Buffer): ChildSelector {
   return (page) => (page.kind === 'leaf' ? findKeyIndex(page, key) : findChildIndex(page, key));
 }
@@ -118,7 +150,10 @@ export function pathTo(pages: Pages, root: TreeRoot, selector: ChildSelector): P
   return path;
 }
 
-/** Descends several paths at once, so that a level costs one load, however many of its pages are needed. */
+/**
+ * Descends along several paths at once, so that each level takes one load, however many of its pages are
+ * needed.
+ */
 export function descend(pages: Pages, root: TreeRoot, selectors: readonly ChildSelector[]): PathStep[][] {
   const paths: PathStep[][] = selectors.map(() => []);
   const numbers = selectors.map(() => root.page);
@@ -146,13 +181,16 @@ export function leafOf(path: Path): LeafPage {
   return path.at(-1)!.page as LeafPage;
 }
 
-/** Whether the path takes the first row of every page down to this depth. */
+/** Returns whether the path follows the first cell of every page down to `depth`. */
 export function isAtStart(path: Path, depth: number): boolean {
   for (let at = 0; at <= depth; at++) if (path[at]!.index > 0) return false;
   return true;
 }
 
-/** Whether the path takes the last child of every page down to this depth and, in a leaf, is past the last row. */
+/**
+ * Returns whether the path follows the last child of every inner page down to `depth` and, in a leaf, points
+ * past the last entry.
+ */
 export function isAtEnd(path: Path, depth: number): boolean {
   for (let at = 0; at <= depth; at++) {
     const { page, index } = path[at]!;
@@ -161,17 +199,20 @@ export function isAtEnd(path: Path, depth: number): boolean {
   return true;
 }
 
-/** Entries before the one that the path leads to. */
+/** Returns the number of entries before the one that the path points to. */
 export function rankOf(path: Path): number {
   let rank = 0;
   for (const { page, index } of path) rank += page.kind === 'leaf' ? index : countBefore(page, index);
   return rank;
 }
 
-/** Loads all pages of the ranks `from` to `to`, level by level, for a run that will read them all. */
+/**
+ * Prefetches all pages for the ranks in [`from`, `to`), level by level, for a command that will read all of
+ * them.
+ */
 export function readAhead(pages: Pages, root: TreeRoot, from: number, to: number): void {
   if (from >= to) return;
-  // The rank of the first entry below the level's first page; it may be less than `from`.
+  // Rank of the first entry under the level's first page. It may be less than `from`.
   let start = 0;
   let level = [root.page];
   for (let depth = 1; depth < root.height; depth++) {
@@ -195,7 +236,7 @@ export function readAhead(pages: Pages, root: TreeRoot, from: number, to: number
   }
 }
 
-/** Every page of a tree, level by level; each level is loaded together. */
+/** Yields every page of the tree, level by level. The pages of a level are loaded together. */
 export function* allPages(pages: Pages, root: TreeRoot): Iterable<readonly [PageNumber, TreePage]> {
   let level = root.height === 0 ? [] : [root.page];
   while (level.length > 0) {
@@ -210,7 +251,7 @@ export function* allPages(pages: Pages, root: TreeRoot): Iterable<readonly [Page
   }
 }
 
-/** Frees the subtrees whose roots are `subtreeRoots`, each `height` levels high, without reading their leaves. */
+/** Frees the subtrees at `subtreeRoots`, each `height` levels high, without reading their leaves. */
 export function freeSubtrees(pages: Pages, subtreeRoots: readonly PageNumber[], height: number): void {
   let level = subtreeRoots;
   for (let levelsLeft = height; levelsLeft > 1 && level.length > 0; levelsLeft--) {
@@ -222,7 +263,7 @@ export function freeSubtrees(pages: Pages, subtreeRoots: readonly PageNumber[], 
   for (const number of level) pages.free(number);
 }
 
-/** Prefetches the pages in groups: each group is in memory before the next is asked for. */
+/** Prefetches the pages in batches. Each batch is in memory before the next one is requested. */
 export function prefetchAll(pages: Pages, numbers: readonly PageNumber[]): void {
   if (pages.prefetch === undefined) return;
   if (numbers.length <= READ_AHEAD_PAGES_MAX) return pages.prefetch(numbers);

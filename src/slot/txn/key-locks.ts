@@ -1,9 +1,12 @@
 /**
- * The keys that units over several slots have locked in this slot (docs/units.md). Until a lock is released, no other request changes its
- * keys, or reads those that are locked exclusively.
+ * The key locks that cross-slot transactions hold in this slot (docs/units.md). A participant acquires them
+ * in the prepare phase. Until a lock is released, no other request may change its keys, or read the keys that
+ * are locked exclusively.
  *
- * Applied locks are internal records, the same on every replica. A leader counts a lock from the moment at which it takes the request in.
- * It counts a key as free once the release is in its log: every request that it takes from then on follows the release.
+ * Applied locks are stored as internal records and are identical on every replica. The leader also tracks
+ * locks that are not applied yet. It treats a key as locked from the moment it accepts the lock request, and
+ * as free once the release is in its log, because every request that it accepts after that is ordered after
+ * the release.
  */
 
 import { ByteReader, ByteWriter } from '../../util/bytes.js';
@@ -16,7 +19,10 @@ const PREFIX = 'lock:';
 
 export const lockRecordName = (txnId: string): string => PREFIX + txnId;
 
-/** varint count | names, the shared ones last | varint count of shared names, omitted if 0. */
+/**
+ * Encodes a lock set as: varint count | key names, shared ones last | varint count of shared names (omitted
+ * if 0).
+ */
 export function encodeLock(lock: KeyLockSet): Buffer {
   const names = [...namesWithMode(lock, 'exclusive'), ...namesWithMode(lock, 'shared')];
   const out = new ByteWriter().varint(names.length);
@@ -41,7 +47,9 @@ function namesWithMode(lock: KeyLockSet, wantedMode: LockMode): readonly string[
   return [...lock].flatMap(([name, mode]) => (mode === wantedMode ? [name] : []));
 }
 
-/** The union of two locks of one unit. A key that is exclusive in either is exclusive. */
+/**
+ * Returns the union of two lock sets of one transaction. A key is exclusive if it is exclusive in either set.
+ */
 export function mergeLocks(held: KeyLockSet | undefined, added: KeyLockSet): KeyLockSet {
   if (held === undefined) return added;
   const all = new Map(held);
@@ -49,37 +57,58 @@ export function mergeLocks(held: KeyLockSet | undefined, added: KeyLockSet): Key
   return all;
 }
 
-/** `joined`, in place. */
+/** Like `mergeLocks`, but updates `held` in place. */
 export function mergeLocksInto(held: Map<string, LockMode>, added: KeyLockSet): void {
   for (const [name, mode] of added) if (held.get(name) !== 'exclusive') held.set(name, mode);
 }
 
 export class KeyLocks {
-  /** The applied locks, by unit. */
+  /** The applied locks, by transaction id. */
   private readonly applied = new LockTable<string>();
-  /** The locks as they will be once this leader's whole log is applied, by unit. On a follower the same as `applied`. */
+  /**
+   * The locks as they will be once this leader's entire log is applied, by transaction id. On a follower this
+   * equals `applied`.
+   */
   private readonly inLog = new LockTable<string>();
-  /** Locks that this leader has taken in and not logged yet. By step, since a unit may ask twice. */
+  /**
+   * Locks that this leader has accepted but not logged yet. Keyed by lock command, because a transaction may
+   * send more than one.
+   */
   private readonly pending = new LockTable<object>();
-  /** Units whose release this leader has taken in and not answered yet. Their keys are free for writes as soon as it is logged. */
+  /**
+   * Transactions whose release this leader has accepted but not replied to yet. Their keys are free for
+   * writes as soon as the release is logged.
+   */
   readonly releasing = new Set<string>();
-  /** True once this leader has logged a lock or a release: from then on applying no longer updates `inLog`. */
+  /**
+   * True once this leader has logged a lock or a release. From then on, applying an entry no longer updates
+   * `inLog`.
+   */
   private isLogAhead = false;
-  /** The ordinal of each unit's applied lock, the oldest first. Each replica numbers locks as it applies them. */
+  /**
+   * The ordinal of each transaction's applied lock, oldest first. Each replica numbers the locks as it
+   * applies them.
+   */
   private readonly ordinals = new Map<string, number>();
   /** Ordinal of the newest applied lock. */
   newestOrdinal = 0;
-  /** Changes whenever a key may have become free. */
+  /** Incremented whenever a key may have become free. */
   releaseCount = 0;
-  /** True while no key is locked, in any of the three tables. A field, as every request asks for it. */
+  /**
+   * True while none of the three tables has a locked key. This is a field rather than a getter because every
+   * request reads it.
+   */
   isEmpty = true;
 
-  /** Like `isEmpty`, but also counts locks without keys, which a unit takes in its home slot if it changes only other slots' keys. */
+  /**
+   * Like `isEmpty`, but also counts locks without keys. A transaction takes such a lock in its coordinator
+   * slot if it only changes keys of other slots.
+   */
   get hasNoLockHolders(): boolean {
     return this.isEmpty && this.ordinals.size === 0;
   }
 
-  /** Units that have an applied lock here. */
+  /** The transactions that hold an applied lock in this slot. */
   get lockHolders(): Iterable<string> {
     return this.ordinals.keys();
   }
@@ -88,41 +117,48 @@ export class KeyLocks {
     return this.ordinals.has(txnId);
   }
 
-  /** Whether an applied lock holds the key. The answer is the same on every replica. */
+  /** Returns true if an applied lock covers the key. The result is the same on every replica. */
   isHeld(name: string): boolean {
     return this.applied.hasConflict(name, 'exclusive');
   }
 
   /**
-   * Whether an applied exclusive lock holds the key: its value here may be stale, as the unit may have committed in its home. Locks newer
-   * than the ordinal `since`, and those of `unit`, are ignored.
+   * Returns true if an applied exclusive lock covers the key. The local value may then be stale, because the
+   * transaction may already have committed at its coordinator. Ignores locks newer than the ordinal `since`,
+   * and the locks of `txnId`.
    */
   blocksRead(name: string, since = this.newestOrdinal, txnId?: string): boolean {
     const isExempt = (holder: string): boolean => holder === txnId || this.ordinals.get(holder)! > since;
     return this.applied.hasConflict(name, 'shared', isExempt);
   }
 
-  /** Whether a unit other than `unit` has an applied exclusive lock here, and so may have committed changes that are not visible yet. */
+  /**
+   * Returns true if a transaction other than `txnId` holds an applied exclusive lock here, and so may have
+   * committed changes that are not visible yet.
+   */
   hasOtherExclusiveLocks(txnId: string): boolean {
     for (const holder of this.ordinals.keys())
       if (holder !== txnId && hasExclusive(this.applied.get(holder))) return true;
     return false;
   }
 
-  /** Whether a logged or taken lock conflicts with `mode`. Ignores logged locks of `unit` and, with `ignoreReleasing`, of units in `ending`. */
+  /**
+   * Returns true if a logged or pending lock conflicts with `mode`. Ignores the logged locks of `txnId` and,
+   * if `ignoreReleasing` is set, those of the transactions in `releasing`.
+   */
   hasLoggedOrPendingConflict(name: string, mode: LockMode, txnId?: string, ignoreReleasing = false): boolean {
     const isExempt = (holder: string): boolean =>
       holder === txnId || (ignoreReleasing && this.releasing.has(holder));
     return this.inLog.hasConflict(name, mode, isExempt) || this.pending.hasConflict(name, mode);
   }
 
-  /** Whether a lock with this ordinal or an older one is still held. */
+  /** Returns true if a lock with this ordinal or an older one is still held. */
   hasLockUpTo(ordinal: number): boolean {
     for (const oldest of this.ordinals.values()) return oldest <= ordinal;
     return false;
   }
 
-  /** Applies an entry's changes to the lock records. Returns the keys that were released. */
+  /** Applies an entry's changes to the lock records. Returns the names of the released keys. */
   applyChanges(changes: InternalChanges): readonly string[] {
     const releasedKeys: string[] = [];
     for (const [name, value] of changes) {
@@ -134,7 +170,7 @@ export class KeyLocks {
     return releasedKeys;
   }
 
-  /** Loads the locks anew after the state was replaced. */
+  /** Reloads the locks after the state was replaced. */
   reload(internal: InternalRecords): void {
     for (const txnId of [...this.ordinals.keys()]) this.apply(txnId, undefined);
     for (const name of internal.namesWithPrefix(PREFIX))
@@ -142,7 +178,7 @@ export class KeyLocks {
     this.resetToApplied();
   }
 
-  /** Called when leadership begins or ends: forgets all locks that are not applied. */
+  /** Discards all locks that are not applied. Called when this replica gains or loses leadership. */
   resetToApplied(): void {
     this.isLogAhead = false;
     this.pending.clear();
@@ -158,7 +194,7 @@ export class KeyLocks {
     this.updateIsEmpty();
   }
 
-  /** Called when a lock that was taken in is logged, or never will be. */
+  /** Removes a pending lock, either because it has been logged or because it never will be. */
   removePending(command: object): void {
     if (this.pending.get(command) === undefined) return;
     this.pending.set(command, undefined);
@@ -166,7 +202,10 @@ export class KeyLocks {
     this.updateIsEmpty();
   }
 
-  /** Called when this leader has appended a unit's lock to its log, or (undefined) the release of all its locks. */
+  /**
+   * Records that this leader appended a transaction's lock to its log or, if `lock` is undefined, the release
+   * of all its locks.
+   */
   onLogged(txnId: string, lock: KeyLockSet | undefined): void {
     this.isLogAhead = true;
     this.inLog.set(txnId, lock && mergeLocks(this.inLog.get(txnId), lock));

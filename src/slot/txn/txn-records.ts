@@ -1,4 +1,8 @@
-/** A unit's effects on other slots, which its home keeps from the commit until all those slots have finished. */
+/**
+ * Transaction records for cross-slot transactions. When a transaction commits, its coordinator slot stores
+ * the write sets of the other participants in an internal record, and keeps the record until all participants
+ * have applied them.
+ */
 import { ByteReader, ByteWriter } from '../../util/bytes.js';
 import { decodeParticipantWriteSets, encodeParticipantWriteSets } from '../model/internal-command-codec.js';
 import type { ParticipantWriteSet } from '../model/internal-commands.js';
@@ -13,7 +17,7 @@ export function listTxnRecords(internal: InternalRecords): readonly string[] {
   return [...internal.namesWithPrefix(PREFIX)].map((name) => name.slice(PREFIX.length));
 }
 
-/** Uses the same encoding as the `commit` step. */
+/** Encodes the participants' write sets in the same format as the `commit` internal command. */
 export function encodeTxnRecord(participants: readonly ParticipantWriteSet[]): Buffer {
   const out = new ByteWriter();
   encodeArgv(out, encodeParticipantWriteSets(participants));

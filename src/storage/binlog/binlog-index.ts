@@ -1,6 +1,7 @@
 /**
- * The index of all replicas' logs and all segments in memory. Every record takes effect here, whether it is replayed or was just written: so a restart
- * finds the same state that the running process had.
+ * The in-memory index of the binlog: the list of segments and, for each replica, its metadata records and the
+ * location of its entries. Every record is applied here, both when it is written and when it is replayed, so
+ * recovery rebuilds the same state that the running process had.
  */
 import { invariant } from '../../util/assert.js';
 import type { BinlogRecord, ReplicaId } from './binlog.js';
@@ -14,18 +15,21 @@ export interface SegmentInfo {
 
 export class BinlogIndex {
   readonly replicas = new Map<ReplicaId, ReplicaLog>();
-  /** Segments, the oldest first; the last one is being written. */
+  /** All segments, oldest first. The last one is the active segment. */
   readonly segments: SegmentInfo[] = [];
   lastReplicaId: ReplicaId = 0;
-  /** Numbers up to this one were given to segments, also to some that are missing now: the gap they left must stay one. */
+  /**
+   * The highest segment number ever used, even if that segment is now missing. Numbers are not reused, so
+   * that the gap remains detectable.
+   */
   newestSegment = 0;
-  /** Where the log began when it was opened, whether that is there or missing. */
+  /** The number of the log's first segment when it was opened, even if that segment is missing. */
   oldestSegment = 1;
-  /** Segments that have a catalogue. */
+  /** The segments that have a segment index file. */
   readonly indexedSegments = new Set<number>();
-  /** Segments that were opened by their catalogue, and whose frames were not read since. */
+  /** The segments that were recovered from their index files, and whose frames have not been verified yet. */
   readonly unverifiedSegments: number[] = [];
-  /** Frames were missing when the log was opened. */
+  /** True if frames were corrupt or missing when the log was opened. */
   isCorrupt = false;
 
   get sizeBytes(): number {
@@ -34,7 +38,7 @@ export class BinlogIndex {
     return sum;
   }
 
-  /** Replicas in the order of their ids, so that every run does the same in the same order. */
+  /** Returns the replicas' logs sorted by replica ID, so that iteration order is deterministic. */
   sortedReplicas(): ReplicaLog[] {
     return [...this.replicas.values()].sort((a, b) => a.replicaId - b.replicaId);
   }
@@ -101,8 +105,9 @@ function applyToLiveReplica(
 }
 
 /**
- * The newest records of each kind that lie in a segment, to be written again. `start` tells where the log starts. The order matters to a
- * replay: the mark may set that too, and the other may be later than it.
+ * Returns those of a replica's latest metadata records that are stored in `segment`, so that they can be
+ * rewritten elsewhere. `start` is the `logStart` record to include, if any. It must follow the snapshot
+ * record, because both set the start of the log on replay and `start` may be the later one.
  */
 export function metadataRecordsIn(
   log: ReplicaLog,
@@ -127,14 +132,19 @@ export function metadataRecordsIn(
   return records;
 }
 
-/** What the log adds to what a caller hands over: whether a snapshot's mark leaves the entries behind it. */
+/**
+ * Converts an appended record to its stored form. For a snapshot record, this decides whether the entries
+ * after the snapshot are kept.
+ */
 export function toStoredRecord(index: BinlogIndex, record: BinlogRecord | StoredRecord): StoredRecord {
   if (record.kind !== 'snapshot' || 'keepsSuffix' in record) return record;
   const keepsSuffix = index.replicas.get(record.replicaId)?.termOf(record.index) === record.term;
   return { ...record, keepsSuffix };
 }
 
-/** What a caller may never do, checked against all that was written before, in the order of the log. */
+/**
+ * Asserts that a record is valid given all records appended before it. A violation is a bug in the caller.
+ */
 export function checkAppend(index: BinlogIndex, record: StoredRecord): void {
   const { replicaId, kind } = record;
   const log = index.replicas.get(replicaId);
@@ -190,26 +200,32 @@ function checkSnapshot(log: ReplicaLog, index: number): void {
   });
 }
 
-// What memory knows of one replica's log: its small records themselves, and of its entries only where they lie.
+// `ReplicaLog` is the in-memory state of one replica's log. It holds the metadata records themselves, but
+// only the locations of the entries.
 //
-// Entries are kept as regions: consecutive entries of one term, found in one stretch of one segment. Other replicas' frames lie
-// in between, so a reader scans the stretch. A stretch is at most REGION_SPAN_BYTES long and holds at most REGION_OWN_BYTES of
-// this replica: that bounds both a read and the number of regions a log can have.
+// Entries are indexed by region: consecutive entries of one term within one byte range of one segment. Frames
+// of other replicas are interleaved in that range, so a reader has to scan it. A region spans at most
+// `REGION_SPAN_BYTES` and holds about `REGION_REPLICA_BYTES` of this replica's frames at most. These limits
+// bound both the size of a read and the number of regions.
 //
-// Invariants, in the order of indexes: compactedIndex < regions[0].first; region.first <= region.last < next.first. Without
-// damage there is no hole. While segments are replayed there may be one, until a frame copied forward fills it.
+// Invariants: `compactedIndex < regions[0].first`, and `region.first <= region.last < next.first`. An intact
+// log has no gaps between regions. During replay there may be a temporary gap, until a frame that purge
+// copied forward fills it.
 
 const REGION_SPAN_BYTES = 512 * 1024;
 const REGION_REPLICA_BYTES = 128 * 1024;
 
-/** Where a frame lies. */
+/** The location of a frame in the binlog. */
 export interface FrameLocation {
   readonly segment: number;
   readonly offset: number;
   readonly endOffset: number;
 }
 
-/** The last region grows in place as frames join it: whoever waits with one in hand takes a copy. */
+/**
+ * Consecutive entries of one term, within one byte range of one segment. The last region is extended in place
+ * as frames are appended, so code that holds a region across an `await` must copy it.
+ */
 export interface Region {
   readonly segment: number;
   readonly offset: number;
@@ -217,13 +233,13 @@ export interface Region {
   readonly first: number;
   last: number;
   readonly term: number;
-  /** Bytes of this replica's frames in the stretch. */
+  /** Total size of this replica's frames in the byte range. */
   replicaBytes: number;
-  /** Nothing may be joined to it: it was cut, or copied here. */
+  /** If true, the region cannot be extended, for example because it was truncated or copied forward. */
   readonly sealed: boolean;
 }
 
-/** A small record and the segment of its newest frame. */
+/** The value of a metadata record, and the segment that holds its latest frame. */
 export interface Located<Value> {
   readonly value: Value;
   readonly segment: number;
@@ -241,7 +257,10 @@ export interface SnapshotValue {
   readonly metadata: Buffer;
 }
 
-/** How a log was at the end of a segment, and where that segment holds its entries. */
+/**
+ * The extent of a replica's log at the end of a segment, and the regions of that segment that hold its
+ * entries.
+ */
 export interface LogExtent {
   readonly compactedIndex: number;
   readonly compactedTerm: number;
@@ -255,20 +274,29 @@ export class ReplicaLog {
   snapshot: Located<SnapshotValue> | undefined;
   tombstone: Located<Buffer> | undefined;
   led: Located<readonly number[]> | undefined;
-  /** Set where compactedIndex is told by a record of its own. */
+  /** Set if a `logStart` record determines `compactedIndex`. */
   logStart: Located<undefined> | undefined;
-  /** Why this replica can't be trusted; such a replica pins every segment until its tombstone. */
+  /**
+   * The reason why this replica's log cannot be trusted, if it is corrupt. A corrupt replica pins every
+   * segment until its tombstone is written.
+   */
   corruptionReason: string | undefined;
 
-  /** The entry before the first one kept. */
+  /** Index of the entry just before the first retained entry. */
   compactedIndex = 0;
   compactedTerm = 0;
-  /** Entries up to this one are nobody's concern any more. Not on disk: after a restart all is needed again. */
+  /**
+   * Entries up to this index are no longer needed and may be purged. It is not persisted, so after a restart
+   * all retained entries are needed again.
+   */
   releasedIndex = 0;
-  /** Rises whenever a region that a reader may be using stops being true. */
+  /**
+   * Incremented whenever an existing region is truncated, moved or removed, so that a concurrent reader can
+   * detect the change.
+   */
   regionVersion = 0;
   private readonly sortedRegions: Region[] = [];
-  /** How many regions lie in each segment. */
+  /** The number of regions in each segment. */
   private readonly regionCountBySegment = new Map<number, number>();
 
   constructor(readonly replicaId: ReplicaId) {}
@@ -277,12 +305,15 @@ export class ReplicaLog {
     return this.sortedRegions;
   }
 
-  /** Those with entries that somebody may still need, in order. */
+  /** The regions with entries that have not been released, in index order. */
   get unreleasedRegions(): readonly Region[] {
     return this.sortedRegions.slice(this.findRegionIndex(this.releasedIndex + 1));
   }
 
-  /** Those in a segment, in order. The oldest one's are among the first, the newest one's among the last: there may be thousands. */
+  /**
+   * Returns the regions in a segment, in index order. A log may have thousands of regions, so `age` selects
+   * the end from which to search: the front for the oldest segment, and the back for the newest.
+   */
   regionsIn(segment: number, age: 'oldest' | 'newest' = 'oldest'): readonly Region[] {
     const found: Region[] = [];
     const count = this.regionCountBySegment.get(segment) ?? 0;
@@ -301,7 +332,7 @@ export class ReplicaLog {
     return this.sortedRegions[this.sortedRegions.length - 1]?.last ?? this.compactedIndex;
   }
 
-  /** undefined where the entry isn't kept. */
+  /** Returns the region that contains `index`, or undefined if the entry is not retained. */
   regionOf(index: number): Region | undefined {
     const region = this.sortedRegions[this.findRegionIndex(index)];
     return region !== undefined && region.first <= index ? region : undefined;
@@ -311,18 +342,23 @@ export class ReplicaLog {
     return index === this.compactedIndex ? this.compactedTerm : this.regionOf(index)?.term;
   }
 
-  /** An appended frame: what it starts at or before goes. */
+  /**
+   * Indexes a newly appended frame of entries. Existing entries at or after its first index are truncated.
+   */
   append(runs: readonly TermRun[], location: FrameLocation): void {
     this.truncateFrom(runs[0]!.first);
     for (const run of runs) this.extend(run, location);
   }
 
-  /** A frame copied forward: takes over where the old copy was in `from`, or fills a hole; elsewhere it says nothing. */
+  /**
+   * Indexes a frame that purge copied forward. It replaces the regions for which `isOld` is true and fills
+   * gaps, but leaves all other regions unchanged.
+   */
   applyCopied(runs: readonly TermRun[], location: FrameLocation, isOld: (region: Region) => boolean): void {
     for (const run of runs) this.insert(run, location, isOld);
   }
 
-  /** Entries up to `index` are no longer part of the log. */
+  /** Discards the entries up to and including `index`. */
   startAfter(index: number, term: number): void {
     if (index <= this.compactedIndex) return;
     this.compactedIndex = index;
@@ -334,7 +370,7 @@ export class ReplicaLog {
     this.regionVersion += 1;
   }
 
-  /** The log is empty and starts after `index`. */
+  /** Discards all entries, and restarts the log after `index`. */
   restartAfter(index: number, term: number): void {
     this.spliceRegions(0, this.sortedRegions.length);
     this.compactedIndex = index;
@@ -343,7 +379,10 @@ export class ReplicaLog {
     this.regionVersion += 1;
   }
 
-  /** What replaying a segment would come to. All that the segment holds counts more than what lies in older ones. */
+  /**
+   * Applies a segment's index file, with the same result as replaying the segment. Its regions take
+   * precedence over those of older segments.
+   */
   restore({ compactedIndex, compactedTerm, lastIndex, regions }: LogExtent): void {
     this.startAfter(compactedIndex, compactedTerm);
     this.truncateFrom(lastIndex + 1);
@@ -360,7 +399,7 @@ export class ReplicaLog {
     this.restartAfter(0, 0);
   }
 
-  /** Terms of all kept entries as runs. */
+  /** Returns the terms of all retained entries, run-length encoded. */
   terms(): { from: number; term: number }[] {
     const runs: { from: number; term: number }[] = [];
     for (const { first, term } of this.sortedRegions) {
@@ -369,7 +408,7 @@ export class ReplicaLog {
     return runs;
   }
 
-  /** The first entry that should be there and isn't. */
+  /** Returns the index of the first entry that is missing from the log, or undefined if there is no gap. */
   firstMissingIndex(): number | undefined {
     let expected = this.compactedIndex + 1;
     for (const region of this.sortedRegions) {
@@ -391,7 +430,7 @@ export class ReplicaLog {
     this.regionVersion += 1;
   }
 
-  /** Puts it over whatever is there. */
+  /** Inserts a region, replacing the parts of existing regions that it overlaps. */
   private overlay(region: Region): void {
     const from = this.findRegionIndex(region.first);
     let to = from;
@@ -439,7 +478,7 @@ export class ReplicaLog {
     }
   }
 
-  /** Puts `region` over a part of the one at `at`, whose rest stays where it is. */
+  /** Replaces a part of the region at position `at` with `region`. The remainder keeps its old location. */
   private replace(at: number, region: Region): void {
     const old = this.sortedRegions[at]!;
     const replacements: Region[] = [];
@@ -450,7 +489,10 @@ export class ReplicaLog {
     this.regionVersion += 1;
   }
 
-  /** The only way in and out of the list: `added` in the place of `removed` regions. */
+  /**
+   * Replaces `removed` regions at position `at` with `added`, and updates the per-segment counts. All
+   * insertions and removals must go through this method.
+   */
   private spliceRegions(at: number, removed: number, added: readonly Region[] = []): void {
     for (const { segment } of this.sortedRegions.splice(at, removed, ...added)) {
       const remaining = this.regionCountBySegment.get(segment)! - 1;
@@ -461,7 +503,7 @@ export class ReplicaLog {
       this.regionCountBySegment.set(segment, (this.regionCountBySegment.get(segment) ?? 0) + 1);
   }
 
-  /** The first region that ends at or after `index`. */
+  /** Returns the position of the first region that ends at or after `index`. */
   private findRegionIndex(index: number): number {
     let low = 0;
     let high = this.sortedRegions.length;

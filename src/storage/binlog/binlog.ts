@@ -1,15 +1,20 @@
 /**
- * The binlog's surface: one physical, shared, append-only log a node; one logical Raft log a replica.
+ * The binlog interface. The binlog is a node's write-ahead log: a single append-only log on disk that stores
+ * the Raft logs of all of the node's replicas, so that they share writes and syncs (group commit).
  *
- * `openBinlog` (recovery.ts) replays the segments and hands out the Binlog with what it found of each replica.
+ * `openBinlog` (`storage/binlog/recovery.ts`) replays the segment files, and returns a `Binlog` together with
+ * the recovered state of each replica.
  */
 
 import type { DiskState } from '../disk-space.js';
 
-/** Id of a replica on this node. It is never used again. */
+/** Identifies a replica on this node. IDs are never reused. */
 export type ReplicaId = number;
 
-/** A log entry as the binlog keeps it; the same shape as Raft's, without knowing Raft. */
+/**
+ * A log entry as the binlog stores it. It has the same shape as Raft's `Entry`, but the binlog does not
+ * depend on the Raft code.
+ */
 export interface BinlogEntry {
   readonly index: number;
   readonly term: number;
@@ -17,9 +22,14 @@ export interface BinlogEntry {
   readonly data: Buffer;
 }
 
-/** A record of one replica in a batch. After a crash a prefix of the batch is durable, or all of it. */
+/**
+ * One record of a batch, belonging to one replica. After a crash, some prefix of the batch is durable,
+ * possibly all of it.
+ */
 export type BinlogRecord =
-  /** A first index at or below the last one kept replaces that suffix. */
+  /**
+   * Raft log entries. If the first index is at or below the replica's last index, they replace that suffix.
+   */
   | { readonly kind: 'entries'; readonly replicaId: ReplicaId; readonly entries: readonly BinlogEntry[] }
   | {
       readonly kind: 'hardState';
@@ -28,9 +38,15 @@ export type BinlogRecord =
       readonly votedFor: number;
       readonly commit: number;
     }
-  /** The replica exists: written, synced, before it sends anything to anyone. `birth` is opaque to the binlog. */
+  /**
+   * The descriptor record, which creates the replica. It must be synced before the replica sends any message.
+   * `descriptor` is opaque to the binlog.
+   */
   | { readonly kind: 'birth'; readonly replicaId: ReplicaId; readonly descriptor: Buffer }
-  /** The log starts after `index` and what came before is gone (snapshot installed). `mark` is opaque. */
+  /**
+   * Records that a snapshot was installed: the log now starts after `index`, and earlier entries are
+   * discarded. `metadata` is opaque to the binlog.
+   */
   | {
       readonly kind: 'snapshot';
       readonly replicaId: ReplicaId;
@@ -38,9 +54,15 @@ export type BinlogRecord =
       readonly term: number;
       readonly metadata: Buffer;
     }
-  /** The replica led in these terms, and entries of theirs may still turn out cut: those are its own (see slot/async/lost-writes.ts). */
+  /**
+   * The terms in which this replica was the leader and whose entries may still be truncated. Used to
+   * attribute lost async writes (see `slot/async/lost-writes.ts`).
+   */
   | { readonly kind: 'led'; readonly replicaId: ReplicaId; readonly terms: readonly number[] }
-  /** The replica is gone for good; its frames may be freed, this record never is. `tombstone` is opaque. */
+  /**
+   * The replica is permanently deleted. Its other frames may be purged, but this record never is. `tombstone`
+   * is opaque to the binlog.
+   */
   | { readonly kind: 'tombstone'; readonly replicaId: ReplicaId; readonly tombstone: Buffer };
 
 export interface RecoveredReplica {
@@ -49,83 +71,128 @@ export interface RecoveredReplica {
   readonly tombstone: Buffer | undefined;
   readonly snapshot: { readonly index: number; readonly term: number; readonly metadata: Buffer } | undefined;
   readonly hardState: { readonly term: number; readonly votedFor: number; readonly commit: number };
-  /** The terms of the newest `led` record. */
+  /** The terms in the latest `led` record. */
   readonly ledTerms: readonly number[];
-  /** Index of the entry before the first one that is kept. */
+  /** Index of the entry just before the first retained entry. */
   readonly compactedIndex: number;
   readonly compactedTerm: number;
   readonly terms: readonly { readonly from: number; readonly term: number }[];
   readonly lastIndex: number;
-  /** All kept entries in runs, in order: the last index of each, and the bytes of its frames. */
+  /**
+   * All retained entries, grouped into consecutive runs. Each run has its last index and the size of its
+   * frames.
+   */
   readonly runs: readonly { readonly last: number; readonly bytes: number }[];
-  /** All entries after `appliedIndexOf(replica)`, without a gap up to lastIndex. */
+  /** All entries after the replica's applied index, contiguous up to `lastIndex`. */
   readonly entries: readonly BinlogEntry[];
-  /** Set when frames of this replica were damaged before the tail: it must be rebuilt from its peers. */
+  /**
+   * Describes the corruption if any of this replica's frames, other than a torn tail, are corrupt or missing.
+   * The replica must then be rebuilt from its peers.
+   */
   readonly corruptionReason: string | undefined;
 }
 
-/** Writes since the start, for metrics. */
+/** Write counters since the binlog was opened, for metrics. */
 export interface BinlogStats {
-  /** Batches; each is one write and one sync. */
+  /** Number of batches written. Each batch takes one write and at most one sync. */
   batches: number;
   records: number;
   entries: number;
   bytes: number;
 }
 
-/** `SegmentedBinlog` (writer.ts) implements it. */
+/** A node's shared write-ahead log. Implemented by `SegmentedBinlog` (`storage/binlog/writer.ts`). */
 export interface Binlog {
   /**
-   * Resolves when the records are durable. One write and one sync are in flight at a time; what is appended meanwhile goes as
-   * the next batch. A rejection is final: the caller stops the process. Where the disk is full it stays open until there is room.
-   * `lazy` records (a mere new commit index) ask for no sync of their own and ride with the next that does.
+   * Appends records and resolves when they are durable. Only one write and sync is in flight at a time, and
+   * records appended in the meantime form the next batch. If the disk is full, the promise stays pending
+   * until there is space. A rejection is fatal, and the caller must stop the process.
+   *
+   * `lazy` records, such as an updated commit index, do not trigger a sync of their own. They are written
+   * with the next batch that does.
    */
   append(records: readonly BinlogRecord[], options?: { readonly lazy?: boolean }): Promise<void>;
-  /** As `append` and in the same order, but without a sync of its own: the caller asks for one in due time. */
+  /**
+   * Appends records in the same order as `append`, but does not sync them. The caller is responsible for
+   * requesting a sync later.
+   */
   appendUnsynced(records: readonly BinlogRecord[]): UnsyncedAppend;
-  /** Everything appended so far is durable when it resolves. */
+  /** Resolves when everything appended so far is durable. */
   sync(): Promise<void>;
-  /** Reads kept entries from disk (or memory), at least one when there is one, up to about `bytesMax`. */
+  /**
+   * Reads retained entries starting at `from`, up to about `bytesMax`. Returns at least one entry if there is
+   * any.
+   */
   read(replicaId: ReplicaId, from: number, bytesMax: number): Promise<readonly BinlogEntry[]>;
-  /** Entries up to and including `index` are in the engine, synced, and no follower needs them any more. */
+  /**
+   * Allows the entries up to and including `index` to be purged. They must be durable in the storage engine,
+   * and no follower may need them anymore.
+   */
   release(replicaId: ReplicaId, index: number): void;
   /**
-   * Frees whole old segments. Replicas that pin the oldest one although it is due are named to `onPinned`, whose answer is
-   * to checkpoint them and `release`; hard state, descriptors, marks, tombstones and what is unreleased are copied forward, synced,
-   * before the unlink.
+   * Deletes old segments. Replicas whose unreleased entries pin a segment that is due for deletion are
+   * reported to `onPinned`, which should checkpoint them and call `release`. Hard states, descriptors,
+   * snapshot records, tombstones and unreleased entries are copied forward and synced before a segment is
+   * deleted.
    */
   purge(): Promise<void>;
   readonly sizeBytes: number;
   readonly stats: Readonly<BinlogStats>;
-  /** How much room the disk had at the last sample: taken as the log grows, and by `sampleDiskState`. */
+  /**
+   * The state of the disk at the last free space sample. Samples are taken as the log grows, and by
+   * `sampleDiskState`.
+   */
   readonly diskState: DiskState;
-  /** When `sampleDiskState` is to be called again. A batch that waits for room is tried again by it. */
+  /**
+   * The delay after which `sampleDiskState` should be called again. That call also retries a batch that is
+   * blocked on a full disk.
+   */
   readonly sampleAfterMs: number;
   sampleDiskState(): Promise<DiskState>;
   readonly lastReplicaId: ReplicaId;
-  /** Called when the process stops: records that wait for space, now and later, are rejected with DiskFull. */
+  /**
+   * Rejects current and future appends that are blocked on a full disk with `DiskFull`. Called during
+   * shutdown.
+   */
   stopWaiting(): void;
   close(): Promise<void>;
 }
 
-/** Two moments of one append. Until the second, a crash may leave any prefix of it, or nothing, and nothing of what came behind it. */
+/**
+ * The two completion stages of an unsynced append. Until it is durable, a crash may keep any prefix of it,
+ * possibly empty, and then loses all later appends.
+ */
 export interface UnsyncedAppend {
-  /** The records are in the file, and survive the process, but not the machine. */
+  /**
+   * Resolves when the records are in the file. They then survive a process crash, but not a power failure.
+   */
   readonly written: Promise<void>;
-  /** A later sync has covered them: that of the next `append`, of `sync`, or one of the binlog's own. */
+  /**
+   * Resolves when a later sync has covered the records. That sync may come from the next `append`, from
+   * `sync`, or from the binlog itself.
+   */
   readonly durable: Promise<void>;
 }
 
 export interface BinlogOptions {
-  /** A new segment is begun when the current one has reached this. */
+  /** A new segment is started when the current one reaches this size. */
   readonly segmentBytes: number;
-  /** purge() acts when the log is larger than this. */
+  /** `purge` deletes segments while the log is larger than this. */
   readonly binlogBytesMax: number;
-  /** With fewer free bytes the disk is low, below half of it what is left is kept in reserve (storage/disk-space.ts). */
+  /**
+   * The low watermark for free disk space. Below half of it, the remaining space is reserved
+   * (`storage/disk-space.ts`).
+   */
   readonly freeBytesMin: number;
   readonly onPinned: (replicaId: ReplicaId) => void;
-  /** A log up to this size is read whole when it is opened; of a larger one most segments are known by their catalogues (segment-index.ts). By default 128 MiB. */
+  /**
+   * A log up to this size is scanned in full when it is opened. A larger log is mostly recovered from its
+   * segment indexes (`segment-index.ts`). Defaults to 128 MiB.
+   */
   readonly fullScanBytesMax?: number;
-  /** Waits for the next turn of the event loop, while the log is read; without it a whole segment is read in one turn. */
+  /**
+   * Yields to the event loop during recovery. If it is omitted, recovery does not yield between the chunks of
+   * a segment.
+   */
   readonly yieldToEventLoop?: () => Promise<void>;
 }

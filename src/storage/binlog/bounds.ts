@@ -1,8 +1,10 @@
 /**
- * Numbers of the first and the last segment, in a file beside the log: nothing in the log itself shows that its oldest or its newest files are missing.
+ * The binlog's bounds file, which records the numbers of the oldest and the newest segment. Recovery needs it
+ * to detect missing segments at either end of the log, which the remaining segments cannot reveal.
  *
- * The file is written before the first frame goes to a new segment, and before an old one is removed. So after a crash there may be one segment more at
- * either end than it says, and never one less. A log without this file was written by an earlier version, and is accepted as it is.
+ * The file is updated before the first frame is written to a new segment, and before an old segment is
+ * deleted. After a crash there may therefore be one extra segment at either end, but never one too few. A log
+ * without this file was written by an earlier release, and is accepted as is.
  */
 import type { Files } from '../files.js';
 
@@ -19,8 +21,8 @@ export async function readBounds(files: Files): Promise<SegmentBounds | undefine
 }
 
 /**
- * Writes them, one change after the other: the log may roll while purge takes its oldest segment, and neither may take back what
- * the other has said.
+ * Serializes updates of the bounds file. The writer may start a new segment while purge deletes the oldest
+ * one, and neither update may overwrite the other.
  */
 export class BoundsWriter {
   private pendingWrite: Promise<void> = Promise.resolve();
@@ -30,7 +32,7 @@ export class BoundsWriter {
     private written: SegmentBounds,
   ) {}
 
-  /** Changes the bounds. They are durable when it resolves; if it rejects, nothing has changed. */
+  /** Updates the bounds, and resolves when they are durable. If it rejects, the bounds are unchanged. */
   update(change: Partial<SegmentBounds>): Promise<void> {
     const done = this.pendingWrite.then(async () => {
       const { oldest, newest } = { ...this.written, ...change };
@@ -42,7 +44,7 @@ export class BoundsWriter {
   }
 }
 
-/** The bounds in the file; undefined if the file is damaged. */
+/** Parses the bounds file. Returns undefined if it is corrupt. */
 function parseBounds(text: string): SegmentBounds | undefined {
   const [, oldest, newest] = /^\{"oldest":(\d{1,10}),"newest":(\d{1,10})\}\n$/.exec(text) ?? [];
   return oldest === undefined ? undefined : { oldest: Number(oldest), newest: Number(newest) };

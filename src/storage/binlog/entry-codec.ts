@@ -1,10 +1,12 @@
 /**
- * How a run of log entries looks as bytes: the same on disk and on the wire, so that it is encoded once.
+ * The binary encoding of a run of consecutive Raft log entries. The binlog and the peer protocol use the same
+ * encoding, so entries are encoded only once.
  *
- *   run   = varint first index | varint count (at least 1) | count times entry
- *   entry = varint term | u8 kind | varint length | data
+ * - A run is `varint first index | varint count (at least 1) | entries`.
+ * - An entry is `varint term | u8 kind | varint length | data`.
  *
- * Indexes follow one another, so only the first is written. Framing, checksums and owners are binlog-record.ts'.
+ * Indexes are consecutive, so only the first one is stored. Framing, checksums and replica IDs are added by
+ * `storage/binlog/record.ts`.
  */
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import type { BinlogEntry } from './binlog.js';
@@ -18,10 +20,12 @@ export interface TermRun {
 
 const KIND_CODES = { empty: 0, command: 1, configuration: 2 } as const;
 const KINDS: readonly BinlogEntry['kind'][] = ['empty', 'command', 'configuration'];
-/** Varints, kind and length of one entry at their usual size; only an estimate for buffers and limits. */
+/**
+ * Typical size of an entry's term, kind and length. Used only to estimate buffer sizes and enforce limits.
+ */
 const ENTRY_OVERHEAD_BYTES = 8;
 
-/** `entries` is not empty and its indexes are consecutive. */
+/** Encodes a run of entries, which must be non-empty and have consecutive indexes. */
 export function encodeEntries(entries: readonly BinlogEntry[]): Buffer {
   const out = new ByteWriter(32 + estimateEntriesBytes(entries));
   writeEntries(out, entries);
@@ -43,7 +47,10 @@ export function writeEntries(out: ByteWriter, entries: readonly BinlogEntry[]): 
   }
 }
 
-/** The entries' data aliases `payload`, which the caller must not change and which stays in memory as long. */
+/**
+ * Decodes a run of entries. Their data aliases `payload`, so the caller must not modify it, and it stays in
+ * memory for as long as the entries do.
+ */
 export function decodeEntries(payload: Uint8Array): BinlogEntry[] {
   const entries: BinlogEntry[] = [];
   forEachEntry(payload, (index, term, kind, input, lengthBytes) => {
@@ -52,7 +59,10 @@ export function decodeEntries(payload: Uint8Array): BinlogEntry[] {
   return entries;
 }
 
-/** What the index needs to know of a run, without touching the data. */
+/**
+ * Returns the indexes and terms of an encoded run, skipping over the entries' data. This is all that the
+ * binlog index needs.
+ */
 export function decodeTermRuns(payload: Uint8Array): TermRun[] {
   const runs: TermRun[] = [];
   forEachEntry(payload, (index, term, _kind, input, lengthBytes) => {
@@ -69,7 +79,7 @@ export function computeTermRuns(entries: readonly BinlogEntry[]): TermRun[] {
   return runs;
 }
 
-/** About what the entries take on disk; used for limits, not for offsets. */
+/** Estimates the size of the entries on disk. Suitable for limits, but not for computing offsets. */
 export function estimateEntriesBytes(entries: readonly BinlogEntry[]): number {
   let sum = 0;
   for (const entry of entries) sum += entry.data.length + ENTRY_OVERHEAD_BYTES;
@@ -84,7 +94,10 @@ type EntryVisitor = (
   lengthBytes: number,
 ) => void;
 
-/** `visit` stands before the entry's data and must consume it. */
+/**
+ * Calls `visit` for each encoded entry, with the reader positioned at the entry's data. `visit` must consume
+ * the data.
+ */
 function forEachEntry(payload: Uint8Array, visit: EntryVisitor): void {
   const input = new ByteReader(payload);
   const first = input.varint();

@@ -1,7 +1,10 @@
 /**
- * Reads a binlog without opening it, for people and their tools: every frame in order, and every place where something is wrong.
- * Nothing is changed, so that a node may be running on it: what looks torn at the end of the last segment may be a batch on its
- * way, and a segment that is gone when its turn comes was purged.
+ * Read-only inspection of a binlog for the command-line tools: visits every frame in order, and reports all
+ * corruption.
+ *
+ * It modifies nothing, so it is safe to run while a node is using the binlog. In that case, an apparently
+ * torn tail may be a batch that is still being written, and a segment that disappears before it is read has
+ * been purged.
  */
 import { FormatError } from '../../util/bytes.js';
 import type { Files } from '../files.js';
@@ -17,11 +20,11 @@ export interface Inspection {
   readonly segments: number;
   readonly bytes: number;
   readonly frames: number;
-  /** Number of replicas, removed ones included. */
+  /** Number of replicas, including deleted ones. */
   readonly replicas: number;
-  /** One sentence for each damaged place. */
+  /** One message for each instance of corruption. */
   readonly corruption: readonly string[];
-  /** Bytes of a last batch that is torn, or still being written. */
+  /** Size of the final batch, if it is torn or still being written. */
   readonly tornBytes: number;
 }
 
@@ -107,7 +110,7 @@ class Inspector {
     }
   }
 
-  /** Looks for damage that single frames don't show, like missing ones. */
+  /** Checks for corruption that no individual frame reveals, such as missing records. */
   private checkReplicaLogs(): void {
     for (const log of this.index.sortedReplicas()) {
       if (log.tombstone !== undefined) continue;

@@ -1,19 +1,25 @@
 /**
- * Frees the oldest segments, whole, one after the other, when the log has grown beyond its bound.
+ * Binlog purge (garbage collection): deletes the oldest segments, one at a time, when the log exceeds
+ * `binlogBytesMax`.
  *
- * A segment goes in three steps, and a crash between any two leaves a log that says the same:
- *   1. what is still needed of it is appended again in frames that never imply a truncation, and synced;
- *   2. the index has nothing left in it;
- *   3. it is written that the log begins after it; the file is removed and the removal synced, before the next segment's turn: so
- *      there is never a hole between segments.
- * Needed are: descriptors, tombstones, the newest hard state, mark, log start and led terms of each replica, and entries not yet released.
+ * A segment is deleted in three steps, and a crash between any two of them leaves an equivalent log:
+ * - First, its live records are appended again and synced, as copied frames that never imply a truncation.
+ *   The live records are descriptors, tombstones, unreleased entries, and each replica's latest hard state,
+ *   snapshot, `logStart` and `led` records.
+ * - Second, purge verifies that the index has nothing left in the segment.
+ * - Third, the bounds file is advanced past the segment, the file is deleted, and the deletion is synced.
+ *   Only then is the next segment considered, so there is never a gap between segments.
  *
- * It asks before it acts. Replicas with unreleased entries in a segment that is due are named to `onPinned` first; a later run
- * copies their entries forward if that frees at least half of the segment, or if half of the whole log could be freed: then what
- * lies behind this segment pays for carrying it. Otherwise it would carry the log in circles. So the log stays below its bound
- * or twice what is unreleased, whichever is larger.
- * Where the disk gets low, the bound counts no more: all that can be freed is, once.
- * A damaged replica pins everything: the traces of the damage stay until its tombstone is written.
+ * Copying entries is the last resort. Replicas with unreleased entries in a segment that is due are first
+ * reported to `onPinned`, so that they can checkpoint and release them. A later run copies the entries
+ * forward only if that frees at least half of the segment, or if half of the entire log is garbage. In the
+ * latter case, the space freed in later segments justifies the rewrite. Without this check, purge could
+ * rewrite the same live entries forever. The log therefore stays below its limit or twice the size of its
+ * unreleased entries, whichever is larger.
+ *
+ * When disk space runs low, purge ignores the size limit and makes one pass over all existing segments. A
+ * corrupt replica pins every segment, so that the evidence of the corruption remains until its tombstone is
+ * written.
  */
 
 import { isDiskFull } from '../disk-full.js';
@@ -30,11 +36,12 @@ import { BINLOG_DIRECTORY, segmentPath } from './segment.js';
 import { dropSegmentIndex } from './segment-index.js';
 
 export interface PurgeDeps {
-  /** Resolves when the records are durable; they are asked for when their batch is encoded. */
+  /** Appends records and resolves when they are durable. `records` is called when their batch is encoded. */
   enqueue(records: () => readonly StoredRecord[], bytes: number): Promise<void>;
   diskState(): DiskState;
 }
 
+/** A replica's unreleased entries in a segment, which keep that segment from being deleted. */
 interface Pin {
   readonly log: ReplicaLog;
   readonly regions: readonly Region[];
@@ -43,9 +50,9 @@ interface Pin {
 
 export class BinlogPurger {
   private running: Promise<void> | undefined;
-  /** The newest segment whose pins were named. */
+  /** The newest segment whose pinning replicas have been reported to `onPinned`. */
   private reportedSegment = 0;
-  /** The newest segment that has to go because the disk got low; 0: it is not. */
+  /** The newest segment that must be deleted because disk space is low, or 0 if it is not low. */
   private lowDiskTarget = 0;
 
   constructor(
@@ -57,7 +64,7 @@ export class BinlogPurger {
     private readonly deps: PurgeDeps,
   ) {}
 
-  /** A second call while one runs is the same one. */
+  /** Purges all segments that are due. A call during a run joins that run. */
   run(): Promise<void> {
     this.running ??= this.purgeDueSegments().finally(() => {
       this.running = undefined;
@@ -65,7 +72,7 @@ export class BinlogPurger {
     return this.running;
   }
 
-  /** Never rejects. */
+  /** Waits for the current run, if any, to finish. Never rejects. */
   async settled(): Promise<void> {
     await this.running?.catch(() => {});
   }
@@ -76,7 +83,7 @@ export class BinlogPurger {
     }
   }
 
-  /** The oldest segment, if it has to go; never the one being written. */
+  /** Returns the oldest segment if it is due for deletion. Never returns the active segment. */
   private nextVictim(): SegmentInfo | undefined {
     const { segments, sizeBytes } = this.index;
     const oldest = segments[0];
@@ -86,7 +93,11 @@ export class BinlogPurger {
       : undefined;
   }
 
-  /** Once the disk gets low every segment that there is then has to go, whatever the bound. Once, or small records would go round. */
+  /**
+   * Returns the newest segment to delete regardless of the size limit, or 0 if disk space is not low. The
+   * target is fixed when space first runs low. Otherwise purge would keep copying the metadata records
+   * forward.
+   */
   private updateLowDiskTarget(): number {
     if (this.deps.diskState() === DISK_OK) this.lowDiskTarget = 0;
     else if (this.lowDiskTarget === 0) this.lowDiskTarget = this.index.segments.at(-1)!.segment - 1;
@@ -112,7 +123,10 @@ export class BinlogPurger {
     return true;
   }
 
-  /** False where the disk has no room to say so: then nothing goes, and a later run tries again. */
+  /**
+   * Records `oldest` as the first segment in the bounds file. Returns false if the disk is too full for that,
+   * in which case nothing is deleted and a later run retries.
+   */
   private async tryAdvanceBounds(oldest: number): Promise<boolean> {
     try {
       await this.bounds.update({ oldest });
@@ -133,7 +147,7 @@ export class BinlogPurger {
     return liveBytes <= victim.bytes / 2 || this.liveBytes() <= this.index.sizeBytes / 2;
   }
 
-  /** Entries of all segments that are not released. */
+  /** Returns the total size of the unreleased entries in all segments. */
   private liveBytes(): number {
     let bytes = 0;
     for (const log of this.index.sortedReplicas()) {
@@ -155,7 +169,7 @@ export class BinlogPurger {
   private async copyEntries({ log, regions }: Pin, segment: number): Promise<void> {
     const { replicaId } = log;
     for (const region of regions) {
-      if (region.last <= log.releasedIndex) continue; // Released, or gone, while others were copied.
+      if (region.last <= log.releasedIndex) continue; // Released or deleted while earlier regions were being copied.
       const entries = await this.reader.readRegion(replicaId, region, log.releasedIndex + 1);
       await this.deps.enqueue(() => {
         const live = entries.filter(({ index, term }) => {
@@ -182,7 +196,10 @@ function pinsSegment(log: ReplicaLog, region: Region, segment: number): boolean 
   return region.segment === segment && region.last > log.releasedIndex;
 }
 
-/** Needed where released entries go with the segment, or where the record that told the start goes. */
+/**
+ * Returns the `logStart` record to write before `segment` is deleted. One is needed if the segment holds
+ * released entries or the current `logStart` record.
+ */
 function logStartRecord(log: ReplicaLog, segment: number): StoredRecord | undefined {
   let index = log.logStart?.segment === segment ? log.compactedIndex : 0;
   for (const region of log.regionsIn(segment))

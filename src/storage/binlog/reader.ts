@@ -1,7 +1,9 @@
 /**
- * Reads entries back from the segments: for followers that need what memory no longer holds, and for purge.
+ * Reads Raft log entries back from the binlog's segments, for followers that need entries that are no longer
+ * cached, and for purge.
  *
- * Every frame is checked again. If entries of the index are not on the disk, that is an error, never a shorter result.
+ * The checksum of every frame is verified. If an indexed entry is not found on disk, the read fails instead
+ * of returning fewer entries.
  */
 
 import { plural } from '../../util/plural.js';
@@ -17,13 +19,13 @@ export class BinlogReader {
   constructor(
     private readonly files: Files,
     private readonly index: BinlogIndex,
-    /** Resolves when everything up to this place was written to the file. */
+    /** Resolves when the log has been written to the file up to this location. */
     private readonly waitUntilWritten: (location: FrameLocation) => Promise<void>,
   ) {}
 
   /**
-   * While the disk answers, the log may be cut, or purge may move entries and remove the file: then what was read counts for
-   * nothing and is read again.
+   * Reads entries starting at `from`, up to about `bytesMax`. During the disk read, the log may be truncated,
+   * or purge may move the entries and delete the file. The result is then discarded and the read is retried.
    */
   async read(replicaId: ReplicaId, from: number, bytesMax: number): Promise<readonly BinlogEntry[]> {
     for (;;) {
@@ -39,7 +41,7 @@ export class BinlogReader {
     }
   }
 
-  /** The region's entries that are not before `from`. */
+  /** Reads the entries of a region whose index is at least `from`. */
   async readRegion(replicaId: ReplicaId, requestedRegion: Region, from: number): Promise<BinlogEntry[]> {
     const region = { ...requestedRegion };
     await this.waitUntilWritten(region);
@@ -80,7 +82,10 @@ export class BinlogReader {
   }
 }
 
-/** Entries are copied out, or a few bytes would keep the whole stretch in memory. */
+/**
+ * Adds the frame's entries that belong to the region to `entries`. Their data is copied so that it does not
+ * keep the entire read buffer in memory.
+ */
 function collectFrameEntries(frame: ValidFrame, region: Region, from: number, entries: BinlogEntry[]): void {
   if (frame.recordKind !== 'entries') return;
   for (const entry of decodeEntries(frame.payload)) {

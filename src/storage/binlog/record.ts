@@ -1,18 +1,21 @@
 /**
- * The binlog's frame: how one record of one replica lies in a segment. Pure; docs/binlog-format.md is its page.
+ * The binlog frame format: encodes and decodes one record of one replica within a segment. This file does no
+ * I/O. See docs/binlog-format.md.
  *
- *   u32 length (whole frame) | u32 CRC32C | u32 replicaId | u8 kind | u24 header check | payload
+ * A frame is `u32 length (entire frame) | u32 CRC32C | u32 replicaId | u8 kind | u24 header check | payload`.
  *
- * - The CRC covers all after itself and starts from the segment's number: bytes that were written for another segment never
- *   parse in this one.
- * - The header check covers length, owner, kind and segment. A frame whose payload rotted still tells whose it was and where
- *   the next one begins; and the search for the next good frame needs no CRC at each byte.
- * - Bit 7 of the kind marks the first frame of a batch: what lies between two syncs, in one write or in several. A batch is begun
- *   only when the sync of the one before is back, so a good frame with this bit proves that all before it was durable once: bad
- *   bytes before it are damage, not a torn tail.
- * - Bit 6 marks what purge copied forward. Such a frame fills gaps and never implies a truncation.
+ * - The CRC covers everything after it, and is seeded with the segment number, so bytes written for another
+ *   segment never parse in this one.
+ * - The header check covers the length, replica ID, kind and segment number. A frame with a corrupt payload
+ *   therefore still identifies its replica and the start of the next frame. It also lets the search for the
+ *   next valid frame avoid computing a CRC at every offset.
+ * - Bit 7 of the kind marks the first frame of a batch. A batch is everything between two syncs, whether in
+ *   one write or several. It starts only after the previous sync has completed, so a valid frame with this
+ *   bit proves that all earlier bytes were durable. Invalid bytes before it are corruption, not a torn tail.
+ * - Bit 6 of the kind marks a frame that purge copied forward. Such a frame fills gaps and never implies a
+ *   truncation.
  *
- * What a whole file means (clean end, torn tail, damage) is binlog-segment.ts'.
+ * `storage/binlog/segment.ts` classifies the end of a segment as clean, torn or corrupt.
  */
 import { crc32c } from '@node-rs/crc32';
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
@@ -25,12 +28,17 @@ export const FRAME_HEADER_BYTES = 16;
 
 type Snapshot = Extract<BinlogRecord, { kind: 'snapshot' }>;
 
-/** A record as it is stored: what callers append, plus what the log tells itself. */
+/**
+ * A record as it is stored: the records that callers append, plus the binlog's internal fields and records.
+ */
 export type StoredRecord = (
   | Exclude<BinlogRecord, { kind: 'snapshot' }>
-  /** False: what followed `index` was of another history and went too. Decided once, when it is written. */
+  /**
+   * `keepsSuffix` is false if the entries after `index` belonged to a different history and were discarded
+   * too. It is decided once, when the record is written.
+   */
   | (Snapshot & { readonly keepsSuffix: boolean })
-  /** Purge dropped the entries up to this one. */
+  /** Records that purge discarded the entries up to and including `index`. */
   | {
       readonly kind: 'logStart';
       readonly replicaId: ReplicaId;
@@ -39,6 +47,7 @@ export type StoredRecord = (
     }
 ) & { readonly copied?: true };
 
+/** Any record other than log entries. The index keeps these records in memory. */
 export type MetadataRecord = Exclude<StoredRecord, { kind: 'entries' }>;
 export type StoredKind = StoredRecord['kind'];
 
@@ -65,13 +74,13 @@ const STARTS_BATCH = 0x80;
 const COPIED = 0x40;
 const HEADER_PLACEHOLDER = Buffer.alloc(FRAME_HEADER_BYTES);
 
-/** Where a frame lies in its batch. */
+/** The byte range of a frame within its batch. */
 export interface FrameSpan {
   readonly start: number;
   readonly end: number;
 }
 
-/** Records in one piece of memory, ready for one write into one segment. */
+/** Encodes records into one buffer, for a single write to one segment. */
 export class BatchEncoder {
   private readonly out: ByteWriter;
   private readonly frames: {
@@ -82,7 +91,7 @@ export class BatchEncoder {
 
   constructor(
     bytesHint = 256,
-    /** False: what was written before is not synced yet, and this goes on with its batch. */
+    /** False if the previous write has not been synced yet, so that these frames continue its batch. */
     private readonly startsBatch = true,
   ) {
     this.out = new ByteWriter(bytesHint);
@@ -102,7 +111,10 @@ export class BatchEncoder {
     return span;
   }
 
-  /** Headers come last, when nothing moves in memory any more. */
+  /**
+   * Fills in the frame headers and returns the bytes. The headers are written last, when the buffer can no
+   * longer be reallocated.
+   */
   finish(segment: number): Buffer {
     const bytes = this.out.finish();
     const seed = segmentSeed(segment);
@@ -159,7 +171,7 @@ function writePayload(out: ByteWriter, record: StoredRecord): void {
   }
 }
 
-/** A frame whose header and CRC hold; its payload is decoded only when asked for. */
+/** A frame with a valid header and CRC. Its payload is decoded only on demand. */
 export interface ValidFrame {
   readonly kind: 'good';
   readonly offset: number;
@@ -168,17 +180,20 @@ export interface ValidFrame {
   readonly recordKind: StoredKind;
   readonly startsBatch: boolean;
   readonly copied: boolean;
-  /** Aliases the bytes that were parsed. */
+  /** Aliases the parsed buffer. */
   readonly payload: Buffer;
 }
 
 export type ParsedFrame =
   | ValidFrame
-  /** The header can be trusted, the payload can't, or lies beyond the bytes at hand. */
+  /** The header is valid, but the payload is corrupt or extends beyond the buffer. */
   | { readonly kind: 'badPayload'; readonly endOffset: number; readonly replicaId: ReplicaId }
   | { readonly kind: 'badHeader' };
 
-/** Looks for a frame at `offset` of the file, whose bytes from `base` on these are; never throws. */
+/**
+ * Parses the frame at the file offset `offset`. `bytes` holds the file's contents starting at the offset
+ * `base`. Never throws.
+ */
 export function parseFrame(bytes: Buffer, offset: number, segment: number, base = 0): ParsedFrame {
   const seed = segmentSeed(segment);
   const at = offset - base;
@@ -203,7 +218,7 @@ export function parseFrame(bytes: Buffer, offset: number, segment: number, base 
   };
 }
 
-/** The first good frame at or after `from`, however far. */
+/** Returns the first valid frame at or after `from`, searching to the end of the buffer. */
 export function findFrame(bytes: Buffer, from: number, segment: number, base = 0): ValidFrame | undefined {
   const seed = segmentSeed(segment);
   for (let offset = from; offset - base + FRAME_HEADER_BYTES <= bytes.length; offset++) {
@@ -215,8 +230,8 @@ export function findFrame(bytes: Buffer, from: number, segment: number, base = 0
 }
 
 /**
- * Where the last frame ends that lies in these bytes whole, by nothing but the lengths: it reads four bytes a frame, and proves nothing.
- * `from` is where a frame begins.
+ * Returns the end of the last frame that fits entirely in `bytes`, starting at the frame boundary `from`. It
+ * follows only the length fields, and validates nothing.
  */
 export function endOfFrames(bytes: Buffer, from: number): number {
   for (let at = from; ; ) {
@@ -226,14 +241,17 @@ export function endOfFrames(bytes: Buffer, from: number): number {
   }
 }
 
-/** Throws FormatError where a frame with a good CRC has a payload that makes no sense. Results alias the payload. */
+/**
+ * Decodes a frame's record, which aliases the payload. Throws `FormatError` if the payload is malformed
+ * despite its valid CRC.
+ */
 export function decodeRecord(frame: ValidFrame): StoredRecord {
   if (frame.recordKind !== 'entries') return decodeMetadataRecord(frame);
   const { replicaId, copied, payload } = frame;
   return { kind: 'entries', replicaId, entries: decodeEntries(payload), ...(copied && { copied }) };
 }
 
-/** For every kind but entries. */
+/** Decodes a record of any kind other than `entries`. */
 export function decodeMetadataRecord(frame: ValidFrame): MetadataRecord {
   const { replicaId, payload } = frame;
   const input = new ByteReader(payload);
@@ -287,7 +305,10 @@ function isHeaderValid(bytes: Buffer, offset: number, seed: number): boolean {
   return check === bytes.readUIntBE(offset + 13, 3);
 }
 
-/** Mixes all bits of the fields into 24 (murmur3's finalizer a field); the CRC has the last word, this only guides. */
+/**
+ * Hashes the header fields into 24 bits, applying MurmurHash3's finalizer to each field. This is only a quick
+ * filter; the CRC decides whether a frame is valid.
+ */
 function headerCheck(length: number, replicaId: number, code: number, seed: number): number {
   let mix = seed;
   for (const field of [length, replicaId, code]) {
@@ -299,7 +320,10 @@ function headerCheck(length: number, replicaId: number, code: number, seed: numb
 
 let cachedSeed = { segment: -1, seed: 0 };
 
-/** Frames of one segment come in a row, so the last answer is nearly always the next one. */
+/**
+ * Returns the checksum seed for a segment. The last result is cached, because the frames of a segment are
+ * processed consecutively.
+ */
 function segmentSeed(segment: number): number {
   if (cachedSeed.segment !== segment) {
     const number = Buffer.allocUnsafe(4);

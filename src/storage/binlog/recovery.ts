@@ -1,14 +1,19 @@
 /**
- * Opens the log: replays every segment into the index, judges what is missing, repairs the tail, and reads the entries that the
- * engine doesn't have yet.
+ * Binlog crash recovery: replays all segments into the in-memory index, detects corruption, truncates a torn
+ * tail, and reads the entries that the storage engine has not applied yet. A node runs it at startup through
+ * `openBinlog`.
  *
- * - Replay is one pass in the order of the segments, then one more over those that hold unapplied entries.
- * - Of a large log the segments that ended are taken by their catalogues, and read after the start. Where anything looks wrong
- *   then, all is done again without them: what is told of damage is always told by frames.
- * - Only the end of the last segment is ever cut, and the cut is durable before anything is appended after it.
- * - Damage elsewhere is told per replica. Where it can't be told whose frames are gone, it may be anyone's who was there: every
- *   replica is damaged but those that were created after the place. Replica ids that may have been given out in what is gone are
- *   skipped. Damage is a reason to rebuild a replica from its peers, never to start without it.
+ * - Replay makes one pass over the segments in order, and a second pass over those that hold unapplied
+ *   entries.
+ * - In a large log, closed segments are recovered from their segment indexes and verified after startup. If
+ *   that finds any inconsistency, recovery starts over and reads every frame. Corruption is only ever
+ *   reported from the frames themselves.
+ * - Only the tail of the last segment is ever truncated, and the truncation is durable before anything is
+ *   appended.
+ * - Corruption anywhere else is reported per replica. If the lost frames cannot be attributed, every replica
+ *   is considered corrupt except those created after that point, and any replica IDs that the lost frames may
+ *   have assigned are skipped. A corrupt replica must be rebuilt from its peers; the node must never start as
+ *   if the replica had not existed.
  */
 
 import { FormatError } from '../../util/bytes.js';
@@ -29,7 +34,7 @@ import {
 import { parseSegmentNumbers, SegmentReader } from './segment-reader.js';
 import { SegmentedBinlog } from './writer.js';
 
-/** What the owner of a replica is asked for its applied index. Never asked about a dead replica. */
+/** Identifies a replica to the `getAppliedIndex` callback, which is never called for a deleted replica. */
 export interface ReplicaIdentity {
   readonly replicaId: ReplicaId;
   readonly descriptor: Buffer;
@@ -38,25 +43,35 @@ export interface ReplicaIdentity {
 
 export interface OpenedBinlog {
   readonly binlog: Binlog;
-  /** Every replica that ever lived here and whose records are kept, dead ones included; ordered by id. */
+  /** Every replica that has records in the log, including deleted ones, ordered by ID. */
   readonly replicas: ReadonlyMap<ReplicaId, RecoveredReplica>;
-  /** One sentence for each place where frames are missing. */
+  /** One message for each location where frames are corrupt or missing. */
   readonly corruption: readonly string[];
-  /** Such a place may have held the only traces of a replica: what is told of replicas may not be all that there were. */
+  /**
+   * True if some lost frames could not be attributed. They may have been the only records of a replica, so
+   * `replicas` may be incomplete.
+   */
   readonly replicasMayBeMissing: boolean;
-  /** Bytes of a last batch that was never acknowledged, now cut off. */
+  /** Size of the unacknowledged final batch that recovery truncated. */
   readonly tornBytes: number;
   /**
-   * Reads the segments that were taken by their catalogues, with a pause after each few megabytes, and answers how many there were.
-   * Rejects where one is not whole: the caller stops the process, and the next start judges what is lost.
+   * Verifies the segments that were recovered from their indexes, calling `pause` every few megabytes, and
+   * resolves with their number. Rejects if a segment is corrupt. The caller then stops the process, and the
+   * next recovery determines what was lost.
    */
   scrub(pause: () => Promise<void>): Promise<number>;
 }
 
-/** Skipped where descriptors may have been lost: more than a segment could hold in any sane use. */
+/**
+ * Number of replica IDs to skip when descriptor records may have been lost. This is more than a segment would
+ * realistically hold.
+ */
 const LOST_IDS_MAX = 65_536;
 
-/** `getAppliedIndex` tells up to where the engine holds the replica's entries, synced; it must be known beforehand. */
+/**
+ * Opens and recovers the binlog. `getAppliedIndex` must return the index up to which the storage engine
+ * durably holds a replica's entries, so the engine has to be read first.
+ */
 export async function openBinlog(
   files: Files,
   options: BinlogOptions,
@@ -86,14 +101,17 @@ export async function openBinlog(
 
 interface ReplayResult {
   readonly replay: Replay;
-  /** All that the engine doesn't have. */
+  /** For each replica, the entries that the storage engine has not applied. */
   readonly entries: ReadonlyMap<ReplicaId, readonly BinlogEntry[]>;
   readonly file: AppendFile | undefined;
-  /** False: frames are missing, or a replica is damaged otherwise. */
+  /** False if frames are missing or a replica is otherwise corrupt. */
   readonly isIntact: boolean;
 }
 
-/** Goes by the catalogues first. Where something is wrong then, all frames are read: only they tell what, and whose it was. */
+/**
+ * Recovers from the segment indexes first. If that finds an inconsistency, it reads every frame, because only
+ * the frames show what is corrupt and which replicas are affected.
+ */
 class Recovery {
   tornBytes = 0;
 
@@ -137,7 +155,7 @@ class Replay {
   readonly index = new BinlogIndex();
   readonly corruption: Corruption[] = [];
   tornBytes = 0;
-  /** Replicas that were created after the last place where anyone's frames may be missing. */
+  /** The replicas created after the last corruption that could not be attributed to a replica. */
   private createdAfterCorruption = new Set<ReplicaId>();
 
   constructor(
@@ -161,14 +179,15 @@ class Replay {
     }
     if (expected <= newest) this.recordCorruption({ segment: expected, offset: 0, replicaId: undefined });
     const last = this.index.segments.at(-1)?.segment ?? 0;
-    // One that was begun and never used has its number given again.
+    // If a segment was created but never used, its number is reused.
     this.index.newestSegment = Math.max(bounds?.newest ?? 0, last);
     this.applyUnattributedCorruption();
   }
 
   /**
-   * Opens the last segment for the next frame, and cuts off its torn tail. It is synced with its name before its contents are used: the
-   * process before this one may have been killed between writing and syncing, and then what was read is in memory only.
+   * Opens the last segment for appending, and truncates its torn tail. The file and its directory are synced
+   * before the contents are relied on. The previous process may have been killed between a write and its
+   * sync, in which case the replayed data is only in the page cache.
    */
   async openLast(): Promise<AppendFile | undefined> {
     const last = this.index.segments[this.index.segments.length - 1];
@@ -180,7 +199,9 @@ class Replay {
     return file;
   }
 
-  /** Removes a segment that may never have got a frame. */
+  /**
+   * Deletes the segment if it has neither a valid header nor a valid frame. Returns true if it was deleted.
+   */
   private async removeUnused(segment: number): Promise<boolean> {
     if ((await this.reader.readHeader(segment)) !== undefined) return false;
     const bytes = await this.files.readFile(segmentPath(segment));
@@ -211,7 +232,10 @@ class Replay {
     this.index.segments.push({ segment, bytes: scan.endBytes });
   }
 
-  /** A file that lost its tail can't know it; the next one does. */
+  /**
+   * Checks the previous segment's length against this header. A segment that has lost its tail looks intact
+   * on its own.
+   */
   private checkHeader(header: SegmentHeader | undefined): void {
     if (header === undefined) return;
     this.index.lastReplicaId = Math.max(this.index.lastReplicaId, header.lastReplicaId);
@@ -244,7 +268,10 @@ class Replay {
     else markCorrupt(this.index.getOrCreateLog(corruption.replicaId), corruption);
   }
 
-  /** Frames that may have been anyone's: only those are safe whose whole life lies after them. */
+  /**
+   * Handles lost frames that could have belonged to any replica, by marking every replica as corrupt unless
+   * it was created after them.
+   */
   private applyUnattributedCorruption(): void {
     const corruption = this.corruption.findLast((each) => each.replicaId === undefined);
     if (corruption === undefined) return;
@@ -258,7 +285,10 @@ function markCorrupt(log: ReplicaLog, corruption: Corruption): void {
   if (log.tombstone === undefined) log.corruptionReason ??= describeCorruption(corruption);
 }
 
-/** Looks for what no frame's damage shows, and answers up to where entries are applied. */
+/**
+ * Checks a replica's log for corruption that no individual frame reveals, and returns the replica's applied
+ * index.
+ */
 function validateReplicaLog(log: ReplicaLog, getAppliedIndex: (replica: ReplicaIdentity) => number): number {
   if (log.tombstone !== undefined) return 0;
   if (log.descriptor === undefined) {
@@ -280,12 +310,16 @@ function validateReplicaLog(log: ReplicaLog, getAppliedIndex: (replica: ReplicaI
   return applied;
 }
 
-/** A damaged replica's entries are not handed out: with a part of its log it could only do harm. */
+/**
+ * Builds the recovery result for one replica. A corrupt replica's entries are withheld, because running with
+ * a partial log is unsafe.
+ */
 function toRecoveredReplica(log: ReplicaLog, entries: readonly BinlogEntry[]): RecoveredReplica {
   const { replicaId, compactedIndex, compactedTerm, corruptionReason } = log;
   const lastIndex = corruptionReason === undefined ? log.lastIndex : compactedIndex;
   const hardState = log.hardState?.value ?? { term: 0, votedFor: 0, commit: 0 };
-  // The commit index is a hint that may lag, or be ahead of entries whose batch was torn.
+  // The stored commit index is only a hint. It may lag behind, or refer to entries that were lost in a torn
+  // batch.
   const commit = Math.max(compactedIndex, Math.min(hardState.commit, lastIndex));
   return {
     replicaId,
@@ -315,11 +349,9 @@ export function describeCorruption(corruption: Corruption): string {
   return `${segmentPath(corruption.segment)} at offset ${corruption.offset}: ${subject} may be missing`;
 }
 
-// Reads the entries that the engine doesn't have yet, when the log is opened.
-
 /**
- * After `applied`, in order. Each segment with wanted entries is read once, whoever's they are; where one of its frames is not
- * whole, entries are missing here.
+ * Returns each replica's entries after its applied index, in order. Each relevant segment is read once for
+ * all replicas. The entries of corrupt frames are missing from the result.
  */
 async function readUnappliedEntries(
   reader: SegmentReader,

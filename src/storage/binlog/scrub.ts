@@ -1,8 +1,9 @@
 /**
- * Checks the segments that were opened by their catalogues (segment-index.ts), while the node runs.
+ * Background scrubbing of the binlog: verifies the checksums of the segments that recovery skipped because it
+ * used their segment indexes (`segment-index.ts`).
  *
- * The catalogue of a damaged segment is removed before the damage is reported. So the next start reads all frames, finds the replicas that have lost some,
- * and has them rebuilt.
+ * The index file of a corrupt segment is deleted before the corruption is reported. The next recovery then
+ * reads all frames and identifies the affected replicas, so that they can be rebuilt.
  */
 
 import type { Files } from '../files.js';
@@ -25,14 +26,17 @@ export async function scrubSegments(
       if (stillExists()) throw error;
       return undefined;
     });
-    if (offset === undefined || !stillExists()) continue; // It may have been purged while it was read.
+    if (offset === undefined || !stillExists()) continue; // The segment may have been purged while it was being read.
     await dropSegmentIndex(files, index, info.segment);
     throw new Error(`binlog: corrupt frame in ${segmentPath(info.segment)} at offset ${offset}`);
   }
   return unverified.size;
 }
 
-/** Offset of the damage; undefined: there is none. Zeros in place of the last frames look like the end of the file, but the segment's length shows them. */
+/**
+ * Returns the offset of the first corruption in a segment, or undefined if it is intact. Zeroed frames at the
+ * end look like a clean end of file, so the segment's length is checked too.
+ */
 async function findCorruption(
   reader: SegmentReader,
   { segment, bytes }: SegmentInfo,

@@ -1,12 +1,16 @@
 /**
- * A segment's catalogue: the index of its frames, in a small file beside it. A start reads the catalogue, and the segment's frames only afterwards
- * (scrub.ts), or when something looks wrong.
+ * Segment index files (`binlog/*.cat`), which speed up recovery of a large binlog. Each one summarizes the
+ * frames of one closed segment. Recovery reads the index file instead of the segment. The frames are verified
+ * later in the background (`storage/binlog/scrub.ts`), or immediately if anything looks inconsistent.
  *
- *   "TALUSCAT" | u32 version | u32 segment | u64 end of its frames | u32 last replica id
- *   | varint count, then each replica's log as it was at the segment's end | small records as frames | u32 CRC32C of all before
+ * A file consists of:
+ * - `"TALUSCAT" | u32 version | u32 segment | u64 end offset of the frames | u32 last replica ID`
+ * - a varint count, followed by the extent of each replica's log at the end of the segment
+ * - the segment's metadata records, encoded as frames
+ * - a u32 CRC32C of all preceding bytes
  *
- * A catalogue may be missing, torn or damaged: then the segment is read. It is removed before its segment is removed, and before anything is written to
- * that segment again.
+ * If an index file is missing, torn or corrupt, the segment itself is read. An index file is deleted before
+ * its segment is deleted or written to again.
  */
 import { crc32c } from '@node-rs/crc32';
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
@@ -30,17 +34,22 @@ const MAGIC = Buffer.from('TALUSCAT');
 const VERSION = 1;
 const CRC_BYTES = 4;
 
-/** A larger log is opened by its catalogues; this much is read in half a second. */
+/**
+ * A log larger than this is recovered from its segment indexes. Scanning this much takes about half a second.
+ */
 const FULL_SCAN_BYTES_MAX = 128 * 1024 * 1024;
 
 export interface SegmentIndex {
   readonly segment: number;
-  /** Header of the segment. */
+  /** The header of the segment file itself. */
   readonly header: SegmentHeader;
   readonly endBytes: number;
   readonly lastReplicaId: ReplicaId;
   readonly logs: ReadonlyMap<ReplicaId, LogExtent>;
-  /** The newest records of each kind that lie in the segment, as frames of it. */
+  /**
+   * The latest metadata record of each kind per replica that is stored in this segment, encoded as frames of
+   * this segment.
+   */
   readonly metadataRecords: Buffer;
 }
 
@@ -48,12 +57,15 @@ function segmentIndexPath(segment: number): string {
   return segmentPath(segment).replace(/seg$/, 'cat');
 }
 
-/** Number of the segment that a catalogue's file name belongs to; undefined for other names. */
+/** Returns the segment number for the name of a segment index file, or undefined for any other name. */
 function parseSegmentIndexName(name: string): number | undefined {
   return name.endsWith('.cat') ? parseSegmentName(name.replace(/cat$/, 'seg')) : undefined;
 }
 
-/** Must be called when the index has the segment's last frame, and none of a later segment. */
+/**
+ * Encodes the index file of a segment. `index` must contain the segment's last frame, and no frame of a later
+ * segment.
+ */
 function encodeSegmentIndex(index: BinlogIndex, { segment, bytes: endBytes }: SegmentInfo): Buffer {
   const out = new ByteWriter(64 * 1024);
   out.raw(MAGIC).u32(VERSION).u32(segment).u64(endBytes).u32(index.lastReplicaId);
@@ -97,10 +109,10 @@ function fullScanLimit({ fullScanBytesMax }: BinlogOptions): number {
   return fullScanBytesMax ?? FULL_SCAN_BYTES_MAX;
 }
 
-/** Catalogues by segment number. */
+/** Segment indexes by segment number. */
 export type SegmentIndexes = ReadonlyMap<number, SegmentIndex>;
 
-/** Reads the catalogues, if the log is too large to be read as a whole. */
+/** Reads all valid segment indexes. Returns an empty map if the log is small enough to be scanned in full. */
 export async function readSegmentIndexes(
   files: Files,
   names: readonly string[],
@@ -120,7 +132,10 @@ export async function readSegmentIndexes(
   return bytes > fullScanLimit(options) ? found : new Map();
 }
 
-/** A segment's catalogue; undefined: there is none, or it is damaged, or the segment has no header or is shorter than it says. */
+/**
+ * Reads the index of one segment. Returns undefined if the index file is missing or corrupt, or if the
+ * segment has no valid header or is shorter than the index states.
+ */
 async function readSegmentIndex(files: Files, segment: number): Promise<SegmentIndex | undefined> {
   const bytes = await files.readFile(segmentIndexPath(segment));
   const header = decodeSegmentHeader(
@@ -178,7 +193,10 @@ function readRegion(input: ByteReader, segment: number): Region {
   return { segment, offset, endOffset, first, last, term, replicaBytes: input.varint(), sealed: true };
 }
 
-/** Adds a segment to the index from its catalogue: the result is the same as from its frames. */
+/**
+ * Adds a segment to the in-memory index from its index file. The result is the same as that of replaying the
+ * segment's frames.
+ */
 export function applySegmentIndex(index: BinlogIndex, segmentIndex: SegmentIndex): void {
   const { segment, metadataRecords } = segmentIndex;
   index.lastReplicaId = Math.max(index.lastReplicaId, segmentIndex.lastReplicaId);
@@ -186,7 +204,7 @@ export function applySegmentIndex(index: BinlogIndex, segmentIndex: SegmentIndex
     const log = index.getOrCreateLog(replicaId);
     if (log.tombstone === undefined) log.restore(extent);
   }
-  // Copied, or a few bytes would keep the whole catalogue in memory.
+  // The payload is copied so that it does not keep the entire index file in memory.
   const frame = (validFrame: ValidFrame): void =>
     index.applyMetadata(decodeMetadataRecord({ ...validFrame, payload: Buffer.from(validFrame.payload) }), {
       ...validFrame,
@@ -198,8 +216,9 @@ export function applySegmentIndex(index: BinlogIndex, segmentIndex: SegmentIndex
 }
 
 /**
- * Writes the catalogue of the segment before the one that was just begun, while the log goes on. There is none where the log is small, where damage
- * was found that no catalogue may hide, or where the disk has no room.
+ * Writes the index file of the segment that was just closed, concurrently with further appends. Writes
+ * nothing if the log is configured to be small, if the disk is full, or if recovery found corruption, which
+ * an index file would hide.
  */
 export async function writeSegmentIndex(
   files: Files,
@@ -222,14 +241,18 @@ export async function writeSegmentIndex(
   if (!index.segments.includes(closedSegment)) await dropSegmentIndex(files, index, closedSegment.segment);
 }
 
-/** Removes a catalogue: before its segment is removed, or when a frame there is damaged, so that the next start reads all frames. */
+/**
+ * Deletes a segment's index file, if it has one. Called before the segment is deleted, and when the segment
+ * has a corrupt frame, so that the next recovery scans its frames.
+ */
 export async function dropSegmentIndex(files: Files, index: BinlogIndex, segment: number): Promise<void> {
   if (index.indexedSegments.delete(segment)) await deleteSegmentIndexFile(files, segment);
 }
 
 /**
- * Before anything is written to the log that was opened: none stays of the segment that goes on, of one that is gone, or where there is
- * damage, which the next start must find again.
+ * Deletes index files that must not be trusted, before anything is appended to a newly opened log: those of
+ * the active segment and of deleted segments. If the log is corrupt, all of them are deleted, so that the
+ * next recovery finds the corruption again.
  */
 export async function pruneSegmentIndexes(
   files: Files,

@@ -1,9 +1,11 @@
 /**
- * Reads segments in pieces that end where frames do, the next piece being read while its taker is busy with the one before.
+ * A sequential reader for binlog segments, used by recovery and scrubbing. It reads a segment in chunks that
+ * start at frame boundaries, and prefetches the next chunk while the current one is being processed.
  *
- * Two small rooms hold the pieces in turns: memory that was never used before costs more than all that is done with the bytes here.
- * Frames behind one another need no more than a piece. Where something else stands, or a frame that is larger than a piece, the
- * segment is read whole, and what follows is judged by all of it.
+ * The chunks alternate between two reused buffers (double buffering), because touching fresh memory costs
+ * more than all of the processing here. A sequence of valid frames never needs more than one chunk at a time.
+ * At invalid bytes, or at a frame larger than a chunk, the reader loads the entire segment and scans the
+ * remainder from that.
  */
 
 import type { Files } from '../files.js';
@@ -24,7 +26,7 @@ import {
 
 export type YieldToEventLoop = NonNullable<BinlogOptions['yieldToEventLoop']>;
 
-/** Looked at between two turns of the event loop: some 10 ms. */
+/** The amount scanned between two yields to the event loop, which takes about 10 ms. */
 const CHUNK_BYTES = 4 * 1024 * 1024;
 
 export async function listSegments(files: Files): Promise<number[]> {
@@ -51,12 +53,15 @@ export class SegmentReader {
     private readonly yieldToEventLoop: YieldToEventLoop,
   ) {}
 
-  /** undefined: torn or rotten. It may be asked for before its segment is scanned. */
+  /** Returns the segment's header, or undefined if it is torn or corrupt. May be called before `scan`. */
   async readHeader(segment: number): Promise<SegmentHeader | undefined> {
     return decodeSegmentHeader(await this.readChunk(segment, 0), segment);
   }
 
-  /** As scanSegment of the whole file. `following` comes next: its first piece is read beside the last one of this. */
+  /**
+   * Scans a segment, with the same result as `scanSegment` on the entire file. The first chunk of
+   * `nextSegment` is prefetched during the last chunk of this one.
+   */
   async scan(
     segment: number,
     isLast: boolean,
@@ -89,10 +94,13 @@ export class SegmentReader {
     return scanSegment(bytes.subarray(from), segment, isLast, visitor, from);
   }
 
-  /** Good until the piece after the next one is asked for. */
+  /**
+   * Returns the chunk that starts at `base`. Its buffer remains valid until the chunk after the next one is
+   * requested.
+   */
   private async readChunk(segment: number, base: number): Promise<Buffer> {
     if (this.prefetched?.segment !== segment || this.prefetched.base !== base) {
-      // Its room is the next one's.
+      // Wait for the unneeded prefetch, because its buffer is about to be reused.
       await this.prefetched?.reading.catch(() => {});
       this.readAhead(segment, base);
     }
@@ -107,7 +115,8 @@ export class SegmentReader {
         this.buffers[bufferIndex] = Buffer.allocUnsafeSlow(lengthBytes);
       return this.buffers[bufferIndex]!;
     });
-    // A scan that stops early has reported its own error; this one must not end the process.
+    // A scan that stops early reports its own error. A failed prefetch must not become an unhandled
+    // rejection.
     reading.catch(() => {});
     this.prefetched = { segment, base, reading };
   }

@@ -1,14 +1,18 @@
 /**
- * One segment file: its name, its header, and the verdict on its bytes. Pure.
+ * The format of a binlog segment file: its name, its header, and a scanner that distinguishes torn writes
+ * from corruption. This file does no I/O.
  *
- * The header is synced, and the folder with it, before the first frame is written, and it chains the files:
- *   "TALUSLOG" | u32 version | u32 segment number | u64 end of the segment before | u32 last replica id | u32 CRC32C
+ * The header is `"TALUSLOG" | u32 version | u32 segment number | u64 end offset of the previous segment | u32
+ * last replica ID | u32 CRC32C`. The header and the directory are synced before the first frame is written.
+ * The end offset chains the segments together, and reveals when a segment other than the last has lost its
+ * tail.
  *
- * The verdict knows three ways for good frames to end:
- * - clean: nothing but zeros follows (files may be filled with zeros ahead of their end);
- * - torn: in the last file only, what follows belongs to the last batch, whose sync never came back: it may be cut;
- * - damage: anything else. Frames after it are still used, but someone's frames are missing, and it is said whose.
- * That a file which is not the last one lost its tail shows in the next one's header.
+ * A sequence of valid frames can end in three ways:
+ * - Clean: only zeros follow. Files may be preallocated with zeros.
+ * - Torn: the remaining bytes belong to the final batch of the last segment, whose sync never completed. They
+ *   can be truncated.
+ * - Corrupt: anything else. Later valid frames are still used, and the replica that lost frames is reported
+ *   if it can be identified.
  */
 import { crc32c } from '@node-rs/crc32';
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
@@ -24,9 +28,12 @@ const VERSION = 1;
 
 export interface SegmentHeader {
   readonly segment: number;
-  /** 0 where there was none. */
+  /** The end offset of the previous segment, or 0 if there was none. */
   readonly previousEndBytes: number;
-  /** Ids up to this one were given out before; none of them is given out again, whatever else is lost. */
+  /**
+   * The highest replica ID assigned before this segment. These IDs are never reused, even if their records
+   * are lost.
+   */
   readonly lastReplicaId: ReplicaId;
 }
 
@@ -34,7 +41,7 @@ export function segmentPath(segment: number): string {
   return `${BINLOG_DIRECTORY}/${String(segment).padStart(8, '0')}.seg`;
 }
 
-/** undefined for a name that is no segment's. */
+/** Returns the segment number for a segment's file name, or undefined for any other name. */
 export function parseSegmentName(name: string): number | undefined {
   return /^\d{8,10}\.seg$/.test(name) ? Number.parseInt(name, 10) : undefined;
 }
@@ -48,7 +55,10 @@ export function encodeSegmentHeader(header: SegmentHeader): Buffer {
   return bytes;
 }
 
-/** undefined: torn or rotten. Throws for a header that is whole, but of a version that this program can't read. */
+/**
+ * Decodes a segment header. Returns undefined if it is torn or corrupt, and throws if it is intact but has an
+ * unsupported version.
+ */
 export function decodeSegmentHeader(bytes: Buffer, segment: number): SegmentHeader | undefined {
   if (bytes.length < SEGMENT_HEADER_BYTES || !bytes.subarray(0, MAGIC.length).equals(MAGIC)) return undefined;
   const crc = crc32c(bytes.subarray(0, SEGMENT_HEADER_BYTES - 4));
@@ -63,32 +73,41 @@ export function decodeSegmentHeader(bytes: Buffer, segment: number): SegmentHead
   return { segment, previousEndBytes: input.u64(), lastReplicaId: input.u32() };
 }
 
+/** A location in the binlog where frames are corrupt or missing. */
 export interface Corruption {
   readonly segment: number;
   readonly offset: number;
-  /** undefined: it can't be told whose frames were here. */
+  /** The replica that the lost frame belonged to, or undefined if that cannot be determined. */
   readonly replicaId: ReplicaId | undefined;
 }
 
 export interface SegmentScan {
-  /** Where the next frame would go; what follows is zeros, a torn batch, or damage. */
+  /**
+   * The offset at which the next frame would be written. Any later bytes are zeros, a torn batch, or corrupt.
+   */
   readonly endBytes: number;
-  /** Bytes of a batch that was never acknowledged. */
+  /** Size of the torn final batch, which was never acknowledged. */
   readonly tornBytes: number;
 }
 
-/** Hears of frames and damage in the order of the file. */
+/** Receives the valid frames and the corruption of a segment, in file order. */
 export interface SegmentVisitor {
   frame(frame: ValidFrame): void;
   corruption(corruption: Corruption): void;
 }
 
-/** A last file that has no header and no frame was being created when the process died: it was never used. */
+/**
+ * Returns true if a segment has neither a valid header nor a valid frame. If it is the last segment, the
+ * process died while creating it.
+ */
 export function isUnused(bytes: Buffer, segment: number): boolean {
   return decodeSegmentHeader(bytes, segment) === undefined && findFrame(bytes, 0, segment) === undefined;
 }
 
-/** The frames that follow one another from `from` on; answers where they end. `bytes` begin at `base` of the file. */
+/**
+ * Visits consecutive valid frames starting at the offset `from`, and returns the offset at which they end.
+ * `bytes` holds the file's contents starting at the offset `base`.
+ */
 export function visitValidFrames(
   bytes: Buffer,
   base: number,
@@ -104,7 +123,10 @@ export function visitValidFrames(
   }
 }
 
-/** `bytes`: of the file from `base` on, where a frame begins, to its end; 0: all of it, header included. */
+/**
+ * Scans a segment to its end. `bytes` holds the file's contents from the frame boundary `base` onward, or the
+ * entire file including its header if `base` is 0.
+ */
 export function scanSegment(
   bytes: Buffer,
   segment: number,
@@ -145,7 +167,10 @@ class SegmentScanner implements SegmentScan {
     }
   }
 
-  /** Where to go on behind what is no good frame. */
+  /**
+   * Classifies the invalid bytes at `position` as a torn tail or as corruption, and returns the offset at
+   * which to resume scanning.
+   */
   private skipInvalidBytes(position: number): number {
     const { bytes, base, fileBytes, segment, visitor } = this;
     const frame = parseFrame(bytes, position, segment, base);
@@ -161,7 +186,10 @@ class SegmentScanner implements SegmentScan {
     return frame.endOffset;
   }
 
-  /** True proves that what lies before `from` had been synced before a later batch was written. */
+  /**
+   * Returns true if a batch starts at or after `searchFrom`, which proves that all earlier bytes had been
+   * synced.
+   */
   private hasLaterBatch(searchFrom: number): boolean {
     for (let from = searchFrom; ; ) {
       const frame = findFrame(this.bytes, from, this.segment, this.base);

@@ -1,18 +1,22 @@
 /**
- * The Binlog: takes records of all replicas, and turns what came together into one write and one sync.
+ * The binlog writer, with group commit: collects the records of all replicas on a node, and writes those that
+ * arrive together with one write and one sync.
  *
- * One batch is in flight; what is appended meanwhile waits and goes as the next. A record takes effect in the index when its batch is
- * encoded, in the order of the appends: what purge copies forward is decided at that moment too, so a copy can never bring back an older
- * vote or a cut entry.
+ * One batch is in flight at a time, and records appended in the meantime form the next batch. Records are
+ * applied to the index in append order when their batch is encoded. The records that purge copies forward are
+ * also selected at that moment, so a copy can never resurrect an older vote or a truncated entry.
  *
- * Any failure of a write or a sync is final: what is on the disk is unknown, so nothing is tried again, and everything that waits or comes
- * later is rejected. A full disk is another matter: the segment is cut back to its last good frame, and the same bytes go there when there
- * is room (storage/disk-space.ts); until then nothing of the batch is durable, and nobody is told that it is.
+ * A failed write or sync is fatal, because the contents of the disk are then unknown. Nothing is retried, and
+ * all pending and future appends are rejected. The exception is a full disk: the segment is truncated to its
+ * last valid frame, and the same bytes are written again when there is space (`storage/disk-space.ts`).
+ * Nothing in the batch is acknowledged until then.
  *
- * A batch never spans segments. A new segment is created, its header synced and its name synced before a batch goes there.
+ * A batch never spans segments. A new segment's header and directory entry are synced before a batch is
+ * written to it.
  *
- * Writes that may be synced later gather until a sync comes: with the next append that wants one, when asked for, when too much has
- * gathered, or before the segment ends. Then all of them are durable together, and are told so first.
+ * Unsynced appends accumulate until the next sync, which happens when another append needs one, when `sync`
+ * is called, when too much is unsynced, or before the segment is closed. They all become durable together,
+ * and are acknowledged before later appends.
  */
 import { invariant } from '../../util/assert.js';
 import { pushAll } from '../../util/lists.js';
@@ -43,20 +47,25 @@ import {
 } from './segment.js';
 import { writeSegmentIndex } from './segment-index.js';
 
-/** Largest batch, so that a sync never waits for a flood of later records. */
+/** Maximum size of a batch, so that a sync is never delayed by a flood of later records. */
 const BATCH_BYTES_MAX = 4 * 1024 * 1024;
-/** Lazy records wait for the next urgent one; with more bytes than this they are written anyway. */
+/**
+ * Lazy records normally wait for the next urgent record, but are written anyway once they exceed this size.
+ */
 const LAZY_BYTES_MAX = 64 * 1024;
-/** With more than this written and not synced, the next write is synced although nobody asks. */
+/** A write that would leave more than this unsynced is synced even if no caller requested it. */
 const UNSYNCED_BYTES_MAX = 4 * 1024 * 1024;
 const METADATA_RECORD_BYTES = 64;
 
-/** Records that wait to be written, and how soon they must be durable. */
+/** A queued append: its records, and how soon they must be durable. */
 interface PendingAppend {
   /** Called when the batch is encoded. */
   readonly records: () => readonly (BinlogRecord | StoredRecord)[];
   readonly bytes: number;
-  /** `none`: rides with what others want. */
+  /**
+   * `now` requires a sync, `later` requires only a write, and `none` waits for another append to trigger a
+   * write.
+   */
   readonly sync: 'now' | 'later' | 'none';
   readonly written: () => void;
   readonly resolve: () => void;
@@ -73,17 +82,18 @@ export class SegmentedBinlog implements Binlog {
   private readonly diskMonitor: DiskSpaceMonitor;
   private readonly diskFullRetrier: DiskFullRetrier;
   private queue: PendingAppend[] = [];
-  /** Bytes in the queue that no caller waits for: they are written with the next urgent record, or when there are too many. */
+  /** Size of the queued lazy records, for which no caller is waiting. */
   private lazyBytes = 0;
+  /** Number of appends at the front of the queue that must be written before the flush loop may stop. */
   private urgentCount = 0;
   private flushing: Promise<void> | undefined;
-  /** The place up to which all is written. */
+  /** The segment and offset up to which the log has been written to the file. */
   private writtenSegment = 0;
   private writtenBytes = 0;
-  /** Records that are written and not synced, the oldest first. */
+  /** The appends that are written but not yet synced, oldest first. */
   private unsynced: PendingAppend[] = [];
   private unsyncedBytes = 0;
-  /** The first failure. It is final. */
+  /** The first write or sync failure. Once it is set, all appends are rejected. */
   private fatalError: Error | undefined;
   private closed = false;
   private segmentIndexWrites: Promise<void> = Promise.resolve();
@@ -92,7 +102,7 @@ export class SegmentedBinlog implements Binlog {
     private readonly files: Files,
     private readonly options: BinlogOptions,
     private readonly index: BinlogIndex,
-    /** The last segment, opened at its end; undefined in a new log. */
+    /** The last segment, opened for appending, or undefined in a new log. */
     private file: AppendFile | undefined,
   ) {
     this.diskMonitor = new DiskSpaceMonitor(files, options.freeBytesMin);
@@ -172,13 +182,16 @@ export class SegmentedBinlog implements Binlog {
     if (this.urgentCount > 0) this.scheduleFlush();
     this.closed = true;
     await this.flushing;
-    await this.segmentIndexWrites; // Or who opens the log next meets a half-written one.
+    await this.segmentIndexWrites; // Otherwise the next open could find a partially written segment index.
     if (this.file !== undefined && this.fatalError === undefined) await this.syncUnsynced(this.file);
     await this.file?.close();
     this.file = undefined;
   }
 
-  /** Reserves the ids of new replicas at once: two that are created in one turn must not get the same. */
+  /**
+   * Reserves the IDs of new replicas immediately, so that two replicas created in the same event loop
+   * iteration cannot get the same ID.
+   */
   private reserveReplicaIds(records: readonly BinlogRecord[]): void {
     for (const { kind, replicaId } of records) {
       if (kind !== 'birth') continue;
@@ -220,9 +233,9 @@ export class SegmentedBinlog implements Binlog {
     this.flushing ??= this.flush();
   }
 
-  /** Writes batches until no caller waits for any more. */
+  /** Writes batches until no urgent append remains in the queue. */
   private async flush(): Promise<void> {
-    await undefined; // What is appended in this turn of the event loop still joins the first batch.
+    await undefined; // Lets appends from the currently running code join the first batch.
     let batch: readonly PendingAppend[] = [];
     try {
       while (this.urgentCount > 0) {
@@ -266,7 +279,10 @@ export class SegmentedBinlog implements Binlog {
     this.diskMonitor.recordWrite(bytes.length);
   }
 
-  /** All or nothing. The index holds the records' places already, so they must come to stand there and nowhere else. */
+  /**
+   * Appends all of `bytes` or none, and retries while the disk is full. The index already holds the records'
+   * locations, so they must be written at exactly this offset.
+   */
   private appendAtomically(
     file: AppendFile,
     segment: number,
@@ -287,7 +303,10 @@ export class SegmentedBinlog implements Binlog {
     for (const pending of this.unsynced.splice(0)) pending.resolve();
   }
 
-  /** Records take effect one after the other: what a record means may depend on the one before it. */
+  /**
+   * Encodes a batch and applies its records to the index one by one, because the meaning of a record can
+   * depend on the previous one.
+   */
   private encode(batch: readonly PendingAppend[], segment: number, base: number): Buffer {
     const bytesHint = batch.reduce((sum, pending) => sum + pending.bytes, 0);
     const encoder = new BatchEncoder(bytesHint, this.unsyncedBytes === 0);
@@ -340,7 +359,10 @@ export class SegmentedBinlog implements Binlog {
     return file;
   }
 
-  /** Entries are in the index from the moment their batch is encoded; a reader waits until they can be read. */
+  /**
+   * Waits until the log has been written up to `location`. Entries appear in the index as soon as their batch
+   * is encoded, which is before they can be read from the file.
+   */
   private async waitUntilWritten(location: FrameLocation): Promise<void> {
     const isWritten = (): boolean =>
       location.segment < this.writtenSegment ||
@@ -359,7 +381,7 @@ export class SegmentedBinlog implements Binlog {
   }
 }
 
-/** True if some write may be synced later and none must be synced now. */
+/** Returns true if the batch contains an unsynced append, and no append that needs a sync now. */
 function maySyncLater(batch: readonly PendingAppend[]): boolean {
   return batch.some(({ sync }) => sync === 'later') && batch.every(({ sync }) => sync !== 'now');
 }
@@ -373,8 +395,9 @@ function estimateRecordsBytes(records: readonly BinlogRecord[]): number {
   return bytes;
 }
 
-// How a segment begins: its file, its header and its name are durable, and so are the bounds that name it as the newest, before a
-// batch goes there. One that found no room half-way is taken away again, and begun once more under the same number.
+// Creates a segment. Its header, its directory entry and the bounds file that lists it as the newest are all
+// durable before a batch is written to it. If the disk fills up partway, the segment is deleted and created
+// again with the same number.
 
 async function createSegment(files: Files, header: SegmentHeader, bounds: BoundsWriter): Promise<AppendFile> {
   const { segment } = header;
@@ -391,18 +414,18 @@ async function createSegment(files: Files, header: SegmentHeader, bounds: Bounds
   return file;
 }
 
-/** Removes a segment that was begun and has not got as far as its first frame. */
+/** Deletes a partially created segment, which has no frames yet. */
 async function abandonSegment(files: Files, segment: number): Promise<void> {
   const names = await files.list(BINLOG_DIRECTORY);
   if (names.some((name) => parseSegmentName(name) === segment)) await files.remove(segmentPath(segment));
   await files.syncDirectory(BINLOG_DIRECTORY);
 }
 
-// Removes the remains of a write that found the disk full, before the write is tried again.
-//
-// This needs no space and is synced. A failure is final: the end of the log is unknown then.
-
-/** Cuts a segment back to where its last good frame ends, and reads it whole to see that it does end there. */
+/**
+ * Removes the remains of a write that ran out of disk space, before the write is retried. Truncates and syncs
+ * the segment, which needs no free space, and then scans it to verify that it ends at its last valid frame. A
+ * failure is fatal, because the end of the log is then unknown.
+ */
 async function truncatePartialWrite(
   files: Files,
   file: AppendFile,

@@ -1,11 +1,13 @@
 /**
- * An engine whose rows can't rot unseen: behind each value stand four bytes, its CRC32C started from a hash of its key, looked at
- * whenever the row is read. Over any Engine, and an Engine itself; who uses it sees the values as they were written.
+ * An `Engine` wrapper that adds a checksum to every value, so that silent data corruption is detected on
+ * read. It appends a four-byte CRC32C, seeded with a hash of the key, and verifies and strips it on every
+ * read. Callers see the values as they wrote them.
  *
- * - The key is covered too: a row that turns up under another key doesn't hold.
- * - A row that is missing shows nothing here. That none is, is level-check.ts' to know.
- * - A row that does not hold is a DamageError that names its key. Other rows are not concerned.
- * - The rows' format has a number, in a row of its own, written before any other. A newer one is refused, an older one too.
+ * - The checksum covers the key, so a value that turns up under a different key fails verification.
+ * - A missing row cannot be detected here. `storage/engine/level-check.ts` guards against lost data.
+ * - A mismatch throws a `CorruptionError` that names the key. Other rows are unaffected.
+ * - The format version is stored in a row of its own, which is written before any other. Both newer and older
+ *   formats are rejected.
  */
 import { crc32c } from '@node-rs/crc32';
 import { u32 } from '../../util/bytes.js';
@@ -21,20 +23,29 @@ import type {
 } from './engine.js';
 
 const CHECKSUM_BYTES = 4;
-/** Version of the rows' format (docs/key-layout.md). Rows of version 1 had no checksum. */
+/** Version of the row format (docs/key-layout.md). Rows of version 1 had no checksum. */
 export const ROWS_VERSION = 2;
-/** The same, but that states may have rows under other states' ids (slot/engine/range-mapped-engine.ts): earlier programs would miss them. */
+/**
+ * The same as version 2, except that a replica's rows may be stored under the key prefixes of other data sets
+ * (`slot/engine/range-mapped-engine.ts`). Earlier releases would not find those rows.
+ */
 const RANGE_MAPPED_ROWS_VERSION = 3;
-/** In the node's own area of the keys, which this layer knows nothing else of. */
+/**
+ * The key of the format version. It is in the key range reserved for the node, which this layer does not
+ * otherwise use.
+ */
 const VERSION_KEY = Buffer.from([0, 0, 0, 0, 0xff, 0, 0, 0, 0]);
-/** With the first of such rows. */
+/** Raises the format version. Must be written in the same batch as the first range-mapped rows. */
 export const RANGE_MAPPED_VERSION_ROW: EngineWrite = {
   kind: 'put',
   key: VERSION_KEY,
   value: u32(RANGE_MAPPED_ROWS_VERSION),
 };
 
-/** Rejects with what the operator must know when the rows are not of this program's version. */
+/**
+ * Wraps an engine with checksums, and writes the format version if the engine is empty. Rejects with a
+ * message for the operator if the existing format is unsupported.
+ */
 export async function openChecksumEngine(engine: Engine): Promise<Engine> {
   const checksumEngine = withChecksums(engine);
   const stored = await checksumEngine.get(VERSION_KEY);
@@ -52,7 +63,7 @@ export async function openChecksumEngine(engine: Engine): Promise<Engine> {
   return checksumEngine;
 }
 
-/** Whatever version they are of. */
+/** Wraps an engine with checksums, without checking its format version. */
 export function withChecksums(engine: Engine): Engine {
   return new ChecksumEngine(engine);
 }
@@ -110,14 +121,20 @@ class ChecksumEngine implements Engine {
 
 const EMPTY_BUFFER = Buffer.alloc(0);
 
-/** FNV-1a: no two keys that differ in one byte share it. Keys are short, and a second native call would cost more than this. */
+/**
+ * Hashes a key with FNV-1a, under which keys that differ in one byte never collide. Keys are short, so this
+ * is cheaper than a second native CRC call.
+ */
 function hashKey(key: Buffer): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key[i]!, 0x01000193);
   return hash >>> 0;
 }
 
-/** Each row is sealed when it is walked over: all of a large batch in one stretch would hold up the event loop. */
+/**
+ * Adds the checksums lazily during iteration, because doing so for an entire large batch at once would block
+ * the event loop.
+ */
 class ChecksumBatch implements EngineBatch {
   constructor(private readonly batch: EngineBatch) {}
 
@@ -136,7 +153,10 @@ function appendChecksum(key: Buffer, value: Buffer): Buffer {
   return bytes;
 }
 
-/** The value of a row as the engine below holds it; it aliases the sealed one. Throws a DamageError where the seal does not hold. */
+/**
+ * Verifies the checksum of a stored value, and returns the value without it. The result aliases `stored`.
+ * Throws a `CorruptionError` on a mismatch.
+ */
 export function verifyChecksum(key: Buffer, stored: Buffer): Buffer {
   const value = stored.subarray(0, Math.max(0, stored.length - CHECKSUM_BYTES));
   const isValid =

@@ -1,7 +1,9 @@
 /**
- * The folder of a node's engine: opened only when it is whole, put aside when it isn't.
+ * Opens a node's LevelDB directory after verifying its integrity, and quarantines a directory that is
+ * corrupt.
  *
- * What is put aside stays for whoever wants to look into it, one at a time: `engine.damaged-<n>`.
+ * A quarantined directory is renamed to `engine.damaged-<n>` and kept for investigation. Only the most recent
+ * one is kept.
  */
 
 import { readdir, rename, rm } from 'node:fs/promises';
@@ -17,10 +19,17 @@ import { isLevelLocked } from './level-lock.js';
 import { rewriteManifest } from './level-manifest.js';
 import { findSuspectKeys } from './level-repair.js';
 
-/** Up to this much every block of every table is looked at before the engine opens: a fraction of a second. */
+/**
+ * If the table files total at most this size, all of their blocks are verified before the engine opens, which
+ * takes a fraction of a second.
+ */
 const CHECKED_AT_START_BYTES = 256 * 1024 * 1024;
 
-/** Rejects with a DamageError that names the file. `suspect`: everything is looked at, however long it takes. */
+/**
+ * Verifies and opens the engine, and returns it with the table files that remain to be verified. Rejects with
+ * a `CorruptionError` that names the corrupt file. With `suspect`, all table files are verified first,
+ * however long that takes.
+ */
 export async function openEngineDirectory(
   path: string,
   options: LevelEngineOptions & { readonly suspect?: boolean } = {},
@@ -29,7 +38,8 @@ export async function openEngineDirectory(
   const checkAll = options.suspect === true || bytes <= CHECKED_AT_START_BYTES;
   const { tables, manifest } = await inspectLevelDirectory(path, { tables: checkAll });
   const unchecked = checkAll ? [] : tables;
-  // Before any of them is opened; and once.
+  // If the tables are already large, call `onLargeTables` before any of them is opened, and not again
+  // afterward.
   const hasLargeTables = bytes > MAPPED_BYTES_MAX;
   if (hasLargeTables) await options.onLargeTables?.();
   try {
@@ -48,7 +58,7 @@ export async function openEngineDirectory(
   }
 }
 
-/** Answers where it lies now. An older one that lay there goes. */
+/** Renames a corrupt engine directory, deletes any previously quarantined one, and returns the new path. */
 export async function quarantineEngine(path: string): Promise<string> {
   const directory = dirname(resolve(path));
   const prefix = `${basename(path)}.damaged-`;
@@ -61,7 +71,10 @@ export async function quarantineEngine(path: string): Promise<string> {
   return quarantinePath;
 }
 
-/** Looks at tables that no start has looked at, one every `pauseMs`; rejects with a DamageError. Ends when `isCanceled` says so. */
+/**
+ * Verifies the table files that were not checked at startup, calling `pause` after each one. Rejects with a
+ * `CorruptionError` if one is corrupt. Stops early if `isCanceled` returns true.
+ */
 export async function scrubTables(
   path: string,
   names: readonly string[],

@@ -1,49 +1,70 @@
 /**
- * The third seam: the ordered byte store under the slots.
+ * The storage engine interface: the ordered key-value store that holds the data of all replicas on a node. A
+ * key-value pair is called a row. The engine is injected, so that the simulator can replace LevelDB.
  *
- * Contract, held by `level-engine` and `memory-engine` alike (one exam for both):
- * - Keys are ordered bytewise. A batch is atomic, also across a crash.
- * - A batch written with `sync` survives a crash once its promise has resolved. That says nothing of any other batch: an unsynced
- *   one may vanish although later ones survive, synced ones too (LevelDB rotates its log without syncing the old one).
- * - What was written, synced or not, survives the death of the process alone; a batch under way then is there whole or not at all.
- * - What an engine holds when it is opened is durable from then on, whoever wrote it and synced or not: else a batch that was under way
- *   at the death of one process would be believed by the next, and lost to a power cut after that.
- * - One `getMany` and one step of an iterator each see a single moment, which includes every write that had resolved before the call.
- * - An iterator is NOT a point in time: each step resumes after the last key and may see later writes. It returns each key at most once and in
- *   order, and returns every row that exists unchanged throughout. A reader that needs one point in time opens a view (read-view.ts).
- * - A rejected write is final: the caller stops the process. But for one that asked to be rejected where the disk is full.
+ * `storage/engine/level-engine.ts` and `storage/engine/memory-engine.ts` both satisfy this contract, and run
+ * the same test suite:
+ * - Keys are ordered bytewise. A batch is atomic, even across a crash.
+ * - A batch written with `sync` survives a power failure once its promise has resolved. This implies nothing
+ *   about other batches: an unsynced batch may be lost even though later ones, including synced ones,
+ *   survive. LevelDB rotates its log without syncing the old one.
+ * - Every completed write, synced or not, survives a process crash. A batch that was in flight is either
+ *   entirely present or entirely absent.
+ * - Everything that an engine contains when it is opened is durable from then on, even if it was never
+ *   synced. Otherwise a process could rely on a batch that was in flight when its predecessor crashed, and
+ *   then lose that batch in a power failure.
+ * - Each `getMany` and each step of an iterator reads a single point in time, which includes every write that
+ *   resolved before the call.
+ * - An iterator as a whole is NOT a snapshot. Each step resumes after the last key and may see later writes.
+ *   An iterator returns keys in order and at most once, and returns every row that stays unchanged
+ *   throughout. For a point-in-time scan, open a view (`storage/engine/read-view.ts`).
+ * - A failed write is fatal, and the caller must stop the process. The exception is a write with `whenFull:
+ *   'reject'` that fails on a full disk.
  */
 export interface Engine {
   get(key: Buffer): Promise<Buffer | undefined>;
-  /** In the order asked. */
+  /** Returns the values in the order of `keys`. */
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]>;
-  /** Walks over the batch at any time until it has resolved, in stretches, and again if need be: what it says may not change before. */
+  /**
+   * Writes a batch atomically. The engine may iterate over `batch` incrementally, and more than once, at any
+   * time until the promise resolves. Its contents must not change before then.
+   */
   write(batch: EngineBatch, options: WriteOptions): Promise<void>;
   iterate(range: EngineRange): EngineIterator;
-  /** Bytes that the range takes, about; what was written lately may be missing. */
+  /** Returns the approximate size of a range. Recent writes may not be counted. */
   readonly approximateSize?: (range: EngineRange) => Promise<number>;
-  /** Compacts one slice of the ranges where rows were deleted, which returns their disk space. Resolves with false if there is nothing to do. */
+  /**
+   * Compacts one slice of the ranges in which rows were deleted, to free their disk space. Resolves with
+   * false if there is nothing to do.
+   */
   readonly reclaimSpace?: (scope: ReclaimScope) => Promise<boolean>;
-  /** The process stops: writes that wait for room, now and later, are rejected with DiskFull. */
+  /**
+   * Rejects current and future writes that are blocked on a full disk with `DiskFull`. Called during
+   * shutdown.
+   */
   readonly stopWaiting?: () => void;
   close(): Promise<void>;
 }
 
 /**
- * `scheduled` continues the work that earlier calls have scheduled. `deleted` first schedules all ranges where rows were deleted since the
- * engine was opened. `all` also schedules the whole store, for deletions that happened before.
+ * Selects the ranges that `reclaimSpace` compacts. `scheduled` continues the work that earlier calls
+ * scheduled. `deleted` first schedules all ranges in which rows were deleted since the engine was opened.
+ * `all` also schedules the entire store, to cover earlier deletions.
  */
 export type ReclaimScope = 'scheduled' | 'deleted' | 'all';
 
 export interface WriteOptions {
   readonly sync: boolean;
-  /** Where the disk is full a write waits until there is room (reopening-engine.ts), unless it asks to be rejected: with DiskFull. */
+  /**
+   * By default, a write waits while the disk is full (`reopening-engine.ts`). With `reject`, it fails with
+   * `DiskFull` instead.
+   */
   readonly whenFull?: 'reject';
 }
 
 /**
- * An array, or rows that are made as they are asked for: a large batch need not be in memory at once, and what lives for one step
- * of a walk costs the collector nothing.
+ * The operations of one atomic write, as an array or a lazy iterable. With a lazy iterable, a large batch
+ * need not be in memory all at once, and its short-lived objects are cheap to garbage collect.
  */
 export type EngineBatch = Iterable<EngineWrite>;
 
@@ -51,20 +72,21 @@ export type EngineWrite =
   | { readonly kind: 'put'; readonly key: Buffer; readonly value: Buffer }
   | { readonly kind: 'delete'; readonly key: Buffer };
 
-/** `from` is included, `to` is not. */
+/** A half-open key range: `from` is inclusive, and `to` is exclusive. */
 export interface EngineRange {
   readonly from: Buffer;
   readonly to: Buffer;
-  /** The values may be left out: whoever removes rows must not stumble over what is in them. */
+  /** Allows the engine to omit the values, so that code that deletes rows does not fail on corrupt values. */
   readonly keysOnly?: true;
-  /** The last row comes first. */
+  /** Iterates in descending key order. */
   readonly isBackwards?: true;
 }
 
 export interface EngineIterator {
   /**
-   * The next pairs in order: at least one and at most `count`, and none only at the range's end. Fewer than `count` says nothing:
-   * a step also ends where it has read much. Who wants to know whether there are more asks again (rows.ts).
+   * Returns the next rows in order, at most `count` of them. Only an empty result indicates the end of the
+   * range. A short result does not, because a step is also limited in bytes. See `storage/engine/rows.ts` for
+   * helpers.
    */
   next(count: number): Promise<readonly (readonly [Buffer, Buffer])[]>;
   close(): Promise<void>;

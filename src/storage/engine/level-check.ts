@@ -1,13 +1,19 @@
 /**
- * Is a LevelDB folder whole? Asked before LevelDB opens it, because it opens much that isn't, and makes a new database where
- * CURRENT is missing. Reads only.
+ * Read-only integrity check of a LevelDB directory. It runs before LevelDB opens the directory, because
+ * LevelDB silently accepts many kinds of corruption, and creates a new database if CURRENT is missing.
  *
- * At every start: CURRENT and the manifest it names; that every table in use is there in its full length; that the log that the
- * manifest names is there, every record's checksum, and that the numbers of the writes have no gap, also from one log to the next.
- * With `tables`: every block of every table, too. That reads all data, so a large engine has it done while it runs.
+ * Every startup verifies that:
+ * - CURRENT and the MANIFEST that it names are intact.
+ * - Every live table file exists and has the expected size.
+ * - The write-ahead log named in the MANIFEST exists, every log record has a valid checksum, and the sequence
+ *   numbers have no gaps, even across log files.
  *
- * What can't be told: a log that lost its last records looks like one that a crash has torn. Then the engine is what it was some
- * batches ago, whole; the binlog has the rest, or says of each replica that it is missing.
+ * With the `tables` option, every block of every table file is verified too. That reads all data, so a large
+ * engine does it in the background after startup.
+ *
+ * A log that has lost its last records cannot be distinguished from one that was torn by a crash. The engine
+ * is then consistent, but a few batches behind. The binlog either supplies the missing entries, or reports
+ * for each replica that they are gone.
  */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,8 +23,9 @@ import { checkTable, readBatchHeader, scanLevelLog } from './level-format.js';
 import { type Manifest, readManifest } from './level-manifest.js';
 
 /**
- * Throws DamageError with the file and what is wrong with it; answers the tables in use. Others are what a crash or a stop left of a compaction:
- * unfinished maybe, and LevelDB removes them, or writes new ones in their place.
+ * Verifies a LevelDB directory and returns the names of the live table files. Throws a `CorruptionError` that
+ * names the file and the problem. Other table files are ignored: they are possibly incomplete leftovers of an
+ * interrupted compaction, which LevelDB deletes or overwrites.
  */
 export async function checkLevelDirectory(
   path: string,
@@ -27,14 +34,14 @@ export async function checkLevelDirectory(
   return (await inspectLevelDirectory(path, options)).tables;
 }
 
-/** Like `checkLevelDirectory`, and also returns the manifest, which a new database does not have. */
+/** Like `checkLevelDirectory`, but also returns the MANIFEST. A new database has none. */
 export async function inspectLevelDirectory(
   path: string,
   options: { readonly tables: boolean },
 ): Promise<{ readonly tables: readonly string[]; readonly manifest?: Manifest }> {
   const names = await listFileNames(path);
   if (!names.includes('CURRENT')) {
-    // Before the first CURRENT nothing was ever stored.
+    // LevelDB stores no data before it first writes CURRENT.
     const dataFile = names.find((name) => isTableFile(name) || parseLogNumber(name) !== undefined);
     if (dataFile !== undefined)
       throw new CorruptionError(`${join(path, 'CURRENT')} is missing, but ${dataFile} exists`);
@@ -47,7 +54,7 @@ export async function inspectLevelDirectory(
   return { tables, manifest };
 }
 
-/** Size of all tables together. */
+/** Returns the total size of all table files. */
 export async function tableBytes(path: string): Promise<number> {
   let bytes = 0;
   for (const name of filterTableFiles(await listFileNames(path)))
@@ -63,7 +70,10 @@ export async function listFileNames(path: string): Promise<readonly string[]> {
   return (await readdir(path).catch(ignoreMissing))?.sort() ?? [];
 }
 
-/** A table that is gone was compacted away meanwhile. */
+/**
+ * Verifies the checksums of a table file. A missing file is ignored, because a compaction may have deleted it
+ * in the meantime.
+ */
 export async function checkTableFile(file: string): Promise<void> {
   const bytes = await readFile(file).catch(ignoreMissing);
   if (bytes !== undefined) withFileContext(file, () => checkTable(bytes));
@@ -89,7 +99,7 @@ async function checkTables(
 
 async function checkLogs(path: string, names: readonly string[], { logNumber }: Manifest): Promise<void> {
   const liveLogs = names.filter((name) => (parseLogNumber(name) ?? -1) >= logNumber);
-  // File numbers outgrow their six digits, and then the order of the names is wrong.
+  // Sort numerically, because file numbers can outgrow their six-digit padding.
   liveLogs.sort((a, b) => parseLogNumber(a)! - parseLogNumber(b)!);
   if (logNumber > 0 && !liveLogs.some((name) => parseLogNumber(name) === logNumber))
     throw new CorruptionError(`${join(path, `${String(logNumber).padStart(6, '0')}.log`)} is missing`);

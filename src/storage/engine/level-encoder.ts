@@ -1,6 +1,8 @@
 /**
- * A LevelDB database of many tables with one key each, as bytes: what LevelDB itself would need a synced compaction a table for. Pure; the
- * layouts are LevelDB's (level-format.ts).
+ * Encoders for LevelDB's file formats. They generate a database of many single-key table files for
+ * `storage/engine/level-process.ts`, for which LevelDB itself would need one synced compaction per table. The
+ * log encoder is also used to rewrite a MANIFEST. This file does no I/O; see `storage/engine/level-format.ts`
+ * for the formats.
  */
 import { ByteWriter, u32 } from '../../util/bytes.js';
 import {
@@ -15,16 +17,21 @@ import {
   maskedCrc32c,
 } from './level-format.js';
 
-/** The last one: nothing is ever compacted out of it. */
+/** LevelDB's deepest level, whose tables are never compacted further. */
 const LEVEL = 6;
 export const COMPARATOR = 'leveldb.BytewiseComparator';
 const MANIFEST = 'MANIFEST-000001';
 const FIRST_TABLE = 2;
-/** An internal key ends in its write's number and kind, eight bytes: write 1, which put something. */
+/**
+ * An internal key ends in eight bytes that encode its type and sequence number. These bytes mean a put with
+ * sequence number 1.
+ */
 const INTERNAL_KEY_SUFFIX = Buffer.from([1, 1, 0, 0, 0, 0, 0, 0]);
 const EMPTY_BUFFER = Buffer.alloc(0);
 
-/** Names and contents of a database's files. `keys` must be sorted. */
+/**
+ * Yields the name and contents of each file of a database that has one table per key. `keys` must be sorted.
+ */
 export function* encodeLevelDatabase(
   keys: readonly Buffer[],
 ): Iterable<readonly [name: string, content: Buffer]> {
@@ -44,7 +51,7 @@ export function* encodeLevelDatabase(
   yield ['CURRENT', Buffer.from(`${MANIFEST}\n`)];
 }
 
-/** One key, and nothing for its value. */
+/** Encodes a table file with a single key and an empty value. */
 function encodeTable(internalKey: Buffer): Buffer {
   const out = new ByteWriter();
   const data = addBlock(out, [internalKey, EMPTY_BUFFER]);
@@ -56,14 +63,14 @@ function encodeTable(internalKey: Buffer): Buffer {
   return out.raw(footer).finish();
 }
 
-/** Answers where it lies, as other blocks say it. */
+/** Appends a block with at most one row, and returns its encoded block handle (offset and size). */
 function addBlock(out: ByteWriter, row?: readonly [key: Buffer, value: Buffer]): Buffer {
   const block = new ByteWriter();
   if (row !== undefined) {
     const [key, value] = row;
     block.varint(0).varint(key.length).varint(value.length).raw(key).raw(value);
   }
-  // The rows that share nothing with the one before: the first, at 0.
+  // The restart array: a single restart point at offset 0, followed by the count.
   const content = block.raw(littleEndian(0)).raw(littleEndian(1)).finish();
   const handle = new ByteWriter(8).varint(out.length).varint(content.length).finish();
   const checksummedBytes = Buffer.concat([content, Buffer.from([0])]);
@@ -71,7 +78,7 @@ function addBlock(out: ByteWriter, row?: readonly [key: Buffer, value: Buffer]):
   return handle;
 }
 
-/** Encodes a log file that holds one record, with one piece of it in each block. */
+/** Encodes a log file that holds one record, split into one fragment per block. */
 export function encodeLevelLog(record: Buffer): Buffer {
   const out = new ByteWriter();
   const fragmentBytes = LOG_BLOCK_BYTES - HEADER_BYTES;

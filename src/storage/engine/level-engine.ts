@@ -1,15 +1,21 @@
 /**
- * The engine on LevelDB (classic-level): one database a node.
+ * The LevelDB storage engine, built on classic-level. Each node has one database.
  *
- * LevelDB's own failings that this file answers for:
- * - A database that was just made and then lost power may not open again. So the first thing written to it is synced, and so are
- *   the names of its folder and its parent.
- * - It rotates its log without syncing the old one, so an unsynced batch may vanish although a later one survived, be that one
- *   synced or not. That is in the contract (engine.ts): whoever needs a batch, syncs that batch.
- * - A snapshot that is open across writes can make it return overwritten rows. No caller can hold one (level-snapshots.ts).
- * - Its MANIFEST and LOG grow until it is reopened, so the engine reopens it when they reach a limit (level-files.ts).
- * - It keeps the disk space of deleted rows until new writes push them out. `reclaimSpace` compacts them on request (level-reclaim.ts).
- * What it does by itself: opening turns the old log into a table, synced with the manifest that names it (its `reuse_logs` is off).
+ * This file works around the following problems in LevelDB:
+ * - A newly created database may fail to open after a power failure. The first write is therefore synced,
+ *   along with the database directory and its parent.
+ * - LevelDB rotates its log without syncing the old one, so an unsynced batch may be lost even though a later
+ *   one survives, synced or not. The `Engine` contract reflects this: a caller that needs a batch to be
+ *   durable must sync that batch.
+ * - A snapshot that stays open across writes can cause reads to return overwritten rows. Callers therefore
+ *   cannot hold snapshots (`storage/engine/level-snapshots.ts`).
+ * - MANIFEST and LOG grow until the database is reopened, so the engine reopens it when they reach a limit
+ *   (`storage/engine/level-files.ts`).
+ * - The disk space of deleted rows is freed only when new writes cause a compaction. `reclaimSpace` compacts
+ *   them on request (`level-reclaim.ts`).
+ *
+ * Recovered data needs no workaround to be durable. When LevelDB opens a database, it converts the old log
+ * into a table file, and syncs it together with the MANIFEST (`reuse_logs` is off).
  */
 import { access, mkdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
@@ -26,50 +32,60 @@ import { ReadBatcher } from './read-batcher.js';
 import { rangeAfter } from './rows.js';
 
 export interface LevelEngineOptions {
-  /** Uncompressed blocks kept in memory. */
+  /** Size of LevelDB's cache of uncompressed blocks. */
   readonly cacheBytes?: number;
-  /** A memory table is written out when it has reached this; two may exist at once. */
+  /** The size at which a memtable is flushed. Two memtables may exist at once. */
   readonly writeBufferBytes?: number;
-  /** Tables that are kept open, each with its index and its filter in memory. */
+  /** Maximum number of open table files. Each one keeps its index and Bloom filter in memory. */
   readonly openFilesMax?: number;
-  /** Told once, when tables hold more than `MAPPED_BYTES_MAX`; what is written after that waits until it resolves, which it must. */
+  /**
+   * Called once, when the table files exceed `MAPPED_BYTES_MAX`. Later writes wait for the returned promise,
+   * which must resolve.
+   */
   readonly onLargeTables?: (() => Promise<void>) | undefined;
   /** The size of MANIFEST or LOG at which the database is reopened. */
   readonly logFileBytesMax?: number;
-  /** Keys to check and repair before the first read (level-repair.ts). Undefined if the caller has not looked for any. */
+  /**
+   * Keys to check and repair before the first read (`storage/engine/level-repair.ts`). Undefined if the
+   * caller has not searched for any.
+   */
   readonly suspectKeys?: readonly SuspectKey[];
-  /** Called with the number of rows that the repair has rewritten, if there are any. */
+  /** Called with the number of rows that the repair rewrote, if there were any. */
   readonly onRepaired?: (rows: number) => void;
 }
 
-/** LevelDB may map tables of so much without harm (level-process.ts). */
+/** The total size of table files that LevelDB can safely memory-map (`storage/engine/level-process.ts`). */
 export const MAPPED_BYTES_MAX = 16 * 1024 * 1024;
-/** It is asked how large they are when it has taken this much more. */
+/** The sizes of LevelDB's files are checked each time this much has been written. */
 const FILE_CHECK_INTERVAL_BYTES = 8 * 1024 * 1024;
-/** Before and behind all that is written. */
+/** Lower and upper bounds of all stored keys. */
 const [FIRST_KEY, LAST_KEY] = [Buffer.from([0]), Buffer.alloc(16, 0xff)];
 const BEYOND_ALL_KEYS = Buffer.alloc(17, 0xff);
 
 const CACHE_BYTES = 8 * 1024 * 1024;
 const WRITE_BUFFER_BYTES = 16 * 1024 * 1024;
 const OPEN_FILES_MAX = 512;
-/** Half as many in the tables' indexes, which are in memory, as LevelDB's own 4 KiB; a read costs the same (docs/performance.md). */
+/**
+ * Twice LevelDB's default of 4 KiB. This halves the table indexes, which are held in memory, at no cost to
+ * reads (docs/performance.md).
+ */
 const BLOCK_BYTES = 8 * 1024;
-/** Disk space that a compaction or a reopening needs in addition to the flushed memtable. */
+/** Disk space that a compaction or a reopen needs in addition to the flushed memtable. */
 const HEADROOM_BYTES = 16 * 1024 * 1024;
 const REOPEN_RETRY_MS = 100;
 
 /**
- * Operations handed over before the event loop gets its turn: each may be made, encoded and sealed, when it is asked for. Handed over
- * one by one (a chained batch) 50,000 of them take 20-30 ms here; as one array, which abstract-level checks and copies, 350-390 ms.
+ * Number of operations added to a native batch between two yields to the event loop. Each operation may be
+ * generated, encoded and checksummed on demand. A chained batch of 50,000 operations takes 20-30 ms, compared
+ * with 350-390 ms for an array, which abstract-level validates and copies.
  */
 const SLICE_OPERATIONS = 50;
-/** Bytes of values handed over at a time: each value is copied on the event loop. */
+/** Number of bytes added to a native batch between two yields. Each value is copied on the event loop. */
 const SLICE_BYTES = 1024 * 1024;
 
 type Database = ClassicLevel<Buffer, Buffer>;
 
-/** Makes the folder, and the database in it, where there is none. */
+/** Opens the database in `path`, and creates the directory and the database if they do not exist. */
 export async function openLevelEngine(path: string, options: LevelEngineOptions = {}): Promise<Engine> {
   const isNew = await isMissing(join(path, 'CURRENT'));
   await mkdir(path, { recursive: true });
@@ -105,7 +121,7 @@ class LevelEngine implements Engine {
   /** An estimate of the memtable's size. */
   private unflushedBytes = 0;
   private writePause: Promise<void> | undefined;
-  /** Resolves when all writes and compactions that were requested so far have ended. */
+  /** Resolves when all writes and compactions requested so far have finished. */
   private operationQueue: Promise<unknown> = Promise.resolve();
   /** Set while the database is closed in order to be reopened. Reads wait for it. */
   private reopening: Promise<void> | undefined;
@@ -139,7 +155,7 @@ class LevelEngine implements Engine {
   write(batch: EngineBatch, options: { readonly sync: boolean }): Promise<void> {
     return this.runExclusive(async () => {
       if (this.writePause !== undefined) await this.writePause;
-      // The check comes first, so that its failure does not reject a batch that was written.
+      // Check first, so that a failed check does not reject a batch that has been written.
       if (this.uncheckedBytes >= Math.min(FILE_CHECK_INTERVAL_BYTES, this.writeBufferBytes))
         await this.checkFiles();
       const native = await this.encode(batch);
@@ -174,7 +190,8 @@ class LevelEngine implements Engine {
       if (scope !== 'scheduled') this.deleted.startPasses();
       if (!this.deleted.hasPasses || !(await this.hasSpaceToFlush())) return false;
       const { first, last } = await this.deleted.takeSlice(this.approximateSize);
-      // `compactRange` decides which levels to visit before it flushes the memtable, and would miss the table with the newest deletions.
+      // `compactRange` decides which levels to visit before it flushes the memtable, and would miss the table
+      // with the newest deletions.
       await this.flush();
       await this.compact(first, last);
       await this.checkFiles();
@@ -189,7 +206,9 @@ class LevelEngine implements Engine {
     await this.closeDatabase();
   }
 
-  /** Writes, compactions and reopenings run one at a time (level-snapshots.ts relies on that). */
+  /**
+   * Runs writes, compactions and reopens one at a time. `storage/engine/level-snapshots.ts` relies on that.
+   */
   private runExclusive<Result>(work: () => Promise<Result>): Promise<Result> {
     const result = this.operationQueue.then(work).catch(async (error: unknown) => {
       if (isFailedCompaction(error)) await this.removeUnfinishedTables();
@@ -199,7 +218,10 @@ class LevelEngine implements Engine {
     return result;
   }
 
-  /** Runs an operation that may flush the memtable, once no snapshot is older than the previous operation. Call it only within a turn. */
+  /**
+   * Runs an operation that may flush the memtable, after all snapshots older than the previous operation have
+   * closed. Must be called within `runExclusive`.
+   */
   private async mutate(operation: () => Promise<void>): Promise<void> {
     await this.snapshots.drained;
     try {
@@ -245,11 +267,12 @@ class LevelEngine implements Engine {
 
   private async compact(first: Buffer, last: Buffer): Promise<void> {
     await this.mutate(() => this.database.compactRange(first, last));
-    // `compactRange` reports no errors, but LevelDB rejects every write after one.
+    // `compactRange` does not report errors, but LevelDB rejects every write after one. This no-op write
+    // surfaces the error.
     await this.mutate(() => this.database.del(UNUSED_KEY, { sync: true }));
   }
 
-  /** Writes the memtable to a table, by compacting a range that no table covers. */
+  /** Flushes the memtable to a table file, by compacting a range that contains no keys. */
   private async flush(): Promise<void> {
     await this.compact(BEYOND_ALL_KEYS, BEYOND_ALL_KEYS);
     this.unflushedBytes = 0;
@@ -264,7 +287,8 @@ class LevelEngine implements Engine {
     this.uncheckedBytes = 0;
     await this.checkTableBytes();
     if (!(await this.files.isOverLimit()) || !(await this.hasSpaceToFlush())) return;
-    // Reads continue during the flush. Without it they would wait while the reopening replays the write-ahead log.
+    // Reads continue during this flush. Without it, they would be blocked while the reopen replays the
+    // write-ahead log.
     await this.flush();
     this.reopening = this.reopen().finally(() => {
       this.reopening = undefined;
@@ -282,7 +306,10 @@ class LevelEngine implements Engine {
     });
   }
 
-  /** Keeps trying while the disk is full, because nothing can be read until the database is open. */
+  /**
+   * Closes and reopens the database. Retries while the disk is full, because nothing can be read until the
+   * database is open.
+   */
   private async reopen(): Promise<void> {
     await this.closeDatabase();
     for (;;) {
@@ -315,10 +342,10 @@ class LevelEngine implements Engine {
   }
 }
 
-/** Deleted, never put: a write that leaves nothing behind. */
+/** A key that is never stored. Deleting it is a write that has no effect. */
 const UNUSED_KEY = Buffer.from([0]);
 
-/** Resolves when the event loop has had its turn. */
+/** Resolves in a later iteration of the event loop, so that pending I/O can run. */
 export function yieldToEventLoop(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

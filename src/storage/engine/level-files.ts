@@ -1,8 +1,8 @@
 /**
- * Limits the disk space of the files that LevelDB does not clean up while it is open.
+ * Limits the disk space used by the files that LevelDB does not clean up while a database is open.
  *
- * MANIFEST and LOG get a few lines for every compaction and are replaced only when the database is opened. The output of a failed compaction
- * also stays until then.
+ * MANIFEST and LOG grow with every compaction, and are replaced only when the database is opened. The output
+ * of a failed compaction also remains until then.
  */
 import { rm, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -26,7 +26,7 @@ export class LevelFiles {
     this.freeBytes = createFreeSpaceProbe(path);
   }
 
-  /** Call this after each opening of the database. */
+  /** Updates the limits and deletes an oversized old LOG. Must be called each time the database is opened. */
   async afterOpen(): Promise<void> {
     this.manifest = await currentManifestName(this.path);
     // A new MANIFEST lists the live tables, which alone may exceed the limit in a very large database.
@@ -35,7 +35,7 @@ export class LevelFiles {
     if ((await this.fileBytes('LOG.old')) > 2 * this.bytesMax) await rm(join(this.path, 'LOG.old'));
   }
 
-  /** Whether the database should be reopened to start a new MANIFEST and LOG. */
+  /** Returns true if the database should be reopened to start a new MANIFEST and LOG. */
   async isOverLimit(): Promise<boolean> {
     const [manifestBytes, logBytes] = await Promise.all([
       this.fileBytes(this.manifest),
@@ -45,8 +45,9 @@ export class LevelFiles {
   }
 
   /**
-   * Deletes the tables that the MANIFEST does not list. Otherwise a compaction that has filled the disk would keep it full, and the database
-   * could never be reopened. Call this only after `isFailedCompaction`: LevelDB then writes no tables any more.
+   * Deletes the table files that the MANIFEST does not list. Otherwise a compaction that filled the disk
+   * would keep it full, and the database could never be reopened. Call this only if `isFailedCompaction` is
+   * true, because LevelDB then writes no more table files.
    */
   async removeUnlistedTables(): Promise<void> {
     const { tables } = await readManifest(this.path);
@@ -63,7 +64,10 @@ export class LevelFiles {
   }
 }
 
-/** Whether a write was rejected because LevelDB's background thread ran out of space while it wrote a table. */
+/**
+ * Returns true if a write failed because LevelDB's background thread ran out of disk space while writing a
+ * table file.
+ */
 export function isFailedCompaction(error: unknown): boolean {
   return isDiskFull(error) && error instanceof Error && /\d\.ldb: /.test(error.message);
 }

@@ -1,9 +1,11 @@
 /**
- * LevelDB's own files as far as their checksums need it: log, manifest, table. Pure; the layouts are LevelDB's
- * (`log_format.md`, `table_format.md`, `version_edit.cc`), all numbers little-endian.
+ * Parsers for LevelDB's log, MANIFEST and table file formats, to the extent needed to verify their checksums.
+ * The formats are defined in LevelDB's `log_format.md`, `table_format.md` and `version_edit.cc`, and all
+ * numbers are little-endian. This file does no I/O.
  *
- * LevelDB itself looks at these checksums only in part: records of its log that don't match are dropped in silence, a page of
- * zeros too, and those of tables are not looked at at all (classic-level doesn't give the options out). So Talus looks.
+ * Talus verifies the checksums because LevelDB does so only in part. It silently drops log records with a bad
+ * checksum and pages of zeros, and does not verify table blocks at all, since classic-level does not expose
+ * those options.
  */
 import { crc32c } from '@node-rs/crc32';
 import { CorruptionError } from '../corruption.js';
@@ -18,14 +20,15 @@ export const LAST = 4;
 
 export interface LogScan {
   readonly records: readonly Buffer[];
-  /** Where records are missing although later ones are there. */
+  /** The offsets at which records are corrupt or missing even though later records exist. */
   readonly corruption: readonly number[];
 }
 
 /**
- * A log's or a manifest's records. What is broken at the end is what a power cut leaves of a write that was under way: never
- * acknowledged, and no damage. The disk may keep any of its pages, so later pieces of the same record prove nothing; another record
- * does, because it was begun when the one before was on disk.
+ * Parses the records of a write-ahead log or a MANIFEST. Invalid bytes at the end are a write that was torn
+ * by a power failure and never acknowledged, so they do not count as corruption. The disk may have persisted
+ * any subset of that write's pages, so later fragments of the same record prove nothing. A later record does
+ * prove corruption, because it was started only after the previous one was on disk.
  */
 export function scanLevelLog(bytes: Buffer): LogScan {
   const scanner = new LevelLogScanner();
@@ -34,14 +37,17 @@ export function scanLevelLog(bytes: Buffer): LogScan {
 
 const ZERO_BLOCK = Buffer.alloc(LOG_BLOCK_BYTES);
 
-/** `scanLevelLog` for a file that is read in chunks. Every chunk but the last must be a whole number of blocks. */
+/**
+ * `scanLevelLog` for a file that is read in chunks. Every chunk but the last must be a whole number of
+ * blocks.
+ */
 export class LevelLogScanner {
-  /** The offsets at which records are missing although later ones exist. */
+  /** The offsets at which records are corrupt or missing even though later records exist. */
   readonly corruption: number[] = [];
   private offset = 0;
-  /** The pieces of the record that is being assembled. */
+  /** The fragments of the record that is being assembled. */
   private fragments: Buffer[] | undefined;
-  /** The offset of an invalid piece after which no record has begun yet. */
+  /** The offset of an invalid fragment, if no record has started after it. */
   private invalidOffset: number | undefined;
 
   /** Returns the records that end in this chunk. */
@@ -77,7 +83,7 @@ export class LevelLogScanner {
 
   private beginRecord(offset: number): void {
     if (this.invalidOffset !== undefined) this.corruption.push(this.invalidOffset);
-    // The previous record was begun and never ended.
+    // The previous record was started but never completed.
     else if (this.fragments !== undefined) this.corruption.push(offset);
     this.invalidOffset = undefined;
     this.fragments = [];
@@ -103,13 +109,19 @@ function readFragment(
   return { type, content: bytes.subarray(at + HEADER_BYTES, end) };
 }
 
-/** CRC32C, turned and moved, because bytes that hold their own checksum would have a poor one. */
+/**
+ * Returns LevelDB's masked CRC32C. The CRC is rotated and offset, because a plain CRC is weak for data that
+ * contains embedded CRCs.
+ */
 export function maskedCrc32c(bytes: Buffer): number {
   const crc = crc32c(bytes);
   return (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0;
 }
 
-/** Writes are numbered without a gap: a batch in the log says its first number and how many it has. */
+/**
+ * Returns the first sequence number of a logged write batch, and its number of operations. Sequence numbers
+ * have no gaps.
+ */
 export function readBatchHeader(record: Buffer): { readonly first: number; readonly count: number } {
   if (record.length < 12) throw new CorruptionError('write batch is shorter than its header');
   return { first: Number(record.readBigUInt64LE(0)), count: record.readUInt32LE(8) };
@@ -125,8 +137,8 @@ interface BlockHandle {
 }
 
 /**
- * Throws DamageError unless every block of the table has the checksum that was written with it: rows, their index, and the filter,
- * which says of keys that they are not there, and is named by an index of its own.
+ * Verifies the checksum of every block in a table file, and throws `CorruptionError` on a mismatch. This
+ * covers the data blocks and their index, as well as the Bloom filter and the metaindex that points to it.
  */
 export function checkTable(bytes: Buffer): void {
   const footer = bytes.subarray(Math.max(0, bytes.length - FOOTER_BYTES));
@@ -137,7 +149,10 @@ export function checkTable(bytes: Buffer): void {
     for (const handle of readIndexHandles(verifyBlock(bytes, index))) verifyBlock(bytes, handle);
 }
 
-/** A block's content; of one that is packed only where it is asked for. */
+/**
+ * Verifies a block's checksum, and returns a function that yields its contents. A compressed block is
+ * decompressed only if that function is called.
+ */
 function verifyBlock(bytes: Buffer, { offset, size }: BlockHandle): () => Buffer {
   const end = offset + size;
   if (end + TRAILER_BYTES > bytes.length)
@@ -148,7 +163,7 @@ function verifyBlock(bytes: Buffer, { offset, size }: BlockHandle): () => Buffer
   return () => (bytes[end] === 1 ? decompressSnappy(content) : content);
 }
 
-/** The values of an index's rows. */
+/** Returns the block handles stored as values in an index block. */
 function readIndexHandles(index: () => Buffer): BlockHandle[] {
   const block = index();
   if (block.length < 4) throw new CorruptionError('index block is truncated');

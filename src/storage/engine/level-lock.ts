@@ -1,8 +1,9 @@
 /**
- * Whether a live process has a LevelDB database open, asked without opening it.
+ * Detects whether a running process has a LevelDB database open, without opening the database.
  *
- * LevelDB takes its lock first and then looks whether the database is there, so an open that wants a new one ends between the two. That lock
- * belongs to the file: it is seen by every container that has the folder.
+ * LevelDB acquires its lock before it checks whether the database exists. An open with `errorIfExists`
+ * therefore tests the lock and then fails without loading any data. The lock is a file lock, so it is visible
+ * to every container that mounts the directory.
  */
 import { access } from 'node:fs/promises';
 import { join } from 'node:path';

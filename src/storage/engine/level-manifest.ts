@@ -1,8 +1,10 @@
 /**
- * LevelDB's MANIFEST: a log of every table that was added or removed since the database was opened (`version_edit.cc`).
+ * Reads and rewrites LevelDB's MANIFEST, the log of every table file that was added or removed since the
+ * database was opened (`version_edit.cc`).
  *
- * LevelDB starts a new MANIFEST only when it opens, and to do so it loads every table that the old one ever listed (google/leveldb#299).
- * This module reads a MANIFEST of any size with memory for the live tables only, and can replace it with an equivalent short one.
+ * LevelDB starts a new MANIFEST only when it opens a database, and to do so it loads the metadata of every
+ * table that the old one ever listed (google/leveldb#299). This module reads a MANIFEST of any size while
+ * keeping only the live tables in memory, and can replace it with a short equivalent.
  */
 import { open, readFile, rename } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -15,7 +17,10 @@ import { LevelLogScanner, LOG_BLOCK_BYTES, VarintReader } from './level-format.j
 export interface TableInfo {
   readonly level: number;
   readonly bytes: number;
-  /** The first and the last internal key, as latin1 text. An internal key is a user key followed by its sequence number and type. */
+  /**
+   * The first and the last internal key, as latin1 text. An internal key is a user key followed by its
+   * sequence number and type.
+   */
   readonly smallest: string;
   readonly largest: string;
 }
@@ -57,7 +62,10 @@ export async function currentManifestName(path: string): Promise<string> {
   return name;
 }
 
-/** Reads the current MANIFEST of the database in `path`. Rejects with a DamageError if it is missing or corrupt. */
+/**
+ * Reads the current MANIFEST of the database in `path`. Rejects with a DamageError if it is missing or
+ * corrupt.
+ */
 export async function readManifest(path: string): Promise<Manifest> {
   const file = join(path, await currentManifestName(path));
   const handle = await open(file).catch((error: NodeJS.ErrnoException) => {

@@ -1,16 +1,21 @@
 /**
- * Two habits of LevelDB that concern the whole process and that classic-level has no option for, and what a node does about them by
- * way of small databases of its own, in a folder beside the engine's that is there only while they are made.
+ * Process-wide tuning of LevelDB: disables memory-mapped table files, and lowers the priority of the
+ * compaction thread. classic-level has no option for either, so a node achieves both with small dummy
+ * databases, in a temporary directory next to the engine's.
  *
- * - It maps the first thousand tables that a process opens, and reads the others (`env_posix.cc`, MaxMmaps). What was read of a mapped
- *   table counts as the process's memory while the table is open, so only few could be open; and with much data nearly every
- *   read then opens a table and closes another one: 110 µs of CPU a key instead of 22. So the maps are used up, by as many tables
- *   of one key.
- * - One thread compacts for all databases of the process, and it has much to do where keys are read at random: a read that had to
- *   look into two tables counts against the first one, and some hundred of those have it compacted (`version_set.cc`, allowed_seeks).
- *   Beside it the event loop waits for a core longer than it runs. So that thread has a low priority (nice 10). Not
- *   the lowest: it holds LevelDB's lock now and then, and without a core it holds it for long, while the event loop waits for a snapshot.
- *   Should it fall behind, checkpoints wait for it, and in the end the clients' writes, which leaves it a core.
+ * LevelDB memory-maps the first 1,000 table files that a process opens, and reads the others with system
+ * calls (`MaxMmaps` in `env_posix.cc`). The pages read from a mapped table count as process memory while the
+ * table is open, so only a few tables could be kept open. With a large data set, nearly every read would then
+ * open one table and close another, which costs 110 µs of CPU per key instead of 22 µs. The workaround is to
+ * exhaust the limit with single-key dummy tables.
+ *
+ * One background thread runs the compactions of all databases in the process. Random reads keep it busy,
+ * because a table is compacted after a few hundred reads have had to look past it into a second table
+ * (`allowed_seeks` in `version_set.cc`). Competing with that thread, the event loop spends more time waiting
+ * for a core than running, so the thread runs at nice 10. The lowest priority would be worse: the thread
+ * sometimes holds LevelDB's mutex, and if it is starved of CPU, the event loop blocks when it takes a
+ * snapshot. If compaction falls behind, checkpoints and eventually client writes stall, which frees a core
+ * for it.
  */
 import { writeFileSync } from 'node:fs';
 import { mkdir, readdir, rm } from 'node:fs/promises';
@@ -21,29 +26,30 @@ import { plural } from '../../util/plural.js';
 import { encodeLevelDatabase } from './level-encoder.js';
 import { yieldToEventLoop } from './level-engine.js';
 
-/** More tables than LevelDB maps. */
+/** Slightly more than the number of table files that LevelDB memory-maps. */
 const DUMMY_TABLE_COUNT = 1010;
-/** The smallest that there is: a value of more than this fills it. */
+/** LevelDB's minimum memtable size. A single larger value fills the memtable. */
 const WRITE_BUFFER_BYTES = 64 * 1024;
 const LOW_PRIORITY = 10;
-/** Written in one turn of the event loop: some 2 ms. */
+/** Number of files written between two yields to the event loop, which takes about 2 ms. */
 const FILES_PER_YIELD = 50;
 
 type Database = ClassicLevel<Buffer, Buffer>;
 
-/** The database that this process keeps open, and with it the mapped tables. */
+/** The dummy database. It stays open for the life of the process, so that its tables remain mapped. */
 let dummyDatabase: Promise<Database> | undefined;
 
 /**
- * Once, before any other database is opened: the thread is known by its coming, when it has something to compact. Where the system
- * does not tell of threads nothing happens; rejects where it does and not one thread has come.
+ * Finds LevelDB's compaction thread by forcing a flush and comparing the thread list before and after, and
+ * lowers its priority. Must be called once, before any other database is opened. Does nothing on platforms
+ * without a thread list. Throws unless exactly one new thread appears.
  */
 export async function lowerCompactionPriority(directory: string): Promise<void> {
   const before = await listThreadIds();
   if (before.length === 0) return;
   await withTemporaryDirectory(directory, async () => {
     const database = await open(directory);
-    // The second finds the first one's buffer full, and has it written out.
+    // The second write finds the memtable full and triggers a flush.
     const value = Buffer.alloc(WRITE_BUFFER_BYTES + 1024);
     for (let write = 0; write < 2; write++) await database.put(dummyKey(write), value);
     await database.close();
@@ -57,9 +63,10 @@ export async function lowerCompactionPriority(directory: string): Promise<void> 
 }
 
 /**
- * Tables that are opened after this has resolved are not mapped, in this process, for good. LevelDB would write these tables with its one
- * thread and two syncs each, which beside a busy engine took ten seconds; here they are files like others, and it only opens them. Rejects
- * where the folder can't be written; the next call tries again.
+ * Uses up LevelDB's limit on memory-mapped files, so that no table file that this process opens later is
+ * mapped. The dummy tables are written directly, because LevelDB would write them on its single background
+ * thread with two syncs each, which takes about ten seconds next to a busy engine. Rejects if the directory
+ * is not writable, in which case the next call tries again.
  */
 export async function exhaustMmapLimit(directory: string): Promise<void> {
   dummyDatabase ??= withTemporaryDirectory(directory, () => openDummyTables(directory));
@@ -71,12 +78,13 @@ export async function exhaustMmapLimit(directory: string): Promise<void> {
   }
 }
 
-/** Each of them opened, which takes something being read of it. */
+/** Creates the dummy database and reads all of its keys, which makes LevelDB open every table file. */
 async function openDummyTables(directory: string): Promise<Database> {
   const keys = Array.from({ length: DUMMY_TABLE_COUNT }, (_, table) => dummyKey(table));
   let written = 0;
   for (const [name, content] of encodeLevelDatabase(keys)) {
-    // Never synced, and gone in a moment: 30 µs each, and seven times as much by way of libuv's threads.
+    // These short-lived files are never synced. A synchronous write takes 30 µs, and one through libuv's
+    // thread pool takes seven times as long.
     writeFileSync(join(directory, name), content);
     if (++written % FILES_PER_YIELD === 0) await yieldToEventLoop();
   }
@@ -89,7 +97,10 @@ async function openDummyTables(directory: string): Promise<Database> {
   return database;
 }
 
-/** A folder for as long as `work` takes: what is mapped needs no name. */
+/**
+ * Creates a directory, runs `work`, and deletes the directory. Mapped files remain usable after they are
+ * deleted.
+ */
 async function withTemporaryDirectory<Result>(
   directory: string,
   work: () => Promise<Result>,
@@ -116,7 +127,7 @@ function dummyKey(table: number): Buffer {
   return Buffer.from([table >> 8, table & 0xff]);
 }
 
-/** Ids of this process' threads. */
+/** Returns the IDs of this process's threads, or an empty array if the platform does not list them. */
 async function listThreadIds(): Promise<readonly number[]> {
   const names = await readdir('/proc/self/task').catch(() => []);
   return names.map(Number);

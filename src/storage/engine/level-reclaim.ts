@@ -1,12 +1,17 @@
 /**
- * Chooses the key ranges to compact in order to return the disk space of deleted rows.
+ * Disk space reclamation for LevelDB: chooses the key ranges to compact in order to free the space of deleted
+ * rows.
  *
- * LevelDB frees a deleted row only when a compaction brings the deletion and the row together, and only new writes cause such compactions.
- * A full disk accepts no new writes, so the engine remembers where rows were deleted and compacts those ranges in slices.
+ * LevelDB frees a deleted row only when a compaction merges the deletion with the row, and only new writes
+ * cause such compactions. A full disk accepts no new writes, so the engine remembers where rows were deleted
+ * and compacts those ranges in slices.
  */
 import type { EngineRange } from './engine.js';
 
-/** Keys that share this many leading bytes are tracked as one range. That is the state id (docs/key-layout.md). */
+/**
+ * Keys that share this many leading bytes are tracked as one range. The prefix identifies one replica's data
+ * set (docs/key-layout.md).
+ */
 const PREFIX_BYTES = 4;
 const PREFIXES_MAX = 4096;
 /** The weight of a deletion halves each time this much is written. */
@@ -16,7 +21,7 @@ const SLICE_BYTES = 32 * 1024 * 1024;
 /** The search for the end of a slice considers this many leading bytes of the keys. */
 const SEARCHED_KEY_BYTES = 48;
 
-/** A range that includes both of its ends, as `compactRange` does. */
+/** A key range that includes both of its ends, as in `compactRange`. */
 export interface KeySpan {
   first: Buffer;
   last: Buffer;
@@ -52,7 +57,10 @@ export class DeletedRanges {
     this.getOrCreateDeletions(-1).recent = span;
   }
 
-  /** Lowers the priority of old deletions as data is written, because LevelDB's own compactions then deal with some of them. */
+  /**
+   * Lowers the priority of old deletions as data is written, because LevelDB's own compactions then deal with
+   * some of them.
+   */
   countWritten(bytes: number): void {
     this.writtenBytes += bytes;
     if (this.writtenBytes < HALF_LIFE_BYTES) return;
@@ -102,7 +110,10 @@ export class DeletedRanges {
   }
 }
 
-/** Bisects the span for a key after `first`, up to which the tables hold between half a slice and a whole one. */
+/**
+ * Uses binary search to find an end key such that the range from `first` holds between half of `SLICE_BYTES`
+ * and all of it.
+ */
 async function findSliceEnd({ first, last }: KeySpan, approximateSize: SizeEstimator): Promise<Buffer> {
   let end = last;
   if ((await approximateSize({ from: first, to: end })) <= SLICE_BYTES) return end;

@@ -1,14 +1,19 @@
 /**
- * Repairs what google/leveldb#320 may have left in a database that an earlier release wrote (see level-snapshots.ts for the bug).
+ * Repairs keys affected by the LevelDB bug google/leveldb#320 in a database that an earlier Talus release
+ * wrote. `storage/engine/level-snapshots.ts` describes the bug and prevents new occurrences.
  *
- * - A *split* key has versions in two adjacent tables of one level. It reads correctly now, but the next compaction may invert it.
- * - An *inverted* key has its old version in a higher level than its new one. A lookup stops at the first level that has the key and returns
- *   the old version. An iterator merges all levels by sequence number and still returns the new one.
+ * - A *split* key has versions in two adjacent tables of one level. It reads correctly now, but the next
+ *   compaction may invert it.
+ * - An *inverted* key has its old version in a shallower level than its new one. A lookup stops at the first
+ *   level that has the key, and returns the old version. An iterator merges all levels by sequence number,
+ *   and still returns the new one.
  *
- * Writing the iterator's result again fixes both: the new write is above every old version, and replaces each on its way down.
+ * Rewriting the value that the iterator returns fixes both cases, because the new write is above every old
+ * version and replaces each one as it is compacted down.
  *
- * The old version of an inverted key is the first key of its table, so those keys are checked. Two cases cannot be found here: a later
- * compaction moved the old version away from the edge of its table, or it already dropped the deletion that hid the old version.
+ * The old version of an inverted key is the first key of its table, so only those keys are checked. Two cases
+ * cannot be detected: a later compaction has moved the old version away from the edge of its table, or has
+ * already dropped the deletion that hid the old version.
  */
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,7 +22,10 @@ import { maxOf } from '../../util/lists.js';
 import { currentManifestName, type Manifest, userKey } from './level-manifest.js';
 import { assertNoReadError } from './level-snapshots.js';
 
-/** Names the newest MANIFEST that needs no repair. Each open starts a new MANIFEST, so a run of an earlier release invalidates the marker. */
+/**
+ * This file names the latest MANIFEST that needs no repair. Each open starts a new MANIFEST, so running an
+ * earlier release invalidates the marker.
+ */
 const MARKER_FILE = 'REPAIRED';
 
 export interface SuspectKey {
@@ -25,7 +33,10 @@ export interface SuspectKey {
   readonly isSplit: boolean;
 }
 
-/** Returns the keys to check, in order; none if the database was last opened by a release that prevents the bug. */
+/**
+ * Returns the keys to check, in order. Returns none if the database was last opened by a release that
+ * prevents the bug.
+ */
 export async function findSuspectKeys(path: string, { tables }: Manifest): Promise<SuspectKey[]> {
   const marker = await readFile(join(path, MARKER_FILE), 'latin1').catch(() => '');
   if (marker === (await currentManifestName(path))) return [];
@@ -52,8 +63,8 @@ export async function findSuspectKeys(path: string, { tables }: Manifest): Promi
 }
 
 /**
- * Rewrites the suspects that are split or inverted, and returns their number. Call it right after opening, before any other use: the
- * iterator pins the tables as they are, whatever LevelDB compacts meanwhile.
+ * Rewrites the suspect keys that are split or inverted, and returns their number. Must be called right after
+ * opening, before any other use. The iterator pins the current tables, regardless of concurrent compactions.
  */
 export async function repairKeys(
   database: ClassicLevel<Buffer, Buffer>,
@@ -68,7 +79,7 @@ export async function repairKeys(
       iterator.seek(key);
       const [row] = await iterator.nextv(1);
       const newest = row?.[0].equals(key) ? row[1] : undefined;
-      // A key that is deleted is always rewritten: a compaction may drop the deletion at any moment.
+      // A deletion is always rewritten, because a compaction may drop the existing one at any moment.
       if (newest === undefined) batch.del(key);
       else if (isSplit || !(await database.get(key))?.equals(newest)) batch.put(key, newest);
     }
@@ -81,7 +92,10 @@ export async function repairKeys(
   return length;
 }
 
-/** Records that the open database needs no repair. The marker is not synced: if it is lost, the check runs again. */
+/**
+ * Records that the open database needs no repair. The marker is not synced: if it is lost, the check runs
+ * again.
+ */
 export async function markRepaired(path: string): Promise<void> {
   await writeFile(join(path, MARKER_FILE), await currentManifestName(path)).catch(() => {});
 }

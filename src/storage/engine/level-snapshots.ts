@@ -1,16 +1,21 @@
 /**
- * Owns every LevelDB snapshot of an engine, and closes each one before it can trigger google/leveldb#320.
+ * Manages all LevelDB snapshots of an engine, and closes each one before it can trigger the LevelDB bug
+ * google/leveldb#320.
  *
- * The bug: a compaction that keeps two versions of a key may put them into adjacent tables. LevelDB 1.20 can later move only the newer table
- * down a level, and reads then return the older version. Every read of classic-level holds a snapshot: iterators, `get` and `getMany` alike.
+ * The bug: a compaction that keeps two versions of a key may put them into adjacent tables. LevelDB 1.20 can
+ * later move only the newer table down a level, and reads then return the older version. Every read in
+ * classic-level holds a snapshot, including `get`, `getMany` and iterators.
  *
- * Why it cannot happen here:
- * 1. A compaction keeps two versions of a key only if one of its input tables holds a write that is newer than an open snapshot.
- * 2. A write first goes to the memtable. LevelDB turns that memtable into a table only at the start of a later write or of `compactRange`.
- * 3. The engine runs those operations one at a time. It calls `retire` after each one, and awaits `drained` before the next one.
+ * The bug cannot occur here, for these reasons:
+ * - A compaction keeps two versions of a key only if one of its input tables holds a write that is newer than
+ *   an open snapshot.
+ * - A write first goes to the memtable. LevelDB flushes the memtable to a table only at the start of a later
+ *   write or of `compactRange`.
+ * - The engine runs those operations one at a time. It calls `retire` after each one, and awaits `drained`
+ *   before the next one.
  *
- * So when a memtable is flushed, every open snapshot already includes all of its writes, and the condition in 1 never holds.
- * Reads never wait for writes. A write waits only for reads that started before the previous write ended.
+ * When a memtable is flushed, every open snapshot therefore already includes all of its writes. Reads never
+ * wait for writes. A write waits only for the reads that started before the previous write finished.
  */
 import type { ClassicLevel } from 'classic-level';
 import type { EngineRange } from './engine.js';
@@ -24,8 +29,8 @@ const STEP_BYTES = 256 * 1024;
 
 export class LevelSnapshots {
   /**
-   * Shared by all reads between two writes. Taking a snapshot needs LevelDB's mutex on the event loop, and the compaction thread may hold
-   * that mutex for a long time when it gets no CPU.
+   * The snapshot shared by all reads between two writes. Taking a snapshot acquires LevelDB's mutex on the
+   * event loop, and the compaction thread may hold that mutex for a long time if it is starved of CPU.
    */
   private current: Snapshot | undefined;
   private isClosed = false;
@@ -46,7 +51,7 @@ export class LevelSnapshots {
       gte: range.from,
       lt: range.to,
       reverse: range.isBackwards === true,
-      // Values count toward the step's bytes, so a step of keys would otherwise be short.
+      // Values count toward the step's byte limit, so reading them would needlessly shorten a keys-only step.
       values: !range.keysOnly,
       highWaterMarkBytes: STEP_BYTES,
       snapshot,
@@ -62,7 +67,9 @@ export class LevelSnapshots {
     }
   }
 
-  /** Makes later reads take a new snapshot. The old one closes as soon as the reads that use it have ended. */
+  /**
+   * Makes later reads take a new snapshot. The old one closes as soon as the reads that use it have ended.
+   */
   retire(): void {
     if (this.current === undefined) return;
     const closed = this.current.close();
@@ -70,7 +77,10 @@ export class LevelSnapshots {
     this.current = undefined;
   }
 
-  /** Rejects new reads and waits for those in flight: classic-level must not close an iterator in the middle of a step. */
+  /**
+   * Rejects new reads and waits for those in flight: classic-level must not close an iterator in the middle
+   * of a step.
+   */
   async closeAll(): Promise<void> {
     this.isClosed = true;
     this.retire();
@@ -85,10 +95,12 @@ export class LevelSnapshots {
 }
 
 /**
- * Rejects if the iterator has failed to read a table. Otherwise resolves with whether it had reached the end of its range.
+ * Rejects if the iterator has failed to read a table. Otherwise resolves with whether it had reached the end
+ * of its range.
  *
- * A LevelDB iterator skips a table that it cannot read and continues with missing or overwritten rows. classic-level looks at the error only
- * when an iterator ends, so this aborts the iterator to end it. The public `nextv` would reject without calling LevelDB.
+ * A LevelDB iterator skips a table that it cannot read and continues with missing or overwritten rows.
+ * classic-level looks at the error only when an iterator ends, so this aborts the iterator to end it. The
+ * public `nextv` would reject without calling LevelDB.
  */
 export async function assertNoReadError(iterator: object, abort: AbortController): Promise<boolean> {
   abort.abort();

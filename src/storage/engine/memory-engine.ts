@@ -1,23 +1,25 @@
 /**
- * The engine in memory, with the crashes of the real one: for tests and for the simulated world.
+ * An in-memory storage engine for tests and the simulator, which reproduces LevelDB's behavior in crashes.
  *
- * It keeps two images. `current` is what readers see; `settled` is what a power cut leaves for certain. Batches between the two wait
- * in a list, in order: a crash keeps every synced one and any subset of the others, each batch whole, because LevelDB promises no
- * more. So an unsynced batch may vanish from under a synced one that came after it.
+ * It keeps two images of the data: `current` is what readers see, and `durable` is what is certain to survive
+ * a power failure. The batches in between are kept in an ordered list. A crash preserves every synced batch
+ * and a random subset of the others, each one atomically, because LevelDB guarantees no more than that. An
+ * unsynced batch may thus be lost even though a later synced batch survives.
  *
- * Every operation goes through `schedule` and completes when the world lets it. After a crash the old object is dead: nothing it
- * was asked ever completes. `crash` and `kill` hand out its successor on what survived.
+ * Every operation goes through `schedule`, so the simulator controls when it completes. After a crash, no
+ * operation on the old object ever completes. `crash` and `kill` return a new engine with the surviving data.
  *
- * Iterators are as weak as the real engine's: steps are randomly short, and each step sees the writes that happened since the last one.
+ * Iterators give the same weak guarantees as the real engine's: steps are randomly short, and each step sees
+ * the writes made since the previous one.
  */
 import { type Random, seededRandom } from '../../runtime/random.js';
 import type { Engine, EngineBatch, EngineIterator, EngineRange, EngineWrite } from './engine.js';
 import { rangeAfter } from './rows.js';
 
-/** Runs the effect now, later, or never. The label says what it is. */
+/** Runs an operation now, later or never. `label` describes the operation. */
 export type Schedule = (label: string, run: () => void) => void;
 
-/** Keys as text of one byte a character: its order is the order of the bytes, and it can key a Map. */
+/** A key as a latin1 string, which sorts in byte order and can be used as a `Map` key. */
 type TextKey = string;
 type Pair = readonly [Buffer, Buffer];
 
@@ -26,15 +28,21 @@ interface Batch {
   readonly synced: boolean;
 }
 
-/** LevelDB writes a full memory table out, synced: what is older than so many batches waits no longer. */
+/**
+ * LevelDB flushes and syncs a full memtable. To model that, a batch becomes durable once this many batches
+ * follow it.
+ */
 const PENDING_BATCHES_MAX = 1000;
 
 export class MemoryEngine implements Engine {
   private current: OrderedTable;
   private durable: OrderedTable;
-  /** On top of `settled`; the first one is unsynced. */
+  /** The batches applied on top of `durable`, oldest first. The first one is always unsynced. */
   private pendingBatches: Batch[] = [];
-  /** Asked for, not yet carried out; a crash may find them done or not. Walked over as late as can be: the contract allows it. */
+  /**
+   * Batches that have been submitted but not yet applied. A crash may or may not preserve them. They are
+   * iterated as late as the `Engine` contract allows.
+   */
   private readonly inFlight = new Set<EngineBatch>();
   private alive = true;
 
@@ -47,7 +55,7 @@ export class MemoryEngine implements Engine {
     this.durable = content.clone();
   }
 
-  /** What a process that starts now would read, at once. */
+  /** Synchronous access to the data that a process starting now would read. */
   get content(): Pick<OrderedTable, 'slice'> {
     return this.current;
   }
@@ -95,7 +103,10 @@ export class MemoryEngine implements Engine {
     });
   }
 
-  /** The power is cut: what is asked of this object from now on never comes back. */
+  /**
+   * Simulates a power failure, and returns an engine with the surviving data. Operations on this object never
+   * complete afterward.
+   */
   crash(random: Random, schedule: Schedule = this.schedule): MemoryEngine {
     this.alive = false;
     const survivingRows = this.durable.clone();
@@ -107,7 +118,10 @@ export class MemoryEngine implements Engine {
     return new MemoryEngine(schedule, survivingRows, this.stepRng);
   }
 
-  /** The process is killed, the machine lives: the page cache keeps what was written, and of what was under way any part. */
+  /**
+   * Simulates a process crash on a machine that stays up. The page cache preserves all completed writes, and
+   * a random subset of the batches in flight.
+   */
   kill(random: Random): MemoryEngine {
     this.alive = false;
     const successor = new MemoryEngine(this.schedule, this.durable.clone(), this.stepRng);
@@ -117,13 +131,19 @@ export class MemoryEngine implements Engine {
     return successor;
   }
 
-  /** Opened by another process, after a clean close or a kill: what it finds is durable. */
+  /**
+   * Simulates another process opening the engine after a clean close or a kill. All existing data becomes
+   * durable.
+   */
   reopen(schedule: Schedule = this.schedule): MemoryEngine {
     this.alive = false;
     return new MemoryEngine(schedule, this.current.clone(), this.stepRng);
   }
 
-  /** Half of the steps bring all that was asked for. */
+  /**
+   * Chooses the size of an iterator step. Half of the steps return the full `count`, and the others a random
+   * number of rows.
+   */
   private stepRows(count: number): number {
     return this.stepRng.below(2) === 0 ? count : 1 + this.stepRng.below(count);
   }
@@ -144,7 +164,10 @@ export class MemoryEngine implements Engine {
   }
 }
 
-/** A sorted array and a map over the same pairs. A slice stays as it was, because pairs are never changed, only replaced. */
+/**
+ * An ordered map, implemented as a sorted array of keys and a hash map. A slice is unaffected by later
+ * writes, because pairs are replaced rather than modified.
+ */
 export class OrderedTable {
   private readonly values = new Map<TextKey, Pair>();
   private readonly keys: TextKey[] = [];
@@ -190,7 +213,7 @@ export class OrderedTable {
     if (this.values.delete(key)) this.keys.splice(this.lowerBound(key), 1);
   }
 
-  /** How many keys are before `key`. */
+  /** Returns the number of keys that sort before `key`. */
   private lowerBound(key: TextKey): number {
     let low = 0;
     let high = this.keys.length;
@@ -207,7 +230,7 @@ function toTextKey(key: Buffer): TextKey {
   return key.toString('latin1');
 }
 
-/** The caller may use its buffers again once the write has resolved. */
+/** Makes a deep copy of a batch, because the caller may reuse its buffers once the write has resolved. */
 function copyBatch(batch: EngineBatch): EngineWrite[] {
   return Array.from(batch, (write): EngineWrite => {
     const key = Buffer.from(write.key);

@@ -1,16 +1,24 @@
 /**
- * Many callers' reads as few: what is asked for while others are under way goes together, in the order asked.
+ * Read batching for the storage engine: combines concurrent point reads into a few multi-key reads, in
+ * request order.
  *
- * A read is a job for a thread of the pool and a callback for the event loop, whatever it reads. A key apiece, hundreds of them at
- * once, is more threads than cores, and what they take from the event loop is more than what they read.
+ * Every native read costs a thread pool job and an event loop callback, regardless of its size. Hundreds of
+ * concurrent single-key reads would occupy more threads than there are cores, and their overhead on the event
+ * loop would exceed the cost of the reads themselves.
  */
 import { invariant } from '../../util/assert.js';
 
-/** Under way at once: where the disk is slow they wait for it side by side; where all is in memory more would only contend. */
+/**
+ * Maximum number of batches in flight. Several batches can wait for a slow disk in parallel, but more would
+ * only cause contention when the data is cached.
+ */
 const CONCURRENT_BATCHES_MAX = 4;
-/** A read takes at least so many keys before a second one begins beside it, ... */
+/** The waiting keys are spread over parallel batches only in shares of at least this size. */
 const BATCH_KEYS_MIN = 8;
-/** ... and no more than so many, or one request of as many: whoever comes next waits that long. */
+/**
+ * Maximum number of keys in a batch, which limits how long later reads wait. A single larger request is not
+ * split.
+ */
 const BATCH_KEYS_MAX = 64;
 
 type Rows = readonly (Buffer | undefined)[];
@@ -28,7 +36,10 @@ export class ReadBatcher {
   private scheduled = false;
   private readonly drainCallbacks: (() => void)[] = [];
 
-  /** `read` answers in the order asked; where it rejects, all that went together are rejected. */
+  /**
+   * `read` must return the values in the order of the keys. If it rejects, every request in the batch is
+   * rejected.
+   */
   constructor(private readonly read: (keys: readonly Buffer[]) => Promise<Rows>) {}
 
   get(keys: readonly Buffer[]): Promise<Rows> {
@@ -37,7 +48,7 @@ export class ReadBatcher {
       this.waitingKeys += keys.length;
       if (this.scheduled || this.inFlight >= CONCURRENT_BATCHES_MAX) return;
       this.scheduled = true;
-      // Not at once: others ask in the same turn.
+      // Defer to a microtask, so that other reads issued by the currently running code join the batch.
       queueMicrotask(() => {
         this.scheduled = false;
         this.start();
@@ -45,7 +56,7 @@ export class ReadBatcher {
     });
   }
 
-  /** Resolves when nothing is asked for any more. */
+  /** Resolves when no reads are queued or in flight. */
   async settled(): Promise<void> {
     while (this.waiting.length + this.inFlight > 0) {
       await new Promise<void>((resolve) => this.drainCallbacks.push(resolve));

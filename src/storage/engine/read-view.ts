@@ -1,14 +1,17 @@
 /**
- * Point-in-time reads on top of an engine that offers none: copy-on-write, as in a volume snapshot.
+ * Read views: point-in-time scans on top of an engine that has no snapshots, implemented with copy-on-write
+ * as in a volume snapshot.
  *
- * Before a write changes a row that a view has not read yet, the row's old value is saved in an *undo row*. The view's iterators merge the
- * live rows with the undo rows, and the undo rows win. Undo rows are stored in the engine, so a view needs constant memory however long it is
- * open and however much is written. It needs at most one undo row for each key of its ranges.
+ * Before a write changes a row that a view has not read yet, the row's old value is saved in an *undo row*.
+ * The view's iterators merge the live rows with the undo rows, and the undo rows take precedence. Undo rows
+ * are stored in the engine, so a view needs constant memory however long it is open and however much is
+ * written. It needs at most one undo row for each key in its ranges.
  *
- *   undo row   key: the view's prefix | the row's key      value: u8 1 | the old value, or u8 0 if the row did not exist
+ * The key of an undo row is the view's prefix followed by the original key. Its value is the byte 1 followed
+ * by the old value, or the byte 0 if the row did not exist.
  *
- * Invariant: an undo row is written before or with the first change of its row. An iterator reads the live rows first and the undo rows
- * second, so it finds the undo row of every change that it has seen.
+ * Invariant: an undo row is written before or together with the first change to its row. An iterator reads
+ * the live rows first and the undo rows second, so it finds the undo row for every change that it has seen.
  */
 import { invariant } from '../../util/assert.js';
 import type {
@@ -22,11 +25,11 @@ import type {
 import { EngineReopened } from './reopening-engine.js';
 import { keyAfter } from './rows.js';
 
-/** The place where a view keeps its undo rows. */
+/** The key range in which a view stores its undo rows. */
 export interface UndoSpace {
   /** No other row's key starts with this prefix. */
   readonly prefix: Buffer;
-  /** Whether the view may keep this many bytes of undo rows. If not, it expires. */
+  /** Returns true if the view may store this many bytes of undo rows. Otherwise the view expires. */
   mayHold(bytes: number): boolean;
   /** Lets the event loop run during a long batch. */
   yieldToEventLoop(): Promise<void>;
@@ -34,13 +37,15 @@ export interface UndoSpace {
   release(): void;
 }
 
-/** An engine that can also read a range as of one moment. */
+/** An engine that also supports point-in-time scans. */
 export interface ViewableEngine extends Engine {
-  /** Iterates forward over the rows as they are now. No write to the range may be in flight during this call. */
+  /**
+   * Iterates forward over the rows as they are now. No write to the range may be in flight during this call.
+   */
   openView(range: EngineRange, undo: UndoSpace): EngineIterator;
 }
 
-/** The view has lost its point in time. The reader must start again with a new view. */
+/** The view can no longer provide its point in time. The reader must start over with a new view. */
 export class ViewExpired extends Error {
   override readonly name = 'ViewExpired';
 }
@@ -59,7 +64,10 @@ const LOOKUP_ROWS = 256;
 const UNDO_BYTES_MAX = 4 * 1024 * 1024;
 const ABSENT = Buffer.from([0]);
 const PRESENT = Buffer.from([1]);
-/** Sorts after every row's key. An undo row with this key stops iterators before they walk over the deleted rows of a neighboring range. */
+/**
+ * Sorts after every row's key. An undo row with this key stops iterators before they scan the deleted rows of
+ * a neighboring range.
+ */
 const FENCE = Buffer.alloc(16, 0xff);
 
 /** The open views of an engine. All writes to the engine must go through `write`. */
@@ -105,7 +113,7 @@ export class ReadViews {
   }
 }
 
-/** One point in time, for one or more disjoint ranges. */
+/** A point-in-time view of one or more disjoint ranges. */
 export class ReadView {
   /** The part of each range that has not been read yet. */
   private readonly unread: { from: Buffer; readonly to: Buffer }[] = [];
@@ -119,7 +127,10 @@ export class ReadView {
     private readonly onEnd: () => void,
   ) {}
 
-  /** Adds a range to the view. All ranges must be added before the next write. Closing any iterator closes the view. */
+  /**
+   * Adds a range to the view. All ranges must be added before the next write. Closing any iterator closes the
+   * view.
+   */
   iterate({ from, to, isBackwards, keysOnly }: EngineRange): EngineIterator {
     invariant(!isBackwards && !keysOnly, 'a view does not support reverse or keys-only iteration');
     const unread = { from, to };
@@ -141,7 +152,10 @@ export class ReadView {
     this.end(new ViewExpired('the view is closed'));
   }
 
-  /** Returns the undo rows that must be written before these keys change. A failure here ends the view and never fails the write. */
+  /**
+   * Returns the undo rows that must be written before these keys change. A failure here ends the view and
+   * never fails the write.
+   */
   async buildUndoRows(changed: readonly Buffer[]): Promise<readonly Row[]> {
     const keys = changed.filter((key) => this.isUnread(key));
     if (keys.length === 0 || this.failure !== undefined) return [];
@@ -165,7 +179,10 @@ export class ReadView {
     return [];
   }
 
-  /** Reads the original rows from the start of the range up to `end`. There may be none, if all rows in that part are new. */
+  /**
+   * Reads the original rows from the start of the range up to `end`. There may be none, if all rows in that
+   * part are new.
+   */
   private async readStep(range: EngineRange, count: number): Promise<Step> {
     const live = await this.readOnce(range, count);
     if (this.undoBytes === 0) return live;
@@ -184,7 +201,10 @@ export class ReadView {
     return rows.length > count ? { rows: rows.slice(0, count), end: rows[count]![0] } : { rows, end };
   }
 
-  /** Reads up to about `count` undo rows. It asks twice, because a single step does not show that it has reached the end of the range. */
+  /**
+   * Reads up to about `count` undo rows. It takes two steps, because a single step does not show whether it
+   * has reached the end of the range.
+   */
   private async readUndoRows({ from, to }: EngineRange, count: number): Promise<Step> {
     const range = { from: this.undoKey(from), to: this.undoKey(to) };
     const first = await this.readOnce(range, count);
@@ -205,7 +225,7 @@ export class ReadView {
     } finally {
       await iterator.close();
     }
-    // Undo rows survive a reopening of the engine, so the view does too.
+    // Undo rows survive a reopen of the engine, so the step can simply be retried.
     return this.readOnce(range, count);
   }
 

@@ -1,14 +1,16 @@
 /**
- * An engine that outlives a full disk.
+ * An `Engine` wrapper that recovers from a full disk by reopening the database.
  *
- * LevelDB that found no room for a write takes no other one until it is opened again: its log may end in a part of the batch, and
- * what it would write behind that could not be read back. So writes wait; reads go on with what was there before. When there is room,
- * the database is closed and opened again (which makes all that it holds durable once more), the end of the last batch that
- * was acknowledged is looked for in it, and the writes that waited are done again, whole. A batch is atomic, so doing one
- * again that is there already changes nothing.
+ * After a write runs out of space, LevelDB must be reopened before it is written to again. Its log may end in
+ * a partial batch, and anything written after that could not be read back. This wrapper therefore blocks
+ * writes, while reads continue to see the existing data. When there is free space again, it reopens the
+ * database, which makes all of its contents durable. It then verifies that the last acknowledged batch is
+ * present, and retries the blocked writes. Batches are atomic, so repeating one that was already applied has
+ * no effect.
  *
- * Iterators do not survive it: `next` rejects with EngineReopened, and the caller starts again.
- * Every failure but want of room is the caller's, as ever. Left out: bounding what waits (the callers' writes are bounded).
+ * Iterators do not survive a reopen: `next` rejects with `EngineReopened`, and the caller must start over.
+ * All failures other than a full disk are passed to the caller. The number of blocked writes is not limited
+ * here, because the callers limit their own writes.
  */
 
 import type { Env } from '../../runtime/env.js';
@@ -26,10 +28,13 @@ import type {
 
 export interface ReopeningEngineDeps {
   readonly env: Pick<Env, 'after' | 'log'>;
-  /** Opens the database; called again after each close. */
+  /** Opens the database. Called again for each reopen. */
   open(): Promise<Engine>;
   freeBytes(): Promise<number>;
-  /** What opening may need: it writes what the database's log holds into tables. */
+  /**
+   * The free space required before reopening, because LevelDB converts its log into table files when it
+   * opens.
+   */
   readonly reopenFreeBytesMin: number;
 }
 
@@ -45,13 +50,16 @@ export async function openReopeningEngine(deps: ReopeningEngineDeps): Promise<En
 }
 
 class ReopeningEngine implements Engine {
-  /** Set while the database is closed to be opened again: reads wait for it. */
+  /** Set while the database is being reopened. Reads wait for it. */
   private opening: Promise<void> | undefined;
-  /** Set from a write that found no room until the database can be written again. */
+  /** Set from the time a write runs out of space until the database accepts writes again. */
   private recovering: Promise<void> | undefined;
   private operationQueue: Promise<unknown> = Promise.resolve();
   private generation = 0;
-  /** The last operation of the newest batch that was acknowledged as synced: where it is, all of the batch is. */
+  /**
+   * The last operation of the latest batch that was acknowledged as synced. If it is present after a reopen,
+   * so is the entire batch.
+   */
   private lastSyncedWrite: LastSyncedWrite | undefined;
   private closed = false;
   private endPause: () => void = () => {};
@@ -105,7 +113,7 @@ class ReopeningEngine implements Engine {
     return (await this.engine.approximateSize?.(range)) ?? 0;
   };
 
-  /** A compaction that runs out of space is handled like a write that does, except that it is not repeated. */
+  /** A compaction that runs out of space triggers the same recovery as a write, but is not retried. */
   readonly reclaimSpace = (scope: ReclaimScope): Promise<boolean> =>
     this.runExclusive(async () => {
       if (this.recovering !== undefined || this.closed) return false;
@@ -137,7 +145,7 @@ class ReopeningEngine implements Engine {
     return { iterator: this.engine.iterate(range), generation: this.generation };
   }
 
-  /** False where there was no room. */
+  /** Attempts a write. Returns false if the disk was full. */
   private async tryWrite(batch: EngineBatch, options: WriteOptions): Promise<boolean> {
     while (this.recovering !== undefined) {
       if (options.whenFull === 'reject') return false;
@@ -156,22 +164,26 @@ class ReopeningEngine implements Engine {
     });
   }
 
-  /** One write at a time: LevelDB would put a second one behind what is left of one that failed, where nobody can read it back. */
+  /**
+   * Runs one write at a time. Otherwise LevelDB could append a second write after the remains of a failed
+   * one, where it could not be read back.
+   */
   private runExclusive<Result>(work: () => Promise<Result>): Promise<Result> {
     const result = this.operationQueue.then(work);
     this.operationQueue = result.catch(() => {});
     return result;
   }
 
-  /** Writes of the same failure share one recovery. */
+  /** Starts a recovery, unless one is already in progress. */
   private recoverFrom(reason: unknown): void {
     if (this.recovering !== undefined) return;
     this.recovering = this.recover(this.generation, reason);
-    // The next write gets this error. Until then no caller may be waiting for the promise.
+    // The next write receives any error. Until then the promise may have no handler, which must not cause an
+    // unhandled rejection.
     this.recovering.catch(() => {});
   }
 
-  /** Resolves when the database takes writes again. */
+  /** Waits for free space and reopens the database. Resolves when it accepts writes again. */
   private async recover(generation: number, reason: unknown): Promise<void> {
     const { log } = this.deps.env;
     log.warn('storage engine ran out of disk space; writes are blocked', { why: String(reason) });
@@ -191,7 +203,10 @@ class ReopeningEngine implements Engine {
     while (!this.closed && (await this.deps.freeBytes()) < this.deps.reopenFreeBytesMin) await this.pause();
   }
 
-  /** Goes on until it is open: without it there are no reads. */
+  /**
+   * Closes and reopens the database. Retries while the disk is full, because nothing can be read until the
+   * database is open.
+   */
   private async reopen(): Promise<void> {
     this.generation++;
     await this.engine.close();
@@ -231,15 +246,15 @@ class ReopeningEngine implements Engine {
 
 interface LastSyncedWrite {
   readonly key: Buffer;
-  /** Undefined: deleted. */
+  /** The size of the value, or undefined for a deletion. */
   readonly valueBytes: number | undefined;
-  /** The value, where it was small enough to keep. */
+  /** The value itself, if it is small enough to keep in memory. */
   readonly value: Buffer | undefined;
 }
 
 const VERIFIED_VALUE_BYTES_MAX = 4096;
 
-/** Remembers what it was that went by last. */
+/** Wraps a batch and records the last operation that was iterated over. */
 class LastWriteTracker implements EngineBatch {
   last: EngineWrite | undefined;
 

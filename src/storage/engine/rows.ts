@@ -1,11 +1,12 @@
 /**
- * Reads as many rows as are wanted, however few a step of the engine's iterator brings.
+ * Helpers for reading a given number of rows from a storage engine iterator.
  *
- * A short step of an iterator does not mean that it is at its end (engine.ts); these functions tell whether there are more rows.
+ * A short step does not mean that an iterator has reached its end (see `EngineIterator.next`), so these
+ * functions keep reading until they have enough rows or the range is exhausted.
  */
 import type { Engine, EngineIterator, EngineRange } from './engine.js';
 
-/** Asked for in one step. */
+/** Maximum number of rows requested in one step. */
 const STEP_ROWS = 1000;
 
 const ZERO = Buffer.from([0]);
@@ -20,7 +21,9 @@ export function rangeAfter(range: EngineRange, key: Buffer): EngineRange {
   return range.isBackwards ? { ...range, to: Buffer.from(key) } : { ...range, from: keyAfter(key) };
 }
 
-/** The next `count` rows, each as `make` keeps it; fewer only where the range ends. */
+/**
+ * Returns the next `count` rows, each transformed by `mapRow`. Returns fewer only at the end of the range.
+ */
 export async function readNextRows<Row>(
   cursor: EngineIterator,
   count: number,
@@ -35,7 +38,7 @@ export async function readNextRows<Row>(
   return rows;
 }
 
-/** The first `count` rows of a range, or all of them. */
+/** Returns the first `count` rows of a range, or all of them if there are fewer. */
 export async function readFirstRows<Row>(
   engine: Pick<Engine, 'iterate'>,
   range: EngineRange,

@@ -1,8 +1,9 @@
 /**
- * Unpacks a block that Snappy has packed: LevelDB packs a table's index so, and the index is needed to find what a table's
- * checksums cover. Pure. Anything that Snappy doesn't write throws DamageError.
+ * A Snappy decompressor. LevelDB compresses a table file's index block with Snappy, and the integrity check
+ * needs that index to locate the blocks whose checksums it verifies. Invalid input throws `CorruptionError`.
  *
- *   varint length of the whole | elements: a tag byte, whose low two bits say literal (0) or copy (1, 2, 3), and what follows it
+ * A compressed block is a varint with the decompressed length, followed by elements. Each element starts with
+ * a tag byte, whose two low bits select a literal (0) or a copy (1, 2 or 3).
  */
 import { CorruptionError } from '../corruption.js';
 
@@ -19,7 +20,7 @@ export function decompressSnappy(input: Buffer): Buffer {
     } else {
       const { length, offset } = readCopyElement(tag, reader);
       assertValid(offset > 0 && offset <= filled && filled + length <= out.length);
-      // Byte by byte: a copy may overlap what it makes.
+      // Copy byte by byte, because the source may overlap the destination.
       for (let i = 0; i < length; i++, filled++) out[filled] = out[filled - offset]!;
     }
   }
@@ -39,7 +40,7 @@ function readCopyElement(
   return { length: 1 + (tag >> 2), offset: reader.number((tag & 3) === 2 ? 2 : 4) };
 }
 
-/** Larger than any index: a rotten length must not cost memory. */
+/** Larger than any index block. The limit keeps a corrupt length from causing a huge allocation. */
 const DECOMPRESSED_BYTES_MAX = 64 * 1024 * 1024;
 
 class SnappyReader {
@@ -63,7 +64,7 @@ class SnappyReader {
     throw new CorruptionError('Snappy block has an invalid length prefix');
   }
 
-  /** Little-endian. */
+  /** Reads an unsigned little-endian integer of the given size. */
   number(bytes: number): number {
     assertValid(this.position + bytes <= this.input.length);
     this.position += bytes;

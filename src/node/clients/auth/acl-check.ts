@@ -1,6 +1,4 @@
-/**
- * Checks whether a connection's user may run a command, by the rules of ACL SETUSER. Denials are recorded in ACL LOG.
- */
+/** Checks whether the ACL rules of a connection's user allow a command. Denials are recorded in ACL LOG. */
 
 import type { Denial } from '../../../commands/acl/permissions.js';
 import { toScriptUser } from '../../../commands/acl/script-permissions.js';
@@ -18,7 +16,10 @@ export interface AclClient {
   describe(currentArgs: Args): string;
 }
 
-/** The error if the user may not run the command, else undefined. `context` is recorded in ACL LOG. */
+/**
+ * Returns an error if the user may not run the command, and otherwise undefined. `context` is recorded in ACL
+ * LOG.
+ */
 export function checkPermission(
   deps: Pick<SessionDeps, 'users' | 'view'>,
   client: AclClient,
@@ -34,7 +35,10 @@ export function checkPermission(
   return error(text);
 }
 
-/** Rechecks a transaction that is about to run: rights may have changed since its commands were queued. */
+/**
+ * Rechecks a transaction that is about to run, because permissions may have changed since its commands were
+ * queued.
+ */
 export function checkTransactionPermissions(
   deps: Pick<SessionDeps, 'users' | 'view'>,
   client: AclClient,
@@ -47,7 +51,10 @@ export function checkTransactionPermissions(
   return undefined;
 }
 
-/** The user whose rights a script runs with; undefined if they are unlimited, or the command is no script. */
+/**
+ * Returns the user whose permissions a script runs with, or undefined if they are unrestricted or the command
+ * is not a script.
+ */
 export function findScriptUser(
   { users }: Pick<SessionDeps, 'users'>,
   { user: name }: Pick<ClientContext, 'user'>,
@@ -57,7 +64,7 @@ export function findScriptUser(
   return user && toScriptUser(name, user);
 }
 
-/** Denies commands on data if the user has lost the right to the selected table. */
+/** Denies commands that access data if the user has lost permission for the selected table. */
 function checkTableAccess(clientContext: ClientContext, { spec }: Pick<Request, 'spec'>): Denial | undefined {
   if (isLocal(spec) || clientContext.mayUseSelectedTable) return undefined;
   const text = `NOPERM User ${clientContext.user} has no permissions to use this database`;

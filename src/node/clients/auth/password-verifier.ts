@@ -1,8 +1,9 @@
 /**
- * Access to tables: passwords are checked against the topology's scrypt hashes.
+ * Verifies table passwords against the scrypt hashes in the topology.
  *
- * scrypt is slow on purpose. So a verdict is remembered (by a keyed digest, never by the password itself), identical concurrent checks share one
- * computation, and few run at a time: beyond that a client waits its turn, and guessing stays slow.
+ * scrypt is deliberately slow, so results are cached (under a keyed digest, never under the password itself)
+ * and identical concurrent checks share one computation. Only a few checks run at a time and the rest are
+ * queued, which keeps password guessing slow.
  */
 
 import { createHmac, randomBytes } from 'node:crypto';
@@ -11,12 +12,21 @@ import { invariant } from '../../../util/assert.js';
 import { verifyPassword } from '../../../util/password.js';
 
 const CONCURRENT_CHECKS_MAX = 2;
-/** Distinct checks that may queue. Each takes 0.1 to 0.2 s, so the last one waits for seconds, not minutes. */
+/**
+ * Maximum number of distinct checks in the queue. Each takes 0.1 to 0.2 s, so the last one waits for seconds
+ * rather than minutes.
+ */
 const QUEUED_CHECKS_MAX = 100;
-/** Size of each of the two caches. Right and wrong passwords are kept apart, so that guesses can't evict right ones. */
+/**
+ * Size of each of the two caches. Valid and invalid passwords are cached separately, so that failed guesses
+ * cannot evict valid entries.
+ */
 const CACHED_RESULTS_MAX = 1000;
 
-/** undefined: too many checks wait already; try later. */
+/**
+ * Whether the password is valid, or undefined if the queue of checks is full and the client should retry
+ * later.
+ */
 export type VerifyResult = boolean | undefined;
 
 export class PasswordVerifier {
@@ -27,7 +37,10 @@ export class PasswordVerifier {
   private running = 0;
   private readonly waiting: (() => void)[] = [];
 
-  /** False for a table without a password: the caller must handle that case. */
+  /**
+   * Checks a password against the table's current and previous hash. Returns false for a table without a
+   * password; the caller must handle that case.
+   */
   async verify({ passwordHash, olderPasswordHash }: TableInfo, password: Buffer): Promise<VerifyResult> {
     let isValid = passwordHash !== undefined && (await this.check(passwordHash, password));
     if (isValid === false && olderPasswordHash !== undefined)
@@ -50,7 +63,7 @@ export class PasswordVerifier {
   private async compute(hash: string, password: Buffer, digest: string): Promise<VerifyResult> {
     if (this.running < CONCURRENT_CHECKS_MAX) this.running++;
     else if (this.waiting.length >= QUEUED_CHECKS_MAX) return undefined;
-    // A finished check hands its turn directly to the next one, so that no new check jumps the queue.
+    // A finished check passes its permit directly to the next one, so that a new check cannot jump the queue.
     else await new Promise<void>((resolve) => this.waiting.push(resolve));
     try {
       const ok = await verifyPassword(password.toString('utf8'), hash);

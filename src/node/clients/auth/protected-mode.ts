@@ -1,7 +1,8 @@
 /**
- * Protected mode, as in Redis: a client from another machine is admitted only if table `default` has a password.
+ * Protected mode, as in Redis: a client on another host is accepted only if table `default` has a password.
  *
- * Each request checks again until the client is admitted, because the node may learn of the password after the client has connected.
+ * The check is repeated for each request until it passes, because the node may learn about the password after
+ * the client has connected.
  */
 import { DEFAULT_TABLE_ID } from '../../../cluster/topology.js';
 import type { RequestHandler } from '../../../resp/connection.js';
@@ -13,7 +14,10 @@ const PROTECTED = error(
     'the machine itself, set a password, or start the node with --protected-mode false.',
 );
 
-/** Wraps the session of a client from another machine. The caller checks the address and the setting (`open` in node/process.ts). */
+/**
+ * Wraps the session of a client on another host. The caller checks the address and the setting (see
+ * node/process.ts).
+ */
 export function withProtectedMode(session: RequestHandler, deps: SessionDeps): RequestHandler {
   let isAdmitted = false;
   return {

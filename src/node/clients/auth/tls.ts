@@ -1,5 +1,6 @@
 /**
- * TLS for clients: the certificate and key that the configuration names. Their files are read again every few seconds, like the cluster's own.
+ * TLS for client connections: loads the configured certificate and key. The files are reloaded every few
+ * seconds, like the cluster's own certificates.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -13,13 +14,16 @@ import type { NodeConfig } from '../../config/config.js';
 type TlsConfig = Pick<NodeConfig, 'respTlsCertFile' | 'respTlsKeyFile'>;
 
 export interface ClientTls {
-  /** Returns the certificate for a new connection: the same object until the files change. */
+  /** Returns the certificate for a new connection. The same object is returned until the files change. */
   current(): ServerCertificate;
-  /** Stops reading the files. */
+  /** Stops reloading the files. */
   stop(): void;
 }
 
-/** Returns undefined if clients connect without TLS. Throws an Error with a one-line message. */
+/**
+ * Loads the certificate and starts watching its files. Returns undefined if client TLS is not configured.
+ * Throws an Error with a one-line message if the configuration is invalid.
+ */
 export function watchClientTls(config: TlsConfig, env: Env): ClientTls | undefined {
   const { respTlsCertFile: certFile, respTlsKeyFile: keyFile } = config;
   if (certFile === undefined && keyFile === undefined) return undefined;

@@ -1,4 +1,7 @@
-/** The users made by ACL SETUSER, as the topology lists them: their passwords, their rights, and changes to them. */
+/**
+ * The ACL users (ACL SETUSER) in the topology. Looks up their passwords and permissions, and sends changes to
+ * the placement manager.
+ */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { DEFAULT_TABLE_ID, type PlacementClient, type UserInfo } from '../../../cluster/topology.js';
 import { Permissions } from '../../../commands/acl/permissions.js';
@@ -24,9 +27,11 @@ interface ParsedUser extends User {
 }
 
 const NO_USERS: ReadonlyMap<string, UserInfo> = new Map();
-/** How long to wait for the new topology after the placement manager's answer; the two arrive separately. */
+/**
+ * How long to wait for the new topology after the placement manager has replied. The two arrive separately.
+ */
 const TOPOLOGY_TIMEOUT_MS = 5000;
-/** Attempts at a change that conflicts with concurrent changes to the same user. */
+/** Maximum attempts at a change that conflicts with concurrent changes to the same user. */
 const ATTEMPTS_MAX = 10;
 
 export class Users implements UsersView {
@@ -58,7 +63,10 @@ export class Users implements UsersView {
     return parsed;
   }
 
-  /** Whether an ACL user may log in with this password. Tables' passwords are checked in password-verifier.ts. */
+  /**
+   * Returns whether an ACL user may log in with this password. Table passwords are checked in
+   * node/clients/auth/password-verifier.ts.
+   */
   checkPassword({ isEnabled, isNoPass, passwords }: User, password: Buffer): boolean {
     const digest = createHash('sha256').update(password).digest();
     const isValid = passwords.filter((hash) => timingSafeEqual(Buffer.from(hash, 'hex'), digest)).length > 0;
@@ -81,7 +89,10 @@ export class Users implements UsersView {
     throw new CommandError('ERR too many concurrent changes to this user; nothing was changed');
   }
 
-  /** To be called when a new topology has arrived: resumes the changes that wait for it, and closes the connections of deleted users. */
+  /**
+   * Must be called when a new topology arrives. Resumes the changes that are waiting for it, and closes the
+   * connections of deleted users.
+   */
   topologyChanged(): void {
     for (const name of this.parsedUsers.keys()) if (!this.all.has(name)) this.parsedUsers.delete(name);
     for (const check of this.topologyWaiters) check();

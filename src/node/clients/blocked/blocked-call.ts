@@ -1,16 +1,20 @@
 /**
- * One client's blocking call: BLPOP and similar commands.
+ * One client's call of a blocking command, such as BLPOP.
  *
- * The command goes to the leader of its keys like any other. If it finds nothing, the leader answers null and puts the client into a wait queue
- * (slot/blocked/blocked-clients.ts); when data arrives the leader wakes the call, which sends the command again. Keys in several slots are tried one slot
- * at a time, in argument order, so that only one element is taken.
+ * The command is sent to the leader of its keys like any other. If it finds no data, the leader replies with
+ * null and adds the client to a wait queue (slot/blocked/blocked-clients.ts). When data arrives, the leader
+ * wakes the call, which sends the command again. Keys in several slots are tried one slot at a time, in
+ * argument order, so that only one element is taken.
  *
  * Invariants:
- * - One request is under way at a time. If a write's outcome is unknown, the connection is closed, as if Redis had died: workers reconnect and
- *   wait again, whereas an error reply to a pop makes many of them exit.
- * - A client that is only waiting survives a leader change: it registers at the new leader with a read.
- * - A timeout is answered at once, but not before each key was tried once, nor while a request that may take an element is under way.
- * - No command is sent for a client that has disconnected, and it is removed from all wait queues.
+ * - At most one request is in flight. If the outcome of a write is unknown, the connection is closed, as if
+ *   Redis had crashed. Workers then reconnect and block again, whereas an error reply to a pop makes many of
+ *   them exit.
+ * - A client that is only waiting survives a leader change, because the call registers with the new leader
+ *   using a read.
+ * - A timeout is reported immediately, but not before each key has been tried once, and not while a request
+ *   that may take an element is in flight.
+ * - No command is sent for a client that has disconnected, and that client is removed from all wait queues.
  */
 
 import { CLOSE, type Completion, type ReplyCallback } from '../../../resp/handler.js';
@@ -27,9 +31,9 @@ import type { SessionQueue } from '../../routing/session-queue.js';
 const UNBLOCKED = error('UNBLOCKED client unblocked via CLIENT UNBLOCK');
 /** The longest delay that a timer accepts. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
-/** Pause before a retry. It is short, since the SessionQueue has already waited for a missing leader. */
+/** Delay before a retry. It is short because the `SessionQueue` has already waited for a missing leader. */
 const RETRY_MS = 50;
-/** Transient refusals: the command had no effect, and is retried. */
+/** Transient rejections, after which the command is retried. The command had no effect. */
 const TRANSIENT_REJECTIONS: ReadonlySet<string> = new Set(['noLeader', 'notLeader', 'timeout']);
 
 export interface CallPart {
@@ -49,11 +53,14 @@ export interface BlockedCallDeps {
   readonly queue: Pick<SessionQueue, 'execute' | 'name'>;
   /** Removes the client from a leader's wait queue. */
   leave(leaderNodeId: NodeId, groupId: number, session: string, part: number): void;
-  /** Routes the call by the node's current topology. */
+  /** Routes the call using the node's current topology. */
   route(): CallRoute;
-  /** How long a call whose timeout has passed may follow keys that have moved, if it has not tried them yet. */
+  /** How long a timed-out call may keep following moved keys that it has not tried yet. */
   readonly rerouteMsMax: number;
-  /** The error that ends the wait, if any: the table was dropped, the user lost a right, or the client is redirected. */
+  /**
+   * Returns the error that ends the wait, if any: the table was dropped, the user lost a permission, or the
+   * client must be redirected.
+   */
   rejection(): Reply | undefined;
 }
 
@@ -65,11 +72,14 @@ export interface CallOptions {
 
 interface PartState extends CallPart {
   readonly number: number;
-  /** The leader in whose wait queue this part stands. */
+  /** The leader that has this part in its wait queue. */
   leaderNodeId: NodeId | undefined;
-  /** What to send next: the command, or `probe`, a read that asks whether it would succeed and so never has an unknown outcome. */
+  /**
+   * The next request to send. A `probe` is a read that checks whether the command would succeed, so its
+   * outcome is never unknown.
+   */
   next: 'command' | 'probe' | undefined;
-  /** Whether a leader has answered this part at least once. */
+  /** Whether a leader has replied for this part at least once. */
   wasTried: boolean;
 }
 
@@ -80,7 +90,7 @@ export class BlockedCall implements BlockedCallHandle {
   private firstMovedAtMs: number | undefined;
   private inFlight: PartState | undefined;
   private isFinished = false;
-  /** The client's timeout has passed. */
+  /** Whether the client's timeout has expired. */
   private isTimedOut = false;
   private timer: Timer | undefined;
   private retryTimer: Timer | undefined;
@@ -94,7 +104,10 @@ export class BlockedCall implements BlockedCallHandle {
     this.route(false);
   }
 
-  /** Whether the client counts as blocked: from when all parts have found nothing until it is answered, retries included, as in Redis. */
+  /**
+   * Whether the client counts as blocked. As in Redis, that is from when all parts have found no data until
+   * the reply, including any retries.
+   */
   get isWaiting(): boolean {
     return !this.isFinished && this.parts.every(({ wasTried }) => wasTried);
   }
@@ -139,12 +152,15 @@ export class BlockedCall implements BlockedCallHandle {
     this.abort(CLOSE);
   }
 
-  /** Ends the call with the timeout reply. For a client that has closed its sending side, but may still read. */
+  /**
+   * Ends the call with the timeout reply. Used for a client that has closed its sending side but may still
+   * read.
+   */
   timeOut(): void {
     this.abort(NULL_ARRAY);
   }
 
-  /** Ends the call of a client that has disconnected. A request under way is left to finish. */
+  /** Ends the call of a client that has disconnected. A request in flight is left to finish. */
   onDisconnect(): void {
     this.end(CLOSE);
   }
@@ -197,7 +213,10 @@ export class BlockedCall implements BlockedCallHandle {
     });
   }
 
-  /** `leader`: the leader that has queued the client, if the command found nothing. */
+  /**
+   * Handles the outcome of a request. If the command found no data, `leader` is the leader that has queued
+   * the client.
+   */
   private handleOutcome(
     part: PartState,
     sent: 'command' | 'probe',
@@ -238,7 +257,10 @@ export class BlockedCall implements BlockedCallHandle {
     this.scheduleRetry();
   }
 
-  /** `wasTried`: every key has been tried once, so the call may end at its timeout without trying the new slots. */
+  /**
+   * Computes the parts of the call. If `wasTried` is set, every key has been tried once, so the call may time
+   * out without trying the new slots.
+   */
   private route(wasTried: boolean): void {
     const { parts, runCrossSlot } = this.deps.route();
     this.runCrossSlot = runCrossSlot;

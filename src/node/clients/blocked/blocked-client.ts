@@ -1,4 +1,7 @@
-/** A connection's side of blocking commands: starts its own calls, and unblocks other clients (CLIENT UNBLOCK). */
+/**
+ * Blocking commands for one connection. Starts the connection's own blocking calls, and unblocks other
+ * clients (CLIENT UNBLOCK).
+ */
 import type { Args } from '../../../commands/core/command-spec.js';
 import { isWrite, type Request, resolveCommand } from '../../../commands/core/command-table.js';
 import { CLOSE, type ReplyCallback } from '../../../resp/handler.js';
@@ -35,7 +38,10 @@ export class BlockedClient {
 
   constructor(private readonly session: BlockingSession) {}
 
-  /** Starts a blocking call. False: with these arguments the command doesn't block, and the caller must run it. */
+  /**
+   * Starts a blocking call. Returns false if the command does not block with these arguments, in which case
+   * the caller must run it.
+   */
   start(request: Request, respond: ReplyCallback): boolean {
     const { timeoutMs, relativeArgs } = request.spec.blocking!;
     const ms = timeoutMs(request.argv);
@@ -46,7 +52,10 @@ export class BlockedClient {
     return true;
   }
 
-  /** Resolves arguments that mean "from now on" (`$` of XREAD) once before waiting, so that they don't change with each retry. */
+  /**
+   * Resolves arguments that mean "from now on" (`$` in XREAD) once before blocking, so that their meaning
+   * does not change with each retry.
+   */
   private async waitFromNow(
     request: Request,
     keys: readonly Buffer[],
@@ -90,7 +99,7 @@ export class BlockedClient {
       respond,
     );
     this.call.start();
-    // The client has closed its sending side: try the command once, but don't block.
+    // The client has closed its sending side, so try the command once but do not block.
     if (this.isInputClosed) this.call.timeOut();
   }
 
@@ -98,7 +107,10 @@ export class BlockedClient {
     return this.call?.isWaiting === true;
   }
 
-  /** The keys on which the client is blocked. `unblocksOnDelete`: deleting one also ends the call, with an error. */
+  /**
+   * The keys on which the client is blocked. If `unblocksOnDelete` is set, deleting one of them also ends the
+   * call, with an error.
+   */
   get keys(): { readonly names: readonly string[]; readonly unblocksOnDelete: boolean } {
     const { request, isWaiting } = this;
     if (request === undefined || !isWaiting) return NO_KEYS;
@@ -112,19 +124,25 @@ export class BlockedClient {
     this.call?.onDisconnect();
   }
 
-  /** The client has closed its sending side. Commands that it sent before still run and are answered, but no longer block. */
+  /**
+   * Called when the client closes its sending side. Commands that it has already sent still run and get
+   * replies, but no longer block.
+   */
   inputEnded(): void {
     this.isInputClosed = true;
     this.call?.timeOut();
   }
 
-  /** Unblocks a client of this node. Resolves to whether it was blocked, in a table that this connection may use. */
+  /**
+   * Unblocks a client of this node. Resolves to true if that client was blocked in a table that this
+   * connection may use.
+   */
   async unblock(clientId: number, by: UnblockMode): Promise<boolean> {
     const { deps, context } = this.session;
     const usableTableIds = new Set(context.flushAllTables.map(({ tableId }) => tableId));
     const session = `${deps.incarnation}:${clientId}`;
     const mayUse = (tableId: number): boolean => context.isOperator || usableTableIds.has(tableId);
-    // A session has the second name once it has used client tracking.
+    // A session uses the second name once it has enabled client tracking.
     const names = [session, trackingSessionName(deps.router.nodeId, session)];
     const results = names.map((name) => deps.router.forwarder.blocked.unblock(name, by, mayUse));
     return (await Promise.all(results)).includes(true);
@@ -134,7 +152,7 @@ export class BlockedClient {
     const { context, deps, port } = this.session;
     const table = context.currentTable;
     if (table === undefined) return context.noTableError;
-    // A user's rights may be revoked while the client is blocked.
+    // A user's permissions may be revoked while the client is blocked.
     const denied = deps.topology().users && checkPermission(deps, this.session, request);
     if (denied !== undefined) return denied;
     if (port === 'plain') return undefined;

@@ -1,10 +1,13 @@
-/** Cuts a blocking command into parts that each need one slot. Only adjacent keys share a part, so the parts keep the order of the keys. */
+/**
+ * Splits a blocking command into parts that each need only one slot. Only adjacent keys share a part, so the
+ * parts preserve the key order.
+ */
 import type { TableInfo } from '../../../cluster/topology.js';
 import type { Request } from '../../../commands/core/command-table.js';
 import { groupIdOfKey } from '../../../slot/model/table-layout.js';
 import type { CallPart } from './blocked-call.js';
 
-/** undefined: the command needs keys of several slots at once. */
+/** Returns the parts of the command, or undefined if it needs keys of several slots at once. */
 export function splitBySlot(
   { spec, argv, keys }: Request,
   table: TableInfo,
@@ -22,7 +25,10 @@ export function splitBySlot(
   return spans.map(({ groupId, keyIndexes }) => ({ groupId, argv: forKeys(argv, keyIndexes) }));
 }
 
-/** The single part of a command that needs several slots at once: it waits in its first key's slot. */
+/**
+ * Returns the single part of a command that needs several slots at once. Such a command waits in the slot of
+ * its first key.
+ */
 export function firstKeyPart({ argv, keys }: Request, table: TableInfo): readonly CallPart[] {
   return [{ groupId: groupIdOfKey(table, keys[0]!), argv }];
 }

@@ -1,7 +1,9 @@
 /**
- * Where a command goes that came in on the cluster port, as Redis Cluster clients expect it: keys share one hash slot, a key
- * led elsewhere is answered MOVED, and commands without keys cover the slots led here. A node that CLUSTER SLOTS shows as a replica
- * covers all slots, as its master does, and refuses such commands if they write.
+ * Redis Cluster routing for commands that arrive on the cluster port.
+ *
+ * All keys of a command must share one hash slot. If another node leads the keys, the client gets a MOVED
+ * redirect. A command without keys covers the slots that this node leads. If CLUSTER SLOTS lists this node as
+ * a replica, such a command covers all slots, as it would on the master, and is rejected if it writes.
  */
 import type { TableInfo } from '../../../cluster/topology.js';
 import { isWrite, type Request } from '../../../commands/core/command-table.js';
@@ -21,7 +23,10 @@ interface ClusterPlanDeps {
   topology(): TopologyView;
 }
 
-/** `allowFollowerRead`: the client asked for reads from this node's own replica (READONLY). */
+/**
+ * Returns the plan for a request, or the error that redirects the client. `allowFollowerRead` is set if the
+ * client has sent READONLY, which lets this node's own replica serve reads.
+ */
 export function planClusterRequest(
   node: ClusterPlanDeps,
   table: TableInfo,
@@ -32,7 +37,7 @@ export function planClusterRequest(
   const hash = keys[0] === undefined ? undefined : hash14(keys[0]);
   if (keys.some((key) => hash14(key) !== hash)) return { kind: 'crossSlot' };
   const plan = planRequest(request, table);
-  // Script commands apply to the whole table, whichever node is asked.
+  // Scripting commands apply to the whole table, regardless of which node receives them.
   if (plan.kind === 'parts' && spec.group !== 'scripting') {
     if (isWrite(spec) && isShownAsReplica(node, table)) return { redirect: READ_ONLY };
     const isLocalSlot = localSlotFilter(node, table);
@@ -49,13 +54,16 @@ export function planClusterRequest(
     : { redirect: error(`MOVED ${hash} ${leaderNode.host}:${leaderNode.clusterPort}`) };
 }
 
-/** The slots that a command without keys covers on this node's cluster port. */
+/** Returns a predicate for the slots that a command without keys covers on this node's cluster port. */
 export function localSlotFilter(node: ClusterPlanDeps, table: TableInfo): (slot: number) => boolean {
   if (isShownAsReplica(node, table)) return () => true;
   return (slot) => node.leaders.get(table.groups[slot]!.groupId)?.nodeId === node.nodeId;
 }
 
-/** Whether CLUSTER SLOTS shows this node as a replica: one other node leads all slots, and this one has a replica of each. */
+/**
+ * Returns whether CLUSTER SLOTS lists this node as a replica. That is the case if one other node leads all
+ * slots and this node has a replica of each.
+ */
 function isShownAsReplica(node: ClusterPlanDeps, { groups }: TableInfo): boolean {
   const master = node.leaders.get(groups[0]!.groupId)?.nodeId;
   return (

@@ -1,4 +1,7 @@
-/** A table as CLUSTER commands describe it: which nodes lead and follow which of the 16,384 hash slots, and where they listen. */
+/**
+ * Presents a table as a Redis Cluster for the CLUSTER commands: which nodes lead and follow each of the
+ * 16,384 hash slots, their addresses, and the keys in each hash slot.
+ */
 import { createHash } from 'node:crypto';
 import type { TableInfo } from '../../../cluster/topology.js';
 import { type Args, CommandError, type CommandSpec } from '../../../commands/core/command-spec.js';
@@ -29,13 +32,16 @@ interface ClusterViewDeps {
 
 type RunOnSlot = (slot: number, row: CommandSpec, argv: Args) => Promise<Reply>;
 
-/** How long to wait for unknown leaders. Less than clients wait for CLUSTER SLOTS: ioredis allows a second. */
+/**
+ * How long to wait for unknown leaders. This must be shorter than clients wait for CLUSTER SLOTS (one second
+ * in ioredis).
+ */
 const LEADER_LOOKUP_TIMEOUT_MS = 500;
 const POSITIONS_PER_HASH = 4294967296;
-/** The layout of a table that is missing: `run` then answers the error. */
+/** Placeholder layout for a missing table. `run` returns the error in that case. */
 const NO_TABLE: TableSlots = { slots: 1, groups: [] };
 
-/** Forty hex digits that stay the same for a node's life. */
+/** Returns the Redis Cluster node id: 40 hex digits that never change for a node. */
 export function clusterNodeName(clusterId: string, nodeId: number): string {
   return createHash('sha1').update(`${clusterId}/${nodeId}`).digest('hex');
 }
@@ -73,7 +79,7 @@ export function clusterTableView(
   };
 }
 
-/** One range of hash slots for each slot of the table, sorted. */
+/** Returns one range of hash slots for each slot of the table, in ascending order. */
 function hashSlotRanges(deps: ClusterViewDeps, table: TableInfo): ClusterRangeView[] {
   const ranges: ClusterRangeView[] = [];
   table.groups.forEach((group, slot) => {
@@ -88,7 +94,10 @@ function hashSlotRanges(deps: ClusterViewDeps, table: TableInfo): ClusterRangeVi
   return ranges.sort((a, b) => a.first - b.first);
 }
 
-/** Ranges for a table by range, where any node serves any key: the hash slots are divided evenly among the reachable nodes. */
+/**
+ * Divides the hash slots evenly among the reachable nodes. Used for range-partitioned tables, in which any
+ * node serves any key.
+ */
 function evenHashSlotRanges(deps: ClusterViewDeps): ClusterRangeView[] {
   const nodes = deps
     .topology()
@@ -111,7 +120,10 @@ async function countKeys(
   return counts;
 }
 
-/** The keys of these hash slots, in batches. A table by range has to be scanned whole. */
+/**
+ * Yields the keys of the hash slots `first` to `last` in batches. A range-partitioned table has to be scanned
+ * in full.
+ */
 async function* scanHashSlots(
   first: number,
   last: number,
@@ -131,7 +143,7 @@ async function* scanHashSlots(
   }
 }
 
-/** Scans a slot from cursor `start`; in a table by hash it stops after hash slot `last`. */
+/** Scans a slot from cursor `start`. In a hash-partitioned table, the scan stops after hash slot `last`. */
 async function* scanSlot(
   start: Buffer,
   slot: number,

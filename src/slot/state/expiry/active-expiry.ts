@@ -1,9 +1,13 @@
 /**
- * Moves slot time on when keys have expired, so that their removal is logged also where no client writes. `removeExpired` (slot/apply/entry-execution.ts) removes them.
+ * Active expiry: proposes log entries when keys have expired, so that they are removed even if no client
+ * writes. The removal itself happens when an entry is applied (`slot/apply/entry-execution.ts`).
  *
- * One entry removes a bounded number of keys, and only a few if it also has clients' commands. When more are due, such as a million that expire
- * together, the node's slots take turns with entries that do nothing else, and pause in between, so that clients have most of the event loop.
- * Expired keys are invisible meanwhile. Reads may ask for such entries too, but only for one at a time, and DBSIZE only for the first few.
+ * One entry removes a limited number of keys, and only a few if it also carries client commands. When more
+ * keys are due, for example a million that expire together, the node's slots take turns proposing *sweeps*:
+ * entries that only remove expired keys. A pause after each sweep leaves most of the event loop to clients.
+ *
+ * Expired keys are invisible in the meantime. Reads can also request sweeps, but only one at a time, and
+ * DBSIZE waits only for the first few.
  */
 import type { Env } from '../../../runtime/env.js';
 
@@ -11,23 +15,29 @@ import type { SlotClock } from '../../model/slot-clock.js';
 import type { SlotState } from '../slot-state.js';
 import type { ExpiryWindow } from './expiry-window.js';
 
-/** After an entry that only removes expired keys, the pause for clients is this many times as long as the entry took. */
+/** The pause after a sweep is this many times as long as the sweep took. */
 const PAUSE_FACTOR = 3;
-/** The pause is never longer than this: the node may have been held up by something else. */
+/** Maximum pause after a sweep, which may have been slow for unrelated reasons. */
 const PAUSE_MS_MAX = 500;
-/** If expired keys are left after this many entries that only remove them, the slot has a backlog. */
+/** The slot has a backlog if expired keys remain after this many sweeps. */
 const BACKLOG_SWEEPS = 3;
 
-/** Lets a node's slots take turns at removing expired keys, with pauses in between. */
+/** Paces the sweeps of all slots on a node: one slot sweeps at a time, with pauses in between. */
 export class ExpiryPacer {
-  /** False: expired keys are removed with other writes to their slot, or when a client asks for them. For tests (DEBUG). */
+  /**
+   * If false, expired keys are removed only along with other writes to their slot, or when a client accesses
+   * them. Used by tests through DEBUG.
+   */
   isEnabled = true;
   private startedAtMs = 0;
   private pausedUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(private readonly env: Pick<Env, 'monotonicMs'>) {}
 
-  /** Takes the turn, which one slot has at a time; false: ask again later. */
+  /**
+   * Tries to acquire the permit to sweep, which one slot holds at a time. Returns false if the caller must
+   * try again later.
+   */
   tryAcquire(): boolean {
     const nowMs = this.env.monotonicMs();
     if (nowMs < this.pausedUntilMs) return false;
@@ -36,7 +46,10 @@ export class ExpiryPacer {
     return true;
   }
 
-  /** Ends the turn. The pause grows with the turn's whole duration, so a busy cluster, where an entry takes longer, gets longer pauses. */
+  /**
+   * Releases the permit. The pause is proportional to how long it was held, so a busy cluster, where entries
+   * take longer, gets longer pauses.
+   */
   release(): void {
     const nowMs = this.env.monotonicMs();
     this.pausedUntilMs = nowMs + Math.min(PAUSE_FACTOR * (nowMs - this.startedAtMs), PAUSE_MS_MAX);
@@ -49,26 +62,26 @@ export interface ActiveExpiryDeps {
   wake(): void;
 }
 
-/** The part of the slot's proposals that is used here. */
+/** The members of `Proposals` that this file uses. */
 export interface ClockEntryProposer {
   requestClockEntry(): void;
-  /** Asks for an entry that does nothing but remove expired keys. */
+  /** Requests an entry that only removes expired keys. */
   requestSweep(): void;
-  /** True once the entry that `requestSweep` asked for is applied. */
+  /** Returns true once the entry that `requestSweep` requested is applied. */
   isSweptAt(appliedIndex: number): boolean;
-  /** True when no entry that moves slot time is on its way. */
+  /** Returns true if no entry that advances slot time is in flight. */
   isIdleAt(appliedIndex: number): boolean;
 }
 
 export class ActiveExpiry {
-  /** True when the last entry left some keys that were due. */
+  /** True if expired keys remained after the last entry. */
   private isBehind = false;
   private hasPermit = false;
-  /** True while an entry that only removes expired keys is under way. */
+  /** True while a sweep is in flight. */
   private isSweeping = false;
-  /** The number of such entries since the last time that no expired key was left. */
+  /** Number of sweeps since the slot last had no expired keys. */
   private sweeps = 0;
-  /** True if a read needs a later stamp than that of the entry under way. */
+  /** True if a read needs a later timestamp than that of the sweep in flight. */
   private needsLaterStamp = false;
 
   constructor(
@@ -79,7 +92,10 @@ export class ActiveExpiry {
     private readonly pacer: ExpiryPacer,
   ) {}
 
-  /** Called when a read met a key that has expired and isn't removed: a later entry will remove it. False: only the leader can log one. */
+  /**
+   * Requests an entry that advances slot time, for example because a read found an expired key that has not
+   * been removed. Returns false if this replica is not the leader and so cannot propose one.
+   */
   requestClockEntry(): boolean {
     if (!this.deps.isLeader) return false;
     if (!this.isBehind) this.proposer.requestClockEntry();
@@ -92,14 +108,14 @@ export class ActiveExpiry {
     return true;
   }
 
-  /** True when keys may expire here, and this replica has to log it. */
+  /** True if this replica is the leader and the slot has keys that may expire. */
   get isActive(): boolean {
     const mayExpire =
       this.state.ownership.mergeTarget === undefined && this.expiry.nextMs !== Number.POSITIVE_INFINITY;
     return this.deps.isLeader && mayExpire;
   }
 
-  /** Asks for an entry when keys are due and nothing else moves slot time. */
+  /** Requests an entry if keys have expired and no other entry will advance slot time. */
   checkExpired(): void {
     if (!this.isActive || !this.pacer.isEnabled) return;
     this.expiry.dropStale(this.state.classifyExpiry);

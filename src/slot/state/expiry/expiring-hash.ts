@@ -1,8 +1,9 @@
 /**
- * A hash whose fields expire, as handlers see it: without the fields that have expired.
+ * Hash field expiry: a handle to a hash that hides the fields that have expired.
  *
- * Later entries remove these, some at a time (slot/apply/entry-execution.ts), because a million may expire at once. Until then each access skips
- * them. A count is that of all members less the expired ones, which the order of expiries gives without looking at any.
+ * Expired fields are removed incrementally by later log entries (`slot/apply/entry-execution.ts`), because a
+ * million of them may expire at once. Until then every access skips them. The field count is the total minus
+ * the expired fields, whose number the expiry-ordered tree provides without visiting them.
  */
 import { toLatin1 } from '../../../util/bytes.js';
 import type { Change, EditableFields, FieldExpiry, FieldPage, Pair } from '../../model/value-handles.js';
@@ -24,7 +25,7 @@ export class ExpiringHash extends EditableHashOrderedFields implements EditableF
     return super.count - this.expiredCount;
   }
 
-  /** When the latest of the expired fields expired; undefined when there is none. */
+  /** The expiry time of the most recently expired field, or undefined if no field has expired. */
   get lastExpiredAtMs(): number | undefined {
     const { expiredCount } = this;
     return expiredCount === 0 ? undefined : decodeTime(this.trees.byExpiry.at(expiredCount - 1)!.key);
@@ -69,7 +70,7 @@ export class ExpiringHash extends EditableHashOrderedFields implements EditableF
     return next && decodeTime(next.key);
   }
 
-  /** Expiries of these fields, expired ones included. */
+  /** Returns the stored expiry times of these fields, including times that have passed. */
   private storedExpiries(names: readonly Buffer[]): readonly (number | undefined)[] {
     return this.trees.expiries.getAll(names.map(fieldKey)).map((time) => time && decodeTime(time));
   }
@@ -96,7 +97,7 @@ export class ExpiringHash extends EditableHashOrderedFields implements EditableF
     this.replaceExpiries(expiries);
   }
 
-  /** Removes up to `most` expired fields, the earliest first. */
+  /** Removes up to `limit` expired fields, earliest first. Returns the number removed. */
   removeExpired(limit: number): number {
     const names = this.expiredNames(Math.min(limit, this.expiredCount));
     if (names.length > 0) this.change(names.map((key) => ({ key, value: undefined })));
@@ -116,7 +117,10 @@ export class ExpiringHash extends EditableHashOrderedFields implements EditableF
     return atMs !== undefined && atMs <= this.nowMs;
   }
 
-  /** Replaces expiries; each name comes once. Returns the former ones, in the same order. */
+  /**
+   * Replaces the expiries of the given fields, which must be distinct. Returns the previous expiries in the
+   * same order.
+   */
   private replaceExpiries(expiries: readonly FieldExpiry[]): readonly (number | undefined)[] {
     const before = this.storedExpiries(expiries.map(({ name }) => name));
     const changed = expiries
@@ -141,7 +145,10 @@ function byExpiryKey(atMs: number, name: Buffer): Buffer {
   return Buffer.concat([encodeTime(atMs), name]);
 }
 
-/** Converts a rank among living fields into one among all. `dead` has the expired fields' ranks, in order. */
+/**
+ * Returns a function that converts a rank among the live fields to a rank among all fields. `expiredRanks`
+ * must be sorted.
+ */
 function skipExpiredRanks(expiredRanks: readonly number[]): (rank: number) => number {
   return (rank) => {
     let low = 0;

@@ -1,14 +1,15 @@
 /**
- * Estimates how many of a slot's keys expire, and after how long, from some of those in memory. Exact when all of them are looked at.
+ * Estimates how many of a slot's keys have an expiry, and their total TTL, from a sample of the cached keys.
+ * The result is exact if the sample covers all keys.
  */
 import { fieldExpiryOf } from '../../model/value-body.js';
 import type { SlotState } from '../slot-state.js';
 
 export interface ExpirySample {
   readonly expiring: number;
-  /** Sum of the times that they have left. */
+  /** Sum of the remaining TTLs. */
   readonly ttlMs: number;
-  /** Hashes of which some fields expire. */
+  /** Number of hashes that have fields with an expiry. */
   readonly withExpiringFields: number;
 }
 

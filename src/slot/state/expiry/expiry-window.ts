@@ -1,12 +1,15 @@
 /**
- * The keys that expire next: a window over (expireAtMs, name) of every expiring key of a slot, earliest first.
+ * The in-memory part of a slot's expiry index: the keys that expire next, ordered by (`expireAtMs`, name).
  *
- * The complete list consists of the engine's expiry index and the cached records that are not written yet. Memory holds the entries before the
- * *horizon*: a bounded number, however many keys expire. Later ones are loaded part by part when they are due (slot/state/slot-state.ts).
+ * The complete index consists of the expiry rows in the storage engine and the dirty records that have not
+ * been checkpointed. Memory holds only the entries before the *horizon*, so its size is limited however many
+ * keys have an expiry. Later entries are loaded in batches when they become due (`slot/state/slot-state.ts`).
  *
- * Invariant: the expiry of a living key that comes before the horizon is in the window.
- * An entry stays when its key changes: when it is due, a `judge` checks it against the key's record. The order is total,
- * so that all replicas remove the same keys, whatever each has in memory.
+ * Invariant: if a live key's expiry is before the horizon, it is in the window.
+ *
+ * Entries are not removed when their key changes. Instead, a `classify` callback checks each entry against
+ * the key's record when it becomes due. The order is total, so all replicas remove the same keys regardless
+ * of what they have in memory.
  */
 
 import type { Engine } from '../../../storage/engine/engine.js';
@@ -19,36 +22,51 @@ export interface ExpiryEntry {
   readonly name: string;
 }
 
-/** `unknown`: the key's record must be loaded first. */
+/**
+ * `stale` means that the entry no longer applies to the key. `unknown` means that the key's record must be
+ * loaded first.
+ */
 export type ExpiryStatus = 'due' | 'stale' | 'unknown';
 
 export interface DueEntries {
   readonly due: readonly ExpiryEntry[];
   readonly unknown: readonly ExpiryEntry[];
-  /** More keys may be due beyond the horizon: the next part must be loaded first. */
+  /** True if more keys may be due beyond the horizon, so the next batch must be loaded first. */
   readonly needsLoad: boolean;
 }
 
-/** Entries in a loaded part. When there are twice as many, all but this number are dropped. About 50 bytes each. */
+/**
+ * Number of entries loaded in one batch. When the window grows to twice this size, it is trimmed back to it.
+ * An entry takes about 50 bytes.
+ */
 export const EXPIRY_WINDOW_SIZE = 4096;
 
-/** A place before every expiry. */
+/** Sorts before every real entry. */
 const START: ExpiryEntry = { expireAtMs: 0, name: '' };
 
 export class ExpiryWindow {
   /** True while so many keys have expired that no read should wait for their removal (active-expiry.ts). */
   hasBacklog = false;
-  /** Entries that came in order, as most do from the engine. Those before index `at` are consumed. */
+  /**
+   * Entries that arrived in sorted order, as those loaded from the engine do. The entries before index `at`
+   * have been consumed.
+   */
   private sortedEntries: ExpiryEntry[] = [];
   private at = 0;
-  /** All other entries, as a heap. */
+  /** All other entries, in a min-heap. */
   private heap: ExpiryEntry[] = [];
-  /** The first entry that is not in the window, or a place before it; undefined when there is none. */
+  /**
+   * The first entry that is not in the window, or a lower bound for it. Undefined if the window contains all
+   * entries.
+   */
   private horizonEntry: ExpiryEntry | undefined;
-  /** Number of entries that were taken and put back: they are asked for again when more is loaded, and must all be there then. */
+  /**
+   * Number of entries that `takeDue` took and put back. They are taken again after the load, so trimming must
+   * keep all of them.
+   */
   private requeuedCount = 0;
 
-  /** `known` is true for a state without expiries. Otherwise all expiries are yet to be loaded. */
+  /** `isKnownEmpty` is true for a state without expiries. Otherwise all entries have yet to be loaded. */
   constructor(
     isKnownEmpty: boolean,
     readonly windowSize = EXPIRY_WINDOW_SIZE,
@@ -56,17 +74,17 @@ export class ExpiryWindow {
     this.horizonEntry = isKnownEmpty ? undefined : START;
   }
 
-  /** Entries in memory. */
+  /** Number of entries in memory. */
   get size(): number {
     return this.sortedEntries.length - this.at + this.heap.length;
   }
 
-  /** The place from which the next part is to be loaded. */
+  /** The position from which the next batch must be loaded. */
   get horizon(): ExpiryEntry | undefined {
     return this.horizonEntry;
   }
 
-  /** The earliest time at which a key may be due; Infinity where none expires. */
+  /** The earliest time at which a key may be due, or Infinity if no key has an expiry. */
   get nextMs(): number {
     return (this.head ?? this.horizonEntry)?.expireAtMs ?? Number.POSITIVE_INFINITY;
   }
@@ -77,7 +95,10 @@ export class ExpiryWindow {
     this.enforceLimit();
   }
 
-  /** Adds the entries from the horizon up to `next`; undefined: to the end. `unwritten` may hold any entries; those of this part are added. */
+  /**
+   * Adds a loaded batch and moves the horizon to `next`, or to the end if `next` is undefined. Also adds the
+   * entries of `unwritten` that fall into the batch's range.
+   */
   extend(
     part: readonly ExpiryEntry[],
     next: ExpiryEntry | undefined,
@@ -105,8 +126,9 @@ export class ExpiryWindow {
   }
 
   /**
-   * Takes up to `most` keys due at `nowMs`, earliest first, ties by name, and drops stale entries on the way. If `judge` doesn't know a
-   * key, or more may be due beyond the horizon, nothing is taken: the result names what must be loaded before the next call.
+   * Removes and returns up to `limit` entries that are due at `nowMs`, ordered by time and then by name, and
+   * drops stale entries along the way. If `classify` does not know a key, or more keys may be due beyond the
+   * horizon, it takes nothing and reports what must be loaded before the next call.
    */
   takeDue(nowMs: number, limit: number, classify: (due: ExpiryEntry) => ExpiryStatus): DueEntries {
     const candidates: ExpiryEntry[] = [];
@@ -123,21 +145,21 @@ export class ExpiryWindow {
     const needsLoad = candidates.length < limit && this.nextMs <= nowMs;
     this.requeuedCount = 0;
     if (unknown.length === 0 && !needsLoad) return { due: candidates, unknown, needsLoad };
-    // Put the taken entries back in front: all others sort after them.
+    // Put the entries back at the front, since all other entries sort after them.
     this.sortedEntries = [...candidates, ...this.sortedEntries.slice(this.at)];
     this.at = 0;
     this.requeuedCount = candidates.length;
     return { due: [], unknown, needsLoad };
   }
 
-  /** Whether `holds` is true for any key that is due. Also true if keys beyond the horizon may be due. */
+  /** Returns true if `predicate` holds for any due entry, or if entries beyond the horizon may be due. */
   someDue(nowMs: number, predicate: (entry: ExpiryEntry) => boolean): boolean {
     if (this.horizonEntry !== undefined && this.horizonEntry.expireAtMs <= nowMs) return true;
     const matches = (entry: ExpiryEntry): boolean => entry.expireAtMs <= nowMs && predicate(entry);
     return this.sortedEntries.slice(this.at).some(matches) || this.heap.some(matches);
   }
 
-  /** Drops entries at the head that are known to be stale. */
+  /** Drops the leading entries that are known to be stale. */
   dropStale(classify: (entry: ExpiryEntry) => ExpiryStatus): void {
     while (this.head !== undefined && classify(this.head) === 'stale') this.dropHead();
   }
@@ -155,7 +177,10 @@ export class ExpiryWindow {
     else this.pop();
   }
 
-  /** Drops all but the earliest entries. A key that went back to a former expiry is in there twice: once is enough. */
+  /**
+   * Trims the window to the earliest entries. Also removes duplicates, which occur when a key is given an
+   * expiry that it had before.
+   */
   private enforceLimit(): void {
     if (this.size <= this.requeuedCount + 2 * this.windowSize) return;
     const sorted = [...this.sortedEntries.slice(this.at), ...this.heap].sort(compare);
@@ -217,7 +242,7 @@ function compare(a: ExpiryEntry, b: ExpiryEntry): number {
   return a.name < b.name ? -1 : 1;
 }
 
-/** The keys of a stored state that expire first, and when. */
+/** Loads the earliest entries of a stored state's expiry index. */
 export async function loadExpiryWindow(
   engine: Engine,
   stateId: number,
@@ -229,7 +254,10 @@ export async function loadExpiryWindow(
   return expiry;
 }
 
-/** Up to `most` rows of the expiry index from the given entry on, and the entry that follows them. */
+/**
+ * Reads up to `limit` rows of the expiry index, starting at the given entry. Also returns the entry that
+ * follows them.
+ */
 export async function readExpiries(
   engine: Engine,
   stateId: number,

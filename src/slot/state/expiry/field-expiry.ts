@@ -1,11 +1,12 @@
 /**
- * The trees of a hash whose fields expire, and the summary of their times that its record keeps.
+ * Storage layout for hash field expiry. A hash with expiring fields has three trees, and its record stores a
+ * summary of their expiry times.
  *
- *   members   hash32 | name           -> value, as of any hash
- *   expiries  hash32 | name           -> u64 time in ms; a field that isn't here never expires
- *   deaths    u64 time in ms | name   -> nothing: the same in the order in which they expire
+ *   members   hash32 | name          -> value (as in any hash)
+ *   expiries  hash32 | name          -> u64 time in ms (only for fields that have an expiry)
+ *   byExpiry  u64 time in ms | name  -> empty (the same fields, ordered by expiry time)
  *
- * A hash without expiries has only the first tree.
+ * A hash without field expiries has only the first tree.
  */
 import type { FieldExpirySummary } from '../../model/value-body.js';
 import type { EditableOrdered } from '../../model/value-handles.js';

@@ -1,31 +1,45 @@
-/**
- * One key in memory, and what it costs.
- */
+/** The buffer pool's representation of one key, and the accounting of its memory cost. */
 import { copyIfSmallSlice, fromLatin1, toLatin1 } from '../../../util/bytes.js';
 import { fromKeyName, hashPosition, type KeyHashes, keyHashesOf } from '../../model/key-encoding.js';
 import type { BytesRecord, CollectionRecord, KeyRecord, RowsRecord, StringRecord } from '../../model/txn.js';
 import { bodyBytes, fieldExpiryOf, type Generation, PAGED_BYTES } from '../../model/value-body.js';
 
-/** A new version of a key is a new cached record; only what is derived or learned later is filled in. */
+/**
+ * Each new version of a key gets a new `CachedRecord`. Only derived and bookkeeping fields are updated in
+ * place.
+ */
 export interface CachedRecord {
-  /** The key as a latin1 string: the name under which maps hold it. Memory has no other copy. */
+  /** The key as a latin1 string, which is also its map key. No other copy of the key is kept in memory. */
   readonly name: string;
-  /** Undefined when the key is known not to exist. */
+  /** Undefined if the key is known not to exist. */
   readonly record: CompactRecord | undefined;
-  /** The key's hash slot; `HASH_UNKNOWN` until `hashSlotOf` is first asked for it. In a table by range it is always 0. */
+  /**
+   * The key's hash slot, or `HASH_UNKNOWN` until `hashSlotOf` computes it. Always 0 in a range-partitioned
+   * table.
+   */
   hash14: number;
-  /** The key's 32-bit hash, known when `hash14` is. It is kept as a signed number: V8 makes no object of its own for that. */
+  /**
+   * The key's 32-bit hash, computed together with `hash14`. It is stored as a signed integer, which V8 does
+   * not box.
+   */
   hash32: number;
-  /** The expiry that the engine's index holds for this key, to be taken out when it changes. */
+  /**
+   * The expiry time that the engine's expiry index has for this key. That index row must be deleted when the
+   * expiry changes.
+   */
   storedExpireAtMs: number | undefined;
-  /** Its index in the list of dirty records that it was added to (dirty-records.ts). */
+  /**
+   * The record's index in the list of dirty records to which it was added
+   * (`slot/state/pool/dirty-records.ts`).
+   */
   dirtyIndex: number | undefined;
 }
 
 /**
- * A record as memory keeps it. A small string is a JavaScript string of one character a byte, since a Buffer costs several hundred bytes
- * and garbage collection time, whatever it holds. Without an expiry, as for most keys, the record is just that string, which saves an
- * object. The empty string is a record too: compare with undefined.
+ * The memory-efficient form of a record. A small string value is stored as a latin1 string, because a Buffer
+ * costs several hundred bytes and garbage collection time regardless of its size. If the key has no expiry,
+ * which is the common case, the record is just that string, which saves an object. The empty string is a
+ * valid record, so compare with undefined instead of testing for truthiness.
  */
 export type CompactRecord = string | CompactString | StringRecord | CollectionRecord | RecordWithHead;
 
@@ -37,7 +51,10 @@ export interface CompactString {
   readonly expireAtMs: number;
 }
 
-/** Longer texts are Buffers: copying them at every read would cost more, and Buffers, unlike strings, are not in the heap, which has a bound. */
+/**
+ * Longer values are stored as Buffers. Copying them on every read would cost more, and unlike strings,
+ * Buffers do not count toward the heap limit.
+ */
 const TEXT_BYTES_MAX = 256;
 
 export function toCompactRecord(record: KeyRecord): CompactRecord {
@@ -51,32 +68,38 @@ export function toCompactRecord(record: KeyRecord): CompactRecord {
   return ownedValue === value ? record : { ...record, value: ownedValue };
 }
 
-/** The opposite of `keep`: the record in the form that handlers use. */
+/** Converts a record to the form that handlers use. The inverse of `toCompactRecord`. */
 export function toKeyRecord(record: CompactRecord): KeyRecord {
   const text = shortStringOf(record);
   if (text === undefined) return record as KeyRecord;
   return { kind: 'string', value: fromLatin1(text), expireAtMs: expiryOf(record) };
 }
 
-/** The text of a small string. */
+/** Returns the value of a small string, or undefined for any other record. */
 export function shortStringOf(record: CompactRecord): string | undefined {
   if (typeof record === 'string') return record;
   return record.kind === 'text' ? record.text : undefined;
 }
 
-/** When the key expires: at its own time, or with the last of its fields. */
+/**
+ * Returns the time at which the key expires: at its own expiry or when its last hash field expires, whichever
+ * is earlier.
+ */
 export function expiryOf(record: CompactRecord | undefined): number | undefined {
   if (record === undefined || typeof record === 'string') return undefined;
   const { expireAtMs } = record;
   return record.kind === 'hash' ? minDefined(expireAtMs, fieldExpiryOf(record.body)?.lastMs) : expireAtMs;
 }
 
-/** Whether the key is a hash whose fields all expire before the key itself does. */
+/** Returns true if the key is a hash whose fields all expire before the key's own expiry. */
 export function expiresWithFields(record: CompactRecord | undefined): boolean {
   return typeof record === 'object' && expiryOf(record) !== record.expireAtMs;
 }
 
-/** When something has to be removed: the key, or the first of its fields. The index of expiries has this time. */
+/**
+ * Returns the earliest time at which the key or one of its hash fields must be removed. The expiry index
+ * stores this time.
+ */
 export function nextExpiryOf(record: CompactRecord | undefined): number | undefined {
   if (record === undefined || typeof record === 'string') return undefined;
   const { expireAtMs } = record;
@@ -88,17 +111,20 @@ function minDefined(a: number | undefined, b: number | undefined): number | unde
   return Math.min(a, b);
 }
 
-/** The type that clients see. */
+/** Returns the value type that clients see. */
 export function recordKind(record: CompactRecord): KeyRecord['kind'] {
   return typeof record === 'string' || record.kind === 'text' ? 'string' : record.kind;
 }
 
-/** Stands for a hash slot that is not known yet: real ones are not negative. */
+/** Placeholder for a hash slot that has not been computed yet. Real hash slots are never negative. */
 export const HASH_UNKNOWN = -1;
-/** Stands for the hash of all keys in a table by range. */
+/** The hash value of every key in a range-partitioned table. */
 export const NOT_HASHED = 0;
 
-/** `before` is the key's cached record until now, whose hashes are taken over. Without one `hash14` begins as `place`. */
+/**
+ * Creates a cached record. It inherits the hashes of `previous`, the key's previous version. Without one,
+ * `hash14` starts as `initialHash`.
+ */
 export function createCachedRecord(
   name: string,
   record: CompactRecord | undefined,
@@ -110,7 +136,7 @@ export function createCachedRecord(
   return { name, record, hash14, hash32: previous?.hash32 ?? 0, storedExpireAtMs, dirtyIndex: undefined };
 }
 
-/** The key's hash slot; computed at the first call, and stored in the cached record. */
+/** Returns the key's hash slot, computing it on first use and storing it in the cached record. */
 export function hashSlotOf(cached: CachedRecord): number {
   if (cached.hash14 === HASH_UNKNOWN) {
     const hashes = keyHashesOf(fromKeyName(cached.name));
@@ -124,17 +150,18 @@ export function hashesOfRecord(cached: CachedRecord): KeyHashes {
   return { hash14: hashSlotOf(cached), hash32: cached.hash32 >>> 0 };
 }
 
-/** The key's position in hash order. */
+/** Returns the key's position in hash order. */
 export function hashPositionOf(cached: CachedRecord): number {
   return hashPosition(hashesOfRecord(cached));
 }
 
 /**
- * What a map entry, a cached record and its record cost beside the bytes of key and value, in resident memory: some 300 bytes right after a full
- * garbage collection (measured over 300,000 keys), plus what the heap grows by until the next one.
+ * Resident memory overhead of a map entry, a cached record and its record, excluding the bytes of the key and
+ * value. It is about 300 bytes right after a full garbage collection (measured with 300,000 keys), plus the
+ * heap growth until the next one.
  */
 const RECORD_OVERHEAD_BYTES = 600;
-/** Memory that a Buffer takes beside its bytes. */
+/** Memory overhead of a Buffer, excluding its contents. */
 const BUFFER_OVERHEAD_BYTES = 250;
 
 export function cachedBytes({ name, record }: CachedRecord): number {
@@ -152,7 +179,7 @@ function valueBytes(record: CompactRecord | undefined): number {
   return Buffer.isBuffer(record.value) ? BUFFER_OVERHEAD_BYTES + record.value.length : PAGED_BYTES;
 }
 
-/** The generation that a record's pages belong to. */
+/** Returns the generation of a record's pages, or undefined if the record has no pages. */
 export function generationOf(record: CompactRecord | undefined): Generation | undefined {
   if (record === undefined || typeof record === 'string' || record.kind === 'text') return undefined;
   if (record.kind === 'string') return Buffer.isBuffer(record.value) ? undefined : record.value.generation;

@@ -1,17 +1,25 @@
 /**
- * A page of a sparse byte array (slot/state/values/sparse-bytes.ts) while a command changes it, until the change is published.
+ * A page of a sparse byte array (`slot/state/values/sparse-bytes.ts`) with a command's uncommitted changes.
  *
- * Usually only a byte or two change. They are kept as a list, which the pool applies in place to a `MutablePage` until the next checkpoint.
- * So adding an element to a Bloom filter, with a bit in each of eight pages, copies none of them. If more changes, the page is copied.
- * Later commands of the same transaction read it like any other page.
+ * Usually only one or two bytes change. These are recorded in a change list, which the buffer pool applies in
+ * place to a `MutablePage` until the next checkpoint. Adding an element to a Bloom filter, which sets one bit
+ * in each of eight pages, therefore copies no page. If more bytes change, the page is copied.
+ *
+ * Later commands in the same transaction read it like any other page.
  */
 import { type ByteList, byteListOf, concatLists, rawContent } from '../../tree/byte-list.js';
 import type { LeafPage, TreePage } from '../../tree/page.js';
 
-/** Most numbers in the list of changes (offset, byte, offset, ...): searching a longer list takes longer than copying the page. */
+/**
+ * Maximum length of the change list (offset, byte, offset, byte, ...). Searching a longer list would take
+ * longer than copying the page.
+ */
 const CHANGE_LIST_MAX = 16;
 
-/** Belongs to the pool: its bytes change, so nothing else may keep it from one command to the next. */
+/**
+ * A page that the buffer pool owns and modifies in place. No other code may keep a reference to it between
+ * commands.
+ */
 class MutablePage implements LeafPage {
   readonly kind = 'leaf';
   readonly width = 1;
@@ -26,22 +34,23 @@ export class ChangedPage implements LeafPage {
   readonly kind = 'leaf';
   readonly width = 1;
   private readonly changes: number[] = [];
-  /** All of its bytes, once more than a few are changed. */
+  /** A full copy of the page, created once more than a few bytes have changed. */
   private fullCopy: Buffer | undefined;
   private list: ByteList | undefined;
 
   private readonly base: LeafPage | string;
 
-  /** `before` may be shorter than `length`: the rest is zeros. */
+  /** `base` may be shorter than `length`; the remaining bytes are zero. */
   constructor(
     base: LeafPage | string,
     private readonly length: number,
   ) {
-    // Flatten, or the commands of a transaction would build a chain of pages that keep each other alive.
+    // Flatten the base page. Otherwise the commands of a transaction would build a chain of pages that keep
+    // each other alive.
     this.base = base instanceof ChangedPage ? leafPage(base.strings) : base;
   }
 
-  /** The byte at this offset; undefined: it is unchanged. */
+  /** Returns the byte at this offset, or undefined if it must be read from the base page. */
   at(offset: number): number | undefined {
     if (this.fullCopy !== undefined) return this.fullCopy[offset];
     const { changes } = this;
@@ -61,7 +70,10 @@ export class ChangedPage implements LeafPage {
     } else for (const [i, byte] of bytes.entries()) this.set(offset + i, byte);
   }
 
-  /** Copies at least the changed bytes into `out`, in which the page begins at `start` (which may be negative). */
+  /**
+   * Copies at least the changed bytes into `out`. The page starts at offset `start` of `out`, which may be
+   * negative.
+   */
   copyChangesTo(out: Buffer, start: number): void {
     if (start >= out.length || start + this.length <= 0) return;
     if (this.fullCopy === undefined) applyChanges(out, this.changes, start);
@@ -73,7 +85,10 @@ export class ChangedPage implements LeafPage {
     return this.list;
   }
 
-  /** Applies the changes in place to the pool's dirty page `own`, if they were made on that `MutablePage`. Returns whether it did. */
+  /**
+   * Applies the changes in place if they are based on `dirtyPage` and that is a `MutablePage`. Returns true
+   * if it did.
+   */
   tryApplyInPlace(dirtyPage: TreePage | undefined): boolean {
     if (dirtyPage !== this.base || !(dirtyPage instanceof MutablePage) || this.fullCopy !== undefined)
       return false;
@@ -81,7 +96,7 @@ export class ChangedPage implements LeafPage {
     return true;
   }
 
-  /** The page as the pool keeps it. */
+  /** The page in the form that the buffer pool stores. */
   get poolPage(): LeafPage {
     return this.fullCopy === undefined ? new MutablePage(this.materialize()) : leafPage(this.strings);
   }
@@ -98,7 +113,7 @@ export class ChangedPage implements LeafPage {
   }
 }
 
-/** The same bytes in a page that never changes. */
+/** Returns an immutable page with the same bytes. */
 export function immutableCopy({ strings }: LeafPage): LeafPage {
   return leafPage(concatLists([{ list: strings, from: 0, to: 1 }]));
 }
@@ -107,7 +122,7 @@ function leafPage(strings: ByteList): LeafPage {
   return { kind: 'leaf', width: 1, strings };
 }
 
-/** Applies the list of changes at offset `start`, skipping those outside `bytes`. */
+/** Applies the change list at offset `start`, skipping changes that fall outside `bytes`. */
 function applyChanges(bytes: Buffer, changes: readonly number[], start: number): void {
   for (let i = 0; i < changes.length; i += 2) {
     const at = start + changes[i]!;
@@ -115,7 +130,7 @@ function applyChanges(bytes: Buffer, changes: readonly number[], start: number):
   }
 }
 
-/** Drops trailing zeros if they are more than half of the bytes. */
+/** Drops trailing zeros if they make up more than half of the bytes. */
 function trimTrailingZeros(bytes: Buffer): Buffer {
   let end = bytes.length;
   while (end > 0 && bytes[end - 1] === 0) end--;

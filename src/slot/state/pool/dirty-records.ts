@@ -1,10 +1,12 @@
 /**
- * The cached records changed since the last freeze, kept by ranges of hash slots: a checkpoint writes them in (roughly) the engine's order, and a
- * scan finds those after a position without sorting them all. In a table by range, where all have the same hash slot, their names are kept in
- * order beside them.
+ * The set of cached records that have changed since the last freeze, bucketed by ranges of hash slots. The
+ * buckets let a checkpoint write records in roughly the engine's order, and let a scan find the records after
+ * a position without sorting all of them. In a range-partitioned table all records share one bucket, so a
+ * sorted index of their names is kept as well.
  *
- * It has no map of names: a caller that adds a new version of a cached record passes the previous one, which holds its index (`dirtyIndex`). A look-up
- * by name costs as much as the rest of a small write, and a map for each hash slot would be one for each cached record.
+ * There is no map from name to record. A caller that adds a new version of a record passes the previous
+ * version, which stores its own index (`dirtyIndex`). A lookup by name would cost as much as the rest of a
+ * small write, and one map per hash slot would mean about one map per record.
  */
 
 import { invariant } from '../../../util/assert.js';
@@ -12,7 +14,7 @@ import type { ScanPosition } from '../../model/txn.js';
 import { type CachedRecord, cachedBytes, hashPositionOf, hashSlotOf } from './cached-record.js';
 import { SortedNameIndex } from './sorted-name-index.js';
 
-/** A range has 2^RANGE_BITS hash slots. */
+/** A bucket covers 2^`BUCKET_BITS` hash slots. */
 const BUCKET_BITS = 5;
 const BUCKET_POSITIONS = 2 ** (32 + BUCKET_BITS);
 const HASHES_END = 2 ** 46;
@@ -29,7 +31,7 @@ export class DirtyRecords {
     if (isByRange) this.names = new SortedNameIndex();
   }
 
-  /** Adds the newest version of a key's cached record; `before` is the one that it replaces in memory. */
+  /** Adds the newest version of a key's record. `previous` is the version that it replaces in memory. */
   put(cached: CachedRecord, previous: CachedRecord | undefined): void {
     const cachedRecords = this.getOrCreateBucket(hashSlotOf(cached) >>> BUCKET_BITS);
     if (cached.dirtyIndex !== undefined)
@@ -57,7 +59,10 @@ export class DirtyRecords {
     for (const cachedRecords of this.buckets.values()) yield* cachedRecords;
   }
 
-  /** Records from one position on and before another, in no order; by default all. */
+  /**
+   * Yields the records with positions in [from, to), in no particular order. Yields all records if `from` is
+   * undefined.
+   */
   *between(from: ScanPosition | undefined, to: ScanPosition | undefined): Iterable<CachedRecord> {
     if (from === undefined) yield* this;
     else if (typeof from === 'number') yield* this.betweenHashes(from, (to ?? HASHES_END) as number);
@@ -75,7 +80,7 @@ export class DirtyRecords {
     }
   }
 
-  /** The position that lies `count` records after `from`; undefined when there are fewer. */
+  /** Returns the position that is `count` records after `from`, or undefined if there are fewer records. */
   positionAfter(count: number, from: ScanPosition): ScanPosition | undefined {
     if (typeof from === 'string') return this.names?.nameAfter(count, from);
     let remaining = count;

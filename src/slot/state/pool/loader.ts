@@ -1,9 +1,13 @@
 /**
- * Loads what a run lacks into memory, and keeps the pool within its bound.
+ * The buffer pool's page fault handler: loads the records and pages that a command is missing, and evicts
+ * data to keep the pool within its limit.
  *
- * What a run has asked for is pinned until the run ends; otherwise runs that together need more than the pool would evict each other's
- * records for ever. So a run may exceed the pool's bound, and the pool shrinks in steps when it has ended. A read may hold no more than the
- * size limit of a reply, and only one of a slot's reads at a time may go on beyond the slot's share. An entry never waits for other runs.
+ * An *owner* is the read or log entry for which data is loaded. The data is pinned until its owner finishes.
+ * Otherwise, owners that together need more than the pool holds would evict each other's records forever. An
+ * owner may therefore exceed the pool's limit, and the pool shrinks incrementally afterward.
+ *
+ * A read may load no more than the reply size limit, and only one read per slot at a time may exceed the
+ * slot's share of the pool. A log entry never waits for other owners.
  */
 
 import type { Env } from '../../../runtime/env.js';
@@ -21,17 +25,19 @@ import { pagePinName } from './page-pool.js';
 import type { PoolStats } from './pool-stats.js';
 import type { PoolMember, SharedPool } from './shared-pool.js';
 
-/** Share of its allowed memory that a slot keeps when it evicts: a little less than all, so that not every load evicts. */
+/**
+ * Eviction shrinks a slot to this fraction of its memory budget, so that not every load triggers an eviction.
+ */
 const EVICTION_TARGET_RATIO = 0.9;
 /**
- * Records or pages read from the engine at once. The event loop runs in between, and a checkpoint that ends meanwhile invalidates only the
- * slice that is being read.
+ * Number of records or pages to read from the engine at a time. The event loop runs between batches, and a
+ * checkpoint that completes in the meantime invalidates only the current batch.
  */
 const LOAD_BATCH_SIZE = 256;
-/** Records and pages that are dropped before the event loop gets its turn. */
+/** Maximum number of records and pages to evict before yielding the event loop. */
 const EVICTIONS_PER_PASS_MAX = 2000;
 
-/** The slot (slot.ts) as its loader sees it. */
+/** The members of `Slot` that the loader uses. */
 export interface LoaderDeps {
   readonly env: Env;
   readonly disks: { readonly engine: Engine };
@@ -43,16 +49,21 @@ export interface LoaderDeps {
 export class Loader {
   private readonly pins = new Pins();
   private readonly loadedBytes = new WeakMap<object, number>();
-  /** While pins keep the pool over its bound, eviction is not tried again until the pool holds this much, ... */
+  /**
+   * While pinned data keeps the pool over its limit, eviction is retried only once the pool has grown to this
+   * size or the pin count has dropped below `retryEvictionBelowPins`.
+   */
   private retryEvictionAtBytes = 0;
-  /** ... or fewer names than this are pinned. */
   private retryEvictionBelowPins = 0;
   private shrinking = false;
   private readonly inFlight = new ChurnMap<string, Promise<void>>();
-  /** The run that may now hold more than the pool. Others wait for it to end. */
+  /**
+   * The one read that may currently exceed the slot's share of the pool. Other oversized reads wait for it to
+   * finish.
+   */
   private oversizedOwner: object | undefined;
   private readonly oversizedWaiters: (() => void)[] = [];
-  /** The long read that was announced last. */
+  /** The most recently announced long read. */
   private longRead = Promise.resolve();
   private readonly member: PoolMember;
 
@@ -63,26 +74,32 @@ export class Loader {
     this.member = deps.shared.pool.join(() => deps.env.defer(() => this.trim()));
   }
 
-  /** Gives back the slot's share of the pool. */
+  /** Releases the slot's share of the buffer pool. */
   close(): void {
     this.member.leave();
   }
 
-  /** Resolves when `waiting` may run again; never rejects: an engine that can't be read stops the process. */
+  /**
+   * Loads the missing data, and resolves when `owner` may be retried. Never rejects, because an engine read
+   * failure is fatal.
+   */
   async load(needs: readonly PageNeed[], progress: LoadProgress, owner: object): Promise<void> {
     this.pins.add(owner, needs);
     this.deps.shared.stats.faults++;
-    // Evict before the load, not after: the waiting run needs what is loaded.
+    // Evict before the load rather than after it, because the owner needs the loaded data.
     this.trim();
     try {
       await this.loadAll(needs, progress, owner);
     } catch (error) {
-      // What is missing is asked for again by the next run.
+      // If the engine was reopened, the next attempt requests the missing data again.
       if (!(error instanceof EngineReopened)) this.deps.fatal(error);
     }
   }
 
-  /** Like `load`, for a run that can wait: of runs that hold more than the pool, one at a time goes on. */
+  /**
+   * Like `load`, for an owner that can wait. Only one owner that exceeds the slot's share of the pool
+   * proceeds at a time.
+   */
   async loadThrottled(needs: readonly PageNeed[], progress: LoadProgress, owner: object): Promise<void> {
     if (this.bytesLoadedFor(owner) > this.member.shareBytes) {
       while (this.oversizedOwner !== undefined && this.oversizedOwner !== owner) {
@@ -91,17 +108,18 @@ export class Loader {
       this.oversizedOwner = owner;
     }
     if (!needs.some(({ kind }) => kind === 'silence')) return this.load(needs, progress, owner);
-    // One at a time: otherwise all announced reads would follow each other, and nothing else would run in between.
+    // Announce long reads one at a time. Otherwise they would all run back to back, with no other work in
+    // between.
     this.longRead = this.longRead.then(() => this.load(needs, progress, owner));
     await this.longRead;
   }
 
-  /** Bytes of pages loaded for this run so far. */
+  /** Returns the bytes of pages loaded for this owner so far. */
   bytesLoadedFor(owner: object): number {
     return this.loadedBytes.get(owner) ?? 0;
   }
 
-  /** Called when the run has ended: what it loaded may be evicted, and what exceeds the bound is. */
+  /** Unpins the data of an owner that has finished, and evicts whatever exceeds the limit. */
   release(owner: object): void {
     const { stats } = this.deps.shared;
     stats.maxRetries = Math.max(stats.maxRetries, this.pins.loadCountOf(owner));
@@ -122,7 +140,7 @@ export class Loader {
     this.member.reportUsage(this.cleanBytes);
   }
 
-  /** Clean bytes only: dirty records and pages have a bound of their own. */
+  /** Counts only clean bytes, because dirty records and pages have a separate limit. */
   private get cleanBytes(): number {
     return this.state.poolBytes - this.state.dirtyBytes;
   }
@@ -165,12 +183,12 @@ export class Loader {
       if (need.kind === 'range') await loadScanRange(engine, state, need.scanRange, progress);
       if (need.kind !== 'silence') continue;
       await announceLongRead(this.deps, need.entries);
-      // Allow twice as many entries, because each further announcement restarts the run.
+      // Allow twice as many entries, because each further announcement restarts the command.
       progress.announcedEntries = 2 * need.entries;
     }
   }
 
-  /** Runs one load of each item at a time: other runs that lack the same wait for it. */
+  /** Loads the items, except those that another owner is already loading. Waits for those loads instead. */
   private async loadDeduplicated<Item>(
     items: readonly Item[],
     nameOfItem: (item: Item) => string,
@@ -208,18 +226,19 @@ interface OwnerPins {
 }
 
 /**
- * Keys, pages and names that must stay in memory because a run that waits for loads will need them again.
+ * Tracks the records, pages and scan index blocks that must stay in memory because an owner that is waiting
+ * for a load will need them again.
  *
- * Pins last until that run has ended: it begins anew after each load, and two runs that together need more
- * than the pool would otherwise evict each other's keys for ever. They are bounded by the requests that a slot takes, and for a read by
- * the size limit of a reply.
+ * Pins last until the owner finishes. It restarts after each load, so two owners that together need more than
+ * the pool holds would otherwise evict each other's keys forever. The pinned data is limited by the number of
+ * requests that a slot accepts and, for a read, by the reply size limit.
  */
 class Pins {
   private readonly byOwner = new ChurnMap<object, OwnerPins>();
-  /** How many runs pin a name. */
+  /** Number of owners that pin each name. */
   private readonly pinCounts = new ChurnMap<string, number>();
 
-  /** Number of different names. */
+  /** Number of distinct pinned names. */
   get size(): number {
     return this.pinCounts.size;
   }
@@ -228,7 +247,7 @@ class Pins {
     return this.pinCounts.has(name);
   }
 
-  /** Pins for a run. `run` must be the same object each time. */
+  /** Pins the needed data for an owner, which is identified by object identity. */
   add(owner: object, needs: readonly PageNeed[]): void {
     let pinned = this.byOwner.get(owner);
     if (pinned === undefined) {
@@ -243,7 +262,7 @@ class Pins {
     }
   }
 
-  /** Loads that the run has asked for. */
+  /** Returns the number of loads that the owner has requested. */
   loadCountOf(owner: object): number {
     return this.byOwner.get(owner)?.loads ?? 0;
   }

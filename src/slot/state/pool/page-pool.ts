@@ -1,12 +1,15 @@
 /**
- * The pages of a state's large collections that are in memory: one shelf for each generation.
+ * The buffer pool for the pages of a slot's large values. It has one page table per generation (one
+ * incarnation of a large key), and evicts clean pages with the clock algorithm.
  *
  * Invariants:
- * - A shelf holds every page that the engine does not hold as it is now: `dirty` (changed since the last freeze) and frozen ones
- *   (being written by a checkpoint). Those are never evicted.
- * - A retired generation has no shelf: its pages leave memory at once, however many. The next checkpoint to freeze writes none of
- *   them, but a reclaim row (slot/checkpoint/page-gc.ts), in the batch that removes the key's record.
- * - A live key's page that is missing here is in the engine, unless it is a sparse page of zeros (slot/state/values/sparse-pages.ts).
+ * - A page table holds every page whose current version is not in the storage engine: dirty pages (changed
+ *   since the last freeze) and frozen pages (being written by a checkpoint). These are never evicted.
+ * - A retired generation, whose key was deleted or overwritten, has no page table, so all of its pages leave
+ *   memory at once. The next checkpoint writes none of them. Instead it writes a reclaim row
+ *   (`slot/checkpoint/page-gc.ts`) in the batch that removes the key's record.
+ * - Any page of a live key that is not in memory is in the engine, unless it is an all-zero sparse page
+ *   (`slot/state/values/sparse-pages.ts`).
  */
 
 import { CorruptionError } from '../../../storage/corruption.js';
@@ -20,32 +23,41 @@ import { isSparse, ZERO_PAGE } from '../values/sparse-pages.js';
 import { ChangedPage } from './changed-page.js';
 import type { EvictionResult } from './pool-stats.js';
 
-/** A page in the pool. While it is dirty, its content is replaced or changed in place (changed-page.ts). A frozen page never changes. */
+/**
+ * A page in the buffer pool. While it is dirty, its content may be replaced or modified in place
+ * (`slot/state/pool/changed-page.ts`). A frozen page is immutable.
+ */
 export interface CachedPage {
-  /** Undefined when the page was freed. */
+  /** Undefined if the page was freed. */
   content: TreePage | undefined;
   bytes: number;
-  /** True when it was read since the last search for pages to evict: it stays this time. So the upper levels of trees in use stay. */
+  /**
+   * True if the page was read since the eviction hand last passed it, which gives it a second chance. This
+   * keeps the upper levels of active trees in memory.
+   */
   wasRecentlyUsed: boolean;
 }
 
-/** Pages of one generation. */
+/** The cached pages of one generation. */
 class PageTable {
   readonly pages = new Map<PageNumber, CachedPage>();
   dirty = new Map<PageNumber, CachedPage>();
-  /** Dirty pages from this number on are new: nothing in the engine refers to them until their checkpoint is written. */
+  /**
+   * Dirty pages with this number or higher are new. Nothing in the engine refers to them until their
+   * checkpoint is written.
+   */
   newFrom = Number.POSITIVE_INFINITY;
   bytes = 0;
   dirtyBytes = 0;
 
   constructor(
     readonly generation: Generation,
-    /** True when all pages of the generation are in memory. */
+    /** True if all pages of the generation are in memory. */
     public isComplete: boolean,
   ) {}
 }
 
-/** Pages of one generation that are being written. */
+/** The pages of one generation that a checkpoint is writing. */
 export interface FrozenPageTable {
   readonly generation: Generation;
   readonly pages: ReadonlyMap<PageNumber, CachedPage>;
@@ -69,18 +81,24 @@ export interface EvictionCandidate {
   readonly cached: CachedPage;
 }
 
-/** Names of what must stay in memory. */
+/** The pin names of the data that must not be evicted. */
 export interface PinSet {
   has(name: string): boolean;
 }
 
-/** What a map entry, a cached page, and a page's objects cost beside its strings; measured, rounded up. */
+/**
+ * Memory overhead of a map entry, a cached page and the page's objects, excluding its strings. Measured and
+ * rounded up.
+ */
 const PAGE_OVERHEAD_BYTES = 480;
 const ROW_OVERHEAD_BYTES = 4;
-/** An eviction examines at most this many pages for each one that it may drop, so that it doesn't hold up the event loop. */
+/**
+ * An eviction pass examines at most this many pages per page that it may evict, so that it does not block the
+ * event loop.
+ */
 const SCAN_FACTOR = 5;
 
-/** The name that pins a page. Its first character occurs in no key's name. */
+/** Returns the pin name of a page. Its first character cannot occur in a key name. */
 export function pagePinName({ generation, page }: PageId): string {
   return `\u{100}${generation.name}/${page}`;
 }
@@ -90,21 +108,23 @@ export class PagePool {
   private dirtyPageTables = new Set<PageTable>();
   private retired: Generation[] = [];
   private frozen: FrozenPages | undefined;
-  /** Bytes that the next freeze will take. */
+  /** Size of the dirty pages that the next freeze will capture. */
   unfrozenBytes = 0;
-  /** Counts calls of `retire` and `forget`, so that `load` notices one that came while it read. */
+  /**
+   * Counts the calls to `retire` and `clear`, so that `load` can detect one that happened during its read.
+   */
   private retirements = 0;
-  /** The clock hand of eviction: each search goes on where the last one ended. */
+  /** The hand of the clock eviction algorithm. Each pass continues where the previous one stopped. */
   private clockHand = this.allPages();
-  /** Pages examined since the last one was dropped. */
+  /** Number of pages examined since the last eviction. */
   private scannedSinceEviction = 0;
   bytes = 0;
-  /** The engine may have reclaim rows that were not processed yet. */
+  /** True if the engine may have unprocessed reclaim rows. */
   mayHaveReclaimRows = true;
   /** True while reclaim rows are being processed. */
   isBeingReclaimed = false;
 
-  /** Whether the engine may have pages of retired generations, with or without a reclaim row. */
+  /** Whether the engine may still have pages of retired generations, with or without a reclaim row. */
   get mayHaveGarbage(): boolean {
     const retired = this.retired.length + (this.frozen?.retired.length ?? 0);
     return this.mayHaveReclaimRows || this.isBeingReclaimed || retired > 0;
@@ -114,17 +134,18 @@ export class PagePool {
     return this.dirtyPageTables.size > 0 || this.retired.length > 0;
   }
 
-  /** Undefined when only the engine knows the page. */
+  /** Returns a cached page, or undefined if it must be loaded from the engine. */
   find({ generation, page }: PageId): TreePage | undefined {
     const cached = this.pageTables.get(generation.name)?.pages.get(page);
     if (cached === undefined) return undefined;
-    // Checked first: building the message costs more than all the rest.
+    // Check the condition first, because building the assertion's fields would cost more than the rest of
+    // this method.
     if (cached.content === undefined) invariant(false, 'read of a freed page', { ...generation, page });
     cached.wasRecentlyUsed = true;
     return cached.content;
   }
 
-  /** The newest version of each page of a live generation that the engine may not hold yet. */
+  /** Returns the newest version of each page of a live generation that may not be in the engine yet. */
   unwritten({ name }: Generation): ReadonlyMap<PageNumber, CachedPage> {
     const pages = new Map(this.frozen?.pageTables.get(name)?.pages);
     for (const [page, cached] of this.pageTables.get(name)?.dirty ?? []) pages.set(page, cached);
@@ -135,12 +156,15 @@ export class PagePool {
     return this.pageTables.get(name)?.isComplete === true;
   }
 
-  /** Begins a generation: all of its pages will come through `publish`. */
+  /** Registers a new generation. All of its pages will be added through `publish`. */
   addGeneration(generation: Generation): void {
     this.pageTables.set(generation.name, new PageTable(generation, true));
   }
 
-  /** Publishes what a run did; undefined frees a page. `newFrom`: the generation had no page of this number, or above, before the run. */
+  /**
+   * Commits a transaction's page writes. An undefined content frees the page. `newFrom` is a page number from
+   * which on the generation had no pages before the transaction.
+   */
   publish(
     generation: Generation,
     pages: ReadonlyMap<PageNumber, TreePage | undefined>,
@@ -154,7 +178,7 @@ export class PagePool {
     this.unfrozenBytes += pageTable.dirtyBytes - dirtyBytes;
   }
 
-  /** Drops a generation that no key holds any more. */
+  /** Drops a generation that no key refers to any longer. */
   retire(generation: Generation): void {
     const pageTable = this.pageTables.get(generation.name);
     if (pageTable !== undefined) {
@@ -162,14 +186,14 @@ export class PagePool {
       this.unfrozenBytes -= pageTable.dirtyBytes;
       this.dirtyPageTables.delete(pageTable);
       this.pageTables.delete(generation.name);
-      // The eviction hand may still be iterating over this shelf.
+      // The eviction hand may still be iterating over this page table.
       pageTable.pages.clear();
     }
     this.retired.push(generation);
     this.retirements++;
   }
 
-  /** Forgets all pages, as the state was replaced. Frozen ones stay until they are written. */
+  /** Drops all pages, because the state was replaced. Frozen pages are kept until they are written. */
   clear(): void {
     this.pageTables = new Map();
     this.clockHand = this.allPages();
@@ -201,12 +225,12 @@ export class PagePool {
     return this.frozen;
   }
 
-  /** Drops frozen pages that will never be written; `forget` follows. */
+  /** Drops frozen pages that will never be written. The caller calls `clear` next. */
   dropFrozen(): void {
     this.frozen = undefined;
   }
 
-  /** Called when the frozen pages are in the engine. */
+  /** Called once the frozen pages are in the engine. */
   thaw(): void {
     const { frozen } = this;
     this.frozen = undefined;
@@ -215,7 +239,7 @@ export class PagePool {
     for (const [name, { pages }] of frozen.pageTables) {
       const pageTable = this.pageTables.get(name);
       if (pageTable === undefined) continue;
-      // A freed page's number is never asked for again.
+      // A freed page is never requested again, so its tombstone can be dropped.
       for (const [page, cached] of pages) {
         if (cached.content === undefined && pageTable.pages.get(page) === cached)
           this.drop(pageTable, page, cached);
@@ -224,8 +248,8 @@ export class PagePool {
   }
 
   /**
-   * Loads pages into memory, and returns how many bytes were added. A page that was cached meanwhile is kept. `still`: whether the rows
-   * that were read are still the newest.
+   * Loads pages from the engine and returns the number of bytes added. A page that was cached in the meantime
+   * is not overwritten. `isStillValid` reports whether the rows that were read are still current.
    */
   async load(
     engine: Engine,
@@ -244,7 +268,8 @@ export class PagePool {
     const before = this.bytes;
     missing.forEach(({ generation, page }, i) => {
       const bytes = rows[i];
-      // A missing page may belong to a generation that was retired meanwhile. Otherwise it is damage, and would fault again and again.
+      // A missing page may belong to a generation that was retired during the read. Otherwise it indicates
+      // corruption, and the command would fault forever.
       if (bytes === undefined && retirements !== this.retirements) return;
       if (bytes === undefined && !isSparse(page))
         throw new CorruptionError(
@@ -261,14 +286,15 @@ export class PagePool {
   }
 
   /**
-   * Drops clean pages until at most `bytes` are held, or `most` are dropped. A page that was read since the hand last passed gets a second
-   * chance. Returns how many were dropped, and whether eviction should go on in the next turn of the event loop.
+   * Evicts clean pages until at most `bytes` remain or `limit` pages have been evicted. A page that was read
+   * since the hand last passed it gets a second chance. Returns the number of evicted pages, and whether
+   * eviction should continue in the next event loop iteration.
    */
   evict(bytes: number, pinned: PinSet, limit: number): Omit<EvictionResult, 'records'> {
     let pages = 0;
     for (let scanned = 0; this.bytes > bytes; scanned++) {
       if (pages >= limit || scanned >= limit * SCAN_FACTOR) return { pages, hasMore: true };
-      // Two rounds without finding any: the rest is dirty or pinned.
+      // Two full revolutions found nothing to evict, so all remaining pages are dirty or pinned.
       if (this.scannedSinceEviction * PAGE_OVERHEAD_BYTES > 2 * this.bytes) break;
       const next = this.clockHand.next();
       this.scannedSinceEviction++;
@@ -322,7 +348,7 @@ export class PagePool {
     const deltaBytes = bytes - (before?.bytes ?? 0);
     pageTable.dirtyBytes += deltaBytes;
     if (before !== undefined) {
-      // The page is dirty and not frozen, so it may be changed in place.
+      // The page is dirty and not frozen, so it can be updated in place.
       before.content = content;
       before.bytes = bytes;
       this.grow(pageTable, deltaBytes);

@@ -1,33 +1,34 @@
-/**
- * Counters of a node's buffer pools and reads, for metrics and INFO.
- */
+/** Node-wide counters for the buffer pool and for reads, reported in metrics and INFO. */
 export interface PoolStats {
-  /** Page faults that needed a load. */
+  /** Number of page faults that required a load. */
   faults: number;
-  /** The most times that one command had to run again after a page fault. */
+  /** The highest number of times that one command was retried after page faults. */
   maxRetries: number;
   recordsLoaded: number;
   pagesLoaded: number;
   recordsEvicted: number;
   pagesEvicted: number;
-  /** Reads that were refused because they exceeded the memory limit of a single read. */
+  /** Number of reads that were rejected for exceeding the memory limit of a single read. */
   readsRejected: number;
-  /** Keys that reads found, and keys that they didn't find. */
+  /** Keyspace hits and misses of reads. */
   keysFound: number;
   keysMissed: number;
-  /** Expired keys that were removed, in slots that this node leads. */
+  /** Number of expired keys removed in slots that this node leads. */
   keysExpired: number;
-  /** The same for fields of hashes. */
+  /** Number of expired hash fields removed in slots that this node leads. */
   fieldsExpired: number;
-  /** Replicas here that became leaders because the one before them was lost: not a group's first, nor by a hand-over. */
+  /**
+   * Number of times that a replica on this node became leader because the previous leader was lost. A group's
+   * first election and leadership transfers are not counted.
+   */
   elections: number;
 }
 
-/** What one eviction pass has dropped from the pool. */
+/** The result of one eviction pass. */
 export interface EvictionResult {
   readonly records: number;
   readonly pages: number;
-  /** The pass stopped early; the next turn of the event loop may drop more. */
+  /** True if the pass stopped early, so the next event loop iteration may evict more. */
   readonly hasMore: boolean;
 }
 

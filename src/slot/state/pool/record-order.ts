@@ -1,6 +1,7 @@
 /**
- * The order of a slot's records in memory and in the engine: hash order, or in a table by range the order of their names. Such a table also needs
- * SCAN cursors (slot/state/scan/cursors.ts), and a sample of recently written names to choose where to split (node/splits/split-key.ts).
+ * The order of a slot's records in memory and in the storage engine: by hash, or by name in a
+ * range-partitioned table. A range-partitioned table also needs SCAN cursors (`slot/state/scan/cursors.ts`),
+ * and a sample of recently written keys for choosing a split key (`node/splits/split-key.ts`).
  */
 import { type KeyHashes, keyHashesOf } from '../../model/key-encoding.js';
 import { ALL_HASH_SLOTS, ALL_NAMES, type Interval, isWithin } from '../../model/position.js';
@@ -17,9 +18,9 @@ import {
 
 export class RecordOrder {
   readonly cursors: ScanCursors;
-  /** Set for a table by range only. */
+  /** Set only for range-partitioned tables. */
   readonly writeSampler: WriteSampler | undefined;
-  /** All keys that a table can have. */
+  /** The interval that covers every possible key of the table. */
   readonly tableInterval: Interval;
   private readonly initialHash: typeof HASH_UNKNOWN | typeof NOT_HASHED;
 
@@ -39,7 +40,7 @@ export class RecordOrder {
     return this.isByRange ? cached.name : hashPositionOf(cached);
   }
 
-  /** `before` is the key's cached record until now. */
+  /** Creates a cached record. `previous` is the key's previous cached record. */
   createRecord(
     name: string,
     record: CompactRecord | undefined,
@@ -50,13 +51,15 @@ export class RecordOrder {
   }
 }
 
-/** One of this many names is kept. */
+/** One in this many written keys is sampled. */
 const SAMPLE_INTERVAL = 16;
 const SAMPLES_MAX = 64;
-/** With fewer names than this, `percentileRange` gives no result. */
+/** `percentileRange` needs at least this many samples. */
 const SAMPLES_MIN = 32;
 
-/** Some of the names that were written lately: they show where a table by range is written to. */
+/**
+ * Samples recently written key names, to show which part of a range-partitioned table receives the writes.
+ */
 class WriteSampler {
   private readonly names: string[] = [];
   private writeCount = 0;
@@ -67,7 +70,10 @@ class WriteSampler {
     this.writeCount++;
   }
 
-  /** The 10th and 90th percentile of the sampled names in the interval; undefined when there are too few. */
+  /**
+   * Returns the 10th and 90th percentiles of the sampled names in the interval, or undefined if there are too
+   * few samples.
+   */
   percentileRange(interval: Interval): readonly [low: string, high: string] | undefined {
     const sorted = this.names.filter((name) => isWithin(name, interval)).sort();
     const tailCount = Math.floor(sorted.length / 10);

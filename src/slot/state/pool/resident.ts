@@ -1,5 +1,6 @@
 /**
- * The part of a state that is always in memory: the keys that expire next, and the internal records.
+ * The part of a slot's state that is always in memory: the earliest entries of the expiry index, and the
+ * internal records.
  */
 import type { Engine } from '../../../storage/engine/engine.js';
 import { InternalRecords, loadInternalRecords } from '../../model/internal-records.js';
@@ -10,7 +11,7 @@ export interface ResidentState {
   readonly internal: InternalRecords;
 }
 
-/** The resident part of an empty state. */
+/** Returns the resident part of an empty state. */
 export function emptyResidentState(expiryWindowSize = EXPIRY_WINDOW_SIZE): ResidentState {
   return { expiry: new ExpiryWindow(true, expiryWindowSize), internal: new InternalRecords() };
 }

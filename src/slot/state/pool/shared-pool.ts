@@ -1,26 +1,30 @@
 /**
- * The memory for clean records and pages, which the slots of a node share.
+ * Divides the node's buffer pool (the memory for clean records and pages) among its slots.
  *
- * Each slot has an equal share for certain, and beyond it what the others don't use: so a single large collection may fill most
- * of the pool. When others need it, slots above their share give memory back.
+ * Each slot is guaranteed an equal share, and may also borrow what the other slots do not use, so a single
+ * large collection can fill most of the pool. When other slots need the memory, the slots above their share
+ * give it back.
  *
- * Invariant: `heldBytes` is the sum of what the members last reported.
- * Left out: what is dirty, which has a bound of its own (slot/checkpoint/checkpointer.ts), and which records are evicted (slot/state/slot-state.ts).
+ * Invariant: `heldBytes` is the sum of the usage that the members last reported.
+ *
+ * Dirty data has a separate limit (see `Checkpointer`), and `slot/state/slot-state.ts` chooses which records
+ * to evict.
  */
 
 /**
- * The share of the pool that is kept free for new loads while slots above their share give memory back. They are asked again only after
- * this much more was loaded: until then they are still evicting, or can't.
+ * The fraction of the pool that is kept free for new loads while slots above their share give memory back.
+ * Those slots are asked again only after this much more has been loaded; until then they are either still
+ * evicting or unable to.
  */
 const RESERVE_RATIO = 1 / 64;
 
 export class SharedPool {
   private readonly members = new Set<PoolMember>();
   private heldBytes = 0;
-  /** Slots above their share are not asked again to give way until `heldBytes` reaches this. */
+  /** Slots above their share are not asked to shrink again until `heldBytes` reaches this value. */
   private nextShrinkAtBytes = 0;
 
-  /** `poolBytes` may change: what exceeds it is evicted with the next load. */
+  /** `poolBytes` can change at run time. Any excess is evicted on the next load. */
   constructor(private readonly settings: { readonly poolBytes: number }) {}
 
   private get bytesMax(): number {
@@ -31,7 +35,10 @@ export class SharedPool {
     return this.bytesMax / Math.max(1, this.members.size);
   }
 
-  /** `shrink` is called when other slots need memory that this one holds beyond its share. */
+  /**
+   * Adds a slot to the pool. `shrink` is called when other slots need memory that this slot holds beyond its
+   * share.
+   */
   join(shrink: () => void): PoolMember {
     const member = new PoolMember(this, shrink);
     this.members.add(member);
@@ -42,7 +49,7 @@ export class SharedPool {
     if (this.members.delete(member)) this.heldBytes -= member.heldBytes;
   }
 
-  /** Notes how much a member holds, and returns how much it may hold. */
+  /** Records how many bytes a member holds, and returns how many it may hold. */
   reportUsage(member: PoolMember, heldBytes: number): number {
     if (!this.members.has(member)) return heldBytes;
     this.heldBytes += heldBytes - member.heldBytes;
@@ -66,7 +73,7 @@ export class SharedPool {
 
 /** One slot's membership in the pool. */
 export class PoolMember {
-  /** Bytes that it last reported. */
+  /** The usage that this member last reported. */
   heldBytes = 0;
 
   constructor(

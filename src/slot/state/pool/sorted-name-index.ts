@@ -1,8 +1,9 @@
 /**
- * A sorted index of key names, by which a table by range lists its dirty records (dirty-records.ts). Each name maps to a *place*, the number
- * under which its record is kept there.
+ * A sorted index of key names. A range-partitioned table uses it to list its dirty records in order
+ * (`slot/state/pool/dirty-records.ts`). Each name maps to the index of its record in the dirty list.
  *
- * Names are stored in short sorted arrays (*runs*), so an insert moves few of them. Names that arrive in ascending order fill each run completely.
+ * Names are stored in short sorted arrays (chunks), so an insertion moves only a few of them. Names that
+ * arrive in ascending order fill each chunk completely.
  */
 const CHUNK_SIZE_MAX = 512;
 
@@ -12,10 +13,10 @@ interface Chunk {
 }
 
 export class SortedNameIndex {
-  /** Runs, none of them empty; all names of a run come before the next one's. */
+  /** The chunks in sorted order. None of them is empty. */
   private readonly chunks: Chunk[] = [];
 
-  /** Adds a name that is not there yet. */
+  /** Adds a name, which must not be present yet. */
   add(name: string, index: number): void {
     const chunkIndex = this.chunkIndexOf(name);
     const chunk = this.chunks[chunkIndex];
@@ -34,7 +35,7 @@ export class SortedNameIndex {
     });
   }
 
-  /** The places of the names in [from, to). */
+  /** Yields the indexes of the names in [from, to). */
   *between(from: string, to: string | undefined): Iterable<number> {
     for (let chunkIndex = this.chunkIndexOf(from); chunkIndex < this.chunks.length; chunkIndex++) {
       const { names, indexes } = this.chunks[chunkIndex]!;
@@ -45,7 +46,7 @@ export class SortedNameIndex {
     }
   }
 
-  /** The name that lies `count` names after `from`; undefined when there are fewer. */
+  /** Returns the name that is `count` names after `from`, or undefined if there are fewer names. */
   nameAfter(count: number, from: string): string | undefined {
     let remaining = count;
     for (let chunkIndex = this.chunkIndexOf(from); chunkIndex < this.chunks.length; chunkIndex++) {
@@ -57,7 +58,7 @@ export class SortedNameIndex {
     return undefined;
   }
 
-  /** Index of the last run that begins at the name or before it, or of the first. */
+  /** Returns the index of the last chunk that starts at or before the name, or 0 if there is none. */
   private chunkIndexOf(name: string): number {
     let [low, high] = [0, this.chunks.length - 1];
     while (low < high) {
@@ -69,7 +70,7 @@ export class SortedNameIndex {
   }
 }
 
-/** How many names come before this one. */
+/** Returns the number of names that sort before `name`. */
 function lowerBound(names: readonly string[], name: string): number {
   let [low, high] = [0, names.length];
   while (low < high) {

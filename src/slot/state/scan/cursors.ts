@@ -1,22 +1,23 @@
 /**
- * SCAN cursors of a table by range. A cursor must be a number that every client can hold, and a name doesn't fit in one: so each replica remembers
- * which names its newest cursors stand for.
+ * SCAN cursors for range-partitioned tables. A cursor must be a number that every client can represent, and a
+ * key name does not fit into one. Each replica therefore remembers the key names of its most recent cursors.
  *
- *   cursor = (1 + group mod (2^20 - 1)) * 2^32 + hash32 of the name; 0 instead of the hash: where the slot begins
+ *   cursor = (1 + groupId mod (2^20 - 1)) * 2^32 + hash32 of the name (or 0 for the start of the slot)
  *
- * A replica that doesn't know a cursor, because another replica issued it or newer ones displaced it, scans the slot from its start: keys may then
- * repeat, but none is missed. The group in the cursor leads to the slot, whichever node is asked.
+ * A replica may not know a cursor, because another replica issued it or because newer cursors evicted it. It
+ * then scans the slot from the start, so keys may be repeated but none is missed. The group id in the cursor
+ * lets any node route it to the right slot.
  */
 import { fromKeyName, hash32 } from '../../model/key-encoding.js';
 
 const HASH_SPACE = 4294967296;
 const GROUP_ID_SPACE = 2 ** 20 - 1;
-/** Most names that are remembered, each for a scan that may go on. */
+/** Maximum number of remembered cursors. Each one belongs to a scan that may continue. */
 const CURSORS_MAX = 4096;
-/** Bytes of names that are remembered. */
+/** Maximum total size of the remembered key names. */
 const BYTES_MAX = 1_048_576;
 
-/** The cursor of a SCAN that stands at the start of the group's slot. */
+/** Returns the cursor for the start of the group's slot. */
 export function startCursorOf(groupId: number): number {
   return (1 + (groupId % GROUP_ID_SPACE)) * HASH_SPACE;
 }
@@ -26,7 +27,7 @@ export function isCursorOfGroup(cursor: number, groupId: number): boolean {
 }
 
 export class ScanCursors {
-  /** Names by cursor, the oldest first. */
+  /** Key names by the hash part of their cursor, oldest first. */
   private readonly names = new Map<number, string>();
   private bytes = 0;
 

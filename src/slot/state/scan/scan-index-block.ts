@@ -1,10 +1,13 @@
 /**
- * A block of the index that scans read (scan-index.ts): the names of consecutive keys, packed, each with its type and expiry.
+ * One block of the scan index (`slot/state/scan/scan-index.ts`). It packs the names of consecutive keys, with
+ * their types and expiries, into a single buffer.
  *
- * A key's *rank* is the six bytes of its place in hash order and then its name, in a table by range its name alone: so ranks compare byte by
- * byte as keys lie in the engine, and the rank of a position comes before those of all keys that stand there.
+ * A key's *sort key* is its six hash bytes followed by its name, or just its name in a range-partitioned
+ * table. Sort keys compare bytewise in the same order as the records in the engine, and the sort key of a
+ * position precedes those of all keys at that position.
  *
- *   row   u8 type, and 0x80 where it expires | u8 length of the rank, or 0xff and u32 | f64 expireAtMs, where it expires | rank
+ *   row = u8 type (+ 0x80 if the key has an expiry) | u8 sort key length (or 0xff and a u32) |
+ *         [f64 expireAtMs] | sort key
  */
 import { invariant } from '../../../util/assert.js';
 import { fromLatin1, toLatin1 } from '../../../util/bytes.js';
@@ -18,7 +21,7 @@ import {
   recordKind,
 } from '../pool/cached-record.js';
 
-/** A key that a scan meets, expired or not. */
+/** A key that a scan finds. It may have expired. */
 export interface ScanEntry {
   readonly position: ScanPosition;
   readonly key: Buffer;
@@ -26,10 +29,10 @@ export interface ScanEntry {
   readonly expireAtMs: number | undefined;
 }
 
-/** The keys that a walk has found so far. */
+/** The keys that a scan has collected so far. */
 export interface ScanPageBuilder {
   readonly rows: ScanEntry[];
-  /** Keys that are still to be looked at. */
+  /** Number of keys that may still be examined. */
   remaining: number;
   readonly filter: KeyFilter | undefined;
 }
@@ -46,18 +49,21 @@ const KINDS: readonly KeyRecord['kind'][] = [
 const EXPIRY_FLAG = 0x80;
 const LONG_LENGTH_MARKER = 0xff;
 const HASH_PREFIX_BYTES = 6;
-/** Free space for later keys, so that not every new one makes all be copied. */
+/** Spare capacity, so that not every insertion reallocates the buffer. */
 const SPARE_BYTES = 512;
-/** Bytes of the objects around the names. */
+/** Memory overhead of a block, excluding its buffer contents. */
 const OVERHEAD_BYTES = 300;
 
 export class ScanIndexBlock {
   private bytes: Buffer;
   private usedBytes = 0;
-  /** True when it was read since the last search for blocks to evict: it stays this time. */
+  /** True if the block was read since the eviction hand last passed it, which gives it a second chance. */
   wasRecentlyUsed = true;
 
-  /** The block has every key with a rank in [from, to); `to` undefined: to the slot's end. It isn't evicted while `pin` is pinned (slot/state/pool/loader.ts). */
+  /**
+   * The block contains every key whose sort key is in [from, to). An undefined `to` means the end of the
+   * slot. The block is not evicted while `pin` is pinned (`slot/state/pool/loader.ts`).
+   */
   constructor(
     readonly isByRange: boolean,
     readonly from: Buffer,
@@ -76,12 +82,12 @@ export class ScanIndexBlock {
     return this.bytes.length + OVERHEAD_BYTES;
   }
 
-  /** Adds a key after all others. */
+  /** Appends a key that sorts after all others. */
   append(sortKey: Buffer, kind: KeyRecord['kind'], expireAtMs: number | undefined): void {
     this.insert(this.usedBytes, sortKey, kind, expireAtMs);
   }
 
-  /** Updates a key; without a record it is removed. */
+  /** Inserts or updates a key, or removes it if `record` is undefined. */
   put(sortKey: Buffer, record: CompactRecord | undefined): void {
     const at = this.lowerBound(sortKey);
     if (at < this.usedBytes && this.compareAt(at, sortKey) === 0)
@@ -90,14 +96,14 @@ export class ScanIndexBlock {
   }
 
   /**
-   * Adds keys from `from` on and before `to` until the page has as many as it may, and those that share the last one's position. Returns the
-   * position of the next one, or undefined where the block has no more of them.
+   * Adds the keys in [from, to) to the page until it is full, plus any keys that share the position of the
+   * last one. Returns the position of the next key, or undefined if the block has no more keys in the range.
    */
   read(from: Buffer, to: Buffer | undefined, page: ScanPageBuilder): ScanPosition | undefined {
     let previous: number | undefined;
     for (let at = this.lowerBound(from); at < this.usedBytes; at = this.nextRowOffset(at)) {
       if (to !== undefined && this.compareAt(at, to) >= 0) return undefined;
-      // Keys that share a position are in one block.
+      // Keys that share a position are always in the same block.
       if (
         page.remaining <= 0 &&
         (previous === undefined || this.positionAt(previous) !== this.positionAt(at))
@@ -111,7 +117,10 @@ export class ScanIndexBlock {
     return undefined;
   }
 
-  /** Moves about half of its keys to a new block that follows it; undefined when all share one position. */
+  /**
+   * Moves about half of the keys to a new block that follows this one. Returns undefined if there is no
+   * position boundary to split at.
+   */
   split(): ScanIndexBlock | undefined {
     let previous = 0;
     for (let at = this.nextRowOffset(0); at < this.usedBytes; at = this.nextRowOffset(at)) {
@@ -138,7 +147,7 @@ export class ScanIndexBlock {
     return rightBlock;
   }
 
-  /** Offset of the first row that is not before the rank. */
+  /** Returns the offset of the first row whose sort key is greater than or equal to `sortKey`. */
   private lowerBound(sortKey: Buffer): number {
     let at = 0;
     while (at < this.usedBytes && this.compareAt(at, sortKey) < 0) at = this.nextRowOffset(at);
@@ -164,7 +173,7 @@ export class ScanIndexBlock {
     return this.sortKeyOffset(at) + (this.isByRange ? 0 : HASH_PREFIX_BYTES);
   }
 
-  /** Offset of the next row. */
+  /** Returns the offset of the row after the one at `at`. */
   private nextRowOffset(at: number): number {
     return this.sortKeyOffset(at) + this.sortKeyLengthAt(at);
   }
@@ -177,7 +186,7 @@ export class ScanIndexBlock {
     return hash14 * 4294967296 + bytes.readUInt32BE(start + 2);
   }
 
-  /** The key in the row at this offset. The name is copied, as the block's bytes change. */
+  /** Decodes the row at this offset. The name is copied, because the block's buffer is mutable. */
   private entryAt(at: number): ScanEntry {
     const { bytes } = this;
     const key = Buffer.from(bytes.subarray(this.nameOffset(at), this.nextRowOffset(at)));
@@ -198,7 +207,7 @@ export class ScanIndexBlock {
     bytes.set(sortKey, to);
   }
 
-  /** Makes room for this many bytes at an offset. */
+  /** Opens a gap of `length` bytes at an offset. */
   private openGap(at: number, length: number): void {
     const { bytes, usedBytes } = this;
     this.usedBytes += length;
@@ -223,7 +232,10 @@ export class ScanIndexBlock {
   }
 }
 
-/** Compares two ranks. Most differ within a few bytes, and then `Buffer.compare` is slower. */
+/**
+ * Compares two sort keys. Most differ within the first few bytes, where a loop is faster than
+ * `Buffer.compare`.
+ */
 function compareSortKeys(bytes: Buffer, start: number, length: number, sortKey: Buffer): number {
   const commonLength = Math.min(length, sortKey.length);
   for (let i = 0; i < commonLength; i++) {
@@ -247,7 +259,7 @@ export function sortKeyOfRecord(cached: CachedRecord, isByRange: boolean): Buffe
   return sortKey;
 }
 
-/** The rank of a key that the engine holds. */
+/** Returns the sort key of a key that was read from the engine. */
 export function sortKeyOfEntry({ position, key }: ScanEntry): Buffer {
   return typeof position === 'string' ? key : Buffer.concat([sortKeyOfPosition(position), key]);
 }
@@ -260,7 +272,7 @@ export function sortKeyOfPosition(position: ScanPosition): Buffer {
   return sortKey;
 }
 
-/** The position of a rank that `sortKeyOfPosition` has made. */
+/** Returns the position for a sort key. The inverse of `sortKeyOfPosition`. */
 export function positionOfSortKey(sortKey: Buffer, isByRange: boolean): ScanPosition {
   return isByRange ? toLatin1(sortKey) : sortKey.readUInt16BE() * 4294967296 + sortKey.readUInt32BE(2);
 }

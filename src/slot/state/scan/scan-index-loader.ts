@@ -1,4 +1,7 @@
-/** Loads key names for scans: those of the engine's records, in their order, corrected by the changes that are not written yet. */
+/**
+ * Loads ranges of the scan index (`slot/state/scan/scan-index.ts`). Key names are read in order from the
+ * records in the storage engine, and are then merged with the changes that have not been checkpointed.
+ */
 
 import type { Engine } from '../../../storage/engine/engine.js';
 import { readNextRows } from '../../../storage/engine/rows.js';
@@ -18,24 +21,35 @@ import type { SlotState } from '../slot-state.js';
 import type { LoadedRange } from './scan-index.js';
 import type { ScanEntry } from './scan-index-block.js';
 
-/** The fewest keys that a load asks for, since most scans go on beyond their current page. */
+/** Minimum number of keys per load, because most scans continue beyond their current page. */
 const KEYS_LOADED_MIN = 500;
-/** A walk begins anew after each load, and gets more each time, up to this many keys. */
+/**
+ * A scan restarts after each load, and each load is twice as large as the previous one, up to this many keys.
+ */
 const KEYS_LOADED_MAX = 32_000;
 
-/** What a run keeps across its restarts after loads. */
+/** The state that a command keeps across its restarts after page faults. */
 export class LoadProgress {
-  /** Number of loads of names so far. */
+  /** Number of scan index loads so far. */
   loads = 0;
 
-  /** `announcedEntries` is how many entries of collections the run may read in one go: peers know that the node will be silent for so long. */
+  /**
+   * `announcedEntries` is the number of collection entries that the command may read without yielding,
+   * because the node has announced a corresponding stall to its peers.
+   */
   constructor(public announcedEntries = 0) {}
 }
 
-/** A RangeCache as a view reads it. Without `announcedEntries` a run may read any number of entries. */
+/**
+ * A read-only view of `LoadProgress`. If `announcedEntries` is absent, the command may read any number of
+ * entries.
+ */
 export type ReadonlyLoadProgress = Partial<Readonly<LoadProgress>>;
 
-/** Loads the first names that a walk lacks, never splitting a position. The records' values, which may be large, are dropped at once. */
+/**
+ * Loads the first part of a missing scan range, without separating keys that share a position. The records'
+ * values may be large, so they are discarded immediately.
+ */
 export async function loadScanRange(
   engine: Engine,
   state: SlotState,
@@ -47,7 +61,8 @@ export async function loadScanRange(
   const to = scanRange.isBackwards ? scanRange.to : state.limitScanEnd(count, scanRange);
   const limitedRange = { ...scanRange, to, count };
   const loaded = await (scanRange.isBackwards ? readBackward : readForward)(engine, stateId, limitedRange);
-  // If a checkpoint ended or the state was replaced meanwhile, the rows may be stale: the run then faults again.
+  // If a checkpoint completed or the state was replaced during the read, the rows may be stale. They are
+  // discarded, and the command faults again.
   if (stateId === state.stateId && engineVersion === state.engineVersion)
     state.addScanRange(loaded, scanRange);
 }
@@ -60,7 +75,7 @@ async function readForward(
   const end = to === undefined ? recordRangeEnd(stateId) : recordRangeStart(stateId, to);
   const cursor = engine.iterate({ from: recordRangeStart(stateId, from), to: end });
   const parseEntry = typeof from === 'string' ? parseNameOrderedEntry : parseHashOrderedEntry;
-  // One more than asked for shows whether there are more.
+  // Read one extra row to detect whether there are more.
   const rows = await readNextRows(cursor, count + 1, parseEntry);
   const isOnePosition = (): boolean => rows[0]!.position === rows.at(-1)!.position;
   let isExhausted = rows.length <= count;
@@ -75,7 +90,7 @@ async function readForward(
   return { from, to: next, rows: rows.filter((row) => isBefore(row.position, next)) };
 }
 
-/** Reads backwards, in a table by range, where no two keys share a position. */
+/** Reads backward. Used only in range-partitioned tables, where no two keys share a position. */
 async function readBackward(
   engine: Engine,
   stateId: number,

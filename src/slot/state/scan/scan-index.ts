@@ -1,11 +1,16 @@
 /**
- * The names of a slot's keys that are in memory, so that scans need not read the engine for each page.
+ * The scan index: an in-memory cache of a slot's key names in scan order, so that SCAN and related commands
+ * need not read the storage engine for every page.
  *
- * Invariant: a block knows every key between its bounds as memory and engine together hold it now, also expired ones that are not removed yet.
- * Blocks are loaded where a scan first gets to, and follow each change from then on. They are clean, and a part of the slot's pool: what is
- * evicted is read from the engine again.
+ * The index consists of blocks, which are loaded when a scan first reaches their range and are updated on
+ * every change from then on. Blocks are clean data in the slot's buffer pool, so they can be evicted and
+ * reloaded from the engine.
  *
- * Keeping blocks up to date slows writes, so all are dropped once there were more changes since the last scan than they hold names.
+ * Invariant: a block contains every key in its range according to the current state (memory and engine
+ * combined), including expired keys that have not been removed yet.
+ *
+ * Maintaining the blocks slows down writes. All blocks are therefore dropped once the number of changes since
+ * the last scan exceeds the number of keys that they hold.
  */
 import { pushAll } from '../../../util/lists.js';
 import { ALL_NAMES } from '../../model/position.js';
@@ -23,44 +28,47 @@ import {
 } from './scan-index-block.js';
 
 export interface ScanIndexPage {
-  /** Keys in the order of the walk. */
+  /** The keys in scan order. */
   readonly rows: readonly ScanEntry[];
-  /** The position to go on from; undefined at the walk's end. */
+  /** The position at which to continue, or undefined at the end of the range. */
   readonly next: ScanPosition | undefined;
 }
 
-/** The part of a walk that must be loaded first. */
+/** The part of a scan range that must be loaded first. */
 export interface MissingRange {
   readonly missing: ScanRange;
 }
 
-/** All keys that the engine has between two positions, of which the first is included. */
+/** All keys that the engine has in the range [from, to). */
 export interface LoadedRange {
   readonly from: ScanPosition;
-  /** Undefined: the slot's end. */
+  /** Undefined means the end of the slot. */
   readonly to: ScanPosition | undefined;
-  /** The keys, in their order. */
+  /** The keys in ascending order. */
   readonly rows: readonly ScanEntry[];
 }
 
-/** A larger block is split. */
+/** Larger blocks are split. */
 const BLOCK_BYTES_MAX = 8192;
-/** Blocks are kept up to date for at least this many changes after a scan. */
+/** Blocks are maintained for at least this many changes after a scan. */
 const CHANGES_MIN = 1000;
-/** Estimated bytes of a name in a block: blocks are kept up to date for about as many changes as they hold names. */
+/** Estimated size of one key in a block. Used to estimate how many keys the blocks hold. */
 const BYTES_PER_KEY = 32;
 
-/** The name that pins a walk's missing part. Its first character occurs in no key's name and no page's pin. */
+/**
+ * Returns the pin name for the missing part of a scan range. Its first character cannot occur in a key name
+ * or in a page's pin name.
+ */
 export function scanPinName({ from, to, isBackwards }: ScanRange): string {
   return `\u{101}${isBackwards ? `<${to}` : from}`;
 }
 
 export class ScanIndex {
-  /** Sorted. Between two blocks there may be keys that are not in memory. */
+  /** Sorted by range. There may be gaps between blocks, whose keys are not in memory. */
   private blocks: ScanIndexBlock[] = [];
-  /** Changes since the last scan. */
+  /** Number of changes since the last scan. */
   private changes = 0;
-  /** Index of the block where the last search for blocks to evict ended. */
+  /** The hand of the clock eviction algorithm: the block index at which the last eviction stopped. */
   private clockHand = 0;
   bytes = 0;
 
@@ -91,7 +99,7 @@ export class ScanIndex {
     }
   }
 
-  /** Reads backwards, in a table by range, where no two keys share a position. */
+  /** Reads backward. Used only in range-partitioned tables, where no two keys share a position. */
   private readBackwards({ from, to, count }: ScanRange): ScanIndexPage | MissingRange {
     const rows: ScanEntry[] = [];
     const start = sortKeyOfPosition(from);
@@ -117,9 +125,12 @@ export class ScanIndex {
     }
   }
 
-  /** Adds loaded names. `unwritten`: records that are newer in memory than in the engine, in any order. */
+  /**
+   * Adds a loaded range. `unwritten` contains the records that are newer in memory than in the engine, in any
+   * order.
+   */
   add(loaded: LoadedRange, pin: string, unwritten: Iterable<CachedRecord>): void {
-    // Another run may have loaded some of it meanwhile.
+    // Another command may have loaded part of the range in the meantime.
     let from = sortKeyOfPosition(loaded.from);
     let to = endSortKey(loaded.to);
     let at = this.blockIndexAt(from);
@@ -163,7 +174,7 @@ export class ScanIndex {
     return blocks;
   }
 
-  /** Follows a change. `before` is the key's cached record until now. */
+  /** Updates the index for a changed key. `previous` is the key's previous cached record. */
   onKeyChanged(cached: CachedRecord, previous: CachedRecord | undefined): void {
     if (this.blocks.length === 0 || hasSameScanEntry(previous?.record, cached.record)) return;
     if (++this.changes > Math.max(CHANGES_MIN, this.bytes / BYTES_PER_KEY)) this.clear();
@@ -175,7 +186,10 @@ export class ScanIndex {
     this.bytes = 0;
   }
 
-  /** Drops blocks until at most `bytes` are held. Blocks that were read since the last search stay this time. */
+  /**
+   * Evicts blocks until at most `bytes` remain. A block that was read since the hand last passed it gets a
+   * second chance.
+   */
   evict(bytes: number, pinned: PinSet): void {
     const dropped = new Set<ScanIndexBlock>();
     for (let stepsLeft = 2 * this.blocks.length; stepsLeft > 0 && this.bytes > bytes; stepsLeft--) {
@@ -203,7 +217,7 @@ export class ScanIndex {
     this.bytes += rightBlock.costBytes;
   }
 
-  /** Index of the block that holds the rank, or else of the next one. */
+  /** Returns the index of the block that contains the sort key, or else of the next block. */
   private blockIndexAt(sortKey: Buffer): number {
     let [low, high] = [0, this.blocks.length];
     while (low < high) {
@@ -215,7 +229,7 @@ export class ScanIndex {
     return low;
   }
 
-  /** Index of the last block that begins before the rank. */
+  /** Returns the index of the last block that starts before the sort key. */
   private blockIndexBefore(sortKey: Buffer | undefined): number {
     if (sortKey === undefined) return this.blocks.length - 1;
     const at = this.blockIndexAt(sortKey);
@@ -232,7 +246,7 @@ function endSortKey(to: ScanPosition | undefined): Buffer | undefined {
   return to === undefined || to === ALL_NAMES.to ? undefined : sortKeyOfPosition(to);
 }
 
-/** Whether a scan returns the same for both records. */
+/** Returns true if a scan would return the same entry for both records. */
 function hasSameScanEntry(a: CompactRecord | undefined, b: CompactRecord | undefined): boolean {
   if (typeof a === 'string' && typeof b === 'string') return true;
   if (a === undefined || b === undefined) return a === b;

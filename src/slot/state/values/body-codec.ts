@@ -1,17 +1,22 @@
 /**
- * Encodes a collection's body, and the description of a long string, inside their key's record.
+ * On-disk encoding of a collection's body, or of the descriptor of a long string, within its key's record.
  *
- *   inline  u8 0 | varint count | per pair or item: varint length, bytes [, varint length, bytes]
- *   paged   u8 1 | varint index | varint ordinal | u16 home | varint trees | per tree: varint page, height, count, next page
- *   inline, with expiries of fields   u8 2 | varint first | varint last, or 0 | three times: varint count | per pair ...
- *   paged, with expiries of fields    u8 3 | varint first | varint last, or 0 | as paged, without its u8
- *   pair    key and value: `hash32 | name` and the value; of a set the key alone; of a sorted set the score as the value; of a stream
- *           a row (commands/streams/storage-format.ts)
- *   string  varint index | varint ordinal | u16 home | varint bytes | varint bytes a page
- *   bytes   of a module's value: u8 4 | a string of them, or u8 5 | varint index ... as of a string
- *   home    in a table by range a name, as position.ts writes it
+ *   inline            u8 0 | varint count | per pair or item: varint length, bytes [, varint length, bytes]
+ *   paged             u8 1 | generation | varint trees | per tree: varint page, height, count, next page
+ *   inline, expiring  u8 2 | varint first expiry | varint last expiry, or 0 |
+ *                     three times: varint count | pairs
+ *   paged, expiring   u8 3 | varint first expiry | varint last expiry, or 0 |
+ *                     as for paged, without its u8
+ *   long string       generation | varint bytes | varint bytes per page
+ *   module bytes      u8 4 | varint length, bytes; or u8 5 | as for a long string
+ *   generation        varint index | varint ordinal | origin position
  *
- * A sorted set's second tree is not stored while the set is inline: it is rebuilt from the first.
+ * The "expiring" forms are for hashes with field expiries. The origin position is a u16 hash slot, or a key
+ * name in a range-partitioned table (`slot/model/position.ts`).
+ *
+ * In a hash, a pair is `hash32 | name` and the value. A set stores only the key, a sorted set stores the
+ * score as the value, and a stream stores its rows (`commands/streams/storage-format.ts`). The score tree of
+ * an inline sorted set is not stored; it is rebuilt from the members.
  */
 import { type ByteReader, type ByteWriter, FormatError } from '../../../util/bytes.js';
 import { decodeList } from '../../model/list-codec.js';
@@ -65,7 +70,7 @@ export function encodeBytes(out: ByteWriter, bytes: string | LongString): void {
   else encodeLongString(out.u8(LONG_BYTES), bytes);
 }
 
-/** Decodes what follows a record's head: a body of rows, or a byte array. */
+/** Decodes the data that follows a record's header: either a body of rows or a byte array. */
 export function decodeAfterHead(
   input: ByteReader,
   kind: RowsKind,

@@ -1,9 +1,10 @@
 /**
- * Opens the handles of value-handles.ts on the collection of one key, for reading and for editing.
+ * The read and edit handles (`slot/model/value-handles.ts`) for hashes, sets, sorted sets and lists.
  *
- * An editing handle goes through its host's get, put and delete with every call, so that whatever else the run does to the key is
- * seen, savepoints hold, and a run that is dropped leaves nothing. The first element makes the key; when the last one goes, so
- * does the key. What is put is copied by the collection, so a request's bytes may be handed over as they are.
+ * An editing handle reads and writes through the transaction on every call. It therefore sees any other
+ * change that the command makes to the key, savepoints work, and an aborted attempt leaves no changes. Adding
+ * the first element creates the key, and removing the last element deletes it. The collection copies the
+ * bytes that it stores, so callers may pass slices of a request directly.
  */
 
 import type { CollectionRecord } from '../../model/txn.js';
@@ -66,7 +67,10 @@ export function editFields(deps: EditHandleDeps, key: Buffer, kind: 'hash' | 'se
   return new FieldsHandle(deps, key, kind);
 }
 
-/** Removes up to `most` expired fields of a hash, the earliest first, and the key with the last one. Returns how many. */
+/**
+ * Removes up to `limit` expired fields of a hash, earliest first, and deletes the key if no field remains.
+ * Returns the number removed.
+ */
 export function removeExpiredFields(deps: EditHandleDeps, key: Buffer, limit: number): number {
   return change(deps, key, 'hash', ({ expiring }) =>
     expiring === undefined ? 0 : new ExpiringHash(expiring, deps.nowMs).removeExpired(limit),
@@ -93,7 +97,8 @@ function collectionAt(
 ): CollectionRecord | undefined {
   const record = deps.get(key);
   if (record === undefined) return undefined;
-  // Handlers check the kind first. If one doesn't, that fails the command and not the process.
+  // Handlers check the type first. If one does not, this error fails the command without crashing the
+  // process.
   if (record.kind === 'string' || 'head' in record || !kinds.includes(record.kind)) {
     throw new Error(`cannot open a ${kinds} handle on a value of type ${record.kind}`);
   }
@@ -257,7 +262,7 @@ class SortedHandle implements EditableSorted {
 
   deleteRange(from: number, to: number): void {
     if (from >= to) return;
-    // The whole collection is removed at once, whatever its size.
+    // Deleting the key removes the entire collection at once, regardless of its size.
     if (from <= 0 && to >= this.scores.count) return void this.deps.delete(this.key);
     this.edit((members, scores) => {
       const removed = [...scores.iterateFrom(from, 'up', to - from)].map(({ key }) =>
@@ -291,7 +296,7 @@ class SortedHandle implements EditableSorted {
   }
 }
 
-/** The changes in the order of scores for a member's new score, or its removal. */
+/** Returns the changes to the score tree for a member whose score was set or removed. */
 function scoreTreeChanges({ name, before, after }: ChangedField): Change[] {
   if (before !== undefined && after?.equals(before)) return [];
   const moves: Change[] = [];
@@ -302,7 +307,10 @@ function scoreTreeChanges({ name, before, after }: ChangedField): Change[] {
 
 const SCORE_BYTES = 8;
 
-/** The key of a member in the order of scores. Not by `concat`, which costs as much as the rest of a small change. */
+/**
+ * Returns a member's key in the score tree. Avoids `Buffer.concat`, which costs as much as the rest of a
+ * small change.
+ */
 function scoreTreeKey(score: Buffer, member: Buffer): Buffer {
   const out = Buffer.allocUnsafe(SCORE_BYTES + member.length);
   score.copy(out);

@@ -1,4 +1,7 @@
-/** Copies the value of one key to another. Its pages are copied, too, since no two keys share a generation. */
+/**
+ * Copies the value of one key to another key. The pages of a large value are copied too, because two keys
+ * never share a generation.
+ */
 import type { KeyRecord } from '../../model/txn.js';
 import type { EditHandleDeps } from './handle-deps.js';
 import { copyPaged } from './open-body.js';
@@ -6,7 +9,7 @@ import type { PageWriter } from './paged-collections.js';
 import { copySparseBytes } from './sparse-bytes.js';
 import { copyString } from './string-handles.js';
 
-/** Gives `to` the value of `from`. False when `from` doesn't exist. */
+/** Copies the value of `from` to `to`. Returns false if `from` does not exist. */
 export function copyKey(deps: EditHandleDeps, from: Buffer, to: Buffer): boolean {
   const record = deps.get(from);
   if (record === undefined) return false;
@@ -14,7 +17,7 @@ export function copyKey(deps: EditHandleDeps, from: Buffer, to: Buffer): boolean
   return true;
 }
 
-/** The same value with pages of its own. */
+/** Returns a copy of the record with its own pages, for the key `to`. */
 export function copyRecord(deps: PageWriter, record: KeyRecord, to: Buffer): KeyRecord {
   if (record.kind === 'string') return copyString(deps, record, to);
   if ('bytes' in record) return copySparseBytes(deps, record, to);

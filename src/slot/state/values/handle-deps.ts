@@ -1,13 +1,19 @@
-/** The interfaces between handles on values and a run's records and pages (view.ts, write-txn.ts). */
+/**
+ * The interfaces through which value handles access the records and pages of a view (`slot/state/view.ts`) or
+ * a transaction (`slot/state/write-txn.ts`).
+ */
 import type { KeyRecord } from '../../model/txn.js';
 import type { PageReader, PageWriter } from './paged-collections.js';
 
-/** What a handle needs for reading. */
+/** The dependencies of a read-only handle. */
 export interface ReadHandleDeps extends PageReader {
   get(key: Buffer): KeyRecord | undefined;
-  /** The run's time: fields that expire by then count as expired. */
+  /** The command's slot time. Fields whose expiry is at or before this time count as expired. */
   readonly nowMs: number;
-  /** Called when expired fields were met. `expiredAtMs`: when the last of them expired. */
+  /**
+   * Called when a handle finds expired hash fields. `expiredAtMs` is the expiry time of the most recently
+   * expired one.
+   */
   onExpiredFields(expiredAtMs: number): void;
 }
 

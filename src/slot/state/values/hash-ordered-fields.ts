@@ -1,8 +1,10 @@
 /**
- * Names of fields and members, kept in hash order: `u32 hash32 | name`.
+ * Implements the `Fields` handle for hash fields and set members. They are stored in hash order, under the
+ * key `u32 hash32 | name`.
  *
- * So a walk's cursor is a position in hash order, as SCAN's is: it means the same on every replica and survives any change in
- * between. And a tree's separators are short, however long the names' common beginnings.
+ * This makes a scan cursor a position in hash order, as it is for SCAN: it has the same meaning on every
+ * replica and stays valid across changes. It also keeps the B+tree's separator keys short, even if the names
+ * share long prefixes.
  */
 
 import { hash32 } from '../../model/key-encoding.js';
@@ -26,7 +28,7 @@ export function fieldKey(name: Buffer): Buffer {
   return out;
 }
 
-/** A member's key in the order of scores: `score | name`, with one character for each byte. */
+/** Returns a member's key in the score tree, `score | name`, as a latin1 string. */
 export function scoreKey(memberKey: string, score: string): string {
   return score + memberKey.slice(HASH_BYTES);
 }
@@ -71,7 +73,10 @@ export class HashOrderedFields implements Fields {
     return undefined;
   }
 
-  /** All pairs from `rank` on. Only the first `soon` are loaded ahead, since most readers stop there. */
+  /**
+   * Yields all pairs from `rank` on. Only the first `prefetchCount` are prefetched, because most callers stop
+   * there.
+   */
   private *ascendFrom(rank: number, prefetchCount: number): Iterable<Pair> {
     yield* this.pairs.iterateFrom(rank, 'up', prefetchCount);
     yield* this.pairs.iterateFrom(rank + prefetchCount, 'up');
@@ -92,7 +97,7 @@ export class HashOrderedFields implements Fields {
   }
 }
 
-/** For a set, a sorted set, or a hash without expiries. */
+/** The editable handle for a set, the members of a sorted set, or a hash without field expiries. */
 export class EditableHashOrderedFields extends HashOrderedFields implements Omit<EditableFields, 'expire'> {
   constructor(private readonly editable: EditableOrdered) {
     super(editable);
@@ -123,17 +128,23 @@ export class EditableHashOrderedFields extends HashOrderedFields implements Omit
     return this.replace(toDeletions(names)).filter((before) => before !== undefined).length;
   }
 
-  /** Like `change`, for callers that need no names: a Buffer for each costs as much as the change. */
+  /**
+   * Like `change`, but returns only the previous values. Creating a Buffer for each name would cost as much
+   * as the change itself.
+   */
   protected replace(changes: readonly Change[]): readonly (Buffer | undefined)[] {
     return this.editable.change(toStoredChanges(changes));
   }
 
-  /** Changes many fields in one pass. Of several changes to one name the last counts. Returns each name once. */
+  /**
+   * Applies many changes in one pass. If a name occurs more than once, the last change wins. Returns one
+   * result per distinct name.
+   */
   change(changes: readonly Change[]): readonly ChangedField[] {
     return this.changeStored(toStoredChanges(changes));
   }
 
-  /** Like `change`, for names in their stored form: sorted, each once. */
+  /** Like `change`, for names in stored form. They must be sorted and distinct. */
   changeStored(sorted: readonly Change[]): readonly ChangedField[] {
     const before = this.editable.change(sorted);
     return sorted.map(({ key, value }, i) => {
@@ -146,7 +157,7 @@ function toStoredChanges(changes: readonly Change[]): readonly Change[] {
   return sortKeepingLast(changes.map(({ key, value }) => ({ key: fieldKey(key), value })));
 }
 
-/** The values that a name had and has. */
+/** A field's value before and after a change. */
 export interface ChangedField {
   readonly name: Buffer;
   readonly before: Buffer | undefined;

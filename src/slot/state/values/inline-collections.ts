@@ -1,8 +1,9 @@
 /**
- * Small collections: sorted arrays, with binary search and copy on write.
+ * Inline storage for small collections: sorted arrays with binary search and copy-on-write.
  *
- * The arrays in `root` are never changed in place: a record, a savepoint or a checkpoint may hold them. So an edit costs as much as
- * the array is long, which the bound on inline bodies keeps small. Strings compare as their bytes do, one character a byte.
+ * The arrays in `root` are never modified in place, because a record, a savepoint or a checkpoint may refer
+ * to them. An edit therefore takes time linear in the array's length, which the inline size limit keeps
+ * small. Elements are latin1 strings, so string order equals byte order.
  */
 import { fromLatin1, toLatin1 } from '../../../util/bytes.js';
 import { type InlineItems, type InlinePairs, inlinePairs } from '../../model/value-body.js';
@@ -15,7 +16,7 @@ export class InlineOrdered implements EditableOrdered {
     return this.root.keys.length;
   }
 
-  /** Each key, and its value after it. */
+  /** The keys and values, interleaved. */
   get texts(): readonly string[] {
     const { keys, values } = this.root;
     const texts: string[] = [];
@@ -127,7 +128,7 @@ export class InlineOrdered implements EditableOrdered {
     };
   }
 
-  /** Rank of the first key at or above this one. */
+  /** Returns the rank of the first key that is greater than or equal to `key`. */
   private rankOf(key: string): number {
     const { keys } = this.root;
     let low = 0;
@@ -199,7 +200,7 @@ function insertAt(strings: readonly string[], rank: number, added: string): read
   return strings.toSpliced(rank, 0, added);
 }
 
-/** Bytes of the strings from `from` to before `to`. */
+/** Returns the total length of the strings at indexes [from, to). */
 function totalBytes(strings: readonly string[], from: number, to: number): number {
   let bytes = 0;
   for (let i = from; i < to; i++) bytes += strings[i]?.length ?? 0;

@@ -1,8 +1,9 @@
 /**
- * The members of a small sorted set in the order of their scores.
+ * The score index of a small (inline) sorted set: its members in score order.
  *
- * The order is made when it is first needed, and is kept in the body and up to date from then on. Until then, and for a set that is
- * only written to or only asked for members, a change copies one array less, and memory holds each score once.
+ * The index is built on first use, and from then on is stored in the body and kept up to date. A set that is
+ * only written, or only queried by member, never builds it. That saves one array copy per change and stores
+ * each score only once.
  */
 import { inlinePairs, type SortedBody } from '../../model/value-body.js';
 import type { Change, Direction, EditableOrdered, Pair } from '../../model/value-handles.js';
@@ -12,7 +13,10 @@ import { InlineOrdered } from './inline-collections.js';
 export class InlineScores implements EditableOrdered {
   private built: InlineOrdered | undefined;
 
-  /** `members` are those of `body`, perhaps changed since. A caller that changes them makes the same change here. */
+  /**
+   * `members` are the members of `body`, possibly with later changes. A caller that changes them must make
+   * the same change here.
+   */
   constructor(
     private readonly body: SortedBody,
     private readonly members: InlineOrdered,
@@ -20,7 +24,7 @@ export class InlineScores implements EditableOrdered {
     this.built = body.scores && new InlineOrdered(body.scores);
   }
 
-  /** Undefined when the order was never needed. */
+  /** Undefined if the index has not been built. */
   get root(): SortedBody['scores'] {
     return this.built?.root;
   }
@@ -74,20 +78,22 @@ export class InlineScores implements EditableOrdered {
   private get ordered(): InlineOrdered {
     if (this.built !== undefined) return this.built;
     const { keys, values } = this.members.root;
-    // Each character is a byte, so strings sort as their bytes do.
+    // Each character is one byte, so string order equals byte order.
     const ordered = keys.map((key, i) => scoreKey(key, values[i]!)).sort();
     const root = inlinePairs(
       ordered,
       ordered.map(() => ''),
     );
-    // Cache the order only in an unchanged body, and never in the empty one, which all new sets share.
+    // Cache the index only in an unchanged body, and never in the empty body, which all new sets share.
     if (this.members.root === this.body.members && keys.length > 0) this.body.scores = root;
     this.built = new InlineOrdered(root);
     return this.built;
   }
 }
 
-/** Whether the order isn't made yet: then a change of it would be computed for nothing. */
+/**
+ * Returns true if the index has not been built, in which case computing changes for it would be wasted work.
+ */
 export function isScoreIndexUnbuilt(scores: EditableOrdered): boolean {
   return scores instanceof InlineScores && scores.root === undefined;
 }

@@ -1,7 +1,9 @@
 /**
- * Opens a body as its trees, to read or edit them, and makes a body of them again.
+ * Opens the body of a collection (`slot/model/value-body.ts`) as trees for reading or editing, and converts
+ * the edited trees back into a body.
  *
- * `body()` is the very body that was opened if nothing was changed. One that has grown beyond what may be inline comes out paged.
+ * If nothing changed, `body()` returns the same object that was opened. An inline body that has outgrown the
+ * inline limits is converted to a paged body.
  */
 import { invariant } from '../../../util/assert.js';
 import {
@@ -27,17 +29,17 @@ import {
   type PageWriter,
 } from './paged-collections.js';
 
-/** The trees of a body. The collection's kind decides which ones exist; using another one is a bug. */
+/** The trees of a body. The collection's type determines which ones exist; accessing any other is a bug. */
 export interface OpenBody {
   readonly members: EditableOrdered;
   readonly scores: EditableOrdered;
   readonly items: EditableItems;
-  /** Trees of a hash whose fields have ever had an expiry. */
+  /** Set for a hash whose fields have ever had an expiry. */
   readonly expiring: ExpiringTrees | undefined;
 }
 
 export interface EditedBody extends OpenBody {
-  /** The body as it is now. `key` is the key that it belongs to. */
+  /** Returns the current body. `key` is the key that it belongs to. */
   body(key: Buffer): Body;
 }
 
@@ -54,7 +56,7 @@ export function openToEdit(body: Body, isList: boolean, deps: PageWriter): Edite
     : new OpenInline(body, inlineTrees(body), deps);
 }
 
-/** Opens a hash with the trees of its fields' expiries, even if they are empty. */
+/** Opens a hash together with its field expiry trees, even if they are empty. */
 export function openWithExpiries(body: Body, deps: PageWriter): EditedBody {
   if (body.form === 'paged') {
     const roots = body.roots.length > 1 ? body.roots : [...body.roots, EMPTY_ROOT, EMPTY_ROOT];
@@ -66,7 +68,10 @@ export function openWithExpiries(body: Body, deps: PageWriter): EditedBody {
   return new OpenInline(body, [...trees, ...expiryTrees], deps);
 }
 
-/** Copies a body's pages, with the same numbers, under a generation of their own. Pages never change, so both generations share their content. */
+/**
+ * Copies a body's pages to a new generation, keeping their page numbers. Pages are immutable, so both
+ * generations share the contents in memory.
+ */
 export function copyPaged(body: PagedBody, key: Buffer, deps: PageWriter): PagedBody {
   const generation = deps.newGeneration(key);
   const source = new GenerationPages(deps, body.generation, body.roots);
@@ -169,7 +174,7 @@ function buildPaged(
   return { form: 'paged', generation, roots, fieldExpiry };
 }
 
-/** Whether nothing was changed. */
+/** Returns true if none of the trees has changed. */
 function isUnchanged(original: InlineBody, [first, second]: readonly InlineTree[]): boolean {
   if (second instanceof InlineOrdered) {
     const expiries = original.form === 'expiring' ? original.expiries : EMPTY_PAIRS;

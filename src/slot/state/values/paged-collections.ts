@@ -1,8 +1,9 @@
 /**
- * Large collections: the handles of value-handles.ts over trees of pages.
+ * Paged storage for large collections: implements the handles of `slot/model/value-handles.ts` on top of
+ * B+trees.
  *
- * A run sees pages through its host, which knows what the run has changed and what memory lacks. The trees of one body share the
- * numbers of its pages.
+ * Pages are accessed through a `PageReader` (a view or a transaction), which knows the command's uncommitted
+ * changes and which pages are not in memory. All trees of one body share a single space of page numbers.
  */
 
 import type { BodyLimits, Generation } from '../../model/value-body.js';
@@ -20,35 +21,44 @@ import {
 } from '../../tree/tree.js';
 import type { PageId } from '../pool/page-pool.js';
 
-/** Pages as a run sees them. */
+/** Read access to pages, as the current command sees them. */
 export interface PageReader {
   readonly limits: BodyLimits;
-  /** Throws PageFault when the page isn't in memory. */
+  /** Returns a page. Throws `PageFault` if it is not in memory. */
   readPage(pageId: PageId): TreePage;
-  /** Whether all pages of the generation are in memory: then there is nothing to load ahead. */
+  /** Returns true if all pages of the generation are in memory, so that prefetching is unnecessary. */
   isFullyCached(generation: Generation): boolean;
-  /** Throws PageFault for all of these pages that memory lacks. */
+  /** Throws a single `PageFault` for all of these pages that are not in memory. */
   prefetchPages(generation: Generation, pages: readonly PageNumber[]): void;
-  /** Announces a long read. Throws PageFault when peers have to be informed first. */
+  /**
+   * Declares that the command is about to read this many entries. Throws `PageFault` if the node must first
+   * announce a stall to its peers.
+   */
   willRead(entries: number): void;
 }
 
 export interface PageWriter extends PageReader {
-  /** undefined frees the page. `newFrom`: the body that is edited had no page of this number, or above. */
+  /**
+   * Writes a page, or frees it if `content` is undefined. `newFrom` is a page number from which on the body
+   * had no pages before the edit.
+   */
   writePage(pageId: PageId, content: TreePage | undefined, newFrom: PageNumber): void;
-  /** A generation for a key that has become large. */
+  /** Allocates a generation for a key whose value has become large. */
   newGeneration(key: Buffer): Generation;
 }
 
-/** Shorter reads are not loaded ahead. */
+/** Shorter reads do not use read-ahead. */
 const READ_AHEAD_ENTRIES_MIN = 64;
 
-/** Up to this many keys are looked up one by one if all pages are in memory: that takes less time than sorting them. */
+/**
+ * Up to this many keys are looked up individually if all pages are in memory, which is faster than sorting
+ * them.
+ */
 const INDIVIDUAL_LOOKUPS_MAX = 8;
 
 /** The pages of one generation. */
 export class GenerationPages implements Pages {
-  /** Whether anything was written or freed. */
+  /** Whether any page was written or freed. */
   changed = false;
   private nextPage: PageNumber;
   private readonly newFrom: PageNumber;
@@ -164,7 +174,7 @@ export class PagedOrdered implements EditableOrdered {
     this.tree.deleteRange(from, to);
   }
 
-  /** Fills an empty tree with keys and values that are in order. */
+  /** Bulk loads an empty tree from interleaved keys and values, which must be sorted by key. */
   build(texts: readonly string[]): void {
     this.tree.build(texts);
   }
@@ -217,12 +227,12 @@ export class PagedItems implements EditableItems {
   }
 }
 
-/** Whether the read is long enough to load all of its pages at once. */
+/** Returns true if the read is long enough to load all of its pages at once. */
 function shouldReadAhead(limit: number): boolean {
   return limit > READ_AHEAD_ENTRIES_MIN && limit < Number.POSITIVE_INFINITY;
 }
 
-/** The ranks that are read, in either direction, as [from, to). */
+/** Returns the ranks that a read covers as [from, to), regardless of its direction. */
 function rankRange(
   rank: number,
   direction: Direction,

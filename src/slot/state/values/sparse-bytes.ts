@@ -1,9 +1,10 @@
 /**
- * The handles to a value made of a head and a byte array (value-handles.ts): filters and sketches, of which a command changes a few bytes here and
- * there.
+ * Sparse byte arrays: the handles (`slot/model/value-handles.ts`) for values that consist of a header and a
+ * byte array. Bloom filters and sketches use them, and their commands change a few scattered bytes at a time.
  *
- * A short array lies in the key's record. A longer one lies in pages of one size, numbered by their offset: so a bit is read and set without
- * a tree. A page that was never written is not stored (sparse-pages.ts): a filter for a billion elements is made at once.
+ * A short array is stored in the key's record. A longer one is stored in fixed-size pages that are numbered
+ * by offset, so a bit can be read or set without a tree lookup. Pages that were never written are not stored
+ * (`slot/state/values/sparse-pages.ts`), so creating a filter for a billion elements is instantaneous.
  */
 import { fromLatin1, toLatin1 } from '../../../util/bytes.js';
 import type { ModuleKind } from '../../../util/module-kinds.js';
@@ -18,7 +19,10 @@ import type { EditHandleDeps, ReadHandleDeps } from './handle-deps.js';
 import type { PageReader, PageWriter } from './paged-collections.js';
 import { FIRST_SPARSE_PAGE, ZERO_PAGE } from './sparse-pages.js';
 
-/** A `newFrom` above all page numbers: no page of an existing value may be written ahead of its record. */
+/**
+ * A `newFrom` value above all page numbers. No page of an existing value may be checkpointed ahead of its
+ * record.
+ */
 const NO_NEW_PAGES: PageNumber = 0xffffffff;
 
 export function readSparseBytes(deps: ReadHandleDeps, key: Buffer, kind: ModuleKind): SparseBytes {
@@ -29,7 +33,7 @@ export function editSparseBytes(deps: EditHandleDeps, key: Buffer, kind: ModuleK
   return new SparseBytesEditor(deps, key, kind, recordAt(deps, key, kind));
 }
 
-/** The same bytes under a generation of their own. */
+/** Copies the byte array to a new generation. */
 export function copySparseBytes(deps: PageWriter, record: BytesRecord, to: Buffer): BytesRecord {
   const { bytes: from } = record;
   if (typeof from === 'string') return record;
@@ -48,14 +52,18 @@ export function copySparseBytes(deps: PageWriter, record: BytesRecord, to: Buffe
 function recordAt(deps: ReadHandleDeps, key: Buffer, kind: ModuleKind): BytesRecord | undefined {
   const record = deps.get(key);
   if (record === undefined) return undefined;
-  // Handlers check the kind first. If one doesn't, that fails the command and not the process.
+  // Handlers check the type first. If one does not, this error fails the command without crashing the
+  // process.
   if (record.kind !== kind || !('bytes' in record))
     throw new Error(`cannot open a ${kind} handle on a value of type ${record.kind}`);
   return record;
 }
 
 class SparseBytesReader implements SparseBytes {
-  /** The page that was read last. A byte is mostly read before it is set, and small filters of a chain share a page. */
+  /**
+   * Caches the most recently read page. A byte is usually read before it is set, and the small filters of a
+   * chain share a page.
+   */
   protected lastPageNumber: PageNumber | undefined;
   private lastPage = ZERO_PAGE;
 
@@ -122,7 +130,7 @@ class SparseBytesReader implements SparseBytes {
 }
 
 class SparseBytesEditor extends SparseBytesReader implements EditableSparseBytes {
-  /** Pages that are changed, by their index in the array, until they are saved. */
+  /** The changed pages that have not been saved yet, by their index in the array. */
   private readonly changedPages = new Map<number, ChangedPage>();
   private readonly pageBytes: number;
 
@@ -162,7 +170,7 @@ class SparseBytesEditor extends SparseBytesReader implements EditableSparseBytes
       const number = Math.floor((offset + from) / pageBytes);
       const start = offset + from;
       from += part.length;
-      // Writing zeros over zeros would only create needless pages.
+      // Writing zeros over zeros would only create unnecessary pages.
       const isUnchanged = isZeros(part) && isZeros(this.slice(start, start + part.length));
       if (!isUnchanged) this.changedPageAt(number).write(at, part);
     }
@@ -198,7 +206,7 @@ class SparseBytesEditor extends SparseBytesReader implements EditableSparseBytes
     if (typeof before === 'string' && length <= deps.limits.inlineBytesMax)
       return changedPages.size === 0 && length === before.length ? before : toLatin1(this.slice(0, length));
     const isNew = typeof before === 'string';
-    // The bytes that lay in the record move to pages, too.
+    // The bytes that were stored in the record also move to pages.
     if (isNew) for (let at = 0; at < before.length; at += pageBytes) this.changedPageAt(at / pageBytes);
     const generation = isNew ? startGeneration(deps, this.key) : before.generation;
     for (const [number, changedPage] of changedPages) {
@@ -209,7 +217,10 @@ class SparseBytesEditor extends SparseBytesReader implements EditableSparseBytes
   }
 }
 
-/** Begins a generation by writing its first page, even if empty: so the pool knows the generation from its start, and that it holds all its pages. */
+/**
+ * Starts a generation by writing its first page, even if that is empty. The buffer pool then tracks the
+ * generation from the start, and knows that all of its pages are cached.
+ */
 function startGeneration(deps: PageWriter, key: Buffer): Generation {
   const generation = deps.newGeneration(key);
   deps.writePage({ generation, page: FIRST_SPARSE_PAGE }, ZERO_PAGE, 1);
@@ -226,7 +237,7 @@ function pageNumberAt({ chunkBytes }: LongString, offset: number): PageNumber {
   return FIRST_SPARSE_PAGE + Math.floor(offset / chunkBytes);
 }
 
-/** The pages of the bytes from `from` up to but excluding `to`, in groups that are loaded together. */
+/** Yields the page numbers that cover the bytes in [from, to), in batches that are loaded together. */
 function* pageBatches({ chunkBytes }: LongString, from: number, to: number): Generator<PageNumber[]> {
   const end = Math.ceil(to / chunkBytes);
   for (let first = Math.floor(from / chunkBytes); first < end; first += READ_AHEAD_PAGES_MAX) {

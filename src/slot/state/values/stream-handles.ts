@@ -1,8 +1,10 @@
 /**
- * The handles to a stream, and to any other value that has rows (value-handles.ts): a head in the key's record, and one tree of rows.
+ * The handles (`slot/model/value-handles.ts`) for streams and other value types that consist of a header in
+ * the key's record and one tree of rows.
  *
- * Like the other editors it goes through its host with every call, so that savepoints hold and a dropped run leaves nothing. Unlike
- * collections a stream outlives its last row.
+ * Like the other editing handles, these read and write through the transaction on every call, so savepoints
+ * work and an aborted attempt leaves no changes. Unlike a collection, a stream continues to exist after its
+ * last row is deleted.
  */
 import { invariant } from '../../../util/assert.js';
 import { fromLatin1, toLatin1 } from '../../../util/bytes.js';
@@ -35,7 +37,8 @@ export function editStream(deps: EditHandleDeps, key: Buffer, kind: RowsKind = '
 
 function recordAt(deps: ReadHandleDeps, key: Buffer, kind: RowsKind): RowsRecord | undefined {
   const record = deps.get(key);
-  // Handlers check the kind first. If one doesn't, that fails the command and not the process.
+  // Handlers check the type first. If one does not, the error below fails the command without crashing the
+  // process.
   if (record === undefined) return undefined;
   if (record.kind !== kind || !('head' in record) || 'bytes' in record)
     throw new Error(`cannot open a ${kind} handle on a value of type ${record.kind}`);
@@ -105,7 +108,10 @@ class StreamEditor implements EditableStream {
   }
 }
 
-/** Applies the changes, and returns by how many bytes the rows have grown. A single change, the usual case, takes a faster path. */
+/**
+ * Applies the changes and returns the growth of the rows in bytes. The common case of a single change has a
+ * fast path.
+ */
 function changeRows(rows: EditableOrdered, changes: readonly Change[]): number {
   const [first] = changes;
   if (first === undefined) return 0;

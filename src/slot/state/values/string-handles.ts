@@ -1,9 +1,13 @@
 /**
- * Strings: the handles of value-handles.ts, over a Buffer in the key's record or over pages.
+ * The handles (`slot/model/value-handles.ts`) for string values, which are stored either as a Buffer in the
+ * key's record or in pages.
  *
- * A string longer than `stringBytesMax` lies in pages of one size, numbered by their offset: so a byte is found without a
- * tree, and a change writes the pages that it touches. A whole string is replaced by `Txn.put`, without a handle. A string that
- * outgrows the bound moves to pages, and stays there. Pages of zeros are written like others: a missing page is damage.
+ * A string longer than `stringBytesMax` is stored in fixed-size pages that are numbered by offset. A byte can
+ * therefore be found without a tree lookup, and a change rewrites only the pages that it touches. A string
+ * that outgrows the limit moves to pages and stays there. All-zero pages are stored like any other, so a
+ * missing page indicates corruption.
+ *
+ * Replacing an entire string needs no handle; use `Txn.put`.
  */
 
 import type { StringRecord } from '../../model/txn.js';
@@ -26,25 +30,25 @@ export function editText(deps: EditHandleDeps, key: Buffer): EditableText {
   return new TextHandle(deps, key);
 }
 
-/** Writes a string that is too long for its record to pages of a new generation. */
+/** Writes a string that is too long for its record to the pages of a new generation. */
 export function writeLongString(deps: PageWriter, key: Buffer, bytes: Buffer): StringRecord['value'] {
   return writeToPages(deps, emptyLongString(deps, key), 0, bytes);
 }
 
-/** Copies a string to a generation of its own. */
+/** Copies a string to a new generation. */
 export function copyString(deps: PageWriter, record: StringRecord, to: Buffer): StringRecord {
   const from = record.value;
   if (Buffer.isBuffer(from)) return record;
   const generation = deps.newGeneration(to);
   const pages = pagesBetween(from, 0, from.bytes);
   prefetch(deps, from.generation, pages);
-  // Pages never change, so two generations may share their content.
+  // Pages are immutable, so two generations can share their contents.
   for (const page of pages)
     deps.writePage({ generation, page }, deps.readPage({ generation: from.generation, page }), 1);
   return { ...record, value: { ...from, generation } };
 }
 
-/** All pages of the long strings among these keys. */
+/** Returns the pages of the long strings at these keys, skipping strings that are fully cached. */
 export function pagesOfLongStrings(deps: ReadHandleDeps, keys: readonly Buffer[]): PageId[] {
   return keys.flatMap((key) => {
     const record = deps.get(key);
@@ -57,7 +61,8 @@ export function pagesOfLongStrings(deps: ReadHandleDeps, keys: readonly Buffer[]
 
 function stringAt(deps: ReadHandleDeps, key: Buffer): StringRecord | undefined {
   const record = deps.get(key);
-  // Handlers check the kind first. If one doesn't, that fails the command and not the process.
+  // Handlers check the type first. If one does not, this error fails the command without crashing the
+  // process.
   if (record !== undefined && record.kind !== 'string')
     throw new Error(`cannot open a string handle on a value of type ${record.kind}`);
   return record;
@@ -147,7 +152,10 @@ function emptyLongString(deps: PageWriter, key: Buffer): LongString {
   };
 }
 
-/** The string with `bytes` at `at`, and zeros between its end and them. */
+/**
+ * Writes `bytes` at offset `at` and returns the updated string. Any gap after the old end is filled with
+ * zeros.
+ */
 function writeToPages(deps: PageWriter, old: LongString, at: number, bytes: Buffer): LongString {
   if (bytes.length === 0) return old;
   const { generation, chunkBytes } = old;
@@ -161,7 +169,7 @@ function writeToPages(deps: PageWriter, old: LongString, at: number, bytes: Buff
   prefetch(deps, generation, pages.filter(keepsOldBytes));
   for (const page of pages) {
     const start = (page - 1) * chunkBytes;
-    // The page gets memory of its own, so that it doesn't keep the request's memory alive.
+    // Allocate a separate buffer for the page, so that it does not keep the request's buffer alive.
     const chunk = Buffer.alloc(Math.min(chunkBytes, end - start));
     if (keepsOldBytes(page)) chunkAt(deps, generation, page).copy(chunk);
     bytes.copy(chunk, Math.max(0, at - start), Math.max(0, start - at));
@@ -170,7 +178,7 @@ function writeToPages(deps: PageWriter, old: LongString, at: number, bytes: Buff
   return { ...old, bytes: end };
 }
 
-/** A page of a long string in the form that the pool and the engine use. */
+/** Wraps one chunk of a long string in the page format that the buffer pool and the engine use. */
 function chunkToPage(chunk: Buffer): TreePage {
   return { kind: 'leaf', width: 1, strings: packList(unpackedListOf(chunk, [chunk.length])) };
 }
@@ -189,7 +197,7 @@ function pageCount({ bytes, chunkBytes }: LongString): number {
   return Math.ceil(bytes / chunkBytes);
 }
 
-/** The pages of the bytes from `from` to before `to`, also those that don't exist yet. */
+/** Returns the page numbers that cover the bytes in [from, to), including pages that do not exist yet. */
 function pagesBetween({ chunkBytes }: LongString, from: number, to: number): PageNumber[] {
   const first = Math.floor(from / chunkBytes) + 1;
   const last = Math.ceil(to / chunkBytes);
