@@ -29,8 +29,8 @@ export function nodeMetrics(node: Node, stats: ProcessStats): Registry {
     }
   };
   const slots = (): Node['replicas']['all'] => node.replicas.all;
-  const sum = (valueOf: (slot: ReturnType<Node['replicas']['get']> & object) => number): number =>
-    [...slots()].reduce((total, slot) => total + valueOf(slot), 0);
+  const sum = (getValue: (slot: ReturnType<Node['replicas']['get']> & object) => number): number =>
+    [...slots()].reduce((total, slot) => total + getValue(slot), 0);
   metric('replicas', 'Number of replicas on this node', () => sum(() => 1));
   metric(
     'replicas_damaged',
