@@ -1,4 +1,4 @@
-/** Why a call takes more than ten times as long as Redis; a word beside its figures, of which docs/command-costs.md says what it stands for. */
+/** Why a call takes more than ten times as long as Redis; a word beside its figures, of which docs/reference/command-costs.md says what it stands for. */
 
 interface Reason {
   /** Kind of value and commands: `set sadd srem`. */

@@ -1,5 +1,5 @@
 /**
- * The tables of docs/performance.md, from the newest runs in `bench/out/`.
+ * The tables of docs/reference/performance.md, from the newest runs in `bench/out/`.
  *
  *   node dist/bench/performance-page.js [file.json ...]      prints them
  *   node dist/bench/performance-page.js --write [file.json ...]
@@ -12,7 +12,7 @@ import type { Comparison, PeerStats } from './comparison.js';
 import { loadName } from './comparison-text.js';
 import { newestRun, type Run, readRun } from './out.js';
 
-const PAGE = join(packageRoot(), 'docs', 'performance.md');
+const PAGE = join(packageRoot(), 'docs/reference/performance.md');
 const BEGIN = '<!-- figures of peers: begin -->';
 const END = '<!-- figures of peers: end -->';
 

@@ -14,7 +14,7 @@ if (problem !== undefined) {
 // (see bin/package.json).
 if (process.argv[2] !== 'start' && !process.env.UV_THREADPOOL_SIZE) process.env.UV_THREADPOOL_SIZE = '16';
 // By default, V8 lets the heap grow up to fourfold between collections and does not shrink it. It may also allocate
-// objects directly in the old generation (pretenuring), where only a full collection frees them. See docs/decisions.md,
+// objects directly in the old generation (pretenuring), where only a full collection frees them. See docs/internals/decisions.md,
 // "Event loop and memory". These flags must be set before the application is loaded.
 require('node:v8').setFlagsFromString('--heap-growing-percent=40');
 require('node:v8').setFlagsFromString('--no-allocation-site-pretenuring');

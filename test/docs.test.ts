@@ -9,7 +9,15 @@ import { test } from 'node:test';
 import { packageRoot } from '../src/rpc/grpc/package-root.js';
 
 const ROOT = packageRoot();
-const PAGES = ['.', 'docs', 'bench', 'jepsen-style'].flatMap((directory) =>
+const PAGES = [
+  '.',
+  'docs',
+  'docs/guides',
+  'docs/reference',
+  'docs/internals',
+  'bench',
+  'jepsen-style',
+].flatMap((directory) =>
   readdirSync(join(ROOT, directory))
     .filter((name) => name.endsWith('.md'))
     .map((name) => join(ROOT, directory, name)),

@@ -1,5 +1,5 @@
 /**
- * Whose work a sample is: of the stages that a write goes through (docs/architecture.md), told by the nearest caller that is ours.
+ * Whose work a sample is: of the stages that a write goes through (docs/internals/architecture.md), told by the nearest caller that is ours.
  *
  * Time in Node and in native code belongs to whoever called it: a copy of bytes to the stage that copies, a socket's write to the
  * stage that writes. What nobody of ours called (a socket's bytes on their way in, timers) is told by Node's own module.

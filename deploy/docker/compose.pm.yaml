@@ -1,6 +1,6 @@
 # Three nodes and a standalone placement manager (PM) on one host, each in its own container. Use this file for a
 # cluster that was created with a PM container, whose metadata is in the `pm` volume. For new clusters, use
-# compose.yaml. See docs/install.md.
+# compose.yaml. See docs/guides/install.md.
 #
 # The two secrets are read from the environment or from a `.env` file in this directory. Clients can connect to any
 # node on host ports 9221 to 9223. Redis Cluster clients are redirected to the nodes' container names, so they must run
@@ -22,7 +22,7 @@ x-node: &node
   TALUS_HOST: 0.0.0.0
   TALUS_LOG_TO: stderr
   TALUS_PM: pm:9300
-  TALUS_CLUSTER_TOKEN: ${TALUS_CLUSTER_TOKEN:?is missing, see docs/install.md}
+  TALUS_CLUSTER_TOKEN: ${TALUS_CLUSTER_TOKEN:?is missing, see docs/guides/install.md}
 
 services:
   pm:
@@ -33,9 +33,9 @@ services:
       TALUS_LOG_TO: stderr
       TALUS_ADVERTISE: pm:9300
       TALUS_BOOTSTRAP_NODES: 3
-      TALUS_CLUSTER_TOKEN: ${TALUS_CLUSTER_TOKEN:?is missing, see docs/install.md}
+      TALUS_CLUSTER_TOKEN: ${TALUS_CLUSTER_TOKEN:?is missing, see docs/guides/install.md}
       # Required, because nodes reject clients from outside their container while the table has no password.
-      TALUS_DEFAULT_TABLE_PASSWORD: ${TALUS_DEFAULT_TABLE_PASSWORD:?is missing, see docs/install.md}
+      TALUS_DEFAULT_TABLE_PASSWORD: ${TALUS_DEFAULT_TABLE_PASSWORD:?is missing, see docs/guides/install.md}
     volumes: ['pm:/var/lib/talus']
 
   node-1:

@@ -1,4 +1,4 @@
-# Three nodes on one host, each in its own container and with the built-in placement manager (PM). See docs/install.md.
+# Three nodes on one host, each in its own container and with the built-in placement manager (PM). See docs/guides/install.md.
 #
 # The two secrets are read from the environment or from a `.env` file in this directory. Clients can connect to any
 # node on host ports 9221 to 9223. The dashboard is on ports 9301 to 9303, on localhost only. Redis Cluster clients are
@@ -24,9 +24,9 @@ x-node: &node
   # volume rejoins the existing cluster.
   TALUS_BOOTSTRAP: 'true'
   TALUS_PM: node-1:9300,node-2:9300,node-3:9300
-  TALUS_CLUSTER_TOKEN: ${TALUS_CLUSTER_TOKEN:?is missing, see docs/install.md}
+  TALUS_CLUSTER_TOKEN: ${TALUS_CLUSTER_TOKEN:?is missing, see docs/guides/install.md}
   # Required, because nodes reject clients from outside their container while the table has no password.
-  TALUS_DEFAULT_TABLE_PASSWORD: ${TALUS_DEFAULT_TABLE_PASSWORD:?is missing, see docs/install.md}
+  TALUS_DEFAULT_TABLE_PASSWORD: ${TALUS_DEFAULT_TABLE_PASSWORD:?is missing, see docs/guides/install.md}
 
 services:
   node-1:

@@ -3,7 +3,7 @@
  * cross-slot transaction is partially restored.
  *
  * A point in time, or the ends of logs that were read one after another, can fall in the middle of a
- * two-phase commit (docs/units.md). A participant's `finish` record requires the coordinator's `commit`
+ * two-phase commit (docs/internals/transactions.md). A participant's `finish` record requires the coordinator's `commit`
  * record, which in turn requires all of the transaction's `lock` records. If the cut includes a record but
  * not its prerequisites, it is extended until it includes them too.
  *

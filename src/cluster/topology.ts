@@ -6,7 +6,7 @@
  * Each node saves the latest topology on disk, so it keeps running while PM is unavailable. The topology
  * lists the desired members of each Raft group. The actual membership is recorded in the group's own log.
  * Only a group's initial voters, which are fixed when its table is created, start out with a vote
- * (docs/consistency.md, "New replicas").
+ * (docs/reference/guarantees.md, "New replicas").
  */
 import type { Mismatch } from './consistency.js';
 import type { NodeHealth } from './node-health.js';

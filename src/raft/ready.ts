@@ -82,7 +82,7 @@ export interface RaftSettings {
    * the same node in all groups that a node leads.
    */
   readonly followerRank: (id: MemberId) => number;
-  /** A group quiesces after this long without requests (see docs/raft.md). Infinity disables quiescence. */
+  /** A group quiesces after this long without requests (see docs/internals/raft.md). Infinity disables quiescence. */
   readonly quiesceAfterMs: number;
 }
 
@@ -210,7 +210,7 @@ export interface RaftStatus {
    */
   readonly isFailover: boolean;
   readonly configuration: Configuration;
-  /** True if the group is quiesced: it is idle and runs no timers. See docs/raft.md. */
+  /** True if the group is quiesced: it is idle and runs no timers. See docs/internals/raft.md. */
   readonly quiesced: boolean;
   /**
    * Index of the entry that established `configuration`, or 0 if that entry was not applied since this member

@@ -12,7 +12,7 @@ import { redisVersion } from '../commands/server/connection.js';
 import { LuaEngine } from './lua-engine.js';
 import { ScriptRunner } from './runner.js';
 
-/** The only file that Talus uses from this package (docs/decisions.md). */
+/** The only file that Talus uses from this package (docs/internals/decisions.md). */
 const LUA_WASM_PATH = 'wasmoon-lua5.1/dist/liblua5.1.wasm';
 
 const readLuaWasm = (): Uint8Array => readFileSync(createRequire(import.meta.url).resolve(LUA_WASM_PATH));

@@ -13,7 +13,7 @@ interface Framework {
 }
 
 const ROUNDS = 16;
-/** What docs/consistency.md lets a client hear while a leader is replaced. */
+/** What docs/reference/guarantees.md lets a client hear while a leader is replaced. */
 const ALLOWED = /UNCERTAIN|TRYAGAIN|CLUSTERDOWN|closed|Timeout/;
 
 const FRAMEWORKS: readonly Framework[] = [

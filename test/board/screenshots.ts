@@ -1,5 +1,5 @@
 /**
- * `npm run board:screenshots`: the pictures of docs/board.md, of a small cluster with a little load. Small files: grey levels and few colours are
+ * `npm run board:screenshots`: the pictures of docs/guides/dashboard.md, of a small cluster with a little load. Small files: grey levels and few colours are
  * kept well by PNG.
  */
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../cluster/talus-cluster.js';
 import { DESKTOP, type Look, openBoard, PHONE, startBrowser } from './browser.js';
 
-const DIRECTORY = join(packageRoot(), 'docs', 'board');
+const DIRECTORY = join(packageRoot(), 'docs/img');
 /** Until there is something to be seen on the charts. */
 const LOAD_MS = 90_000;
 const SETTLE_MS = 3000;
@@ -46,7 +46,7 @@ try {
       look,
     );
     await sleep(SETTLE_MS);
-    await page.screenshot({ path: join(DIRECTORY, `${file}.png`) });
+    await page.screenshot({ path: join(DIRECTORY, `dashboard-${file}.png`) });
     await page.close();
   }
   clearInterval(load);

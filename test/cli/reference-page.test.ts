@@ -1,4 +1,4 @@
-/** docs/settings.md names every setting and metric as the program does, and the program takes the files of docs/operations.md. */
+/** docs/reference/settings.md names every setting and metric as the program does, and the program takes the files of docs/guides/operations.md. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,14 +9,14 @@ import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { loadConfig } from '../../src/runtime/config.js';
 import { readPage, withReference } from './reference-page.js';
 
-test('the tables of docs/settings.md are up to date (node dist/test/cli/reference-page.js --write)', () => {
+test('the tables of docs/reference/settings.md are up to date (node dist/test/cli/reference-page.js --write)', () => {
   const page = readPage();
   assert.equal(page, withReference(page));
 });
 
-const OPERATIONS = join(packageRoot(), 'docs', 'operations.md');
+const OPERATIONS = join(packageRoot(), 'docs/guides/operations.md');
 
-test('the program takes the YAML of docs/operations.md', () => {
+test('the program takes the YAML of docs/guides/operations.md', () => {
   const files = [
     ...readFileSync(OPERATIONS, 'utf8').matchAll(/^```yaml\n# (node|pm)\.yaml[^\n]*\n([\s\S]*?)^```/gm),
   ];

@@ -1,5 +1,5 @@
 /**
- * The tables of docs/settings.md, made from the settings' schemas and the metrics' own texts. Run with `--write` to bring the page up
+ * The tables of docs/reference/settings.md, made from the settings' schemas and the metrics' own texts. Run with `--write` to bring the page up
  * to date; a test compares the two.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -17,7 +17,7 @@ import { toKebabCase } from '../../src/runtime/config.js';
 
 const BEGIN = '<!-- reference: begin -->\n';
 const END = '<!-- reference: end -->';
-const PAGE = join(packageRoot(), 'docs', 'settings.md');
+const PAGE = join(packageRoot(), 'docs/reference/settings.md');
 
 interface SettingFacts {
   readonly description?: string;

@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 export const STOP_KEY = 'clients:stop';
 
 /**
- * What docs/consistency.md allows while a leader dies. Libraries put it in their own words when the connection to the dead node breaks,
+ * What docs/reference/guarantees.md allows while a leader dies. Libraries put it in their own words when the connection to the dead node breaks,
  * or when a cluster client has tried its nodes in vain.
  */
 const ALLOWED =

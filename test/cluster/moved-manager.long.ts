@@ -1,5 +1,5 @@
 /**
- * The placement manager of a living cluster changes its home, by the commands of docs/operations.md, while clients write through all nodes. The cluster
+ * The placement manager of a living cluster changes its home, by the commands of docs/guides/operations.md, while clients write through all nodes. The cluster
  * begins as one of the second release with a PM process, and is upgraded node by node; then its manager goes into the nodes, to etcd, and into the nodes
  * again.
  */
@@ -17,7 +17,7 @@ import { TALUS, TalusCluster } from './talus-cluster.js';
 import { within } from './within.js';
 
 const NODES = [1, 2, 3];
-const PAGE = readFileSync(join(packageRoot(), 'docs', 'operations.md'), 'utf8');
+const PAGE = readFileSync(join(packageRoot(), 'docs/guides/operations.md'), 'utf8');
 const [DRY_RUN = [], TO_NODES = [], TO_PM = []] = [...PAGE.matchAll(/^npx talus (pm move [^#\n]*)/gm)].map(
   ([, line]) => line!.trim().split(' '),
 );

@@ -1,5 +1,5 @@
 /**
- * docs/commands.md, made from the command table. Run with `--write` to bring the page up to date; a test compares the two.
+ * docs/reference/commands.md, made from the command table. Run with `--write` to bring the page up to date; a test compares the two.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -190,7 +190,7 @@ function wayOver({ policy, group }: CommandSpec): string | undefined {
 export function pagePath(): string {
   let directory = dirname(fileURLToPath(import.meta.url));
   while (!isRoot(directory)) directory = dirname(directory);
-  return join(directory, 'docs', 'commands.md');
+  return join(directory, 'docs/reference/commands.md');
 }
 
 function isRoot(directory: string): boolean {

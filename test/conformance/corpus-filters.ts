@@ -6,7 +6,7 @@
  *   3> call            in RESP3: true, {name value}
  *   chunks a b         copies a filter by SCANDUMP and LOADCHUNK
  *
- * Each case begins without keys. Its name says which of Redis' tests expects the same. docs/redis-suite.md tells what is left out.
+ * Each case begins without keys. Its name says which of Redis' tests expects the same. docs/reference/redis-suite.md tells what is left out.
  */
 export const FILTER_CASES: Readonly<Record<string, string>> = {
   'overall: custom filter': `

@@ -1,6 +1,6 @@
 /**
  * `node dist/test/conformance/modules-table.js [--write]`: how many answers of documents, filters and sketches are those of Redis 8, by command.
- * With `--write` the table goes into docs/redis-suite.md.
+ * With `--write` the table goes into docs/reference/redis-suite.md.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import { packageRoot } from '../../jepsen-style/processes.js';
 import { documentVerdicts, type Verdict } from './answers-documents.js';
 import { filterVerdicts } from './answers-filters.js';
 
-export const PAGE = join(packageRoot(), 'docs', 'redis-suite.md');
+export const PAGE = join(packageRoot(), 'docs/reference/redis-suite.md');
 const TABLE = /(?<=<!-- modules -->\n).*(?=<!-- \/modules -->)/s;
 
 export function allVerdicts(): readonly Verdict[] {

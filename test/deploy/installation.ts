@@ -1,5 +1,5 @@
 /**
- * A folder in which an ordinary user installs the package and runs it, as README and docs/install.md say.
+ * A folder in which an ordinary user installs the package and runs it, as README and docs/guides/install.md say.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { chownSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,10 +1,10 @@
-/** Reads the procedures of docs/operations.md, and finds those that the steps of the test do not run. */
+/** Reads the procedures of docs/guides/operations.md, and finds those that the steps of the test do not run. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 
-export const PAGE = readFileSync(join(packageRoot(), 'docs', 'operations.md'), 'utf8');
+export const PAGE = readFileSync(join(packageRoot(), 'docs/guides/operations.md'), 'utf8');
 
 interface Section {
   readonly title: string;

@@ -1,5 +1,5 @@
 /**
- * The steps that run docs/operations.md. `quote` takes a command from a code block of the current section, given its beginning. `type` runs a command
+ * The steps that run docs/guides/operations.md. `quote` takes a command from a code block of the current section, given its beginning. `type` runs a command
  * that the text only mentions, or one that checks a result. A procedure that is added to the page needs steps here.
  */
 import assert from 'node:assert/strict';

@@ -1,4 +1,4 @@
-/** Runs every procedure of docs/operations.md as it is written there, on machines that are network and mount namespaces. Needs root. */
+/** Runs every procedure of docs/guides/operations.md as it is written there, on machines that are network and mount namespaces. Needs root. */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';

@@ -22,7 +22,7 @@ const IS_EACH_LOST = process.argv[2] === 'each';
 /** Three begin, and one more comes for each that is lost. */
 const NUMBERS = IS_EACH_LOST ? [1, 2, 3, 4, 5, 6] : [1, 2, 3, 4];
 
-const page = readFileSync(join(packageRoot(), 'docs', 'operations.md'), 'utf8');
+const page = readFileSync(join(packageRoot(), 'docs/guides/operations.md'), 'utf8');
 const section = page.slice(page.indexOf('## Three machines'), page.indexOf('## Files of your own'));
 const [first = '', then = ''] = [...section.matchAll(/```\n([\s\S]*?)```/g)].map(([, text]) => text!);
 const linesOf = (block: string): readonly string[] =>

@@ -37,8 +37,8 @@ test('a feature puts its gate into the way of the connection that uses it, and t
   assert.deepEqual(met(), []);
 });
 
-test('docs/architecture.md shows the gates as they stand', () => {
-  const page = readFileSync(join(packageRoot(), 'docs', 'architecture.md'), 'utf8');
+test('docs/internals/architecture.md shows the gates as they stand', () => {
+  const page = readFileSync(join(packageRoot(), 'docs/internals/architecture.md'), 'utf8');
   const rows = REQUEST_CHECKS.map(({ name, while: reason, effect }) => `| ${name} | ${reason} | ${effect} |`);
   const shown = page.split('\n');
   const from = shown.indexOf('| gate | stands while | exit |') + 2;

@@ -1,4 +1,4 @@
-/** Idle groups sleep and wake. docs/raft.md, "Sleep", says why it is safe. */
+/** Idle groups sleep and wake. docs/internals/raft.md, "Sleep", says why it is safe. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { noChange } from './core.js';

@@ -141,7 +141,7 @@ function factsOf(batch: readonly EngineWrite[]): BatchFacts {
 
 type Area = 'pointer' | 'garbage' | 'counter' | 'meta' | 'reclaim' | 'row';
 
-/** docs/key-layout.md, once more. */
+/** docs/internals/key-layout.md, once more. */
 function areaOf(key: Buffer): Area {
   if (key.readUInt32BE() === 0) return (['pointer', 'garbage', 'counter'] as const)[key[4]!]!;
   const area = key.readUInt16BE(4);

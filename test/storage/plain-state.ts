@@ -105,7 +105,7 @@ export function readRows(stateId: number, rows: readonly Row[]): StoredRows {
   return { meta, state: lines.sort(([a], [b]) => (a < b ? -1 : 1)).map(([, line]) => line) };
 }
 
-/** docs/key-layout.md. */
+/** docs/internals/key-layout.md. */
 const PAGE_AREA = 0x4000;
 const EXPIRY_AREA = 0x8000;
 const META_AREA = 0xffff;

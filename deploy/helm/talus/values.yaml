@@ -1,5 +1,5 @@
-# By default, the chart runs three nodes with the built-in placement manager (PM). See docs/install.md for
-# installation, and docs/settings.md for the settings under `config`.
+# By default, the chart runs three nodes with the built-in placement manager (PM). See docs/guides/install.md for
+# installation, and docs/reference/settings.md for the settings under `config`.
 
 image:
   # Build the image from deploy/docker/Dockerfile. It is not published in any registry.

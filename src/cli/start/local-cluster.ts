@@ -46,7 +46,7 @@ export interface LocalCluster {
 
 /**
  * Offset of the placement manager's port from the first RESP port. It is above the ports of all nodes
- * (docs/settings.md, "Ports").
+ * (docs/reference/settings.md, "Ports").
  */
 const PM_OFFSET = 500;
 const NODES_MAX = 64;

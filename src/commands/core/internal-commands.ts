@@ -1,7 +1,7 @@
 /**
  * Executes internal commands against a slot. They implement cross-slot transactions (two-phase commit),
  * splits and merges, and updates to the placement manager's metadata. `slot/model/internal-commands.ts`
- * defines the commands, and docs/units.md describes the transaction protocol.
+ * defines the commands, and docs/internals/transactions.md describes the transaction protocol.
  *
  * Internal commands are logged and replied to like other commands, but clients cannot send them. None can
  * fail once a transaction has committed, because anything that could be rejected is rejected when the keys

@@ -1,5 +1,5 @@
 /**
- * The storage format of a JSON document in its key's header and rows (docs/key-layout.md). The format is
+ * The storage format of a JSON document in its key's header and rows (docs/internals/key-layout.md). The format is
  * persisted, so it may be extended but never changed.
  *
  * - header: varint next container ID | varint total bytes of all rows | encoded root value

@@ -1,7 +1,7 @@
 /**
  * Commands that involve two databases: MOVE, SWAPDB, and the helpers that COPY shares with them.
  *
- * Each database is a table with its own slots and Raft logs (docs/commands.md). The client's node replaces
+ * Each database is a table with its own slots and Raft logs (docs/reference/commands.md). The client's node replaces
  * the database number with the table ID (`node/clients/cross-database.ts`), and the command runs as a
  * cross-slot transaction over both tables.
  */

@@ -2,7 +2,7 @@
  * The OBJECT and MEMORY commands, which describe a value as Redis would store it.
  *
  * Tools use these commands to analyze a data set, so the replies follow Redis: the encoding that its default
- * settings would choose, and a size estimated from a few sampled elements. See docs/key-layout.md for how
+ * settings would choose, and a size estimated from a few sampled elements. See docs/internals/key-layout.md for how
  * Talus actually stores values. Talus never evicts keys, so it tracks neither idle times nor access
  * frequencies.
  */

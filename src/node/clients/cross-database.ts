@@ -4,7 +4,7 @@
  *
  * Each database is a table, and slots do not know database numbers, so the number is replaced with the
  * table's id, provided that the connection may use that table. A command that involves two tables runs as a
- * cross-slot transaction (docs/units.md).
+ * cross-slot transaction (docs/internals/transactions.md).
  */
 import type { TableInfo } from '../../cluster/topology.js';
 import { type Request, resolveCommand } from '../../commands/core/command-table.js';

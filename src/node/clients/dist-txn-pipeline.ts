@@ -1,5 +1,5 @@
 /**
- * Runs a connection's multi-slot commands as cross-slot transactions (docs/units.md), in the order in which
+ * Runs a connection's multi-slot commands as cross-slot transactions (docs/internals/transactions.md), in the order in which
  * the client sent them.
  *
  * Consecutive pipelined commands that are waiting behind an earlier request are batched into one transaction,

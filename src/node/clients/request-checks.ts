@@ -6,7 +6,7 @@
  * A check lets the request continue, replies to it, or takes it over and replies later. Each check applies
  * only to some commands, and is active for a connection only while it is needed. An ordinary GET therefore
  * runs no check, and unused features cost nothing. A request that passes all checks goes to
- * node/clients/slot-requests.ts. docs/architecture.md lists the checks in a table.
+ * node/clients/slot-requests.ts. docs/internals/architecture.md lists the checks in a table.
  *
  * Invariant: a connection's active checks are recomputed after every event that may activate one (a new
  * topology, a local command, or a pause). A check that stays active longer than needed lets requests
@@ -77,7 +77,7 @@ interface RequestCheck {
   readonly name: string;
   /**
    * `while` and `effect` describe when the check is active and what it does, for the table in
-   * docs/architecture.md.
+   * docs/internals/architecture.md.
    */
   readonly while: string;
   readonly effect: string;

@@ -1,6 +1,6 @@
 /**
  * MULTI, EXEC and WATCH for one connection. Commands are queued until EXEC, which runs them as one atomic
- * entry in their slot's log or, if they span slots, as a cross-slot transaction (docs/units.md).
+ * entry in their slot's log or, if they span slots, as a cross-slot transaction (docs/internals/transactions.md).
  *
  * As in Redis, EXEC aborts if a command was rejected while being queued. Watched keys are sent along with the
  * transaction (slot/requests/watch-check.ts). EXEC also aborts after a rejected WATCH, because the client may

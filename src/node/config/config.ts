@@ -1,6 +1,6 @@
 /**
  * The configuration schema of a node: every setting with its valid range, default and description. The
- * descriptions appear in `--help` and in docs/settings.md. This file also converts the configuration into the
+ * descriptions appear in `--help` and in docs/reference/settings.md. This file also converts the configuration into the
  * internal `NodeSettings`.
  */
 import { z } from 'zod';

@@ -1,7 +1,7 @@
 /**
  * Memory limits for LevelDB, the V8 heap and the transport's queues. Together with the buffer pool's own
  * limit, they keep a node's memory usage close to the size of the pool. The measurements are in
- * docs/performance.md.
+ * docs/reference/performance.md.
  */
 import { defaultLimits, type TransportLimits } from '../../rpc/transport/limits.js';
 import { dirtyBytesLimit, MIB, type NodeConfig } from './config.js';

@@ -223,7 +223,7 @@ export function decodeRequest(bytes: Buffer): WireRequest {
 
 /**
  * A mutable request that is filled in place. Spreading it into a new object would cost over a microsecond
- * more (docs/performance.md).
+ * more (docs/reference/performance.md).
  */
 type MutableExecuteRequest = { -readonly [Name in keyof ExecuteRequest]: ExecuteRequest[Name] };
 type ExecuteRequest = WireRequest & { kind: 'execute' };

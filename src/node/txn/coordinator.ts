@@ -1,5 +1,5 @@
 /**
- * The two-phase commit coordinator for one cross-slot transaction (docs/units.md). It runs on the leader of
+ * The two-phase commit coordinator for one cross-slot transaction (docs/internals/transactions.md). It runs on the leader of
  * the coordinator slot, which is the slot that has most of the transaction's keys.
  *
  * 1. Prepare: lock the keys in every participating slot, and read their values (`node/txn/lock-set.ts`).

@@ -1,6 +1,6 @@
 /**
  * An optimistic read-only transaction across slots, which takes no locks and writes no log entries
- * (docs/units.md).
+ * (docs/internals/transactions.md).
  *
  * The transaction reads each slot's keys at a different time, and then validates with each slot that the keys
  * are unchanged. If they are, all values were current at a single point in time, after the last read and

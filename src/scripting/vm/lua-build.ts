@@ -2,7 +2,7 @@
  * Patches the WebAssembly build of Lua 5.1 before it is compiled, to make scripts deterministic and
  * compatible with Redis.
  *
- * The build comes from one specific release of a package (docs/decisions.md) and is verified by its digest,
+ * The build comes from one specific release of a package (docs/internals/decisions.md) and is verified by its digest,
  * because the function indexes below are specific to it. The patches are:
  *
  * - Instruction budget: every loop iteration and every call of the pattern matcher decrements the global

@@ -2,7 +2,7 @@
  * A storage engine wrapper that lets a split or merge transfer rows to another slot without copying them.
  *
  * A *state* is one replica's data, and the key of each of its rows starts with a state id
- * (docs/key-layout.md). After a split or merge, rows keep the id under which they were written (their
+ * (docs/internals/key-layout.md). After a split or merge, rows keep the id under which they were written (their
  * *physical id*), even though they now belong to a state with a different id.
  *
  * Callers read and write a state under its own id, in key order. For a state that has taken over rows, a

@@ -1,6 +1,6 @@
 /**
  * Internal commands: the requests that a slot executes, and in most cases logs, in addition to client
- * commands. They implement cross-slot transactions (docs/units.md), splits and merges (docs/architecture.md),
+ * commands. They implement cross-slot transactions (docs/internals/transactions.md), splits and merges (docs/internals/architecture.md),
  * transactions on the placement manager's metadata, and the consistency check.
  *
  * A *cross-slot transaction* is a command, script or MULTI block whose keys span several slots. Its

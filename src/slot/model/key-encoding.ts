@@ -1,5 +1,5 @@
 /**
- * Encoding of storage engine keys (docs/key-layout.md). All rows of one state (one version of a replica's
+ * Encoding of storage engine keys (docs/internals/key-layout.md). All rows of one state (one version of a replica's
  * data) share the prefix `stateId`, and records are sorted by hash. As a result, dropping a state, scanning,
  * counting the keys of a hash slot and splitting are all range operations.
  *

@@ -1,6 +1,6 @@
 /**
  * Encoding of the storage engine keys for the pages of large values, and for the *reclaim rows* that schedule
- * those pages for garbage collection (docs/key-layout.md). Both are stored under the state's prefix but apart
+ * those pages for garbage collection (docs/internals/key-layout.md). Both are stored under the state's prefix but apart
  * from its records, so SCAN never sees them.
  *
  *   page      u32 stateId | u16 0x4000 + origin | u64 index | u32 ordinal | u32 page

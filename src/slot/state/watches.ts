@@ -124,7 +124,7 @@ const COUNTER_COUNT = 8192;
 
 /**
  * Validates optimistic cross-slot reads, which take no locks, by checking whether keys have changed since a
- * read version (docs/units.md).
+ * read version (docs/internals/transactions.md).
  *
  * The slot's leader counts changes from the first such read on. Keys are hashed to a fixed number of
  * counters, so an unchanged key may be reported as changed, but never the reverse. A read version from

@@ -1,5 +1,5 @@
 /**
- * The participant's data path for cross-slot transactions (docs/units.md). The transaction executes at its
+ * The participant's data path for cross-slot transactions (docs/internals/transactions.md). The transaction executes at its
  * coordinator. This slot sends it records and pages in their storage encoding, and receives the changes back
  * as a *write set*.
  *

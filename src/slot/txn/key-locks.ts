@@ -1,5 +1,5 @@
 /**
- * The key locks that cross-slot transactions hold in this slot (docs/units.md). A participant acquires them
+ * The key locks that cross-slot transactions hold in this slot (docs/internals/transactions.md). A participant acquires them
  * in the prepare phase. Until a lock is released, no other request may change its keys, or read the keys that
  * are locked exclusively.
  *

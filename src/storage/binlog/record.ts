@@ -1,6 +1,6 @@
 /**
  * The binlog frame format: encodes and decodes one record of one replica within a segment. This file does no
- * I/O. See docs/binlog-format.md.
+ * I/O. See docs/internals/binlog-format.md.
  *
  * A frame is `u32 length (entire frame) | u32 CRC32C | u32 replicaId | u8 kind | u24 header check | payload`.
  *

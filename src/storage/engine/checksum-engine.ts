@@ -23,7 +23,7 @@ import type {
 } from './engine.js';
 
 const CHECKSUM_BYTES = 4;
-/** Version of the row format (docs/key-layout.md). Rows of version 1 had no checksum. */
+/** Version of the row format (docs/internals/key-layout.md). Rows of version 1 had no checksum. */
 export const ROWS_VERSION = 2;
 /**
  * The same as version 2, except that a replica's rows may be stored under the key prefixes of other data sets

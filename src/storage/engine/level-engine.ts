@@ -67,7 +67,7 @@ const WRITE_BUFFER_BYTES = 16 * 1024 * 1024;
 const OPEN_FILES_MAX = 512;
 /**
  * Twice LevelDB's default of 4 KiB. This halves the table indexes, which are held in memory, at no cost to
- * reads (docs/performance.md).
+ * reads (docs/reference/performance.md).
  */
 const BLOCK_BYTES = 8 * 1024;
 /** Disk space that a compaction or a reopen needs in addition to the flushed memtable. */

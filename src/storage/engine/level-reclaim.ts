@@ -10,7 +10,7 @@ import type { EngineRange } from './engine.js';
 
 /**
  * Keys that share this many leading bytes are tracked as one range. The prefix identifies one replica's data
- * set (docs/key-layout.md).
+ * set (docs/internals/key-layout.md).
  */
 const PREFIX_BYTES = 4;
 const PREFIXES_MAX = 4096;

@@ -56,7 +56,7 @@ export class Bounds {
       );
   }
 
-  /** A restart brings all entries behind the checkpoint into memory (docs/raft.md): checkpoints bound those, until they are applied again. */
+  /** A restart brings all entries behind the checkpoint into memory (docs/internals/raft.md): checkpoints bound those, until they are applied again. */
   private replayedBytes(slot: NodeSlot): number {
     if (!this.opened.has(slot))
       this.opened.set(slot, { lastIndex: raftState(slot).log.lastIndex, bytes: tailBytes(slot) });

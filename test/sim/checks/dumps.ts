@@ -35,7 +35,7 @@ export async function compareReplicas(
   return groups;
 }
 
-/** By the first digits of its area (docs/key-layout.md). */
+/** By the first digits of its area (docs/internals/key-layout.md). */
 function isPage(hexKey: string): boolean {
   return hexKey >= '4000' && hexKey < '8000';
 }

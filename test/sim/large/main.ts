@@ -1,6 +1,6 @@
 /**
  * `npm run sim:large -- [--nodes 100] [--slots 10000] [--only start,rack] [--functions 20] [--processor]`: what events cost each node and the manager of a
- * large cluster, counted (docs/simulator.md).
+ * large cluster, counted (docs/internals/simulator.md).
  *
  * With `--functions` also which functions of the program took the most steps; with `--processor` instead of all that the processor time at rest.
  */
