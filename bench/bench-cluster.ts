@@ -4,10 +4,10 @@
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { waitUntil } from '../jepsen-style/processes.js';
 import { hash14, slotOfHash } from '../src/slot/model/hash-slot.js';
-import { settledLeaders } from '../test/cluster/leaders.js';
-import { TalusCluster } from '../test/cluster/talus-cluster.js';
+import { settledLeaders } from '../testkit/leaders.js';
+import { waitUntil } from '../testkit/processes.js';
+import { TalusCluster } from '../testkit/talus-cluster.js';
 import { untilQuiet } from './cpu.js';
 import type { ProbeDump } from './loop-probe.js';
 import { MachineWatch } from './machine-watch.js';

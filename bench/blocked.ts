@@ -5,8 +5,8 @@
  * processor time is read; then elements come one by one; then one for everybody at once.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { RespClient } from '../jepsen-style/resp-client.js';
-import { SEVERAL_SLOTS, TalusCluster } from '../test/cluster/talus-cluster.js';
+import type { RespClient } from '../testkit/resp-client.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../testkit/talus-cluster.js';
 import { parseArgs } from './arguments.js';
 import { atRest } from './quiet-nodes.js';
 import { Report, type Verdict } from './report.js';

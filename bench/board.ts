@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { packageRoot } from '../src/rpc/grpc/package-root.js';
-import { TalusCluster } from '../test/cluster/talus-cluster.js';
+import { TalusCluster } from '../testkit/talus-cluster.js';
 import { parseArgs } from './arguments.js';
 import { cpuOf, untilQuiet } from './cpu.js';
 import { Report, type Verdict } from './report.js';

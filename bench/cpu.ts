@@ -1,7 +1,7 @@
 /** Processor time of the servers that are measured, and the wait until they use none. */
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type CpuTimes, cpuMs, cpuTimes } from '../test/cluster/processes.js';
+import { type CpuTimes, cpuMs, cpuTimes } from '../testkit/programs.js';
 
 /** Of all of them together. */
 const QUIET_CORES = 0.15;

@@ -8,9 +8,9 @@
 
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { signal, waitUntil } from '../jepsen-style/processes.js';
-import { HURRIED, type WriterHabits } from '../test/cluster/gap-writer.js';
-import { TalusCluster } from '../test/cluster/talus-cluster.js';
+import { HURRIED, type WriterHabits } from '../testkit/gap-writer.js';
+import { signal, waitUntil } from '../testkit/processes.js';
+import { TalusCluster } from '../testkit/talus-cluster.js';
 import { parseArgs } from './arguments.js';
 import { Gaps } from './gaps.js';
 import { Report, type Verdict } from './report.js';

@@ -4,7 +4,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { SECOND_RELEASE } from '../test/cluster/released-build.js';
+import { SECOND_RELEASE } from '../testkit/released-build.js';
 import { CeilingServer } from './peers/ceiling.js';
 import { EtcdServers } from './peers/etcd.js';
 import { KvrocksServers } from './peers/kvrocks.js';

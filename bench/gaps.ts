@@ -5,10 +5,10 @@
  * its whole silence, and the report says so.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { waitUntil } from '../jepsen-style/processes.js';
-import type { Address } from '../jepsen-style/resp-client.js';
-import { GapWriter, type WriterHabits } from '../test/cluster/gap-writer.js';
-import { busiestOf, leadersBySlot, settledLeaders, slotsLedBy } from '../test/cluster/leaders.js';
+import { GapWriter, type WriterHabits } from '../testkit/gap-writer.js';
+import { busiestOf, leadersBySlot, settledLeaders, slotsLedBy } from '../testkit/leaders.js';
+import { waitUntil } from '../testkit/processes.js';
+import type { Address } from '../testkit/resp-client.js';
 import { distribution, quantile, type Report } from './report.js';
 
 /** Writers must be at their pace, so that a gap has a beginning. */

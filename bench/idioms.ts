@@ -9,8 +9,8 @@
 import { RespClient } from '../src/import-export/client/resp-client.js';
 import { parseAddress } from '../src/import-export/client/server-address.js';
 import type { Reply } from '../src/resp/reply.js';
-import { busiestOf, settledLeaders } from '../test/cluster/leaders.js';
-import { TalusCluster } from '../test/cluster/talus-cluster.js';
+import { busiestOf, settledLeaders } from '../testkit/leaders.js';
+import { TalusCluster } from '../testkit/talus-cluster.js';
 import { parseArgs } from './arguments.js';
 import { IDIOMS, type Idiom, usersFill } from './idiom-loads.js';
 import { PeerRedis } from './peer-redis.js';

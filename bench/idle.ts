@@ -7,10 +7,10 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { signal, waitUntil } from '../jepsen-style/processes.js';
-import type { RespClient } from '../jepsen-style/resp-client.js';
-import { keyOfSlot } from '../test/cluster/gap-writer.js';
-import { TalusCluster } from '../test/cluster/talus-cluster.js';
+import { keyOfSlot } from '../testkit/gap-writer.js';
+import { signal, waitUntil } from '../testkit/processes.js';
+import type { RespClient } from '../testkit/resp-client.js';
+import { TalusCluster } from '../testkit/talus-cluster.js';
 import { parseArgs } from './arguments.js';
 import { quietNodes } from './quiet-nodes.js';
 import { Report, type Verdict } from './report.js';

@@ -7,8 +7,8 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { signal, waitUntil } from '../jepsen-style/processes.js';
-import { SECOND_RELEASE } from '../test/cluster/released-build.js';
+import { signal, waitUntil } from '../testkit/processes.js';
+import { SECOND_RELEASE } from '../testkit/released-build.js';
 import { parseArgs } from './arguments.js';
 import {
   type Comparison,

@@ -4,7 +4,7 @@
  * Three nodes, 50 connections without pipelining, one key a load. A round gives each load a short turn, and the median of the rounds' ratios
  * counts, so what the machine does meanwhile falls on both sides. Elements are always new: sets and filters grow from round to round.
  */
-import { TalusCluster } from '../test/cluster/talus-cluster.js';
+import { TalusCluster } from '../testkit/talus-cluster.js';
 import { parseArgs } from './arguments.js';
 import { command, errorsOf, PipelinedClient, type Word } from './pipeline.js';
 import { quantile, Report, type Verdict } from './report.js';

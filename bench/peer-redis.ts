@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePorts } from '../jepsen-style/ports.js';
+import { freePorts } from '../testkit/ports.js';
 import { PipelinedClient } from './pipeline.js';
 
 export class PeerRedis {

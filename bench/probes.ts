@@ -4,7 +4,7 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { signal, waitUntil } from '../jepsen-style/processes.js';
+import { signal, waitUntil } from '../testkit/processes.js';
 import type { ProbeDump } from './loop-probe.js';
 
 const REPLY_MS_MAX = 30_000;

@@ -8,8 +8,8 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { signal, waitUntil } from '../jepsen-style/processes.js';
 import { packageRoot } from '../src/rpc/grpc/package-root.js';
+import { signal, waitUntil } from '../testkit/processes.js';
 import { parseArgs } from './arguments.js';
 import { fill } from './comparison.js';
 import { threadTimes } from './cpu.js';

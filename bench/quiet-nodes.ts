@@ -1,7 +1,7 @@
 /** What nodes take while nothing is asked of them: by the kernel's own count of processor time, and their memory at the end. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { cpuMs, residentBytes } from '../test/cluster/processes.js';
-import type { TalusCluster } from '../test/cluster/talus-cluster.js';
+import { cpuMs, residentBytes } from '../testkit/programs.js';
+import type { TalusCluster } from '../testkit/talus-cluster.js';
 import type { Report } from './report.js';
 
 export interface QuietNodes {

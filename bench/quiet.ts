@@ -6,9 +6,9 @@
  * event loops stood still says how near they came.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { settledLeaders } from '../test/cluster/leaders.js';
-import { run } from '../test/cluster/processes.js';
-import { TALUS, TalusCluster } from '../test/cluster/talus-cluster.js';
+import { settledLeaders } from '../testkit/leaders.js';
+import { run } from '../testkit/programs.js';
+import { TALUS, TalusCluster } from '../testkit/talus-cluster.js';
 import { parseArgs } from './arguments.js';
 import { type Load, requestsPerSecond } from './redis-benchmark.js';
 import { quantile, Report, type Verdict } from './report.js';

@@ -3,7 +3,7 @@
  * bench's own, as far as `redis-benchmark` can serve it.
  */
 import { execFile } from 'node:child_process';
-import { cpuMs } from '../test/cluster/processes.js';
+import { cpuMs } from '../testkit/programs.js';
 import { benchmarkWords, commandsOfMix } from './load/commands.js';
 import type { LoadPlan, LoadResult } from './load/plan.js';
 

@@ -13,7 +13,7 @@
 import { appendFileSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { packageRoot } from '../src/rpc/grpc/package-root.js';
-import { TalusCluster } from '../test/cluster/talus-cluster.js';
+import { TalusCluster } from '../testkit/talus-cluster.js';
 import { parseArgs } from './arguments.js';
 import { PipelinedClient } from './pipeline.js';
 import { type Chart, svgOf } from './plot.js';

@@ -9,7 +9,7 @@
  */
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isAlive, signal, waitUntil } from '../jepsen-style/processes.js';
+import { isAlive, signal, waitUntil } from '../testkit/processes.js';
 import { BenchCluster } from './bench-cluster.js';
 import { command, errorsOf, type PipelinedClient } from './pipeline.js';
 import { quantileOfCounts } from './probes.js';

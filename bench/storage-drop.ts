@@ -4,7 +4,7 @@
  * The others ask at a fixed pace, on every slot, that of the large key included. Redis deletes it in one go, in its only thread.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { waitUntil } from '../jepsen-style/processes.js';
+import { waitUntil } from '../testkit/processes.js';
 import { BenchCluster } from './bench-cluster.js';
 import { untilQuiet } from './cpu.js';
 import { fillSet } from './large-set.js';

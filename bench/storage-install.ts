@@ -5,7 +5,7 @@
  * from the first transfer that is under way to the moment when the node holds as many keys as the others.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isAlive, signal, waitUntil } from '../jepsen-style/processes.js';
+import { isAlive, signal, waitUntil } from '../testkit/processes.js';
 import { BenchCluster } from './bench-cluster.js';
 import { OTHERS_PER_SECOND, Others, othersLine } from './others.js';
 import { command, errorsOf } from './pipeline.js';

@@ -7,8 +7,8 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { RespClient } from '../jepsen-style/resp-client.js';
-import { TalusCluster } from '../test/cluster/talus-cluster.js';
+import type { RespClient } from '../testkit/resp-client.js';
+import { TalusCluster } from '../testkit/talus-cluster.js';
 import { parseArgs } from './arguments.js';
 import { atRest } from './quiet-nodes.js';
 import { Report, type Verdict } from './report.js';

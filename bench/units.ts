@@ -6,7 +6,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Queue, Worker } from 'bullmq';
-import { TalusCluster } from '../test/cluster/talus-cluster.js';
+import { TalusCluster } from '../testkit/talus-cluster.js';
 import { parseArgs } from './arguments.js';
 import { PeerRedis } from './peer-redis.js';
 import { errorsOf, PipelinedClient } from './pipeline.js';

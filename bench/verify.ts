@@ -7,7 +7,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { nodeConfigSchema } from '../src/node/config/config.js';
-import { SEVERAL_SLOTS, TalusCluster } from '../test/cluster/talus-cluster.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../testkit/talus-cluster.js';
 import { parseArgs } from './arguments.js';
 import { runLoad } from './load/run.js';
 import { quantile, Report, type Verdict } from './report.js';

@@ -10,11 +10,19 @@ import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { createWriteStream, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { freePorts } from '../testkit/ports.js';
+import {
+  isAlive,
+  mayBeOurs,
+  packageRoot,
+  signal,
+  spawnLogged,
+  waitForExit,
+  waitUntil,
+} from '../testkit/processes.js';
+import { type Address, RespClient } from '../testkit/resp-client.js';
 import { Disks } from './disks.js';
 import { PeerProxies } from './peer-proxies.js';
-import { freePorts } from './ports.js';
-import { isAlive, mayBeOurs, packageRoot, signal, spawnLogged, waitForExit, waitUntil } from './processes.js';
-import { type Address, RespClient } from './resp-client.js';
 import { ownerOf } from './socket-owners.js';
 import { knowsTable, leadersOf, serves } from './topology.js';
 

@@ -4,8 +4,8 @@
 import type { ChildProcess } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePorts } from './ports.js';
-import { isAlive, signal, spawnLogged, waitForExit, waitUntil } from './processes.js';
+import { freePorts } from '../testkit/ports.js';
+import { isAlive, signal, spawnLogged, waitForExit, waitUntil } from '../testkit/processes.js';
 
 const READY_MS_MAX = 20_000;
 const STOP_MS_MAX = 10_000;

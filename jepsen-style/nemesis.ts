@@ -8,10 +8,10 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Random, seededRandom } from '../src/runtime/random.js';
+import { waitUntil } from '../testkit/processes.js';
 import { STRIKE } from './checkers/validity.js';
 import { WOKE } from './checkers/wake-reads.js';
 import { type Cluster, nodeName } from './cluster.js';
-import { waitUntil } from './processes.js';
 import type { Recorder } from './recorder.js';
 
 export const NEMESES = [

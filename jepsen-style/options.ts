@@ -2,9 +2,9 @@
  * The command line, checked: every combination that could not mean what it says is refused with a reason.
  */
 import { parseArgs } from 'node:util';
+import type { Address } from '../testkit/resp-client.js';
 import { OPERATIONS_MIN, TRANSACTIONS_MIN } from './checkers/validity.js';
 import { NEMESES, type NemesisName } from './nemesis.js';
-import type { Address } from './resp-client.js';
 
 export const WORKLOADS = [
   'register',

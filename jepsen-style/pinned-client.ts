@@ -6,10 +6,10 @@
  * its first unknown outcome. Only the *connection* is tried again, never a command.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { type Address, RespClient } from '../testkit/resp-client.js';
+import type { RespReply } from '../testkit/resp-parser.js';
 import type { Value } from './history.js';
 import type { Recorder } from './recorder.js';
-import { type Address, RespClient } from './resp-client.js';
-import type { RespReply } from './resp-parser.js';
 
 export interface Request {
   readonly f: string;

@@ -5,10 +5,10 @@
  * writing there is one right answer, and it is every node's. What nobody asks for is seen on the disks, when the nodes are stopped.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { type Address, RespClient } from '../testkit/resp-client.js';
+import type { RespReply } from '../testkit/resp-parser.js';
 import { digestsAt } from './engine-digests.js';
 import { type CheckResult, fail, pass } from './report.js';
-import { type Address, RespClient } from './resp-client.js';
-import type { RespReply } from './resp-parser.js';
 
 const TIMEOUT_MS = 10_000;
 const REPLY_MS_MAX = 60_000;

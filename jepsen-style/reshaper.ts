@@ -5,8 +5,8 @@
  * cluster may be broken just then. What was changed is counted, and a run in which too little was shows nothing.
  */
 import type { Random } from '../src/runtime/random.js';
+import { waitUntil } from '../testkit/processes.js';
 import { type Cluster, nodeName } from './cluster.js';
-import { waitUntil } from './processes.js';
 import type { Recorder } from './recorder.js';
 import { type CheckResult, fail, invalid, pass } from './report.js';
 

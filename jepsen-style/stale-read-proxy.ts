@@ -6,8 +6,8 @@
  * and only a GET that is sent after that is answered falsely. Values are unique, so nobody wrote it again.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { type Address, encodeCommand } from './resp-client.js';
-import { RespParser, type RespReply } from './resp-parser.js';
+import { type Address, encodeCommand } from '../testkit/resp-client.js';
+import { RespParser, type RespReply } from '../testkit/resp-parser.js';
 
 interface KeyMemory {
   /** Acknowledged first, and whatever was acknowledged after having been sent later than that. */

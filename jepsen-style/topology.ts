@@ -1,8 +1,8 @@
 /**
  * Who leads and who serves, asked of the nodes themselves in Redis Cluster's words: that works with the placement manager dead.
  */
-import { type Address, RespClient } from './resp-client.js';
-import type { RespReply } from './resp-parser.js';
+import { type Address, RespClient } from '../testkit/resp-client.js';
+import type { RespReply } from '../testkit/resp-parser.js';
 
 const TIMEOUT_MS = 2000;
 

@@ -17,13 +17,14 @@ const PAGES = [
   'docs/internals',
   'bench',
   'jepsen-style',
+  'testkit',
 ].flatMap((directory) =>
   readdirSync(join(ROOT, directory))
     .filter((name) => name.endsWith('.md'))
     .map((name) => join(ROOT, directory, name)),
 );
 /** Paths are written from the root or from src; what begins otherwise is no file of ours (a data folder, a key, a URL). */
-const SOURCE_DIRECTORIES = ['src', 'test', 'bench', 'docs', 'proto', 'jepsen-style'];
+const SOURCE_DIRECTORIES = ['src', 'test', 'bench', 'docs', 'proto', 'jepsen-style', 'testkit'];
 const OUTPUT = /^bench\/out\b/;
 
 test('links between pages lead to a file, and to a heading where they name one', () => {

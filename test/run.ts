@@ -8,7 +8,7 @@ import { spawnSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { requireDebian } from './conformance/require-debian.js';
+import { requireDebian } from '../testkit/debian.js';
 
 const here = dirname(fileURLToPath(import.meta.url));
 const words = process.argv.slice(2);

@@ -1,6 +1,6 @@
 /** The ceiling server (bench/ceiling.ts) as a peer. */
 import { fileURLToPath } from 'node:url';
-import { freePorts } from '../../jepsen-style/ports.js';
+import { freePorts } from '../../testkit/ports.js';
 import { Child } from './child.js';
 import type { Peer, Servers } from './peer.js';
 

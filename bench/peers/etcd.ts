@@ -2,7 +2,7 @@
  * etcd with three members. Clients go to the member that leads, as they go to the node that leads elsewhere.
  */
 import { join } from 'node:path';
-import { freePorts } from '../../jepsen-style/ports.js';
+import { freePorts } from '../../testkit/ports.js';
 import { Child } from './child.js';
 import type { Peer, Servers } from './peer.js';
 

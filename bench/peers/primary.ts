@@ -1,8 +1,8 @@
 /** A primary and two replicas that speak Redis' protocol, each a process with a folder and a port of its own. */
 import { mkdirSync } from 'node:fs';
-import { freePorts } from '../../jepsen-style/ports.js';
-import { waitUntil } from '../../jepsen-style/processes.js';
-import { RespClient } from '../../jepsen-style/resp-client.js';
+import { freePorts } from '../../testkit/ports.js';
+import { waitUntil } from '../../testkit/processes.js';
+import { RespClient } from '../../testkit/resp-client.js';
 import { Child } from './child.js';
 import type { Peer } from './peer.js';
 

@@ -1,7 +1,7 @@
 /**
  * A released Talus, built from the repository's own history: today's build may not fall behind it.
  */
-import { buildReleased, type ReleasedBuild } from '../../test/cluster/released-build.js';
+import { buildReleased, type ReleasedBuild } from '../../testkit/released-build.js';
 import { NotHere, type Peer, type Servers } from './peer.js';
 import { type TalusOptions, TalusServers } from './talus.js';
 

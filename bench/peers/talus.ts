@@ -2,11 +2,12 @@
  * Talus as a user starts it: `talus start`, three nodes, in a folder of its own. `talus` is its default table, `talus-async` a table
  * in async mode beside it.
  */
-import { waitUntil } from '../../jepsen-style/processes.js';
+
 import { hashRangeOfSlot } from '../../src/slot/model/hash-slot.js';
-import { leadersBySlot, settledLeaders } from '../../test/cluster/leaders.js';
-import { run } from '../../test/cluster/processes.js';
-import { type ClusterOptions, TALUS, TalusCluster } from '../../test/cluster/talus-cluster.js';
+import { leadersBySlot, settledLeaders } from '../../testkit/leaders.js';
+import { waitUntil } from '../../testkit/processes.js';
+import { run } from '../../testkit/programs.js';
+import { type ClusterOptions, TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
 import type { Target } from '../load/plan.js';
 import { NotHere, type Peer, type Servers, type Via } from './peer.js';
 

@@ -4,12 +4,12 @@
  * Lists are new ones after a while, so that reading them stays cheap.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { RespReply } from '../../testkit/resp-parser.js';
 import { type AppendTransaction, checkAppends } from '../checkers/append.js';
 import { TRANSACTIONS_MIN } from '../checkers/validity.js';
 import type { History, Operation } from '../history.js';
 import type { Request } from '../pinned-client.js';
 import { type CheckResult, fail, invalid, pass } from '../report.js';
-import type { RespReply } from '../resp-parser.js';
 import { clientOf, driveLanes, type Workload, type WorkloadContext } from './workload.js';
 
 const LISTS = 6;

@@ -7,12 +7,12 @@
  * one process's life, so each life's last one is added up. In the end every node reads every list from its own replica.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { RespClient } from '../../testkit/resp-client.js';
+import type { RespReply } from '../../testkit/resp-parser.js';
 import { checkAsyncLog, type FinalLists } from '../checkers/async-log.js';
 import type { History } from '../history.js';
 import { integerReply, type PinnedClient, type Request } from '../pinned-client.js';
 import { type CheckResult, fail } from '../report.js';
-import { RespClient } from '../resp-client.js';
-import type { RespReply } from '../resp-parser.js';
 import { clientOf, type Workload, type WorkloadContext } from './workload.js';
 
 const LANES_A_CLIENT = 4;

@@ -3,13 +3,13 @@
  * lists to running lists and on to finished lists, with BLMOVE or with LMOVE in a transaction. In the end every element must be accounted for.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { waitUntil } from '../../testkit/processes.js';
+import type { RespReply } from '../../testkit/resp-parser.js';
 import { checkElements } from '../checkers/elements.js';
 import { TRANSACTIONS_MIN } from '../checkers/validity.js';
 import type { History, Value } from '../history.js';
 import { integerReply, type Request, readReply } from '../pinned-client.js';
-import { waitUntil } from '../processes.js';
 import { type CheckResult, fail, pass } from '../report.js';
-import type { RespReply } from '../resp-parser.js';
 import { clientOf, type Workload, type WorkloadContext } from './workload.js';
 
 const STAGES = ['waiting', 'running', 'finished'] as const;

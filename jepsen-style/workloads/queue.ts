@@ -4,11 +4,11 @@
  * When all is healed, what is left is taken out through the nodes in turn, until there is nothing.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { RespReply } from '../../testkit/resp-parser.js';
 import { checkQueue } from '../checkers/queue.js';
 import type { History, Value } from '../history.js';
 import { integerReply, type Request } from '../pinned-client.js';
 import { type CheckResult, fail, pass } from '../report.js';
-import type { RespReply } from '../resp-parser.js';
 import { clientOf, type Workload, type WorkloadContext } from './workload.js';
 
 const QUEUES = 12;

@@ -3,11 +3,11 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Random } from '../../src/runtime/random.js';
+import type { Address } from '../../testkit/resp-client.js';
 import type { History } from '../history.js';
 import { PinnedClient, type Request, readRequest } from '../pinned-client.js';
 import type { Recorder } from '../recorder.js';
 import { type CheckResult, fail, pass } from '../report.js';
-import type { Address } from '../resp-client.js';
 
 export interface WorkloadContext {
   readonly recorder: Recorder;

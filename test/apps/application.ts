@@ -1,6 +1,6 @@
 /** An application at work on a cluster, as a user of it sees it: it has begun, it ends, and then it is judged. */
 import type { TestContext } from 'node:test';
-import type { DebianLibrary } from '../conformance/require-debian.js';
+import type { DebianLibrary } from '../../testkit/debian.js';
 
 export interface Application {
   readonly name: string;

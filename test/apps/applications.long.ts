@@ -3,10 +3,10 @@
  * the third dies, which leads a third of their keys; a few at a time, so that the machine is not what they wait for.
  */
 import { after, before, test } from 'node:test';
-import { signal, waitUntil } from '../../jepsen-style/processes.js';
-import { SEVERAL_SLOTS, TalusCluster } from '../cluster/talus-cluster.js';
+import { missing } from '../../testkit/debian.js';
+import { signal, waitUntil } from '../../testkit/processes.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from '../cluster/within.js';
-import { missing } from '../conformance/require-debian.js';
 import { WEB_FRAMEWORKS } from './frameworks.js';
 import { JOB_QUEUES } from './job-queues.js';
 

@@ -1,7 +1,7 @@
 /** What web frameworks keep in a Redis and say through it: caches, locks, sessions, channels; each through one node and then another. */
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import type { DebianLibrary } from '../conformance/require-debian.js';
+import type { DebianLibrary } from '../../testkit/debian.js';
 import type { Application, Place, Running } from './application.js';
 import { compiled, Program } from './program.js';
 

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import type { DebianLibrary } from '../conformance/require-debian.js';
+import type { DebianLibrary } from '../../testkit/debian.js';
 import type { Application, Place, Running } from './application.js';
 import { compiled, Program } from './program.js';
 

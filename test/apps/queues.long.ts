@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { Queue, type QueueOptions, Worker } from 'bullmq';
-import { signal } from '../../jepsen-style/processes.js';
-import { SEVERAL_SLOTS, TalusCluster } from '../cluster/talus-cluster.js';
+import { signal } from '../../testkit/processes.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from '../cluster/within.js';
 
 const JOBS = 60;

@@ -7,7 +7,7 @@ import { createAdapter } from '@socket.io/redis-streams-adapter';
 import { Redis } from 'ioredis-5';
 import { Server } from 'socket.io';
 import { io } from 'socket.io-client';
-import { TalusCluster } from '../cluster/talus-cluster.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from '../cluster/within.js';
 
 let cluster: TalusCluster;

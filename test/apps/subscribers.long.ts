@@ -14,10 +14,10 @@ import * as redis5 from 'redis-5';
 import * as redis6 from 'redis-6';
 import { Server } from 'socket.io';
 import { io } from 'socket.io-client';
-import { waitUntil } from '../../jepsen-style/processes.js';
-import { run } from '../cluster/processes.js';
-import { SEVERAL_SLOTS, TalusCluster } from '../cluster/talus-cluster.js';
-import { requireDebian } from '../conformance/require-debian.js';
+import { requireDebian } from '../../testkit/debian.js';
+import { waitUntil } from '../../testkit/processes.js';
+import { run } from '../../testkit/programs.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 
 const MESSAGES = 200;
 const WAIT_MS_MAX = 20_000;

@@ -4,7 +4,7 @@ import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'node:test';
 import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
-import { SEVERAL_SLOTS, TalusCluster } from '../cluster/talus-cluster.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { realEnv, temporaryDirectory } from '../pm/real.js';
 import { clientOf, runTalus } from '../transfer/servers.js';
 import { Bank, checkBank, restored } from './bank.js';

@@ -9,7 +9,7 @@ import type { Argv } from '../../src/import-export/client/command-encoding.js';
 import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
 import type { ReconnectingClient } from '../../src/import-export/client/reconnecting-client.js';
 import type { Reply } from '../../src/resp/reply.js';
-import { SEVERAL_SLOTS, TalusCluster } from '../cluster/talus-cluster.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { realEnv } from '../pm/real.js';
 import { clientOf, runTalus } from '../transfer/servers.js';
 

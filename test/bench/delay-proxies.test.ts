@@ -5,7 +5,7 @@ import { buffer } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { Child } from '../../bench/peers/child.js';
-import { freePorts } from '../../jepsen-style/ports.js';
+import { freePorts } from '../../testkit/ports.js';
 
 const PROXIES = fileURLToPath(new URL('../../bench/delay-proxies.js', import.meta.url));
 const DELAY_MS = 40;

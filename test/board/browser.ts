@@ -2,7 +2,7 @@
  * A real browser on the board of a real cluster: Debian's Chromium, installed where that is allowed.
  */
 import { type Browser, chromium, type Page } from 'playwright-core';
-import { requireDebian } from '../conformance/require-debian.js';
+import { requireDebian } from '../../testkit/debian.js';
 
 /** Long beyond any good run: it is there to end a broken one. */
 const PATIENCE_MS = 60_000;

@@ -7,8 +7,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Browser } from 'playwright-core';
-import { signal } from '../../jepsen-style/processes.js';
-import { TalusCluster } from '../cluster/talus-cluster.js';
+import { signal } from '../../testkit/processes.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { missingBrowser, openBoard, PHONE, startBrowser } from './browser.js';
 
 const skip = missingBrowser() ?? false;

@@ -8,7 +8,7 @@ import type { AddressInfo } from 'node:net';
 import { after, before, test } from 'node:test';
 import type { Browser } from 'playwright-core';
 import { packageVersion } from '../../src/rpc/grpc/package-root.js';
-import { TalusCluster } from '../cluster/talus-cluster.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { missingBrowser, openBoard, PHONE, startBrowser } from './browser.js';
 import { BYTES_KEY, SCRIPT_KEY, SHOWN, writeStrangeKeys } from './strange-keys.js';
 

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
-import { SEVERAL_SLOTS, TalusCluster } from '../cluster/talus-cluster.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { DESKTOP, type Look, openBoard, PHONE, startBrowser } from './browser.js';
 
 const DIRECTORY = join(packageRoot(), 'docs/img');

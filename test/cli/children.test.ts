@@ -5,9 +5,9 @@ import { once } from 'node:events';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { freePorts } from '../../jepsen-style/ports.js';
-import { packageRoot } from '../../jepsen-style/processes.js';
 import { diskWorkers, v8Flags, v8Workers } from '../../src/cli/start/child-processes.js';
+import { freePorts } from '../../testkit/ports.js';
+import { packageRoot } from '../../testkit/processes.js';
 import { eventually, temporaryDirectory } from '../pm/real.js';
 
 test("V8's helpers are a process's share of the cores, one at least and no more than Node has", () => {

@@ -6,13 +6,13 @@ import { existsSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { freePorts } from '../../jepsen-style/ports.js';
 import {
   type LaunchPlan,
   type LaunchSettings,
   planLaunch,
   writePlan,
 } from '../../src/cli/start/launch-plan.js';
+import { freePorts } from '../../testkit/ports.js';
 import { temporaryDirectory } from '../pm/real.js';
 
 const OFFSETS = [0, 1, 2, 100, 101, 102, 200, 201, 202, 400, 401, 402, 600, 601, 700];

@@ -10,15 +10,15 @@ import { type NetworkInterfaceInfo, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { json, text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
-import { freePorts } from '../../jepsen-style/ports.js';
 import { externalAddresses } from '../../src/cli/config/local-address.js';
 import { nodePaths } from '../../src/cli/config/node-directory.js';
 import { renderUnit } from '../../src/cli/setup/systemd-unit.js';
 import type { Overview, SessionView } from '../../src/pm/dashboard/wire.js';
 import { packageRoot, packageVersion } from '../../src/rpc/grpc/package-root.js';
 import { MEMBER_NAME } from '../../src/rpc/security/credentials.js';
-import { type Outcome, run } from '../cluster/processes.js';
-import { TALUS } from '../cluster/talus-cluster.js';
+import { freePorts } from '../../testkit/ports.js';
+import { type Outcome, run } from '../../testkit/programs.js';
+import { TALUS } from '../../testkit/talus-cluster.js';
 import { startTestPm } from '../pm/cluster.js';
 import { eventually } from '../pm/real.js';
 

@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { signal } from '../../jepsen-style/processes.js';
-import { SEVERAL_SLOTS, TalusCluster } from '../cluster/talus-cluster.js';
+import { signal } from '../../testkit/processes.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from '../cluster/within.js';
 import { NODE_CLIENTS, startNodeClient } from './node-clients.js';
 import { type Mode, PROGRAMS, startProgram } from './programs.js';

@@ -4,7 +4,7 @@ import { after, before, test } from 'node:test';
 import * as redis4 from 'redis-4';
 import * as redis5 from 'redis-5';
 import * as redis6 from 'redis-6';
-import { TalusCluster } from '../cluster/talus-cluster.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 
 let cluster: TalusCluster;
 

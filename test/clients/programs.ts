@@ -4,8 +4,8 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { packageRoot } from '../../jepsen-style/processes.js';
-import { type DebianLibrary, requireLibrary } from '../conformance/require-debian.js';
+import { type DebianLibrary, requireLibrary } from '../../testkit/debian.js';
+import { packageRoot } from '../../testkit/processes.js';
 import { Worker } from './worker.js';
 
 export type Mode = 'single' | 'cluster';

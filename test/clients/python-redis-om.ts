@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process';
 import { mkdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { packageRoot } from '../../jepsen-style/processes.js';
+import { packageRoot } from '../../testkit/processes.js';
 
 const run = promisify(execFile);
 /** This version can't make its models with Python 3.14 or pydantic 2.12, whatever the server. */

@@ -4,8 +4,8 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import { packageRoot } from '../../jepsen-style/processes.js';
-import { SEVERAL_SLOTS, TalusCluster } from '../cluster/talus-cluster.js';
+import { packageRoot } from '../../testkit/processes.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { pythonWithRedisOm } from './python-redis-om.js';
 
 const PROGRAM = join(packageRoot(), 'test', 'clients', 'programs', 'redis_om_py.py');

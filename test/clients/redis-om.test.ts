@@ -6,8 +6,8 @@ import { createRequire } from 'node:module';
 import { after, before, test } from 'node:test';
 import * as redis4 from 'redis-4';
 import * as redis6 from 'redis-6';
-import type { Address } from '../../jepsen-style/resp-client.js';
-import { TalusCluster } from '../cluster/talus-cluster.js';
+import type { Address } from '../../testkit/resp-client.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 
 type Client = ReturnType<typeof redis6.createClient>;
 type Album = Readonly<Record<string, unknown>>;

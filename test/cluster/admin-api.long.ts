@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { packageRoot } from '../../jepsen-style/processes.js';
-import { run } from './processes.js';
-import { SEVERAL_SLOTS, TalusCluster } from './talus-cluster.js';
+import { packageRoot } from '../../testkit/processes.js';
+import { run } from '../../testkit/programs.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 
 const BUF = join(packageRoot(), 'node_modules', '.bin', 'buf');
 const ADMIN = 'talus.admin.v1.AdminService';

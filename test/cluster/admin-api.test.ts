@@ -8,9 +8,9 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { Redis } from 'ioredis';
-import { packageRoot, waitUntil } from '../../jepsen-style/processes.js';
-import { type Outcome, run } from './processes.js';
-import { TalusCluster } from './talus-cluster.js';
+import { packageRoot, waitUntil } from '../../testkit/processes.js';
+import { type Outcome, run } from '../../testkit/programs.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from './within.js';
 
 const BUF = join(packageRoot(), 'node_modules', '.bin', 'buf');

@@ -1,12 +1,12 @@
 /** Who asked hears an answer or sees the connection close: on real processes, some of which hang or end. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { signal } from '../../jepsen-style/processes.js';
 import { ReplyDecoder } from '../../src/resp/decoder.js';
+import { signal } from '../../testkit/processes.js';
+import { RawSocket, request } from '../../testkit/raw-socket.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { everyQuestion, type Question } from '../commands/every-call.js';
 import { encodeCommand } from '../sim/workload.js';
-import { RawSocket, request } from './raw-socket.js';
-import { TalusCluster } from './talus-cluster.js';
 import { within } from './within.js';
 
 /** These send a whole table instead of a reply, and close. */

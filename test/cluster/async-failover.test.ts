@@ -6,9 +6,9 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import { signal } from '../../jepsen-style/processes.js';
-import type { RespClient } from '../../jepsen-style/resp-client.js';
-import { TALUS, TalusCluster } from './talus-cluster.js';
+import { signal } from '../../testkit/processes.js';
+import type { RespClient } from '../../testkit/resp-client.js';
+import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from './within.js';
 
 async function talus(...words: readonly string[]): Promise<string> {

@@ -7,8 +7,8 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { type Outcome, run } from './processes.js';
-import { TALUS, TalusCluster } from './talus-cluster.js';
+import { type Outcome, run } from '../../testkit/programs.js';
+import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
 
 const talus = (...args: readonly string[]): Promise<Outcome> => run(process.execPath, [TALUS, ...args]);
 

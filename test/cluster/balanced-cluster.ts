@@ -2,10 +2,10 @@
  * A cluster behind a balancer, and what is done to its nodes while clients work.
  */
 import assert from 'node:assert/strict';
-import { signal, waitForExit, waitUntil } from '../../jepsen-style/processes.js';
+import { signal, waitForExit, waitUntil } from '../../testkit/processes.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { Balancer } from './balancer.js';
 import { type Habits, Load } from './load.js';
-import { SEVERAL_SLOTS, TalusCluster } from './talus-cluster.js';
 
 const READY_MS_MAX = 60_000;
 const EXIT_MS_MAX = 30_000;

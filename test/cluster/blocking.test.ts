@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Cluster, Redis } from 'ioredis';
-import { signal } from '../../jepsen-style/processes.js';
-import { RawSocket, request } from './raw-socket.js';
-import { SEVERAL_SLOTS, TalusCluster } from './talus-cluster.js';
+import { signal } from '../../testkit/processes.js';
+import { RawSocket, request } from '../../testkit/raw-socket.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from './within.js';
 
 let cluster: TalusCluster;

@@ -7,8 +7,6 @@ import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePorts } from '../../jepsen-style/ports.js';
-import { RespClient } from '../../jepsen-style/resp-client.js';
 import { type NodeConfig, nodeConfigSchema } from '../../src/node/config/config.js';
 import { initCluster } from '../../src/node/disk/init-cluster.js';
 import { AdminClient } from '../../src/rpc/admin/admin-client.js';
@@ -16,8 +14,10 @@ import { loadSecurity } from '../../src/rpc/security/credentials.js';
 import { loadConfig } from '../../src/runtime/config.js';
 import { silentLog } from '../../src/runtime/env.js';
 import { systemEnv } from '../../src/runtime/system-env.js';
-import { type Outcome, run } from './processes.js';
-import { TALUS } from './talus-cluster.js';
+import { freePorts } from '../../testkit/ports.js';
+import { type Outcome, run } from '../../testkit/programs.js';
+import { RespClient } from '../../testkit/resp-client.js';
+import { TALUS } from '../../testkit/talus-cluster.js';
 
 /** Each node has so many ports, from its RESP port on. */
 const PORTS = 10;

@@ -7,9 +7,9 @@ import { rm } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
 import { MANAGER_TABLE } from '../../src/cluster/manager-table.js';
 import { initCluster } from '../../src/node/disk/init-cluster.js';
+import { run } from '../../testkit/programs.js';
+import { TALUS } from '../../testkit/talus-cluster.js';
 import { CarriedCluster } from './carried-cluster.js';
-import { run } from './processes.js';
-import { TALUS } from './talus-cluster.js';
 import { within } from './within.js';
 
 let cluster: CarriedCluster;

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { signal, waitUntil } from '../../jepsen-style/processes.js';
-import { RawSocket, request } from './raw-socket.js';
-import { SEVERAL_SLOTS, TalusCluster } from './talus-cluster.js';
+import { signal, waitUntil } from '../../testkit/processes.js';
+import { RawSocket, request } from '../../testkit/raw-socket.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 
 const MESSAGES = 500;
 const WAIT_MS_MAX = 20_000;

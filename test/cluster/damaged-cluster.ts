@@ -7,10 +7,10 @@ import { existsSync, readFileSync, statSync } from 'node:fs';
 import { readdir, readFile, truncate, unlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { signal, waitUntil } from '../../jepsen-style/processes.js';
-import type { RespClient } from '../../jepsen-style/resp-client.js';
-import { run } from './processes.js';
-import { TALUS, TalusCluster } from './talus-cluster.js';
+import { signal, waitUntil } from '../../testkit/processes.js';
+import { run } from '../../testkit/programs.js';
+import type { RespClient } from '../../testkit/resp-client.js';
+import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
 
 const SLOTS = 4;
 const KEYS_A_ROUND = 150;

@@ -7,7 +7,7 @@ import { spawnSync } from 'node:child_process';
 import { rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Disks } from '../../jepsen-style/disks.js';
-import { type ClusterOptions, TalusCluster } from './talus-cluster.js';
+import { type ClusterOptions, TalusCluster } from '../../testkit/talus-cluster.js';
 
 export { reasonNoDisks } from '../../jepsen-style/disks.js';
 

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { signal } from '../../jepsen-style/processes.js';
+import { signal } from '../../testkit/processes.js';
 import { BalancedCluster } from './balanced-cluster.js';
 import { BUSY, type Load, QUIET } from './load.js';
 

@@ -7,11 +7,11 @@ import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { signal, waitUntil } from '../../jepsen-style/processes.js';
+import { signal, waitUntil } from '../../testkit/processes.js';
+import { run } from '../../testkit/programs.js';
+import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { Balancer } from './balancer.js';
 import { type Habits, Load } from './load.js';
-import { run } from './processes.js';
-import { TALUS, TalusCluster } from './talus-cluster.js';
 import { within } from './within.js';
 
 const FIFTY: Habits = { clients: 50, commands: 20, pauseMs: 0 };

@@ -11,11 +11,11 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { digestsAt } from '../../jepsen-style/engine-digests.js';
-import { isAlive, signal, waitUntil } from '../../jepsen-style/processes.js';
-import type { RespClient } from '../../jepsen-style/resp-client.js';
+import { isAlive, signal, waitUntil } from '../../testkit/processes.js';
+import type { RespClient } from '../../testkit/resp-client.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { temporaryDirectory } from '../pm/real.js';
 import { runTalus } from '../transfer/servers.js';
-import { TalusCluster } from './talus-cluster.js';
 
 const SECONDS = Number(process.env.SOAK_SECONDS ?? 120);
 const MIB = 1024 * 1024;

@@ -1,7 +1,7 @@
 /** Keys that all die at once, in their thousands: more than one entry removes, in every slot. */
 import { after, before, test } from 'node:test';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { massExpiry } from './mass-expiry.js';
-import { TalusCluster } from './talus-cluster.js';
 
 const KEYS = 15_000;
 /** Few slots, so that each has to go on from entry to entry. */

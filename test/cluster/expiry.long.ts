@@ -1,7 +1,7 @@
 /** A million keys that die at one moment. */
 import { after, before, test } from 'node:test';
+import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { massExpiry } from './mass-expiry.js';
-import { SEVERAL_SLOTS, TalusCluster } from './talus-cluster.js';
 
 const KEYS = 1_000_000;
 

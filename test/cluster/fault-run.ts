@@ -6,8 +6,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { packageRoot } from '../../jepsen-style/processes.js';
-import { run } from './processes.js';
+import { packageRoot } from '../../testkit/processes.js';
+import { run } from '../../testkit/programs.js';
 
 const JEPSEN = join(packageRoot(), 'dist', 'jepsen-style', 'main.js');
 /** Beyond the time of the faults: starting, healing, reading back, judging. */

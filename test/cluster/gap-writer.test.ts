@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { waitUntil } from '../../jepsen-style/processes.js';
 import { hash14, slotOfHash } from '../../src/slot/model/hash-slot.js';
+import { GapWriter, keyOfSlot } from '../../testkit/gap-writer.js';
+import { busiestOf, slotsLedBy } from '../../testkit/leaders.js';
+import { waitUntil } from '../../testkit/processes.js';
 import { FaultyStore } from '../jepsen/faulty-store.js';
-import { GapWriter, keyOfSlot } from './gap-writer.js';
-import { busiestOf, slotsLedBy } from './leaders.js';
 
 const SLOTS = 4;
 const ALL_SLOTS = [0, 1, 2, 3];

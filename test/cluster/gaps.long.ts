@@ -7,8 +7,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { packageRoot } from '../../jepsen-style/processes.js';
-import { run } from './processes.js';
+import { packageRoot } from '../../testkit/processes.js';
+import { run } from '../../testkit/programs.js';
 
 const BENCH = join(packageRoot(), 'dist', 'bench', 'main.js');
 

@@ -10,9 +10,9 @@ import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { seededRandom } from '../../src/runtime/random.js';
-import { residentBytes } from './processes.js';
-import { RawSocket, request } from './raw-socket.js';
-import { TalusCluster } from './talus-cluster.js';
+import { residentBytes } from '../../testkit/programs.js';
+import { RawSocket, request } from '../../testkit/raw-socket.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 
 const PASSWORD = 'open sesame';
 /** What a node may hold whatever clients do here: its caches and one client's output buffer at their bounds, and Node.js. */

@@ -2,8 +2,9 @@
  * What one writer does to its key, a kind each: the next command, the plain model's state after it, and the reply that follows from the
  * model. States are never changed, only replaced. Collections grow past what may be inline, so that they lie in pages.
  */
-import type { RespReply } from '../../jepsen-style/resp-parser.js';
+
 import type { Random } from '../../src/runtime/random.js';
+import type { RespReply } from '../../testkit/resp-parser.js';
 
 export interface Step<State = unknown> {
   readonly argv: readonly string[];

@@ -6,9 +6,9 @@
  */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Address, type Outcome, RespClient } from '../../jepsen-style/resp-client.js';
-import type { RespReply } from '../../jepsen-style/resp-parser.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
+import { type Address, type Outcome, RespClient } from '../../testkit/resp-client.js';
+import type { RespReply } from '../../testkit/resp-parser.js';
 import { type KeyKind, KINDS, type Step } from './key-kinds.js';
 
 /** A key as it must be found: one of these, as its kind shows it. */

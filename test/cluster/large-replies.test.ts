@@ -1,9 +1,9 @@
 /** Much to read, through every node of a real cluster: pipelines written before anything is read, and large replies to many at once. */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { waitUntil } from '../../jepsen-style/processes.js';
-import { RawSocket, request } from './raw-socket.js';
-import { SEVERAL_SLOTS, TalusCluster } from './talus-cluster.js';
+import { waitUntil } from '../../testkit/processes.js';
+import { RawSocket, request } from '../../testkit/raw-socket.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 
 const WAIT_MS_MAX = 60_000;
 const NODES = [1, 2, 3];

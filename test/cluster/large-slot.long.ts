@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
 import { seededRandom } from '../../src/runtime/random.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { eventually, realEnv } from '../pm/real.js';
 import { clientOf, runTalus } from '../transfer/servers.js';
-import { TalusCluster } from './talus-cluster.js';
 
 const GIB = Number(process.env.TALUS_SLOT_GIB ?? 1);
 const VALUE_BYTES = 1 << 20;

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { waitUntil } from '../../jepsen-style/processes.js';
-import { RespClient } from '../../jepsen-style/resp-client.js';
+import { waitUntil } from '../../testkit/processes.js';
+import { RespClient } from '../../testkit/resp-client.js';
 
 /** `pauseMs` between two connections. */
 export interface Habits {

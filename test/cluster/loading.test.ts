@@ -4,7 +4,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { TOPOLOGY_FILE } from '../../src/node/identity/data-directory.js';
-import { TalusCluster } from './talus-cluster.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from './within.js';
 
 test('without topology and placement manager, a node is loading; with both again, it has its keys', async (context) => {

@@ -6,13 +6,13 @@ import assert from 'node:assert/strict';
 import { cp, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { signal } from '../../jepsen-style/processes.js';
 import { AdminClient } from '../../src/rpc/admin/admin-client.js';
 import { loadSecurity } from '../../src/rpc/security/credentials.js';
 import { silentLog } from '../../src/runtime/env.js';
 import { systemEnv } from '../../src/runtime/system-env.js';
-import { run } from './processes.js';
-import { TALUS, TalusCluster } from './talus-cluster.js';
+import { signal } from '../../testkit/processes.js';
+import { run } from '../../testkit/programs.js';
+import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from './within.js';
 
 const KEYS = 50;

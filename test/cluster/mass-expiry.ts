@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { waitUntil } from '../../jepsen-style/processes.js';
+import { waitUntil } from '../../testkit/processes.js';
+import type { TalusCluster } from '../../testkit/talus-cluster.js';
 import { BUSY, Load } from './load.js';
-import type { TalusCluster } from './talus-cluster.js';
 
 const NODES = [1, 2, 3] as const;
 const PIPELINE = 1000;

@@ -7,9 +7,9 @@ import assert from 'node:assert/strict';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { waitUntil } from '../../jepsen-style/processes.js';
-import { residentBytes } from './processes.js';
-import { TalusCluster } from './talus-cluster.js';
+import { waitUntil } from '../../testkit/processes.js';
+import { residentBytes } from '../../testkit/programs.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 
 const KEYS = 10_000;
 const VALUE = 'v'.repeat(1014);

@@ -14,11 +14,11 @@ import {
 import { listKeys, readValue } from '../../src/pm/dashboard/key-browser.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { MODULE_KINDS, type ModuleKind } from '../../src/util/module-kinds.js';
+import { RawSocket } from '../../testkit/raw-socket.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { restored } from '../backup/bank.js';
 import { eventually, realEnv, temporaryDirectory } from '../pm/real.js';
 import { clientOf, runTalus } from '../transfer/servers.js';
-import { RawSocket } from './raw-socket.js';
-import { TalusCluster } from './talus-cluster.js';
 
 /** Commands are words between blanks; `K` is the key and `N` a size. */
 interface Kind {

@@ -8,12 +8,12 @@ import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { freePorts } from '../../jepsen-style/ports.js';
-import { isAlive, packageRoot, signal } from '../../jepsen-style/processes.js';
+import { freePorts } from '../../testkit/ports.js';
+import { isAlive, packageRoot, signal } from '../../testkit/processes.js';
+import { type Outcome, run } from '../../testkit/programs.js';
+import { buildReleased, SECOND_RELEASE } from '../../testkit/released-build.js';
+import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { startEtcd } from '../pm/etcd-process.js';
-import { type Outcome, run } from './processes.js';
-import { buildReleased, SECOND_RELEASE } from './released-build.js';
-import { TALUS, TalusCluster } from './talus-cluster.js';
 import { within } from './within.js';
 
 const NODES = [1, 2, 3];

@@ -5,13 +5,14 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RespClient } from '../../jepsen-style/resp-client.js';
 import { nodePaths } from '../../src/cli/config/node-directory.js';
 import { type AdminCluster, adminService } from '../../src/rpc/admin/admin-wire.js';
 import { GrpcClient } from '../../src/rpc/grpc/grpc-client.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { loadSecurityFromSettings } from '../../src/rpc/security/credentials.js';
-import { Namespaces } from './namespaces.js';
+import { Namespaces } from '../../testkit/namespaces.js';
+import { type Outcome, run } from '../../testkit/programs.js';
+import { RespClient } from '../../testkit/resp-client.js';
 import {
   assertTruthful,
   type Block,
@@ -21,7 +22,6 @@ import {
   parseMetrics,
   type Signals,
 } from './network-faults.js';
-import { type Outcome, run } from './processes.js';
 
 const PORTS = { resp: 9221, cluster: 9321, peer: 9421, http: 9621, manager: 9300, managerHttp: 9301 };
 const WAIT_MS_MAX = 120_000;

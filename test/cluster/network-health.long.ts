@@ -3,9 +3,9 @@
  * Needs root. Where micromamba is installed, Prometheus evaluates the shipped alerts as well.
  */
 import { test } from 'node:test';
+import { condaProgram, reasonNoConda } from '../../testkit/conda.js';
+import { reasonNoNamespaces } from '../../testkit/namespaces.js';
 import { runApart } from '../deploy/apart.js';
-import { condaProgram, reasonNoConda } from './conda.js';
-import { reasonNoNamespaces } from './namespaces.js';
 
 test('health signals match every network failure and recovery', {
   skip: reasonNoNamespaces(),

@@ -12,11 +12,11 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { waitUntil } from '../../jepsen-style/processes.js';
 import type { AdminCluster } from '../../src/rpc/admin/admin-wire.js';
-import { Namespaces, reasonNoNamespaces } from './namespaces.js';
-import { run } from './processes.js';
-import { TALUS } from './talus-cluster.js';
+import { Namespaces, reasonNoNamespaces } from '../../testkit/namespaces.js';
+import { waitUntil } from '../../testkit/processes.js';
+import { run } from '../../testkit/programs.js';
+import { TALUS } from '../../testkit/talus-cluster.js';
 
 const WAIT_MS = 180_000;
 

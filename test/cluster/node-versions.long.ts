@@ -9,12 +9,12 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { freePorts } from '../../jepsen-style/ports.js';
-import { RespClient } from '../../jepsen-style/resp-client.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
+import { condaProgram, reasonNoConda } from '../../testkit/conda.js';
+import { freePorts } from '../../testkit/ports.js';
+import { run } from '../../testkit/programs.js';
+import { RespClient } from '../../testkit/resp-client.js';
 import { temporaryDirectory } from '../pm/real.js';
-import { condaProgram, reasonNoConda } from './conda.js';
-import { run } from './processes.js';
 
 const TALUS = join(packageRoot(), 'bin', 'talus.js');
 const { engines } = JSON.parse(readFileSync(join(packageRoot(), 'package.json'), 'utf8'));

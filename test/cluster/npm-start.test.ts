@@ -8,11 +8,11 @@ import { existsSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { freePorts } from '../../jepsen-style/ports.js';
 import { usesBuiltInPm } from '../../src/cli/config/start-directory.js';
+import { freePorts } from '../../testkit/ports.js';
+import { processesNaming } from '../../testkit/programs.js';
 import { eventually, temporaryDirectory } from '../pm/real.js';
 import { writePackage } from './npm-package.js';
-import { processesNaming } from './processes.js';
 
 /** Runs the command for one node, until it says `ready`. */
 async function started(

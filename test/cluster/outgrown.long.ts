@@ -11,12 +11,12 @@ import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Queue, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
-import { waitUntil } from '../../jepsen-style/processes.js';
 import { connectAdmin } from '../../src/index.js';
 import type { AdminSlot } from '../../src/rpc/admin/admin-wire.js';
+import { waitUntil } from '../../testkit/processes.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { Load } from './load.js';
 import { ScannedKeys } from './scanned-keys.js';
-import { TalusCluster } from './talus-cluster.js';
 
 const BUSY_PERCENT = 2;
 const GROWS_MS_MAX = 400_000;

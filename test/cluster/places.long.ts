@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { signal, waitForExit, waitUntil } from '../../jepsen-style/processes.js';
-import { run } from './processes.js';
-import { TALUS, TalusCluster } from './talus-cluster.js';
+import { signal, waitForExit, waitUntil } from '../../testkit/processes.js';
+import { run } from '../../testkit/programs.js';
+import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
 
 const NODES = 6;
 const HOSTS = 3;

@@ -6,11 +6,11 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { Cluster } from 'ioredis';
-import { signal } from '../../jepsen-style/processes.js';
-import type { RespClient } from '../../jepsen-style/resp-client.js';
-import type { RespReply } from '../../jepsen-style/resp-parser.js';
-import { run } from './processes.js';
-import { TALUS, TalusCluster } from './talus-cluster.js';
+import { signal } from '../../testkit/processes.js';
+import { run } from '../../testkit/programs.js';
+import type { RespClient } from '../../testkit/resp-client.js';
+import type { RespReply } from '../../testkit/resp-parser.js';
+import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from './within.js';
 
 const TABLE = 'events';

@@ -10,9 +10,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { packageRoot } from '../../jepsen-style/processes.js';
-import { run } from './processes.js';
-import { TALUS, TalusCluster } from './talus-cluster.js';
+import { packageRoot } from '../../testkit/processes.js';
+import { run } from '../../testkit/programs.js';
+import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
 
 const RELEASED = join(packageRoot(), '..', 'shared', 'testdata', 'released');
 const ARCHIVE = /\.tar\.gz$/;

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { signal } from '../../jepsen-style/processes.js';
+import { signal } from '../../testkit/processes.js';
 import { BUSY } from './load.js';
 import { NODES, ResizedCluster } from './resized-cluster.js';
 

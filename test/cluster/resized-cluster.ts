@@ -4,11 +4,11 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { digestsAt } from '../../jepsen-style/engine-digests.js';
-import { waitUntil } from '../../jepsen-style/processes.js';
+import { waitUntil } from '../../testkit/processes.js';
+import { run } from '../../testkit/programs.js';
+import { SEVERAL_SLOTS, TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { Balancer } from './balancer.js';
 import { type Habits, Load } from './load.js';
-import { run } from './processes.js';
-import { SEVERAL_SLOTS, TALUS, TalusCluster } from './talus-cluster.js';
 
 export const NODES = [1, 2, 3, 4, 5];
 export const SLOTS = 16;

@@ -1,8 +1,8 @@
 /** What the tests of rolling upgrades share: clients that write through every node, and the replacement of one process. */
 import assert from 'node:assert/strict';
-import { signal, waitUntil } from '../../jepsen-style/processes.js';
-import type { RespClient } from '../../jepsen-style/resp-client.js';
-import type { TalusCluster } from './talus-cluster.js';
+import { signal, waitUntil } from '../../testkit/processes.js';
+import type { RespClient } from '../../testkit/resp-client.js';
+import type { TalusCluster } from '../../testkit/talus-cluster.js';
 
 export const WAIT_MS = 60_000;
 

@@ -1,8 +1,8 @@
 /** Keys that are there all the while, and a client that walks through the table again and again: each walk must meet all of them. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Address, RespClient } from '../../jepsen-style/resp-client.js';
-import type { RespReply } from '../../jepsen-style/resp-parser.js';
+import { type Address, RespClient } from '../../testkit/resp-client.js';
+import type { RespReply } from '../../testkit/resp-parser.js';
 
 const TIMEOUT_MS = 15_000;
 const WRITTEN_AT_ONCE = 500;

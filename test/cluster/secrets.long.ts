@@ -8,10 +8,10 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { Redis } from 'ioredis';
-import { signal, waitForExit } from '../../jepsen-style/processes.js';
-import { requireDebian } from '../conformance/require-debian.js';
-import { run } from './processes.js';
-import { TALUS, TalusCluster } from './talus-cluster.js';
+import { requireDebian } from '../../testkit/debian.js';
+import { signal, waitForExit } from '../../testkit/processes.js';
+import { run } from '../../testkit/programs.js';
+import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from './within.js';
 
 let cluster: TalusCluster;

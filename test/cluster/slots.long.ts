@@ -5,12 +5,12 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { signal } from '../../jepsen-style/processes.js';
+import { signal } from '../../testkit/processes.js';
+import { run } from '../../testkit/programs.js';
+import { TALUS } from '../../testkit/talus-cluster.js';
 import { BalancedCluster } from './balanced-cluster.js';
 import type { Habits } from './load.js';
-import { run } from './processes.js';
 import { ScannedKeys } from './scanned-keys.js';
-import { TALUS } from './talus-cluster.js';
 
 const FIFTY: Habits = { clients: 50, commands: 20, pauseMs: 0 };
 /** Of what was under way at the killed node, or at a slot that it led. */

@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { signal, waitUntil } from '../../jepsen-style/processes.js';
-import type { Outcome, RespClient } from '../../jepsen-style/resp-client.js';
-import { TalusCluster } from './talus-cluster.js';
+import { signal, waitUntil } from '../../testkit/processes.js';
+import type { Outcome, RespClient } from '../../testkit/resp-client.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from './within.js';
 
 const SLOTS = 4;

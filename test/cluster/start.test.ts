@@ -7,10 +7,10 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { Cluster, Redis } from 'ioredis';
-import { signal, waitForExit, waitUntil } from '../../jepsen-style/processes.js';
-import { requireDebian } from '../conformance/require-debian.js';
-import { run } from './processes.js';
-import { TALUS, TalusCluster } from './talus-cluster.js';
+import { requireDebian } from '../../testkit/debian.js';
+import { signal, waitForExit, waitUntil } from '../../testkit/processes.js';
+import { run } from '../../testkit/programs.js';
+import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
 
 /** ioredis gives it a second, which a busy machine may take. */
 const SLOTS_ASKED_MS_MAX = 30_000;

@@ -7,10 +7,10 @@ import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { waitUntil } from '../../jepsen-style/processes.js';
-import type { Outcome as Reply, RespClient } from '../../jepsen-style/resp-client.js';
-import { type Outcome, run } from './processes.js';
-import { SEVERAL_SLOTS, TALUS, TalusCluster } from './talus-cluster.js';
+import { waitUntil } from '../../testkit/processes.js';
+import { type Outcome, run } from '../../testkit/programs.js';
+import type { Outcome as Reply, RespClient } from '../../testkit/resp-client.js';
+import { SEVERAL_SLOTS, TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
 
 interface Status {
   readonly clusterId: string;

@@ -7,9 +7,9 @@ import { createHash } from 'node:crypto';
 import { cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { signal, waitUntil } from '../../jepsen-style/processes.js';
-import { type Outcome, run } from './processes.js';
-import { TALUS, TalusCluster } from './talus-cluster.js';
+import { signal, waitUntil } from '../../testkit/processes.js';
+import { type Outcome, run } from '../../testkit/programs.js';
+import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
 
 const WAIT_MS_MAX = 60_000;
 

@@ -5,8 +5,8 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import test from 'node:test';
-import { waitUntil } from '../../jepsen-style/processes.js';
-import { SEVERAL_SLOTS, TalusCluster } from './talus-cluster.js';
+import { waitUntil } from '../../testkit/processes.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 
 interface Told {
   readonly traceId: string;

@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { signal } from '../../jepsen-style/processes.js';
-import type { Outcome, RespClient } from '../../jepsen-style/resp-client.js';
-import { TalusCluster } from './talus-cluster.js';
+import { signal } from '../../testkit/processes.js';
+import type { Outcome, RespClient } from '../../testkit/resp-client.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from './within.js';
 
 const ACCOUNTS = 12;

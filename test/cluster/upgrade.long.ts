@@ -3,13 +3,13 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { waitUntil } from '../../jepsen-style/processes.js';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { readTopology } from '../../src/node/topology/topology-file.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
-import { buildReleased, THIRD_RELEASE } from './released-build.js';
+import { waitUntil } from '../../testkit/processes.js';
+import { buildReleased, THIRD_RELEASE } from '../../testkit/released-build.js';
+import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { assertNothingLost, replace, WAIT_MS, Writer } from './rolling-upgrade.js';
-import { TALUS, TalusCluster } from './talus-cluster.js';
 
 const released = buildReleased(THIRD_RELEASE);
 after(() => released?.remove());

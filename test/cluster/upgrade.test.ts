@@ -4,11 +4,11 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { waitUntil } from '../../jepsen-style/processes.js';
-import type { RespClient } from '../../jepsen-style/resp-client.js';
-import { buildReleased } from './released-build.js';
+import { waitUntil } from '../../testkit/processes.js';
+import { buildReleased } from '../../testkit/released-build.js';
+import type { RespClient } from '../../testkit/resp-client.js';
+import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { assertNothingLost, replace, WAIT_MS, Writer } from './rolling-upgrade.js';
-import { TALUS, TalusCluster } from './talus-cluster.js';
 
 async function replies(client: RespClient, ...words: string[]): Promise<string> {
   const outcome = await client.call(...words);

@@ -3,15 +3,15 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { signal, waitUntil } from '../../jepsen-style/processes.js';
 import { readStoredStates } from '../../src/slot/checkpoint/stored-states.js';
 import { keyHashesOf, recordKey } from '../../src/slot/model/key-encoding.js';
 import { encodeRecord } from '../../src/slot/state/record-codec.js';
 import { withChecksums } from '../../src/storage/engine/checksum-engine.js';
 import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
+import { signal, waitUntil } from '../../testkit/processes.js';
+import { type Outcome, run } from '../../testkit/programs.js';
+import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { KeyWriters } from './key-writers.js';
-import { type Outcome, run } from './processes.js';
-import { TALUS, TalusCluster } from './talus-cluster.js';
 
 const NODES = [1, 2, 3];
 const WAIT_MS_MAX = 180_000;

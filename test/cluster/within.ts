@@ -1,6 +1,6 @@
 /** What a test waits for, in words: they, and what was answered last, are its failure. */
 import assert from 'node:assert/strict';
-import { waitUntil } from '../../jepsen-style/processes.js';
+import { waitUntil } from '../../testkit/processes.js';
 
 const WAIT_MS_MAX = 90_000;
 

@@ -3,9 +3,9 @@
  * streams break. With reads by index, and by lease where there is that setting. A stale read or a lost write fails.
  */
 import { test } from 'node:test';
+import { run } from '../../testkit/programs.js';
+import { TALUS } from '../../testkit/talus-cluster.js';
 import { faultRun } from './fault-run.js';
-import { run } from './processes.js';
-import { TALUS } from './talus-cluster.js';
 
 const SECONDS = 100;
 

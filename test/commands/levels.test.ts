@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { packageRoot } from '../../jepsen-style/processes.js';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { SlotCommand } from '../../src/commands/core/command-spec.js';
 import { commandTable, lookupCommand } from '../../src/commands/core/command-table.js';
+import { packageRoot } from '../../testkit/processes.js';
 import { FakeSlot } from './fake-slot.js';
 import { execute, show, words } from './harness.js';
 

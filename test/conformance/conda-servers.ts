@@ -7,7 +7,7 @@ import { mkdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { promisify } from 'node:util';
-import { packageRoot } from '../../jepsen-style/processes.js';
+import { packageRoot } from '../../testkit/processes.js';
 import { RealRedis } from './real-redis.js';
 
 const run = promisify(execFile);

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ReplyDecoder } from '../../src/resp/decoder.js';
 import type { Reply } from '../../src/resp/reply.js';
-import { requireDebian } from './require-debian.js';
+import { requireDebian } from '../../testkit/debian.js';
 
 const CONNECT_ATTEMPTS = 200;
 const CONNECT_PAUSE_MS = 25;

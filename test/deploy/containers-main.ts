@@ -6,9 +6,9 @@ import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RespClient } from '../../jepsen-style/resp-client.js';
-import { Namespaces } from '../cluster/namespaces.js';
-import { TALUS } from '../cluster/talus-cluster.js';
+import { Namespaces } from '../../testkit/namespaces.js';
+import { RespClient } from '../../testkit/resp-client.js';
+import { TALUS } from '../../testkit/talus-cluster.js';
 import { charted, composed } from './containers.js';
 import { end, Machine, makeNetwork } from './machines.js';
 

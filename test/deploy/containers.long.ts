@@ -3,7 +3,7 @@
  * has an address, a name and a volume of its own. The nodes found one cluster, and no lost volume makes a second one.
  */
 import test from 'node:test';
-import { reasonNoNamespaces } from '../cluster/namespaces.js';
+import { reasonNoNamespaces } from '../../testkit/namespaces.js';
 import { runApart } from './apart.js';
 
 const PROGRAM = new URL('containers-main.js', import.meta.url);

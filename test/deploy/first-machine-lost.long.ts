@@ -3,7 +3,7 @@
  * with its disk, and a new one takes its place. The machines are namespaces that exist for this test only. Needs root.
  */
 import test from 'node:test';
-import { reasonNoNamespaces } from '../cluster/namespaces.js';
+import { reasonNoNamespaces } from '../../testkit/namespaces.js';
 import { runApart } from './machines.js';
 
 test(

@@ -1,7 +1,7 @@
 /** The first screen of the README, run as it is written there, with its ports; and `npm start` on the folder of a released one. */
 import test from 'node:test';
-import { reasonNoNamespaces } from '../cluster/namespaces.js';
-import { buildReleased } from '../cluster/released-build.js';
+import { reasonNoNamespaces } from '../../testkit/namespaces.js';
+import { buildReleased } from '../../testkit/released-build.js';
 import { runApart } from './apart.js';
 
 const PROGRAM = new URL('first-screen-main.js', import.meta.url);

@@ -7,8 +7,8 @@ import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { freePorts } from '../../jepsen-style/ports.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
+import { freePorts } from '../../testkit/ports.js';
 import { bareClone, Installation, packedInto, writeInto } from './installation.js';
 
 const installation = new Installation();

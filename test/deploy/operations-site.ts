@@ -8,7 +8,7 @@ import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Namespaces } from '../cluster/namespaces.js';
+import { Namespaces } from '../../testkit/namespaces.js';
 import { end, Machine, makeNetwork } from './machines.js';
 
 const MACHINES = 5;

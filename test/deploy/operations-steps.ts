@@ -8,8 +8,8 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
+import { requireDebian } from '../../testkit/debian.js';
 import { spawnS3 } from '../backup/s3-server.js';
-import { requireDebian } from '../conformance/require-debian.js';
 import { findYaml, type Quote } from './operations-page.js';
 import type { Expectation, Site } from './operations-site.js';
 

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
-import { reasonNoNamespaces } from '../cluster/namespaces.js';
+import { reasonNoNamespaces } from '../../testkit/namespaces.js';
 import { runInScratch } from './machines.js';
 import { findUntested, PAGE } from './operations-page.js';
 import { SCENARIOS, TESTED_ELSEWHERE } from './operations-steps.js';

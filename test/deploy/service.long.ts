@@ -1,6 +1,6 @@
 /** `--service` on a machine where Node.js and Talus are installed in a user's private home directory. Needs root. */
 import test from 'node:test';
-import { reasonNoNamespaces } from '../cluster/namespaces.js';
+import { reasonNoNamespaces } from '../../testkit/namespaces.js';
 import { runInScratch } from './machines.js';
 
 test('a unit from --service starts, or the command says why it could not', {

@@ -4,7 +4,6 @@ import type { ChildProcess } from 'node:child_process';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RespClient } from '../../jepsen-style/resp-client.js';
 import { nodePaths } from '../../src/cli/config/node-directory.js';
 import { MANAGER_TABLE } from '../../src/cluster/manager-table.js';
 import { AdminClient, AdminError } from '../../src/rpc/admin/admin-client.js';
@@ -12,7 +11,8 @@ import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { loadSecurityFromSettings } from '../../src/rpc/security/credentials.js';
 import { silentLog } from '../../src/runtime/env.js';
 import { systemEnv } from '../../src/runtime/system-env.js';
-import { Namespaces } from '../cluster/namespaces.js';
+import { Namespaces } from '../../testkit/namespaces.js';
+import { RespClient } from '../../testkit/resp-client.js';
 import { end, Machine, makeNetwork } from './machines.js';
 
 const PASSWORD = 'a-password';

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { reasonNoNamespaces } from '../cluster/namespaces.js';
+import { reasonNoNamespaces } from '../../testkit/namespaces.js';
 import { runApart } from './machines.js';
 
 test('each of three machines is lost in turn', { skip: reasonNoNamespaces(false) }, (context) => {

@@ -8,11 +8,11 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Command } from 'commander';
-import { waitUntil } from '../../jepsen-style/processes.js';
 import { createProgram } from '../../src/cli/program.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
-import { run } from '../cluster/processes.js';
-import { TALUS, TalusCluster } from '../cluster/talus-cluster.js';
+import { waitUntil } from '../../testkit/processes.js';
+import { run } from '../../testkit/programs.js';
+import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { listLeaves } from './shape.js';
 
 const readJson = (...path: string[]) => JSON.parse(readFileSync(join(...path), 'utf8'));

@@ -9,9 +9,9 @@ import { checkValidity } from '../../jepsen-style/checkers/validity.js';
 import { Cluster } from '../../jepsen-style/cluster.js';
 import { readHistory } from '../../jepsen-style/history.js';
 import { Nemesis } from '../../jepsen-style/nemesis.js';
-import { isAlive, waitUntil } from '../../jepsen-style/processes.js';
 import { Recorder } from '../../jepsen-style/recorder.js';
 import { serves } from '../../jepsen-style/topology.js';
+import { isAlive, waitUntil } from '../../testkit/processes.js';
 
 const STAND_IN = fileURLToPath(new URL('./stand-in.js', import.meta.url));
 

@@ -4,7 +4,7 @@
  * It is what the harness must see through. It listens on several ports over one map, as nodes of a cluster do.
  */
 import { createServer, type Server, type Socket } from 'node:net';
-import { RespParser, type RespReply } from '../../jepsen-style/resp-parser.js';
+import { RespParser, type RespReply } from '../../testkit/resp-parser.js';
 
 export type Fault =
   | 'none'

@@ -4,9 +4,9 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { PeerProxies } from '../../jepsen-style/peer-proxies.js';
-import { freePorts } from '../../jepsen-style/ports.js';
-import { waitUntil } from '../../jepsen-style/processes.js';
 import { ownerOf } from '../../jepsen-style/socket-owners.js';
+import { freePorts } from '../../testkit/ports.js';
+import { waitUntil } from '../../testkit/processes.js';
 
 /** A server that echoes, and the ends of its connections. */
 async function echo(t: TestContext) {

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { type TestContext, test } from 'node:test';
-import { encodeCommand, RespClient } from '../../jepsen-style/resp-client.js';
-import { RespParser, RespProtocolError } from '../../jepsen-style/resp-parser.js';
+import { encodeCommand, RespClient } from '../../testkit/resp-client.js';
+import { RespParser, RespProtocolError } from '../../testkit/resp-parser.js';
 
 async function clientOf(t: TestContext, onData: (socket: Socket, text: string) => void, timeoutMs = 5000) {
   const sockets = new Set<Socket>();

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { freePorts } from '../../jepsen-style/ports.js';
 import { runNodeProcess } from '../../src/cli/server/node-process.js';
 import { nodeConfigSchema } from '../../src/node/config/config.js';
 import { bootstrap, bootstrapWarnings, decideBootstrap } from '../../src/node/disk/bootstrap.js';
 import { IDENTITY_FILE, TOPOLOGY_FILE } from '../../src/node/identity/data-directory.js';
+import { freePorts } from '../../testkit/ports.js';
 import { startTestPm } from '../pm/cluster.js';
 import { eventually, temporaryDirectory } from '../pm/real.js';
 

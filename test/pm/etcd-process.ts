@@ -6,7 +6,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import type { AddressInfo } from 'node:net';
 import { createServer } from 'node:net';
 import type { TestContext } from 'node:test';
-import { requireDebian } from '../conformance/require-debian.js';
+import { requireDebian } from '../../testkit/debian.js';
 import { eventually, temporaryDirectory } from './real.js';
 
 export interface EtcdProcess {

@@ -5,7 +5,7 @@ import { type TestContext, test } from 'node:test';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { bulk, error } from '../../src/resp/reply.js';
 import { RespServer } from '../../src/resp/server.js';
-import { requireDebian } from '../conformance/require-debian.js';
+import { requireDebian } from '../../testkit/debian.js';
 import { Client, freePort, realEnv } from './real-world.js';
 
 const LONG = 'a'.repeat(140_000);

@@ -1,7 +1,6 @@
 /** Real transports on loopback whose ports change: they find each other by node id, hold off clones, and exchange run marks. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { waitUntil } from '../../jepsen-style/processes.js';
 import type { Boot } from '../../src/cluster/topology.js';
 import { loadSecurity } from '../../src/rpc/security/credentials.js';
 import { exchangeAddresses } from '../../src/rpc/services/address-service.js';
@@ -12,6 +11,7 @@ import { GrpcTransport, type GrpcTransportOptions } from '../../src/rpc/transpor
 import type { RunMark, RunMarks } from '../../src/rpc/transport/run-marks.js';
 import type { PeerAddress } from '../../src/rpc/transport/transport.js';
 import { seededRandom } from '../../src/runtime/random.js';
+import { waitUntil } from '../../testkit/processes.js';
 import { loopbackEnv } from './loopback.js';
 
 const limit = { timeout: 300_000 };

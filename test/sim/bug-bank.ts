@@ -44,7 +44,15 @@ export const packageRoot = ((): string => {
 })();
 
 const BUGS = join(packageRoot, 'test/sim/bugs');
-const COPIED = ['src', 'test/sim', 'test/growth/steps.ts', 'jepsen-style', 'proto', 'package.json'];
+const COPIED = [
+  'src',
+  'test/sim',
+  'test/growth/steps.ts',
+  'testkit',
+  'jepsen-style',
+  'proto',
+  'package.json',
+];
 /** Of the compiler's house rules, those that a bug may break. */
 const LENIENT = ['--noUnusedLocals', 'false', '--noUnusedParameters', 'false'];
 /** A larger young generation spares the simulator most of its collections. */

@@ -9,8 +9,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { packageRoot } from '../../jepsen-style/processes.js';
-import { run } from '../cluster/processes.js';
+import { packageRoot } from '../../testkit/processes.js';
+import { run } from '../../testkit/programs.js';
 
 const skip = !existsSync('/proc/self/task') && 'no /proc';
 const STORAGE = pathToFileURL(join(packageRoot(), 'dist', 'src', 'storage')).href;

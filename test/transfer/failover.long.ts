@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
-import { SEVERAL_SLOTS, TalusCluster } from '../cluster/talus-cluster.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { RealRedis } from '../conformance/real-redis.js';
 import { eventually, realEnv } from '../pm/real.js';
 import { everyKind, Writers } from './contents.js';

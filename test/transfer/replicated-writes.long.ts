@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { freePorts } from '../../jepsen-style/ports.js';
 import type { Argv } from '../../src/import-export/client/command-encoding.js';
 import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
 import type { ReconnectingClient } from '../../src/import-export/client/reconnecting-client.js';
@@ -12,7 +11,8 @@ import { replyItems, replyText } from '../../src/import-export/client/reply-acce
 import { scanKeys } from '../../src/import-export/client/scan-keys.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { hash14 } from '../../src/slot/model/hash-slot.js';
-import type { TalusCluster } from '../cluster/talus-cluster.js';
+import { freePorts } from '../../testkit/ports.js';
+import type { TalusCluster } from '../../testkit/talus-cluster.js';
 import { show } from '../commands/harness.js';
 import { type CondaServer, startServer } from '../conformance/conda-servers.js';
 import { eventually, realEnv } from '../pm/real.js';

@@ -11,7 +11,7 @@ import { ReconnectingClient } from '../../src/import-export/client/reconnecting-
 import { scanKeys } from '../../src/import-export/client/scan-keys.js';
 import { parseAddress } from '../../src/import-export/client/server-address.js';
 import type { Reply } from '../../src/resp/reply.js';
-import { SEVERAL_SLOTS, TALUS, TalusCluster } from '../cluster/talus-cluster.js';
+import { SEVERAL_SLOTS, TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { realEnv } from '../pm/real.js';
 
 /** Its nodes find no folder for temporary files, as in a container whose root can't be written to. */

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { freePorts } from '../../jepsen-style/ports.js';
 import type { Argv } from '../../src/import-export/client/command-encoding.js';
 import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
 import type { ReconnectingClient } from '../../src/import-export/client/reconnecting-client.js';
@@ -16,7 +15,8 @@ import {
   withRdbTrailer,
 } from '../../src/rdb/file-writer.js';
 import { writeValue } from '../../src/rdb/write-value.js';
-import type { TalusCluster } from '../cluster/talus-cluster.js';
+import { freePorts } from '../../testkit/ports.js';
+import type { TalusCluster } from '../../testkit/talus-cluster.js';
 import { RealRedis } from '../conformance/real-redis.js';
 import { eventually, realEnv, temporaryDirectory } from '../pm/real.js';
 import { MODULE_VALUE } from '../rdb/corpus.js';

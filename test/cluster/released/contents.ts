@@ -3,8 +3,8 @@
  * back with the current one. Never change an existing step: the archives are not generated again.
  */
 import { join } from 'node:path';
-import { packageRoot } from '../../../jepsen-style/processes.js';
-import type { RespClient } from '../../../jepsen-style/resp-client.js';
+import { packageRoot } from '../../../testkit/processes.js';
+import type { RespClient } from '../../../testkit/resp-client.js';
 
 /** The commits whose formats users may have on disk, oldest first. */
 export const RELEASES = ['1ff0f60', '859279b', '55e83d6'] as const;

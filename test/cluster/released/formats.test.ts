@@ -4,8 +4,8 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { run } from '../processes.js';
-import { TalusCluster } from '../talus-cluster.js';
+import { run } from '../../../testkit/programs.js';
+import { TalusCluster } from '../../../testkit/talus-cluster.js';
 import { FIXTURES, RELEASES, readContents } from './contents.js';
 
 for (const [at, release] of RELEASES.entries()) {

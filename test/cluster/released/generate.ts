@@ -6,9 +6,9 @@
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { signal } from '../../../jepsen-style/processes.js';
-import { buildReleased } from '../released-build.js';
-import { TalusCluster } from '../talus-cluster.js';
+import { signal } from '../../../testkit/processes.js';
+import { buildReleased } from '../../../testkit/released-build.js';
+import { TalusCluster } from '../../../testkit/talus-cluster.js';
 import { FIXTURES, RELEASES, readContents, writeContents } from './contents.js';
 
 const release = RELEASES.find((commit) => commit === process.argv[2]);

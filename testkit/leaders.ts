@@ -1,10 +1,11 @@
 /**
  * Who leads which slot, as nodes tell it to Redis Cluster clients.
  */
-import { waitUntil } from '../../jepsen-style/processes.js';
-import { type Address, RespClient } from '../../jepsen-style/resp-client.js';
-import type { RespReply } from '../../jepsen-style/resp-parser.js';
-import { slotOfHash } from '../../src/slot/model/hash-slot.js';
+
+import { slotOfHash } from '../src/slot/model/hash-slot.js';
+import { waitUntil } from './processes.js';
+import { type Address, RespClient } from './resp-client.js';
+import type { RespReply } from './resp-parser.js';
 
 const TIMEOUT_MS = 5000;
 const SETTLED_POLLS = 6;

@@ -3,7 +3,7 @@
  */
 import { execFile } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
-import { isAlive, packageRoot } from '../../jepsen-style/processes.js';
+import { isAlive, packageRoot } from './processes.js';
 
 export interface Outcome {
   readonly code: number;

@@ -7,8 +7,8 @@
  * next write at once. Gaps are counted over all writers of a slot.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Address, RespClient } from '../../jepsen-style/resp-client.js';
-import { hash14, slotOfHash } from '../../src/slot/model/hash-slot.js';
+import { hash14, slotOfHash } from '../src/slot/model/hash-slot.js';
+import { type Address, RespClient } from './resp-client.js';
 
 export interface WriterHabits {
   /** Writers of each slot through each node. */

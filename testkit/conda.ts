@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { packageRoot } from '../../src/rpc/grpc/package-root.js';
+import { packageRoot } from '../src/rpc/grpc/package-root.js';
 
 const INSTALL_MS_MAX = 300_000;
 

@@ -3,7 +3,7 @@
  */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { waitUntil } from '../../jepsen-style/processes.js';
+import { waitUntil } from './processes.js';
 
 const WAIT_MS_MAX = 30_000;
 

@@ -8,10 +8,10 @@ import { existsSync, readFileSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { signal, waitForExit, waitUntil } from '../../jepsen-style/processes.js';
-import type { Address } from '../../jepsen-style/resp-client.js';
 import { leadersBySlot } from './leaders.js';
 import { Namespaces } from './namespaces.js';
+import { signal, waitForExit, waitUntil } from './processes.js';
+import type { Address } from './resp-client.js';
 import { TALUS } from './talus-cluster.js';
 
 const PORT = 9221;

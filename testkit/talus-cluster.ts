@@ -9,10 +9,10 @@ import { existsSync, readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePorts } from '../../jepsen-style/ports.js';
-import { isAlive, packageRoot, signal, waitUntil } from '../../jepsen-style/processes.js';
-import { type Address, RespClient } from '../../jepsen-style/resp-client.js';
-import { processesNaming } from './processes.js';
+import { freePorts } from './ports.js';
+import { isAlive, packageRoot, signal, waitUntil } from './processes.js';
+import { processesNaming } from './programs.js';
+import { type Address, RespClient } from './resp-client.js';
 
 export interface ClusterOptions {
   readonly nodes?: number;
