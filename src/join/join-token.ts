@@ -1,6 +1,6 @@
 /**
  * The join token: a string that lets a new node find a cluster, verify the cluster's identity, and prove that
- * it may join (as in kubeadm). `talus init` and `talus ticket` print one, and `talus join` uses it.
+ * it may join (as in kubeadm). `talus init` and `talus join-token` print one, and `talus join` uses it.
  *
  * A token is `t1_` followed by the base64url encoding of: CA fingerprint (16 bytes), expiry in minutes since
  * 1970 (4 bytes), MAC (16 bytes), comma-separated addresses, and checksum (4 bytes).
@@ -65,7 +65,7 @@ export function parseJoinToken(text: string): JoinToken {
     !addresses.every((address) => ADDRESS_PATTERN.test(address))
   )
     throw new Error(
-      'the join token is incomplete or malformed; copy all of it from the output of `talus init` or `talus ticket`',
+      'the join token is incomplete or malformed; copy all of it from the output of `talus init` or `talus join-token`',
     );
   return {
     fingerprint: content.subarray(0, FINGERPRINT_BYTES),
@@ -79,10 +79,10 @@ export function validateJoinSecret(secret: Buffer, caKey: string, nowMs: number)
   const expiry = secret.subarray(0, EXPIRY_BYTES);
   const mac = secret.subarray(EXPIRY_BYTES);
   if (secret.length !== SECRET_BYTES || !timingSafeEqual(mac, computeMac(expiry, caKey)))
-    return 'the join token is not valid for this cluster; create one with `talus ticket` on a node of the cluster';
+    return 'the join token is not valid for this cluster; create one with `talus join-token` on a node of the cluster';
   const expiresAtMs = expiry.readUInt32BE() * MINUTE_MS;
   if (nowMs < expiresAtMs) return undefined;
-  return `the join token expired at ${new Date(expiresAtMs).toISOString()}; create a new one with \`talus ticket\` on a node of the cluster`;
+  return `the join token expired at ${new Date(expiresAtMs).toISOString()}; create a new one with \`talus join-token\` on a node of the cluster`;
 }
 
 function computeMac(expiry: Buffer, caKey: string): Buffer {

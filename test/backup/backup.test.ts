@@ -122,11 +122,11 @@ test('what was backed up under load is restored whole, with the money of every t
     await writeFile(join(where, 'packs', pack), bytes);
   }
   const corrupt = await runTalus('restore', where, '--data-dir', join(directory, 'damaged')).end;
-  assert.match(corrupt.stderr, /is not what was written to the backup/);
+  assert.match(corrupt.stderr, /backup object .* is corrupt/);
   assert.deepEqual(await readdir(join(directory, 'damaged')).catch(() => []), []);
   const again = await runTalus('restore', where, '--data-dir', directory).end;
   assert.match(again.stderr, /is not empty/);
   const early = await runTalus('restore', where, '--data-dir', join(directory, 'no'), '--to', '2020-01-01')
     .end;
-  assert.match(early.stderr, /the backup begins later/);
+  assert.match(early.stderr, /the earliest restorable time is/);
 });

@@ -25,16 +25,16 @@ test('a missing token and a node without backups are named', async (context) => 
   const address = `127.0.0.1:${port}`;
   await assert.rejects(
     new ClusterSource([address], open, realEnv).topology(),
-    /name its file with --cluster-token-file/,
+    /specify it with --cluster-token-file/,
   );
   await assert.rejects(
     new ClusterSource([address], guarded, realEnv).topology(),
-    /no node answers at .*: the node has no topology yet/,
+    /cannot reach any node at .*: the node has no topology yet/,
   );
-  await assert.rejects(new ClusterSource([], open, realEnv).topology(), /no node of the cluster is up/);
+  await assert.rejects(new ClusterSource([], open, realEnv).topology(), /no node in the cluster is up/);
   const slots = new RemoteSlotReader(address, guarded);
   context.after(() => slots.close());
   await assert.rejects(async () => {
     for await (const _ of slots.readLog(1, 0)) assert.fail();
-  }, /earlier version, which has no backups: upgrade all nodes first/);
+  }, /earlier version that does not support backups; upgrade all nodes first/);
 });

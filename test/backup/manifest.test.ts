@@ -53,7 +53,10 @@ test('a manifest that was cut off, as by a copy of the backup that broke off, is
   await store.put('runs/.DS_Store', Buffer.from('of another program'));
   const notes: string[] = [];
   assert.deepEqual(await readLatestManifest(store, (text) => notes.push(text)), manifest);
-  assert.match(notes.join(), /^runs\/2026-12-22T10-00-00.000Z.json in the backup is cut off or damaged/);
+  assert.match(
+    notes.join(),
+    /^skipping backup manifest runs\/2026-12-22T10-00-00.000Z.json: it is truncated or corrupt/,
+  );
 });
 
 test('packs of a run that failed go at once, those of a killed one a day later, and no others', async (context) => {
@@ -80,7 +83,7 @@ test('packs of a run that failed go at once, those of a killed one a day later, 
   nowMs += 86_400_000;
   await removeAbandoned(store, nowMs);
   assert.equal(await packs(), 2);
-  await assert.rejects(stopped.finish(), /another run has removed/);
+  await assert.rejects(stopped.finish(), /another backup has deleted its data/);
 });
 
 test('the last run is the newest, even if the clock was set back before it', async (context) => {

@@ -54,7 +54,7 @@ test('nobody is asked for keys that the environment has', async (context) => {
 test('without any keys the message says what to set', async (context) => {
   const aws = await AwsMock.start(context);
   const none = { ...aws.variables, AWS_EC2_METADATA_DISABLED: 'true' };
-  await assert.rejects(keep(none), /there are none: set AWS_ACCESS_KEY_ID/);
+  await assert.rejects(keep(none), /no S3 credentials found: set AWS_ACCESS_KEY_ID/);
   await assert.rejects(keep({ ...none, AWS_ACCESS_KEY_ID: 'KEY1' }), /AWS_SECRET_ACCESS_KEY is not/);
   assert.deepEqual(aws.asked, []);
 });

@@ -76,7 +76,7 @@ test("calls are signed as in the examples of AWS' documentation", () => {
 });
 
 test('a place that is none is told at once', () => {
-  assert.throws(() => openBackupStore('gs://bucket/x', realEnv), /neither a folder nor s3:/);
+  assert.throws(() => openBackupStore('gs://bucket/x', realEnv), /expected a directory or s3:/);
 });
 
 test('a folder that can not be synced, as on network shares, is as good as one that can', async () => {
@@ -90,6 +90,6 @@ test('a file that finds no room leaves nothing behind, and the message names it'
   const store = openBackupStore(directory, realEnv);
   // A folder stands where the file is to be.
   await mkdir(join(directory, 'packs', 'a', 'b'), { recursive: true });
-  await assert.rejects(store.put('packs/a', Buffer.from('x')), /packs\/a could not be written: E/);
+  await assert.rejects(store.put('packs/a', Buffer.from('x')), /failed to write .*packs\/a: E/);
   assert.deepEqual(await readdir(join(directory, 'packs')), ['a']);
 });

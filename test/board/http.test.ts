@@ -86,7 +86,7 @@ test('only a page of this very origin, with its token, changes anything', async 
   assert.deepEqual([keys.status, keys.body], [400, '{"error":"user: expected text"}']);
   const again = await create({});
   assert.equal(again.status, 409);
-  assert.match(again.body, /there is a table \\"orders\\" already/);
+  assert.match(again.body, /table \\"orders\\" already exists/);
 });
 
 test("no other name than this machine's can be turned to an open board", async (context) => {

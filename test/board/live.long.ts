@@ -38,7 +38,7 @@ test('each view, on a phone and behind a login', { skip }, async () => {
   const page = await openBoard(browser, url, troubles, PHONE);
   await page.getByLabel('Cluster token').fill('guessed');
   await page.getByRole('button', { name: 'Log in' }).click();
-  await page.getByText('this is not the cluster token').waitFor();
+  await page.getByText('invalid cluster token').waitFor();
   const token = readFileSync(join(cluster.dataDir, 'cluster-token'), 'utf8').trim();
   await page.getByLabel('Cluster token').fill(token);
   await page.getByRole('button', { name: 'Log in' }).click();

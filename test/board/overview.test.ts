@@ -43,8 +43,8 @@ test('at risk is what PM knows, a disk that is nearly full, and errors that are 
     risks.map(({ kind }) => kind),
     ['disk-low', 'errors'],
   );
-  assert.match(risks[0]!.text, /^node-10 \(1\): its disk is nearly full, 1 MiB free/);
-  assert.match(risks[1]!.text, /4 commands were refused, because their slot had no leader \(CLUSTERDOWN\)/);
+  assert.match(risks[0]!.text, /^node-10 \(1\): disk is nearly full, 1 MiB free/);
+  assert.match(risks[1]!.text, /4 commands .*rejected because the slot had no leader \(CLUSTERDOWN\)/);
   assert.deepEqual([nodes[0]!.now!.busy, now.clients], [500, 3]);
   assert.deepEqual(
     look(4 * MINUTE_MS).risks,

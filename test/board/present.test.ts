@@ -52,7 +52,7 @@ test('the busiest nodes, slots, commands and keys come first, and old news is le
     ],
   );
   const text = formatActivity(now);
-  assert.match(text, /^1012 commands\/s, 2 of them failed {2}p50 0.00 ms/);
+  assert.match(text, /^1012 commands\/s \(2 failed\/s\) {2}p50 0.00 ms/);
   assert.match(text, /^default +5 +busy +1000$/m);
   assert.match(text, /^"caf\\xc3\\xa9\\n" +(busy|quiet) +40$/m);
   assert.equal(buildActivity(pm.manager, history, { monotonicMs: 2 * SECOND }, 1).slots.length, 1);

@@ -116,25 +116,28 @@ test('a PM process, tables and status from start to stop', async (context) => {
     (await talus('status', '--pm', address)).stdout,
     /node-2.*alive\s+\d+\s+\d+\.\d+\.\d+\n[\s\S]*table users {2}4 slots x 3 replicas/,
   );
-  assertOneLine(await talus('table', 'create', 'users', '--pm', address), /there is a table "users" already/);
+  assertOneLine(await talus('table', 'create', 'users', '--pm', address), /table "users" already exists/);
   const quick = await talus('table', 'create', 'quick', '--mode', 'async', '--pm', address);
   assert.equal(quick.stdout, 'table quick created: 1 slot x 3 replicas\n');
   assert.match((await talus('table', 'list', '--pm', address)).stdout, /quick\s+1\s+3\s+async\s+no/);
   assert.match((await talus('status', '--pm', address)).stdout, /table quick .* replicas {2}async/);
   assertOneLine(
     await talus('table', 'create', 'quick', '--pm', address),
-    /already, in async mode: a table keeps its mode for life/,
+    /already exists in async mode, and a table's mode cannot be changed/,
   );
   const replicas = (...words: readonly string[]): Promise<Outcome> =>
     talus('table', 'replicas', 'users', ...words, '--pm', address);
-  assert.equal((await replicas('1')).stdout, 'table users: 1 replicas desired, the slots are changing\n');
+  assert.equal(
+    (await replicas('1')).stdout,
+    'table users: 1 replicas desired, slots are being updated in the background\n',
+  );
   assert.equal(
     (await replicas('1', '--wait')).stdout,
-    'table users: 1 replicas desired, every slot has them\n',
+    'table users: 1 replicas desired, all slots have been updated\n',
   );
   assertOneLine(await replicas('2'), /^talus: replicas: 2 is not valid, expected 1, 3, 5 or 7/);
   assertOneLine(await replicas('many'), /number: "many" is not valid, expected an integer/);
-  assertOneLine(await talus('table', 'drop', 'users', '--pm', address), /repeat with --yes/);
+  assertOneLine(await talus('table', 'drop', 'users', '--pm', address), /run again with --yes/);
   assert.equal(
     (await talus('table', 'drop', 'users', '--yes', '--pm', address)).stdout,
     'table users dropped\n',
@@ -151,7 +154,7 @@ test('a PM process, tables and status from start to stop', async (context) => {
 test('mistakes on the command line end in one line and exit code 1', async (context) => {
   const directory = await temporaryDirectory(context);
   const nobody = `127.0.0.1:${await freePort()}`;
-  assertOneLine(await talus('status', '--pm', nobody), /no PM answers at 127\.0\.0\.1:\d+$/m);
+  assertOneLine(await talus('status', '--pm', nobody), /cannot reach a PM at 127\.0\.0\.1:\d+$/m);
   assertOneLine(
     await talus('status', '--pm', 'nonsense'),
     /pm \(from --pm\): "nonsense" is not valid, expected host:port$/m,
@@ -167,12 +170,12 @@ test('mistakes on the command line end in one line and exit code 1', async (cont
     /port \(from --port\): "x" is not valid, expected an integer/,
   );
   assertOneLine(await talus('table', 'create', 'x', '--slots', 'many'), /--slots: "many" is not valid/);
-  assertOneLine(await talus('table', 'create', 'x', '--password-prompt'), /needs a terminal/);
+  assertOneLine(await talus('table', 'create', 'x', '--password-prompt'), /requires a terminal/);
   await writeFile(`${directory}/file`, '');
   const ports = ['--port', String(await freePort()), '--http-port', String(await freePort())];
   assertOneLine(
     await talus('pm', '--data-dir', `${directory}/file/x`, ...ports),
-    /data-dir .* cannot be written/,
+    /data-dir .* is not writable/,
   );
 });
 

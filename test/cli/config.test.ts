@@ -85,7 +85,7 @@ test('an unknown key is refused with the nearest one, and what is no mapping or 
   assert.match(await withText('prot: 1\n'), /unknown key prot, did you mean port\?$/);
   assert.match(await withText('logLevel: info\n'), /unknown key logLevel, did you mean log-level\?$/);
   assert.match(await withText('- a\n- b\n'), /expected "key: value" lines$/);
-  assert.match(await withText('a: [\n'), /not YAML/);
+  assert.match(await withText('a: [\n'), /invalid YAML/);
   assert.match(
     complaint(() => loadConfig(schema, { file: `${directory}/none.yaml` })),
     /cannot read .*none\.yaml/,
@@ -167,7 +167,7 @@ test('names may look like numbers, sizes have units, and switches are said in an
   await writeFile(file, `${text}\nlog-tail-bytes: 64 sheep\n`);
   assert.equal(
     complaint(() => loadConfig(nodeConfigSchema, { file })),
-    `log-tail-bytes (from ${file}, line 8): "64 sheep" is not valid, expected a size in bytes, or one like 64mb, at least 1024`,
+    `log-tail-bytes (from ${file}, line 8): "64 sheep" is not valid, expected a size in bytes or with a unit (such as 64mb), at least 1024`,
   );
 });
 
@@ -180,10 +180,7 @@ test('a password is the one that was typed, however its file was saved, or is re
     assert.equal(readSecretFile(path), word);
   }
   await writeFile(path, Buffer.from(word, 'latin1'));
-  assert.throws(
-    () => readSecretFile(path),
-    /password holds letters that nobody could type: save it as UTF-8/,
-  );
+  assert.throws(() => readSecretFile(path), /password contains invalid characters; save it as UTF-8/);
 });
 
 test('a secret is what stands in its line; blanks at its ends are told', async (context) => {
@@ -201,7 +198,7 @@ test('a secret is what stands in its line; blanks at its ends are told', async (
     note: (line: string) => notes.push(line),
   };
   assert.equal(loadConfig(pmConfigSchema, sources).defaultTablePassword, 'sesame ');
-  assert.match(notes.join('\n'), /^.*secret has blanks at an end[^\n]*$/);
+  assert.match(notes.join('\n'), /^.*secret has leading or trailing whitespace[^\n]*$/);
 });
 
 /** As a shell reads it: `$`, and the name in braces. */
@@ -231,7 +228,7 @@ test("what Kubernetes sets for a Service named talus is nobody's setting", async
   const load = (port: string): number =>
     loadConfig(schema, { file, env: { ...base, TALUS_PORT: port }, note: (line) => notes.push(line) }).port;
   assert.equal(load('tcp://10.0.0.7:9221'), 77);
-  assert.match(notes.join('\n'), /^TALUS_PORT=tcp:\/\/10\.0\.0\.7:9221 is passed over: Kubernetes[^\n]*$/);
+  assert.match(notes.join('\n'), /^ignoring TALUS_PORT=tcp:\/\/10\.0\.0\.7:9221, which Kubernetes[^\n]*$/);
   assert.equal(load('78'), 78);
   assert.throws(() => load('http://10.0.0.7'), ConfigError);
 });

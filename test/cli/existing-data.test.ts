@@ -48,13 +48,13 @@ async function directoryWith(context: TestContext, files: Readonly<Record<string
 
 test('a new node is rejected in a directory with any kind of Talus data', async (context) => {
   for (const [files, message] of [
-    [RESTORED, /holds a restored cluster: run `talus init`/],
-    [{ ...RESTORED, 'node-2/identity.json': '' }, /already holds Talus data .*node-2/],
+    [RESTORED, /contains a restored cluster: run `talus init`/],
+    [{ ...RESTORED, 'node-2/identity.json': '' }, /already contains Talus data .*node-2/],
     [{ 'node-1/engine/CURRENT': '', 'pm-1/metadata/CURRENT': '' }, /repeat an interrupted restore/],
-    [{ 'binlog/1': '' }, /already holds Talus data/],
-    [{ 'metadata/CURRENT': '' }, /already holds Talus data/],
-    [{ 'node/identity.json': '' }, /already holds Talus data/],
-    [{ 'runs/1.json': '', 'packs/1': '' }, /holds a backup/],
+    [{ 'binlog/1': '' }, /already contains Talus data/],
+    [{ 'metadata/CURRENT': '' }, /already contains Talus data/],
+    [{ 'node/identity.json': '' }, /already contains Talus data/],
+    [{ 'runs/1.json': '', 'packs/1': '' }, /contains a backup/],
   ] as const) {
     const directory = await directoryWith(context, files);
     assert.throws(() => rejectExistingData(directory), message);

@@ -15,19 +15,19 @@ const WELL: NodeProbe = {
 
 test('all well is one line', () => {
   assert.deepEqual(nodeFindings(NODE, WELL), [
-    { kind: 'ok', text: 'node-2 (2): ports, clients, clock, disk' },
+    { kind: 'ok', text: 'node-2 (2): port, readiness, clock and disk checks passed' },
   ]);
 });
 
 test('each trouble is named with its place', () => {
-  const http = { reasons: ['the node is stopping'], clockAheadMs: 61_000, isDiskLow: true };
+  const http = { reasons: ['the node is shutting down'], clockAheadMs: 61_000, isDiskLow: true };
   const found = nodeFindings(NODE, { ports: { 9221: undefined, 9421: 'ECONNREFUSED' }, http });
   assert.deepEqual(
     found.map(({ kind, text }) => `${kind} ${text}`),
     [
-      "bad node-2 (2): 10.0.0.2:9421 can't be reached from here: ECONNREFUSED",
-      'bad node-2 (2) takes no clients: the node is stopping',
-      'bad node-2 (2): its disk is nearly full',
+      'bad node-2 (2): 10.0.0.2:9421 is unreachable from this machine: ECONNREFUSED',
+      'bad node-2 (2) is not accepting clients: the node is shutting down',
+      'bad node-2 (2): disk is nearly full',
       "look node-2 (2): its clock is 61 s ahead of this machine's",
     ],
   );

@@ -29,10 +29,14 @@ test('a variable of which no cluster of its own can be made is refused by name, 
   const stray = `${settings.port + 700}`;
   for (const [name, value, message] of [
     ['TALUS_PM', '127.0.0.1:1', /the placement manager at 127\.0\.0\.1:1, .*unset TALUS_PM/],
-    ['TALUS_NAME', 'alone', /all nodes would be called alone: unset TALUS_NAME/],
-    ['TALUS_BOOTSTRAP_NODES', '5', /wait for 5 nodes, and 3 are started: unset TALUS_BOOTSTRAP_NODES/],
+    ['TALUS_NAME', 'alone', /all nodes would be named alone: unset TALUS_NAME/],
+    [
+      'TALUS_BOOTSTRAP_NODES',
+      '5',
+      /wait for 5 nodes, but only 3 would be started: unset TALUS_BOOTSTRAP_NODES/,
+    ],
     ['TALUS_HTTP_PORT', stray, /port \d+ is both the HTTP port of pm-1 and .*: unset TALUS_HTTP_PORT/],
-    ['TALUS_PEER_PORT', stray, /port \d+ is both .*: unset TALUS_PEER_PORT/],
+    ['TALUS_PEER_PORT', stray, /port \d+ is assigned to both .*: unset TALUS_PEER_PORT/],
     ['TALUS_POOL_BYTES', 'much', /pool-bytes \(from TALUS_POOL_BYTES\): "much"/],
   ] as const) {
     await assert.rejects(planLaunch(settings, { [name]: value }), message);

@@ -135,7 +135,7 @@ test('status and the board of each machine, over TLS too, show versions, the end
     Date.parse(new X509Certificate(readFileSync(nodePaths(directoryOf(name)).nodePem)).validTo);
   const version = packageVersion();
   const { stdout } = await talus('second', 'status');
-  assert.match(stdout, /2 of 3 copies: add machines[\s\S]*VERSION +CERTIFICATE ENDS/);
+  assert.match(stdout, /2 of 3 copies: add machines[\s\S]*VERSION +CERT EXPIRES/);
   assert.match(
     stdout,
     new RegExp(`second .* ${version} +${new Date(endOf('second')).toISOString().slice(0, 10)}\n`),
@@ -170,25 +170,30 @@ test('what is in the way is said at once, and nothing is written', async () => {
     assert.equal(existsSync(directoryOf('third')), false);
   };
   await says(
-    /RESP port: .*:\d+: the address is in use .*: choose another --port/,
+    /RESP port: .*:\d+: the address is already in use .*: use a different --port/,
     'init',
     '--port',
     `${port}`,
   );
   const equal = ['--port', `${port + 2}`, '--manager-port', `${port + 202}`];
   await says(
-    /the peer port and the manager's gRPC port are both \d+: choose another --port/,
+    /the peer port and the manager's gRPC port are both \d+: use a different --port/,
     'init',
     ...equal,
   );
   await says(/port \(from --port\): "x" is not valid/, 'init', '--port', 'x');
   await says(/no such address on this machine/, 'init', '--host', '203.0.113.1');
-  await says(/no cluster of `talus init` is on this machine/, 'ticket', '--hours', '1');
-  const free = ['--port', `${port + 2}`, '--manager-port', `${port + 504}`];
-  await says(/no whole ticket/, 'join', '127.0.0.1', 'ticket', ...free);
-  await says(/is no address/, 'join', 'http://127.0.0.1', joinToken, ...free);
   await says(
-    /a living node is called first/,
+    /no node created by `talus init` or `talus join` was found on this machine/,
+    'ticket',
+    '--hours',
+    '1',
+  );
+  const free = ['--port', `${port + 2}`, '--manager-port', `${port + 504}`];
+  await says(/join token is incomplete or malformed/, 'join', '127.0.0.1', 'ticket', ...free);
+  await says(/is not a valid address/, 'join', 'http://127.0.0.1', joinToken, ...free);
+  await says(
+    /a running node is already named first/,
     'join',
     `127.0.0.1:${port + 500}`,
     joinToken,

@@ -35,7 +35,7 @@ const EXAMPLES: Readonly<Record<string, Example>> = {
   TransferLeader: { request: { table: 'default', slot: 0, toNode: 'node-9' }, replies: /no node .*node-9/ },
   RecoverSlot: {
     request: { table: 'default', slot: 0, dryRun: true },
-    replies: /nothing is to be recovered/,
+    replies: /does not need recovery/,
   },
   // A node is there once it has told something.
   GetActivity: { request: { rowsMax: 3 }, replies: /"name":\s*"node-\d"/ },
@@ -50,7 +50,7 @@ const EXAMPLES: Readonly<Record<string, Example>> = {
     request: { table: 'default', slot: 0, fromNode: 'node-1', toNode: 'node-1' },
     replies: /slot 0 of default/,
   },
-  ReplaceNode: { request: { node: 'node-1', by: 'node-1' }, replies: /can't take its own place/ },
+  ReplaceNode: { request: { node: 'node-1', by: 'node-1' }, replies: /cannot replace itself/ },
   RemoveNode: { request: { node: 'node-1' }, replies: /node \d \(node-1\) lives/ },
 };
 

@@ -110,15 +110,15 @@ test('options', async (context) => {
   assertOneLine(await start(cluster, '--metadata', 'redis://x'), /metadata.*"redis:\/\/x".*etcd:\/\//);
   assertOneLine(
     await start(cluster, '--pm-port', `${cluster.port + 1}`),
-    /choose another --port or --pm-port/,
+    /use a different --port or --pm-port/,
   );
   assertOneLine(await start(cluster, '--port', '65500'), /beyond 65535/);
   assertOneLine(await start(cluster, '--replicas', '4'), /replicas.*"4".*one of 1, 3, 5, 7/);
   assertOneLine(await start(cluster, '--leader', 'node-4'), /leader.*"node-4".*node-1 to node-3/);
-  assertOneLine(await start(cluster, '--hosts', '4'), /hosts: 4 are more than the 3 nodes/);
+  assertOneLine(await start(cluster, '--hosts', '4'), /hosts: 4 exceeds the number of nodes \(3\)/);
   assertOneLine(
     await start(cluster, '--nodes', '4', '--hosts', '2', '--replicas', '3'),
-    /replicas: 3 need as many hosts, and --hosts is 2/,
+    /replicas: 3 replicas require 3 hosts, but --hosts is 2/,
   );
   assertOneLine(await talus('stat'), /unknown command 'stat'/);
   const abroad = { environment: { TALUS_PM: '127.0.0.1:1' } };

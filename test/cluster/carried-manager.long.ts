@@ -62,7 +62,7 @@ test('two join by its address: data and metadata get their copies there', async 
 test('no client reaches the metadata, and no operator takes it away', async () => {
   assert.match(JSON.stringify(await call(1, 'SELECT', MANAGER_TABLE)), /error/);
   const dropped = await cluster.talus(1, 'table', 'drop', MANAGER_TABLE, '--yes');
-  assert.match(dropped.stderr, /holds the cluster's own metadata/);
+  assert.match(dropped.stderr, /stores the cluster's metadata/);
 });
 
 test('the first machine is lost for good: a table is made at another, and a node joins there', async () => {
@@ -103,7 +103,7 @@ test('most machines are lost for good: the manager begins anew on the one that i
   const peer = `127.0.0.1:${cluster.respPort(3) + 2}`;
   const recover = ['pm', 'recover', '--in-nodes', '--from-nodes', peer, '--without', 'node-2,node-4'];
   const early = await run(process.execPath, [TALUS, ...recover]);
-  assert.match(early.stderr, /the placement manager leads: nothing is to be recovered/);
+  assert.match(early.stderr, /the placement manager has a leader, so its metadata does not need recovery/);
   for (const node of [2, 4]) await cluster.end(node, 'SIGKILL');
   await within('status says that nothing can be changed', async () =>
     (await cluster.talus(3, 'status')).stdout.includes('no leader: data flows, but nothing can be changed'),

@@ -77,7 +77,10 @@ test('a subscriber that stops reading is cut off, the log says so, and the other
   }
   await speaker.untilText(/^(:2\r\n)+(:1\r\n)+$/);
   const log = (): string => readFileSync(join(cluster.dataDir, 'node-1', 'log'), 'utf8');
-  assert.match(log(), /it leaves more unread than subscriber-output-buffer-max.*client cut off/);
+  assert.match(
+    log(),
+    /unread messages exceed subscriber-output-buffer-max.*disconnected client with too much unread output/,
+  );
   for (const socket of [slow, quick, speaker]) socket.destroy();
 });
 

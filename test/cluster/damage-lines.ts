@@ -2,7 +2,7 @@
 import { cutAt, flipAt, type Harm, remove, zeroPageAt } from './damaged-cluster.js';
 
 const SEGMENT = /\.seg$/;
-const binlogSaid = /binlog\/\d+\.seg at \d+[^\n]*the binlog is damaged/;
+const binlogSaid = /binlog\/\d+\.seg at \d+[^\n]*the binlog is corrupt/;
 const engineSaid = (file: string): RegExp => new RegExp(`engine/${file}[^\\n]*the engine is damaged`);
 
 export const BINLOG_LINES: readonly Harm[] = [

@@ -71,7 +71,7 @@ async function talus(...words: readonly string[]): Promise<void> {
       cluster.pmAddress,
     ]);
     said = stdout + stderr;
-    return code === 0 || /is gone already|was removed already/.test(said);
+    return code === 0 || /has already been removed/.test(said);
   }, OPERATION_MS_MAX);
   assert.ok(isDone, `talus ${words.join(' ')}: ${said}`);
 }

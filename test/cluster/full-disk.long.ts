@@ -151,7 +151,9 @@ test('a disk that fails stops its node with the reason, and nothing is tried aga
   const pid = cluster.pidOf('node-2');
   disked.disks.cut([2]);
   await within('node-2 has stopped', async () => !isAlive(pid));
-  await within('it said why', async () => /node-2 stops: .*(EIO|[Ii]nput\/output)/.test(cluster.output));
+  await within('it said why', async () =>
+    /node-2 is exiting after a fatal error: .*(EIO|[Ii]nput\/output)/.test(cluster.output),
+  );
   await load.progress(100);
   await disked.disks.renew([2]);
   cluster.startAgain('node-2');

@@ -325,7 +325,9 @@ test('a rollback that nobody could detect in time is reported, and the lost writ
   assert.ok(await waitUntil(isLost, WAIT_MS, 500));
   const reports = ({ risks = [] }: AdminCluster): boolean =>
     risks.some(({ kind, text }) => kind === 'lost-writes' && /^table default: .* node-1 /.test(text)) &&
-    risks.some(({ kind, text }) => kind === 'rolled-back' && /^node-3 .* writes may be lost/.test(text));
+    risks.some(
+      ({ kind, text }) => kind === 'rolled-back' && /^node-3 .* writes may have been lost/.test(text),
+    );
   for (let starts = 0; starts < 2; starts++) {
     await machines.kill([1]);
     machines.start(1, NODES);

@@ -96,7 +96,10 @@ test('the old machine comes back: it is refused, and says why', async () => {
     '--data-dir',
     join(cluster.directory, 'old-machine'),
   );
-  assert.match(said, /node \d \(node-2\) was removed from the cluster at .*with an empty data-dir it joins/);
+  assert.match(
+    said,
+    /node \d \(node-2\) was removed from the cluster at .*to join as a new node, start it with an empty data-dir/,
+  );
   cluster.startAgain('node-2');
   await within('the newcomer is back', () => cluster.isReady(2));
 });
@@ -112,7 +115,7 @@ test('PM has lost its metadata: a fresh one refuses the nodes and says what to d
   const config = join(cluster.dataDir, 'pm-1', 'pm.yaml');
   const from = `127.0.0.1:${cluster.port + 200}`;
   const said = await talus(0, 'pm', 'recover', '--config', config, '--from-nodes', from);
-  assert.match(said, /metadata of 3 nodes and 1 tables founded anew; start PM now/);
+  assert.match(said, /rebuilt the metadata of 3 nodes and 1 table; you can now start PM/);
   cluster.startAgain('pm-1');
   await within('all is well', async () => (await risks()) === '');
   assert.equal((await admin.getCluster()).clusterId, clusterId);
@@ -123,9 +126,11 @@ test('PM has lost its metadata: a fresh one refuses the nodes and says what to d
 test('a majority is lost for good: one copy goes on alone when told to, and those who come back are filled from it', async () => {
   await callAll(1, 'SET');
   for (const name of ['node-2', 'node-3']) signal(cluster.pidOf(name), 'SIGKILL');
-  await within('they are missed', async () => /no leader, 1 of 3 copies are no majority/.test(await risks()));
+  await within('they are missed', async () =>
+    /no leader, quorum lost \(1 of 3 replicas available\)/.test(await risks()),
+  );
   const recover = ['slot', 'recover', 'default', ...pm()];
-  assert.match(await talus(1, ...recover), /repeat with --unsafe/);
+  assert.match(await talus(1, ...recover), /run again with --unsafe/);
   assert.match(await talus(1, ...recover, '--unsafe'), /nothing was changed/);
   assert.match(
     await talus(0, ...recover, '--unsafe', '--yes'),

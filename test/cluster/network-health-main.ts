@@ -231,7 +231,7 @@ for (const port of [PORTS.resp, PORTS.cluster]) {
   drop(3, `tcp dport ${port}`);
   const { code, stdout } = await talus(1, 'doctor');
   assert.equal(code, 1);
-  assert.match(stdout, new RegExp(`BAD +db3 \\(3\\): 10.0.0.3:${port} can't be reached`));
+  assert.match(stdout, new RegExp(`BAD +db3 \\(3\\): 10.0.0.3:${port} is unreachable`));
   await untilTruthful([]);
   network.heal();
 }

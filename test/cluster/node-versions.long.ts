@@ -73,7 +73,7 @@ for (const [name, spec] of Object.entries(VERSIONS))
       () => doctor.stdout,
       async () => {
         doctor = await third.talus('doctor');
-        return doctor.code === 0 && doctor.stdout.includes('every slot has its copies');
+        return doctor.code === 0 && doctor.stdout.includes('every slot has all its replicas');
       },
     );
     const client = await RespClient.connect({ host: '127.0.0.1', port: third.port }, WAIT_MS_MAX);

@@ -60,7 +60,8 @@ for (const [signal, command, hasPm] of [
     await eventually('all processes have ended', () => processesNaming(directory).length === 0);
     for (const manager of [true, false])
       assert.equal(usesBuiltInPm(data, { manager }), !hasPm, 'the next start keeps the way');
-    if (!hasPm) assert.throws(() => usesBuiltInPm(data, { manager: true, metadata: 'embedded' }), /carry PM/);
+    if (!hasPm)
+      assert.throws(() => usesBuiltInPm(data, { manager: true, metadata: 'embedded' }), /with built-in PM/);
   });
 
 test('npm start ends its nodes when its terminal closes', async (context) => {

@@ -112,7 +112,7 @@ test('a table grows under load, and a queue beside it stays whole', async (t) =>
     const [queue, ...counts] = await Promise.all([grown(), ...others]);
     assert.ok(scanned.walks > 5 && counts.every((count) => count > 20), `${scanned.walks}, ${counts}`);
     assert.equal(queue.length, 1);
-    assert.match(queue[0]!.full ?? '', /used together/);
+    assert.match(queue[0]!.full ?? '', /use keys from both halves/);
   } finally {
     hasEnded = true;
     await load.stop();

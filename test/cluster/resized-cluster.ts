@@ -46,13 +46,13 @@ export class ResizedCluster {
   /** The wish alone. */
   async desired(replicas: number): Promise<void> {
     const said = await this.talus('table', 'replicas', 'default', `${replicas}`);
-    assert.match(said, new RegExp(`${replicas} replicas desired, the slots are changing`));
+    assert.match(said, new RegExp(`${replicas} replicas desired, slots are being updated in the background`));
   }
 
   async changeTo(replicas: number): Promise<void> {
     const wait = ['--wait', '--timeout', `${WAIT_SECONDS}`];
     const said = await this.talus('table', 'replicas', 'default', `${replicas}`, ...wait);
-    assert.match(said, new RegExp(`${replicas} replicas desired, every slot has them`));
+    assert.match(said, new RegExp(`${replicas} replicas desired, all slots have been updated`));
   }
 
   /** How many each node holds. */

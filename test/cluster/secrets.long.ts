@@ -96,11 +96,11 @@ test('a password is set and changed while clients work: two are valid, and no ot
   assert.equal(await early.get('count'), '12');
   assert.match(
     await password('second'),
-    /the one before stays valid until: talus table password default --drop-old/,
+    /the previous password remains valid until you run: talus table password default --drop-old/,
   );
   assert.equal(await cli(1, 'auth default second\n'), 'OK');
   assert.equal(await client(1, 'default:first/5').get('count'), '12');
-  assert.match(await password('', '--drop-old'), /no other is valid/);
+  assert.match(await password('', '--drop-old'), /no other password is valid/);
   assert.match(await cli(2, 'auth first\n'), /^WRONGPASS /);
   assert.match(
     await cli(2, 'auth default bad\nauth bad\nselect 5\nget count\n'),

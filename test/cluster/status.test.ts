@@ -273,7 +273,7 @@ test('a dropped table is gone, and a new one of its name is empty', async () => 
   );
   await becomes(/^\(error\) /, () => ask(client, 'GET', 'who'));
   const reply = await ask(client, 'GET', 'who');
-  assert.equal(reply, '(error) ERR the table of this connection was dropped: SELECT another');
+  assert.equal(reply, '(error) ERR the selected table was dropped; SELECT another table');
   // 16 of default and that of drafts, which has one replica.
   const isCleared = async (): Promise<boolean> =>
     (await Promise.all([1, 2, 3].map((node) => cluster.metric(node, 'talus_replicas')))).reduce(

@@ -91,7 +91,7 @@ test('the folder of another cluster', async () => {
   await kill(1, other);
   const directory = directoryOf(1, other);
   await assertRejected(
-    /node id 1 of cluster [0-9a-f]+\) is refused .*belongs to cluster .*, this is/,
+    /rejected data-dir .*node id 1 of cluster [0-9a-f]+\): .*belongs to cluster .*, but this PM manages/,
     directory,
     () => start(1, '--data-dir', directory, '--port', `${cluster.port + 50}`),
   );
@@ -126,7 +126,7 @@ test('an older copy of the own folder, with PM and without', async () => {
   await rm(directoryOf(3), { recursive: true });
   await cp(copy, directoryOf(3), { recursive: true });
   await assertRejected(
-    /refused .*node-3\) is an older copy: it has been started \d+ times/,
+    /rejected .*node-3\) is an outdated copy: its boot counter is \d+/,
     directoryOf(3),
     () => start(3),
   );
@@ -134,7 +134,7 @@ test('an older copy of the own folder, with PM and without', async () => {
   const outcome = await start(3, '--pm', '127.0.0.1:1');
   assert.match(
     outcome.stderr,
-    /node \d+ speaks for an(other|older)? copy|speaks for an older copy of its data folder/,
+    /node \d+ is running on an? (other|different|outdated)? ?copy|is running on an\w* (\w+ )?copy of its data directory/,
   );
   assert.notEqual(outcome.code, 0);
   await rm(directoryOf(3), { recursive: true });
@@ -156,10 +156,7 @@ test('the only copy of a slot is damaged: the node does not start, says which an
   rotten[60]! ^= 1;
   await writeFile(segment, rotten);
   const outcome = await run(process.execPath, [TALUS, ...config]);
-  assert.match(
-    outcome.stderr,
-    /slot 0 of table 0.*(only copy|no other copy)|no other copy; slot 0 of table 0/,
-  );
+  assert.match(outcome.stderr, /only replica of slot 0 of table 0|no other replica; slot 0 of table 0/);
   assert.match(outcome.stderr, /binlog\/00000001\.seg at \d+/);
   assert.equal(outcome.code, 1);
   await writeFile(segment, whole);
@@ -169,7 +166,7 @@ test('the only copy of a slot is damaged: the node does not start, says which an
   const engine = await run(process.execPath, [TALUS, ...config]);
   assert.match(
     engine.stderr,
-    /engine is damaged \(.*CURRENT is missing.*1 slots have their only copy in it, 0 of table default/,
+    /engine is corrupt \(.*CURRENT is missing.*contains the only replica of 1 slot, including slot 0 of table default/,
   );
   assert.equal(engine.code, 1);
   await writeFile(current, text);
@@ -212,5 +209,5 @@ test('talus binlog: reads a running node, and a stopped one that is damaged', as
   assert.equal(found.code, 1);
   assert.match(found.stdout, /damage: binlog\/00000001\.seg at \d+: [\s\S]*\d damaged places?\n/);
   const none = await talus('verify', cluster.directory);
-  assert.deepEqual([none.code, none.stderr.includes('no binlog in')], [1, true]);
+  assert.deepEqual([none.code, none.stderr.includes('no binlog found in')], [1, true]);
 });

@@ -100,7 +100,7 @@ async function withWriters(work: () => Promise<void>): Promise<void> {
 test('verify succeeds on equal replicas, and rejects an unknown table', async () => {
   const { code, stdout, stderr } = await talus('verify');
   assert.equal(code, 0, stderr);
-  assert.match(stdout, /^checked 1 slot, 3066 rows \(1\.\d MiB\): all replicas are equal\n$/);
+  assert.match(stdout, /^checked 1 slot, 3066 rows \(1\.\d MiB\): all replicas are consistent\n$/);
   const unknown = await talus('verify', 'nothing');
   assert.deepEqual([unknown.code, unknown.stderr], [1, 'talus: there is no table "nothing"\n']);
 });
@@ -110,7 +110,10 @@ test('verify finds a changed row on a follower, and status shows it until the re
   await withWriters(async () => {
     const { code, stdout } = await talus('verify', 'default');
     assert.equal(code, 2, stdout);
-    assert.match(stdout, /table default, slot 0: the data on node-3 \(\d\) differed from the majority's/);
+    assert.match(
+      stdout,
+      /table default, slot 0: the data on node-3 \(\d\) differed from the majority of replicas/,
+    );
     await until('the risk', async () =>
       /AT RISK[\s\S]*the data on node-3/.test((await talus('status')).stdout),
     );

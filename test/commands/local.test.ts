@@ -271,8 +271,11 @@ test('MEMORY tells what the process has, by the figures of INFO', async () => {
     await reply('memory stats', session),
     /"total.allocated": :900, "overhead.total": :701, "dataset.bytes": :199/,
   );
-  assert.match(await reply('memory doctor', session), /reads the rest from its disk: 7 times/);
-  assert.match(await reply('memory doctor'), /fits into its memory/);
+  assert.match(
+    await reply('memory doctor', session),
+    /some data is read from disk. Page faults since startup: 7/,
+  );
+  assert.match(await reply('memory doctor'), /fits in memory/);
 });
 
 test('WAITAOF tells of the own disk and of the others; a table that answers before it has synced can only tell of the others', async () => {

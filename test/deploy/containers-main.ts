@@ -115,7 +115,7 @@ start(0);
 start(1);
 const third = `no answer from ${containers[2]!.dnsName}:9300"`;
 await until('the first waits for the third', () => logs[0]!.includes(third));
-assert.doesNotMatch(logs[0]!, /cluster founded/);
+assert.doesNotMatch(logs[0]!, /initialized a new cluster/);
 start(2);
 await until('all are ready', areAllReady);
 const { clusterId } = (await statusIn(0))!;
@@ -136,9 +136,9 @@ for (const at of [0, 1, 2]) {
 
 await Promise.all([loseVolume(0), end(running[1]!, 'SIGKILL'), end(running[2]!, 'SIGKILL')]);
 start(0);
-await until('the first waits', () => logs[0]!.includes('no answer from'));
+await until('the first waits', () => logs[0]!.includes('no reply from'));
 start(1);
 start(2);
 await untilWhole(0);
-assert.doesNotMatch(logs[0]!, /cluster founded/);
+assert.doesNotMatch(logs[0]!, /initialized a new cluster/);
 process.exit(0);

@@ -100,18 +100,18 @@ test('a ticket lets machines in, each under a name of its own', async (t) => {
     'lost',
     'a lost node gives its name to the one in its place',
   );
-  await assert.rejects(enter('old', true), /a living node is called old: choose another --name/);
+  await assert.rejects(enter('old', true), /a running node is already named old; choose a different --name/);
 });
 
 test('a ticket that is over, or of another cluster, or cut, is refused with what to do', async (t) => {
   const [here, elsewhere] = [await startCluster(t), await startCluster(t)];
   const enter = (joinToken: string) => joinCluster(parseJoinToken(joinToken), [here.address], ANY, realEnv);
-  await assert.rejects(enter(here.joinToken(NOW_MS - 60_000)), /was valid until .*talus ticket/);
-  await assert.rejects(enter(elsewhere.joinToken()), /belongs to another cluster than the ticket/);
+  await assert.rejects(enter(here.joinToken(NOW_MS - 60_000)), /expired at .*talus join-token/);
+  await assert.rejects(enter(elsewhere.joinToken()), /belongs to a different cluster than the join token/);
   const forged = { certificate: here.ca.certificate, key: elsewhere.ca.key };
   await assert.rejects(
     enter(createJoinToken(forged, NOW_MS + DAY_MS, [here.address])),
-    /is not one of this cluster/,
+    /is not valid for this cluster/,
   );
   for (const text of [
     here.joinToken().slice(0, -1),
@@ -120,7 +120,7 @@ test('a ticket that is over, or of another cluster, or cut, is refused with what
     '',
     't1_',
   ])
-    assert.throws(() => parseJoinToken(text), /no whole ticket/, text);
+    assert.throws(() => parseJoinToken(text), /join token is incomplete or malformed/, text);
 });
 
 test('the other addresses of a ticket serve where the first is lost', async (t) => {
@@ -149,11 +149,11 @@ test('what is no cluster is named, and hears nothing of the ticket', async (t) =
   t.after(() => plain.close());
   const { port } = plain.address() as { port: number };
   const read = parseJoinToken(joinToken());
-  await assert.rejects(joinCluster(read, [`127.0.0.1:${port}`], ANY, realEnv), /speaks no TLS/);
+  await assert.rejects(joinCluster(read, [`127.0.0.1:${port}`], ANY, realEnv), /does not use TLS/);
   assert.ok(heard !== '' && !heard.includes(read.secret.toString('latin1')));
   await assert.rejects(
     joinCluster(read, [`127.0.0.1:${await closedPort()}`], ANY, realEnv),
-    /no machine of the cluster can be reached: .*nothing listens there/,
+    /cannot reach any node of the cluster: .*connection refused/,
   );
 });
 
@@ -163,7 +163,10 @@ test('without a certificate nothing but joining is answered', async (t) => {
   const security = loadSecurityFromSettings(filesWith(t, stranger, ca));
   const admin = new AdminClient({ addresses: [address], security, env: realEnv });
   t.after(() => admin.close());
-  await assert.rejects(admin.listNodes(), /show certificates: run the command on one of its machines/);
+  await assert.rejects(
+    admin.listNodes(),
+    /requires a TLS client certificate; run the command on one of the cluster's machines/,
+  );
 });
 
 test('a process renews its certificate in time, and no other that somebody gave it', async (t) => {
@@ -192,7 +195,7 @@ test('a certificate that nobody renews is at risk in its last month', async (t) 
       NOW_MS + days * DAY_MS,
     ).map(({ text }) => text);
   assert.deepEqual(risksAfter(300), []);
-  assert.match(risksAfter(360)[0]!, /^the certificate of one \(1\) ends in [45] days: /);
+  assert.match(risksAfter(360)[0]!, /^the TLS certificate of one \(1\) expires in [45] days; /);
   assert.deepEqual(expiringCertificateRisks({ nodes }, { certificateEndsMs: () => undefined }, NOW_MS), []);
 });
 

@@ -45,7 +45,7 @@ test('the log says so where the folder is that of a cluster with a PM process', 
   await bootstrap(config, new Promise(() => {}));
   assert.deepEqual(await bootstrapWarnings(config), []);
   writeFileSync(join(dataDir, TOPOLOGY_FILE), JSON.stringify({ tables: [{ name: 'default' }] }));
-  assert.match((await bootstrapWarnings(config)).join(), /made with a PM process/);
+  assert.match((await bootstrapWarnings(config)).join(), /stored by a separate PM process/);
 });
 
 test('bootstrap without the manager is refused', () =>

@@ -10,7 +10,7 @@ import { SessionWorld, table } from './session-world.js';
 const NOAUTH = '-NOAUTH Authentication required.';
 const WRONGPASS = '-WRONGPASS invalid username-password pair or user is disabled.';
 const NOT_SELECTED =
-  '-ERR no database is selected, because the last SELECT failed: SELECT one before other commands';
+  '-ERR no database is selected because the last SELECT failed; SELECT a database before sending other commands';
 
 test('before a topology is known, commands on keys are told to wait, others work', async () => {
   const world = new SessionWorld();
@@ -116,12 +116,12 @@ test('connections of a table that is gone are told so, and get no rights from it
   const client = world.connect();
   assert.equal(await client.send('SELECT short', 'GET a'), '+OK|$-1');
   world.publish(2, [table(0, 'default', 1), guarded]);
-  assert.match(await client.send('GET a'), /^-ERR the table of this connection was dropped/);
+  assert.match(await client.send('GET a'), /^-ERR the selected table was dropped/);
   assert.equal(await world.connect().send('SELECT orders'), NOAUTH);
   world.publish(3, [table(0, 'default', 1), guarded, table(7, 'short', 1)]);
   assert.match(
     await client.send('GET a'),
-    /^-ERR the table of this connection was dropped/,
+    /^-ERR the selected table was dropped/,
     'a namesake is another table',
   );
   assert.equal(await client.send('SELECT short', 'GET a'), '+OK|$-1');
@@ -163,7 +163,7 @@ test('without the placement manager a new database fails, and the one before is 
   world.openDatabase = () => Promise.reject(new Error('nobody is there'));
   assert.equal(
     await client.send('SET k zero', 'SELECT 5', 'FLUSHDB'),
-    `+OK|-ERR database 5 is selected for the first time, and is not there yet: nobody is there|${NOT_SELECTED}`,
+    `+OK|-ERR database 5 is created on first use and is not there yet: nobody is there|${NOT_SELECTED}`,
   );
   world.openDatabase = openDatabase;
   assert.equal(await client.send('SELECT 5', 'FLUSHDB', 'SELECT 0', 'GET k'), '+OK|+OK|+OK|$4|zero');

@@ -256,7 +256,7 @@ test('the only copy is damaged: refused where nothing else is here, and kept shu
   await ground.replicas.reopen(recovered(1, { corruptionReason: 'segment 3 at 77' }), undefined);
   await assert.rejects(
     ground.replicas.finishRecovery(ground.view(lone), SELF),
-    /all 1 slots here are damaged and have no other copy.*slot 0 of table 4: segment 3 at 77/,
+    /every slot on this node \(1 in total\) is corrupt and has no other replica.*slot 0 of table 4: segment 3 at 77/,
   );
   const other = new Ground();
   await other.replicas.reopen(recovered(1, { corruptionReason: 'segment 3 at 77' }), undefined);
@@ -270,7 +270,7 @@ test('the only copy is damaged: refused where nothing else is here, and kept shu
   );
   await assert.rejects(
     unidentified.replicas.finishRecovery(unidentified.view(lone), SELF),
-    /slot 0 of table 4 has its only copy here/,
+    /has the only replica of slot 0 of table 4/,
   );
   assert.deepEqual(unidentified.tombstones, [], 'nothing is given up');
 });

@@ -128,7 +128,7 @@ test('the slow log has the newest calls, cut short and without passwords; a tran
 test('LATENCY tells of calls beyond its threshold, the longest of each second, and of all calls as a rule', async () => {
   const world = new SessionWorld(table(0, 'default', 1));
   const client = world.connect();
-  assert.match(await client.send('LATENCY DOCTOR'), /Nothing is watched/);
+  assert.match(await client.send('LATENCY DOCTOR'), /Latency monitoring is disabled/);
   await client.send('CONFIG SET latency-monitor-threshold 20');
   for (const [event, ms] of [
     ['command', 19],
@@ -148,7 +148,7 @@ test('LATENCY tells of calls beyond its threshold, the longest of each second, a
   assert.match(await client.send('LATENCY GRAPH x'), /^-ERR No samples available for event 'x'/);
   assert.match(
     await client.send('LATENCY DOCTOR'),
-    /command: 2 seconds with spikes, 45 ms on average, 50 ms at most, every 5 s/,
+    /command: 2 spikes, average 45 ms, maximum 50 ms, .*every 5 s/,
   );
   assert.equal(await client.send('LATENCY RESET x command', 'LATENCY RESET', 'LATENCY LATEST'), ':1|:1|*0');
   await client.send('CONFIG RESETSTAT', 'CLIENT ID', 'CLIENT ID', 'GET a');

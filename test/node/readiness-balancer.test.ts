@@ -56,10 +56,10 @@ function world(members: readonly number[]) {
 
 test('it says in a line why it is not ready, and what PM has against it', () => {
   const { host, topology, reasons } = world([1, 2, 3]);
-  host.placement.sessionError = 'pm:9300: the cluster token is missing or wrong';
+  host.placement.sessionError = 'pm:9300: the cluster token is missing or incorrect';
   assert.equal(
     reasons(),
-    '2 slots have no leader that this node knows: pm:9300: the cluster token is missing or wrong',
+    '2 slots have no leader known to this node: pm:9300: the cluster token is missing or incorrect',
   );
   host.view = new TopologyView({ ...topology, tables: [] });
   assert.equal(reasons(), 'there is no table yet');
@@ -68,13 +68,13 @@ test('it says in a line why it is not ready, and what PM has against it', () => 
   host.nodeId = 0;
   assert.match(reasons(), /^not registered with a placement manager yet: pm:9300: the cluster token/);
   host.stopping = true;
-  assert.equal(reasons(), 'the node is stopping');
+  assert.equal(reasons(), 'the node is shutting down');
 });
 
 test('an election is no reason, and neither is a slot that others can not help with; no leader for as long as clients wait is one', async () => {
   const { clock, leaders, reasons } = world([1, 2, 3]);
   leaders.update(1, { nodeId: 2, term: 1 });
-  assert.equal(reasons(), '1 slots have no leader that this node knows');
+  assert.equal(reasons(), '1 slot has no leader known to this node');
   leaders.update(2, { nodeId: 3, term: 1 });
   assert.equal(reasons(), '');
   leaders.update(1, { nodeId: 0, term: 2 });
@@ -85,7 +85,7 @@ test('an election is no reason, and neither is a slot that others can not help w
   await clock.pass(NO_LEADER_MS - 1);
   assert.equal(reasons(), '');
   await clock.pass(2);
-  assert.equal(reasons(), '2 slots have no leader that this node knows');
+  assert.equal(reasons(), '2 slots have no leader known to this node');
   leaders.update(2, { nodeId: 3, term: 3 });
   assert.equal(reasons(), '');
 });

@@ -43,7 +43,7 @@ test('a new cluster without its table: what the placement manager said it waits 
 
 test('after a restart: who is missing for the slots that nobody leads', () => {
   const readiness = new Readiness(hostOf([table], [], []));
-  const reason = '2 slots have no leader that this node knows; not reached: node-2 (h:9422), node-3 (h:9423)';
+  const reason = '2 slots have no leader known to this node; not reached: node-2 (h:9422), node-3 (h:9423)';
   assert.deepEqual(readiness.reasons(), [reason]);
   assert.equal(readiness.waitReason(), reason);
 });

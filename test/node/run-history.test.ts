@@ -113,5 +113,5 @@ test('the guard survives restarts until all replicas have caught up, and warns i
   await guard.activate('late evidence');
   network.advance(500);
   await guard.releaseIfCaughtUp();
-  assert.match(guard.warning, /acknowledged writes may be lost/);
+  assert.match(guard.warning, /acknowledged writes may have been lost/);
 });

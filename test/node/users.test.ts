@@ -69,7 +69,7 @@ test('a user has the tables that are named, or those that are open to all; nobod
   );
   assert.match(
     await boss.send('ACL SETUSER al db=orders'),
-    /^-ERR there is no table 'orders', or it has a password/,
+    /^-ERR table 'orders' does not exist, or this connection has not authenticated/,
   );
   await boss.send('AUTH orders orders', 'SELECT 0');
   assert.equal(await boss.send('ACL SETUSER al db=3,orders'), '+OK');
@@ -99,10 +99,13 @@ test('a user has the tables that are named, or those that are open to all; nobod
 test('the default user can be limited or turned off, if somebody is left who may change users', async () => {
   const world = new SessionWorld(table(0, 'default', 1));
   const boss = world.connect();
-  assert.match(await boss.send('ACL SETUSER default off'), /^-ERR nobody would be left who may change users/);
+  assert.match(
+    await boss.send('ACL SETUSER default off'),
+    /^-ERR this change would leave no user who can run ACL SETUSER/,
+  );
   assert.match(
     await boss.send('ACL SETUSER default >pw'),
-    /^-ERR the default user's password is that of table default/,
+    /^-ERR the default user's password is the password of table default/,
   );
   await boss.send('ACL SETUSER root on >pw allkeys +@all');
   assert.equal(await boss.send('ACL SETUSER default nopass off', 'PING'), '+OK|+PONG', 'who is there stays');

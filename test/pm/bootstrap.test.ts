@@ -33,6 +33,6 @@ test('all nodes are there and the table is refused: the refusal is the reason', 
   pm.manager.report({ ...first.reportOf(() => 0), epoch: 1000 });
   await world.node(pm, 'b');
   await world.clock.pass(1100);
-  assert.match(first.notice, /^table default could not be made yet: .* restored from an older copy$/);
+  assert.match(first.notice, /^table default could not be created yet: .* restored from an outdated backup$/);
   assert.deepEqual(reasons(pm), [first.notice]);
 });

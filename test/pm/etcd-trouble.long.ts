@@ -69,7 +69,7 @@ class PmProcess {
   async leads(): Promise<boolean> {
     const url = `http://127.0.0.1:${this.port + 1}/readyz`;
     return fetch(url, { signal: AbortSignal.timeout(1000) }).then(
-      async (response) => (await response.text()).includes('this PM leads'),
+      async (response) => (await response.text()).includes('became PM leader'),
       () => false,
     );
   }
@@ -170,7 +170,7 @@ test('PMs on etcd outlive the death of each part, and a backup that is too old c
   await soon('it has heard of its nodes, and refuses', () =>
     leader.admin.createTable({ name: 'too-late' }).then(
       () => assert.fail('ids would be given twice'),
-      (error: unknown) => /restored from an older copy/.test(String(error)),
+      (error: unknown) => /restored from an outdated backup/.test(String(error)),
     ),
   );
   assert.ok(

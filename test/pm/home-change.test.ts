@@ -49,7 +49,7 @@ test('the metadata moves into an embedded store, with the token only, and the ol
     /cluster token/,
   );
   const { kind, differences } = await moveToProcess(reach, config, false);
-  assert.deepEqual([kind, differences], ['moved', ['split-ops: 500 until now, 0 on the new PM']]);
+  assert.deepEqual([kind, differences], ['moved', ['split-ops: 500 on the old PM, 0 on the new PM']]);
   await assert.rejects(old.admin.getCluster(), new RegExp(`has moved .*--pm 127.0.0.1:${config.port}`));
   const store = await EmbeddedStore.open(join(config.dataDir, 'metadata'), realEnv);
   const next = await startTestPm(context, { port: config.port, httpPort: 0, clusterToken }, store);

@@ -186,7 +186,7 @@ async function assertMoved(cluster: Cluster, from: WorldPm, to: WorldPm): Promis
   assert.ok(
     arrived.cluster.epoch > left.cluster.epoch && arrived.cluster.nextGroupId >= left.cluster.nextGroupId,
   );
-  await assert.rejects(cluster.run(from.manager.dropTable('orders')), /the metadata has moved to/);
+  await assert.rejects(cluster.run(from.manager.dropTable('orders')), /the cluster metadata has moved to/);
   await cluster.attach(to);
   await cluster.run(to.manager.createTable({ name: `at-${arrived.cluster.epoch}`, mode: 'quorum' }));
   assert.equal(cluster.liveMax, 1);
@@ -239,7 +239,10 @@ test("the nodes' manager doesn't found the metadata from the topology while it w
   await cluster.world.clock.pass(60_000);
   const carried = cluster.carried!;
   assert.ok(carried.leadership.isLeading);
-  await assert.rejects(cluster.attach(carried), { code: 'UNAVAILABLE', message: /on its way here/ });
+  await assert.rejects(cluster.attach(carried), {
+    code: 'UNAVAILABLE',
+    message: /is being migrated to this PM/,
+  });
 });
 
 test('into the nodes, and back to the first store from any point: nothing of its earlier life is left', async () => {
@@ -273,7 +276,7 @@ test('the old PM ends its sessions, sends nodes to the new home, and has a versi
     [4, 1],
   );
   const store = cluster.world.metadata.connect(cluster.env);
-  await assert.rejects(cluster.run(writeMetadata(store, emptyState('other'))), /name an empty data-dir/);
+  await assert.rejects(cluster.run(writeMetadata(store, emptyState('other'))), /specify an empty data-dir/);
 });
 
 test('a home that was left gives its metadata to no second one, and an old command undoes no later move', async () => {
@@ -282,14 +285,14 @@ test('a home that was left gives its metadata to no second one, and an old comma
   // Reserves the third, and gets no further.
   await cluster.toPm(cluster.pm, third, new Interruption(6));
   await cluster.toPm(cluster.pm, second);
-  await assert.rejects(cluster.toPm(cluster.pm, third), /has left this PM for the other PM/);
-  await assert.rejects(cluster.toNodes(cluster.pm), /has left this PM for the other PM/);
+  await assert.rejects(cluster.toPm(cluster.pm, third), /has already been moved to the other PM/);
+  await assert.rejects(cluster.toNodes(cluster.pm), /has already been moved to the other PM/);
   const next = await cluster.startPm(second);
   await cluster.attach(next);
   assert.equal((await cluster.toPm(cluster.pm, second))?.kind, 'there');
   assert.equal((await cluster.toPm(next, second))?.kind, 'there');
   await cluster.toPm(next, third);
-  await assert.rejects(cluster.toPm(cluster.pm, second), /has left this PM/);
+  await assert.rejects(cluster.toPm(cluster.pm, second), /has already been moved/);
   assert.equal(cluster.liveMax, 1);
 });
 
@@ -348,6 +351,9 @@ test('settings that the new managers have otherwise are listed, with who has the
         ['b', { ...after, 'preferred-leader': '' }],
       ]),
     ),
-    ['replace-after-seconds: 0 until now, 600 on a, b', 'preferred-leader: a until now, not set on b'],
+    [
+      'replace-after-seconds: 0 on the old PM, 600 on a, b',
+      'preferred-leader: a on the old PM, not set on b',
+    ],
   );
 });

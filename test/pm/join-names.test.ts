@@ -35,7 +35,7 @@ test('at its old address a machine keeps its name even before PM notices the los
   assert.equal(assign({ ...machine('db2', 2), isNameChosen: true }, cluster), 'db2');
   assert.throws(
     () => assign({ ...machine('db2', 7), isNameChosen: true }, cluster),
-    /a living node is called/,
+    /a running node is already named/,
   );
 });
 

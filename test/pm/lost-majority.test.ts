@@ -166,7 +166,11 @@ test('in the middle of a change of voters a majority of those before is needed, 
 test('a slot that may come back by itself, or of which nothing is left, is refused', () => {
   const alive: Copy = { alive: true, last: [1, 1] };
   const lost: Copy = { alive: false, last: [1, 1] };
-  rejected(stateOf(3), viewOf([alive, alive, lost]), /has a majority, 2 of 3 copies/);
-  rejected(stateOf(3), viewOf([lost, lost, lost]), /no copy left on a node that lives/);
-  rejected(stateOf(3, 1), viewOf([alive, lost, lost]), /node 1 \(node-1\) needs to be upgraded first/);
+  rejected(stateOf(3), viewOf([alive, alive, lost]), /has a quorum \(2 of 3 replicas available\)/);
+  rejected(stateOf(3), viewOf([lost, lost, lost]), /no live node has a usable replica/);
+  rejected(
+    stateOf(3, 1),
+    viewOf([alive, lost, lost]),
+    /node 1 \(node-1\) runs a version that does not support unsafe recovery; upgrade it first/,
+  );
 });

@@ -86,7 +86,10 @@ test('a node of another cluster, or with an id that is not its own, is refused',
     register('a', nodeId, 'elsewhere'),
     rejection('FAILED_PRECONDITION', /belongs to cluster elsewhere/),
   );
-  await assert.rejects(register('b', nodeId, clusterId), rejection('FAILED_PRECONDITION', /not known here/));
+  await assert.rejects(
+    register('b', nodeId, clusterId),
+    rejection('FAILED_PRECONDITION', /not registered in this cluster/),
+  );
   assert.equal(pm.manager.state().nodes.length, 1);
 });
 
@@ -295,7 +298,7 @@ test('a table has the mode that it was made with, and keeps it', async () => {
   assert.equal(node!.topology.tables.find(({ name }) => name === 'quick')?.mode, 'async');
   await assert.rejects(
     create({ name: 'quick', mode: 'quorum' }),
-    rejection('ALREADY_EXISTS', /"quick" already, in async mode: a table keeps its mode for life/),
+    rejection('ALREADY_EXISTS', /"quick" already exists in async mode, and a table's mode cannot be changed/),
   );
 });
 

@@ -28,7 +28,7 @@ test('a name is taken first, a number only where no name could be meant', () => 
     /2 may be node-2, or the node of that id, which is called node-1: say node-2 or node-1$/,
   );
   assert.deepEqual([meant('id:2'), meant('5')], [2, 5]);
-  assert.throws(() => meant('7'), /there is no node "7"; there are node-2 \(1\)/);
+  assert.throws(() => meant('7'), /node "7" does not exist; known nodes: node-2 \(1\)/);
 });
 
 test('of a lost node and the one in its place, the deed tells which is meant', () => {

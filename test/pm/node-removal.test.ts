@@ -130,7 +130,7 @@ test('a node is removed only when it is down and no slot counts on it any more',
   report(cluster, (group) => desiredMembers(before.find(({ groupId }) => groupId === group.groupId)!));
   await assert.rejects(
     world.clock.settle(nodeChanges.remove('2')),
-    rejection('FAILED_PRECONDITION', /16 slots count on/),
+    rejection('FAILED_PRECONDITION', /16 slots would lose a replica/),
   );
   report(cluster);
   assert.equal((await world.clock.settle(nodeChanges.remove('b'))).nodeId, 2);
@@ -138,7 +138,7 @@ test('a node is removed only when it is down and no slot counts on it any more',
   assert.deepEqual(risks(cluster), []);
   await assert.rejects(
     world.clock.settle(nodeChanges.remove('b')),
-    rejection('NOT_FOUND', /removed already/),
+    rejection('NOT_FOUND', /has already been removed/),
   );
 });
 
@@ -201,10 +201,7 @@ test('without another node there is no place, and nothing is changed', async () 
   const { epoch } = cluster.pm.manager.state().cluster;
   await assert.rejects(
     cluster.world.clock.settle(cluster.pm.manager.nodeChanges.replace('b', '')),
-    rejection(
-      'FAILED_PRECONDITION',
-      /no living node can take the replica of node 2.*start another node first/,
-    ),
+    rejection('FAILED_PRECONDITION', /no live node can take over the replica from node 2/),
   );
   assert.equal(cluster.pm.manager.state().cluster.epoch, epoch);
 });

@@ -228,7 +228,10 @@ test('cancelled, a drain ends: what is on its way arrives, and the node takes co
   await clock.settle(operations.rebalance(false));
   await cluster.pass(80);
   assert.ok(cluster.counts()[0]! >= 9);
-  await assert.rejects(clock.settle(operations.cancel(99)), rejection('NOT_FOUND', /no operation 99/));
+  await assert.rejects(
+    clock.settle(operations.cancel(99)),
+    rejection('NOT_FOUND', /operation 99 does not exist/),
+  );
 });
 
 test('one copy is moved by hand, and what can not be is refused and says why', async () => {
@@ -244,9 +247,9 @@ test('one copy is moved by hand, and what can not be is refused and says why', a
   await assert.rejects(move(3, 'a', 'd'), rejection('FAILED_PRECONDITION', /node 1 \(a\) has no copy/));
   await assert.rejects(
     move(3, 'b', 'e'),
-    rejection('FAILED_PRECONDITION', /node 5 \(e\) has a copy of it already/),
+    rejection('FAILED_PRECONDITION', /node 5 \(e\) already has a replica of this slot/),
   );
-  await assert.rejects(move(16, 'b', 'e'), rejection('INVALID_ARGUMENT', /not one of 0 to 15/));
+  await assert.rejects(move(16, 'b', 'e'), rejection('INVALID_ARGUMENT', /out of range, expected 0 to 15/));
   await clock.settle(operations.drain('d'));
   await assert.rejects(move(4, 'a', 'd'), rejection('FAILED_PRECONDITION', /node 4 \(d\) is draining/));
 });
@@ -258,10 +261,7 @@ test('a node whose copies have no other place is not drained', async () => {
   await world.clock.pass(50);
   await assert.rejects(
     world.clock.settle(pm.manager.operations.drain('a')),
-    rejection(
-      'FAILED_PRECONDITION',
-      /16 of the copies on node 1 \(a\) have no other place.*start another node/,
-    ),
+    rejection('FAILED_PRECONDITION', /cannot drain node 1 \(a\): no other node can take 16 of its replicas/),
   );
   assert.deepEqual(pm.manager.state().operations, []);
 });

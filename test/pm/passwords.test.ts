@@ -34,7 +34,7 @@ test('a new password stands beside the one before until that is dropped, also wh
   assert.deepEqual(passwordsOf(node, 'orders'), ['two']);
   await change('three', true);
   assert.deepEqual(passwordsOf(node, 'orders'), ['three']);
-  await assert.rejects(change(''), /password: empty/);
+  await assert.rejects(change(''), /password: must not be empty/);
   await assert.rejects(change('x'.repeat(513)), /longer than 512 bytes/);
 });
 
@@ -47,7 +47,7 @@ test("databases have the default user's password, whenever it was set", async ()
     world.clock.settle(pm.manager.passwords.change(name, { password: 'two', dropOld: false }));
   await change('default');
   assert.deepEqual(passwordsOf(node, '3'), ['two', 'one']);
-  await assert.rejects(change('3'), /database 3 belongs to the default user/);
+  await assert.rejects(change('3'), /database 3 uses the default user's password/);
   // And so it is read back.
   pm.crash();
   await world.clock.pass(4000);

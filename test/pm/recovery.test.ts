@@ -55,7 +55,7 @@ test('a node shows its key with its first registration; then no other key speaks
   assert.equal(planRegistration(after, one), undefined);
   assert.throws(
     () => planRegistration(after, { ...one, registrationKey: registrationKey('other') }),
-    /not known here/,
+    /not registered in this cluster/,
   );
   const fresh = planRegistration(after, {
     registrationKey: registrationKey('d'),

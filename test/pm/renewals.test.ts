@@ -96,7 +96,7 @@ test('an older copy of a data folder, or another one, is refused; each start is 
   assert.deepEqual(nodes[1]!.topology.nodes[0]!.boot, { number: 4, id: 'aa' });
   await assert.rejects(
     registration(3, 'bb'),
-    /node 1 \(a\) is an older copy: it has been started 3 times, the node 4/,
+    /node 1 \(a\) is an outdated copy: its boot counter is 3, but PM has already recorded boot 4/,
   );
   await assert.rejects(registration(4, 'bb'), /is another copy/);
   await registration(5, 'bb');

@@ -193,6 +193,6 @@ test('leaders are not spread among members on their way; nor handed to one that 
   )!;
   await assert.rejects(
     pm.manager.transferLeader('default', slot, goes),
-    rejection('FAILED_PRECONDITION', /about to lose its replica/),
+    rejection('FAILED_PRECONDITION', /is being removed/),
   );
 });

@@ -19,7 +19,7 @@ test('a second PM that a new node was told of takes no nodes', async (context) =
   assert.match(risks![0]!.text, new RegExp(`the PM at ${first.address} has a cluster already`));
   const ready = await fetch(`http://127.0.0.1:${second.httpPort}/readyz`);
   assert.equal(ready.status, 503);
-  assert.match(await ready.text(), /several PMs need their metadata in etcd/);
+  assert.match(await ready.text(), /to run several PMs, store their metadata in etcd/);
   assert.deepEqual(
     (await first.admin.getCluster())
       .risks!.map(({ kind }) => kind)

@@ -246,7 +246,7 @@ test('the HTTP port answers metrics, health, readiness, the board, and nothing e
   const get = (path: string): Promise<Response> => fetch(`http://127.0.0.1:${pm.httpPort}${path}`);
   assert.match(await (await get('/metrics')).text(), /^talus_pm_leading 1$/m);
   assert.equal((await get('/healthz')).status, 200);
-  assert.deepEqual(await (await get('/readyz')).json(), { status: 'ok', reasons: ['this PM leads'] });
+  assert.deepEqual(await (await get('/readyz')).json(), { status: 'ok', reasons: ['became PM leader'] });
   assert.match((await get('/')).url, /\/board\/$/);
   assert.equal((await get('/elsewhere')).status, 404);
 });

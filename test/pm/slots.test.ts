@@ -115,9 +115,12 @@ test('a slot is not split where it has nothing to be cut, nor merged where nothi
     error instanceof PmError && reason.test(error.message);
   await assert.rejects(
     settle(operations.splitSlot('default', 0, { hashSlot: 1024 })),
-    rejected(/no place to split/),
+    rejected(/must be strictly inside the slot's range/),
   );
-  await assert.rejects(settle(operations.splitSlot('default', 0, { key: 'k' })), rejected(/at hash slots/));
+  await assert.rejects(
+    settle(operations.splitSlot('default', 0, { key: 'k' })),
+    rejected(/must be a hash slot number/),
+  );
   await assert.rejects(settle(operations.mergeSlot('default', 15)), rejected(/no slot of default follows/));
   await assert.rejects(settle(operations.setSlots('default', 0)), rejected(/expected 1 to 16384/));
 });
@@ -179,7 +182,7 @@ test('a table by range can not begin with slots: where to cut it is not known', 
   const desired = { name: 'events', mode: 'quorum', by: 'range', slots: 8 } as const;
   await assert.rejects(
     cluster.world.clock.settle(cluster.pm.manager.createTable(desired)),
-    /begins with one slot/,
+    /starts with one slot/,
   );
 });
 

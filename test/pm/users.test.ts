@@ -45,16 +45,19 @@ test('a user reaches the nodes, is changed by who has seen it as it is, and outl
   assert.deepEqual(buildRecoveredState(next.manager.topology!, 'x', 0).users, next.manager.state().users);
   await world.clock.settle(next.manager.users.drop('default'));
   assert.deepEqual(next.manager.topology!.users, [second]);
-  await assert.rejects(world.clock.settle(next.manager.users.drop('default')), /there is no user "default"/);
+  await assert.rejects(
+    world.clock.settle(next.manager.users.drop('default')),
+    /user "default" does not exist/,
+  );
 });
 
 test('no name means a user and the owner of a table; a table that goes takes its place in the rules along', async () => {
   const { world, pm, node, change } = await cluster();
   const create = (name: string) => world.clock.settle(pm.manager.createTable({ name, mode: 'quorum' }));
   await create('orders');
-  await assert.rejects(change('orders', undefined, user('orders', 'on')), /owner of the table of that name/);
+  await assert.rejects(change('orders', undefined, user('orders', 'on')), /reserved for the owner of table/);
   await change('al', undefined, user('al', 'on', ['0', 'orders']));
-  await assert.rejects(create('al'), /al is the name of a user/);
+  await assert.rejects(create('al'), /cannot create table al: an ACL user has that name/);
   await world.clock.settle(pm.manager.dropTable('orders'));
   await create('orders');
   assert.deepEqual(node.topology.users, [user('al', 'on', ['0'])]);
@@ -64,8 +67,8 @@ test('there are no users while a node would let them do everything, and no such 
   const { world, pm, change } = await cluster();
   const old = registration('b', FIRST_LEVEL);
   await world.clock.settle(pm.manager.register(old));
-  await assert.rejects(change('al', undefined, user('al', 'on')), /need all nodes to be upgraded/);
+  await assert.rejects(change('al', undefined, user('al', 'on')), /until all nodes have been upgraded/);
   await world.clock.settle(pm.manager.register(registration('b')));
   await change('al', undefined, user('al', 'on'));
-  await assert.rejects(world.clock.settle(pm.manager.register(old)), /the cluster has users \(ACL\)/);
+  await assert.rejects(world.clock.settle(pm.manager.register(old)), /the cluster has ACL users/);
 });

@@ -127,7 +127,10 @@ class Script {
     };
     const raft = network.raft(id);
     let result = raft.proposeConfiguration(change, network.nowMs);
-    if (result.kind === 'refused' && result.reason.startsWith('no entry of this term')) {
+    if (
+      result.kind === 'refused' &&
+      result.reason.startsWith('the leader has not committed an entry in its term yet')
+    ) {
       network.settle([id]);
       result = raft.proposeConfiguration(change, network.nowMs);
     }

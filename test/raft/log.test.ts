@@ -81,7 +81,7 @@ test('a conflict replaces the suffix; a snapshot that contradicts what is commit
   assert.equal(raft.status.commitIndex, 2);
   assert.throws(
     () => raft.restored({ index: 2, term: 1, configuration: plain([1]) }),
-    /contradicts the committed log/,
+    /conflicts with the committed log/,
   );
 });
 
@@ -145,5 +145,5 @@ test('a crash at any save loses nothing that was acknowledged', () => {
 
 test('a log that does not reach back to the state is refused at birth', () => {
   const log = { compactedIndex: 5, compactedTerm: 1, terms: [], lastIndex: 5, entries: [] };
-  assert.throws(() => core({ log, appliedIndex: 3 }), /must hold what follows the state/);
+  assert.throws(() => core({ log, appliedIndex: 3 }), /applied index is outside the retained log/);
 });

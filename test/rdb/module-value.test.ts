@@ -136,7 +136,10 @@ test('an import brings it as one command, and refuses what the target would not 
             : [];
     for (const argv of argvs) assert.equal(execute(slot, argv.map(argToBuffer)).kind === 'error', false);
   }
-  assert.throws(() => strict.throwIfFailed('dump.rdb'), /key "sketch" has more than 1000 bytes in one word/);
+  assert.throws(
+    () => strict.throwIfFailed('dump.rdb'),
+    /key "sketch" contains an element larger than the target's limit of 1000 bytes/,
+  );
   wide.throwIfFailed('dump.rdb');
   assert.equal(run(slot, 'cms.info sketch'), '{+width: :1000, +depth: :3, +count: :1152921504606846976}');
   assert.equal(run(slot, 'pttl sketch'), ':4000');

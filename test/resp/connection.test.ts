@@ -275,7 +275,7 @@ test('a client that asks for more than the bound and reads nothing is cut, with 
     assert.ok(connection.unsentBytes <= 20_000);
   }
   assert.ok(asked.length > 50 && asked.length < 100, `${asked.length} taken up`);
-  assert.deepEqual(cuts, ['it reads none of its replies']);
+  assert.deepEqual(cuts, ['client is not reading its replies']);
 });
 
 test('a client that has nothing more to ask may leave its replies unread as long as it likes', () => {
@@ -386,7 +386,7 @@ test('answering twice is a broken invariant', () => {
   const { asked, send } = bench();
   send('a\nb\n');
   asked[1]!.reply(OK);
-  assert.throws(() => asked[1]!.reply(OK), /answered twice/);
+  assert.throws(() => asked[1]!.reply(OK), /completed twice/);
 });
 
 test('counters count', () => {

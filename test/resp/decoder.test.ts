@@ -207,6 +207,6 @@ test('a double that is spelled at length counts towards what a reply may take, h
     const decoder = new ReplyDecoder({ ...DEFAULT_DECODER_LIMITS, replyBytesMax: 200 });
     decoder.feed(spelled.subarray(0, cut));
     decoder.feed(spelled.subarray(cut));
-    assert.throws(() => decoder.next(), /reply beyond 200 bytes/);
+    assert.throws(() => decoder.next(), /size exceeds 200 bytes/);
   }
 });

@@ -92,7 +92,7 @@ test('who leaves too much of it unread is cut off; large replies count against a
   settle();
   assert.deepEqual(cuts, []);
   for (let count = 0; count < 2; count++) connection.push(note('y'.repeat(1000)));
-  assert.deepEqual(cuts, ['it leaves more unread than subscriber-output-buffer-max']);
+  assert.deepEqual(cuts, ['unread messages exceed subscriber-output-buffer-max']);
   assert.ok(stream.destroyed);
   connection.push(note('z'));
   settle();

@@ -124,7 +124,7 @@ test('a port in use, and an address that is not ours, are named in one line', as
     message: `cannot listen on 127.0.0.1:${server.port}: the address is already in use (EADDRINUSE)`,
   });
   await assert.rejects(start(t, { host: '192.0.2.1' }), {
-    message: 'cannot listen on 192.0.2.1:0: this machine has no such address (EADDRNOTAVAIL)',
+    message: 'cannot listen on 192.0.2.1:0: the address is not available on this host (EADDRNOTAVAIL)',
   });
 });
 

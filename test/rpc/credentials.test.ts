@@ -161,9 +161,12 @@ test('a command without TLS at a PM with it, and the other way round, is told wh
     pm.forceShutdown();
     return said;
   };
-  assert.match(await reply(secure, plain), /^the PM at 127\.0\.0\.1:\d+ may want TLS: name --tls-cert-file/);
-  assert.match(await reply(plain, secure), /speaks without TLS: leave out --tls-cert-file/);
-  assert.match(await reply(secure, stranger), /don't trust each other/);
+  assert.match(
+    await reply(secure, plain),
+    /^the PM at 127\.0\.0\.1:\d+ may require TLS; specify --tls-cert-file/,
+  );
+  assert.match(await reply(plain, secure), /does not use TLS; omit --tls-cert-file/);
+  assert.match(await reply(secure, stranger), /certificate verification failed/);
 });
 
 /** An authority called `name` and one certificate for 127.0.0.1 that it signed. */

@@ -44,7 +44,7 @@ test('the refusals of the Hello', limit, async (t) => {
   ]);
   assert.deepEqual(await rejection(helloOf(token, 'test', 1)), [
     status.FAILED_PRECONDITION,
-    'node 1 is myself',
+    "the caller has this node's own ID, 1",
   ]);
   const newer = helloOf(token, 'test', 2);
   newer.set('talus-protocol', String(PEER_PROTOCOL_VERSION + 1));

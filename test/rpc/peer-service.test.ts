@@ -27,7 +27,7 @@ test('a port in use is one clear line', limit, async (t) => {
   const first = await start();
   t.after(() => first.close());
   await assert.rejects(start({ port: first.port }), {
-    message: `the peer port: cannot listen on 127.0.0.1:${first.port}: the address is in use (EADDRINUSE)`,
+    message: `the peer port: cannot listen on 127.0.0.1:${first.port}: the address is already in use (EADDRINUSE)`,
   });
 });
 

@@ -95,7 +95,7 @@ const ENDLESS: readonly string[] = [
 test('what never ends is ended, keeps no effect, and says so', () => {
   for (const endless of ENDLESS) {
     const reply = evaluate(`redis.call('set', 'k', 1) ${endless} return 1`);
-    assert.match(reply, /^-ERR the script did more than a script may/, endless);
+    assert.match(reply, /^-ERR script exceeded its instruction, memory or recursion limit/, endless);
     assert.equal(run(slot, 'get k'), 'nil', endless);
   }
   assert.equal(evaluate('return 1'), ':1');

@@ -229,7 +229,7 @@ const JUDGES: readonly (readonly [words: RegExp, judge: string])[] = [
   [/is wished again/, 'member ids'],
   [/^waited|still refused|not settled/, 'liveness'],
   [/did not end/, 'endless loop'],
-  [/stopped: |a row of another state|stays shut|is damaged/, "the program's own alarm"],
+  [/stopped: |row that belongs to another state|quarantined|is corrupt/, "the program's own alarm"],
   [/at most .* are allowed|events wait/, 'bounds'],
   [
     /increments answered|acknowledged, .* possible|a word twice|is lost|never asked for/,

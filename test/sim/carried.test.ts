@@ -34,7 +34,10 @@ test('two of three machines are lost for good: the manager begins anew on the th
   for (const machine of others) world.endMachine(machine, 'kill');
   const node = left!.node!;
   await world.wait('the old one to end', ELECTED_MS_MAX, () => world.carried!.pm === undefined);
-  await assert.rejects(node.initializeManager({ ...before, epoch: before.epoch - 1 }), /knows epoch/);
+  await assert.rejects(
+    node.initializeManager({ ...before, epoch: before.epoch - 1 }),
+    /is not newer than the node's epoch/,
+  );
   const begun = node.initializeManager(withNewManagerTable(before, node.nodeId));
   await world.scheduler.settle(begun, 10_000_000, 'the node takes it');
   await world.wait('a manager', ELECTED_MS_MAX, () => world.carried!.pm !== undefined);

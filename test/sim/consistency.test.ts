@@ -38,7 +38,7 @@ async function inCluster(
   const slot = { ...node.slot, raft: { ...node.slot.raft, quiesceAfterMs: 200 } };
   const binlog = { ...node.binlog, segmentBytes: 1 << 20 };
   const scenario = { ...QUIET_WORLD, slots, node: { ...node, slot, binlog, verify } };
-  await runWorld({ seed: 1, scenario, expectedFaults: /diverged|stays shut/ }, async (world) => {
+  await runWorld({ seed: 1, scenario, expectedFaults: /diverged|quarantined/ }, async (world) => {
     await world.start();
     let replies = 0;
     const client = world.connect(1, { reply: () => void replies++, closed: () => {} })!;

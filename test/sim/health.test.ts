@@ -65,7 +65,7 @@ test('a follower that answers heartbeats but receives no entries is lagging unti
   await run(cluster, 15);
   assert.match(
     risks(cluster),
-    /^table default, slots 0-2: 2 of 3 copies, node-\d \(3\) lags behind the leader/,
+    /^table default, slots 0-2: 2 of 3 replicas healthy: node-\d \(3\) is lagging behind the leader/,
   );
   const { nodes, manager } = await cluster.signals();
   assert.ok(nodes.get(1)!.metrics.get('talus_replication_lag_seconds')! >= 15);

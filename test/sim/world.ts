@@ -401,15 +401,15 @@ export class World {
 
 /** Lines of nodes' logs that tell of a rare path, or of what never happens in these worlds. */
 const TELLING_LINES: Readonly<Record<string, readonly [path: RarePath | undefined, isFault?: boolean]>> = {
-  'a planner is broken and plans no more': [undefined, true],
-  'cut off a last batch that nobody was promised': ['torn tail cut at recovery'],
-  'the binlog is damaged': [undefined, true],
-  'replica is damaged and stays shut': [undefined, true],
-  'the engine is damaged; a fresh one takes its place': [undefined, true],
+  'planner failed and was disabled': [undefined, true],
+  'truncated unacknowledged batch at end of binlog': ['torn tail cut at recovery'],
+  'the binlog is corrupt': [undefined, true],
+  'replica is corrupt; quarantined': [undefined, true],
+  'the storage engine is corrupt; replacing it with an empty one': [undefined, true],
   'malformed message from a peer': [undefined, true],
   'replicas have diverged; the minority is quarantined and will be rebuilt': [undefined, true],
-  'replicas have diverged and no majority agrees; nothing is repaired': [undefined, true],
-  'could not compute a digest for the consistency check': [undefined, true],
+  'replicas have diverged and no majority agrees; no replica will be rebuilt': [undefined, true],
+  'failed to compute a digest for the consistency check': [undefined, true],
 };
 const LATELY_US = 2_000_000;
 const POLL_US = 10_000;

@@ -269,13 +269,16 @@ test('an answer that contradicts the log, or a second one, stops the process bef
     deadlineMs: 0,
     done,
   });
-  assert.throws(() => write.transitionTo('logged'), /skips a state .*"arrived".*"logged"/);
+  assert.throws(() => write.transitionTo('logged'), /invalid request state transition .*"arrived".*"logged"/);
   write.transitionTo('queued');
-  assert.throws(() => write.complete({ kind: 'unknown' }), /contradicts the log/);
+  assert.throws(() => write.complete({ kind: 'unknown' }), /inconsistent with whether it was logged/);
   write.transitionTo('logged');
-  assert.throws(() => write.complete({ kind: 'refused', reason: 'timeout' }), /contradicts the log/);
+  assert.throws(
+    () => write.complete({ kind: 'refused', reason: 'timeout' }),
+    /inconsistent with whether it was logged/,
+  );
   write.complete({ kind: 'unknown' });
-  assert.throws(() => write.complete({ kind: 'done', replies: [] }), /skips a state/);
+  assert.throws(() => write.complete({ kind: 'done', replies: [] }), /invalid request state transition/);
   assert.deepEqual(replies, ['unknown']);
 });
 

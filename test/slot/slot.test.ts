@@ -196,7 +196,7 @@ test('a replica that meets an entry of a newer version stops, and applies nothin
   const applied = leader.slot.appliedPosition.index;
   assert.match(
     leader.fatal.join(),
-    /feature level \d+, this build knows \d+: start this node with the newer/,
+    /feature level \d+, but this build supports only up to \d+; restart this node with the newer/,
   );
   group.ask(leader, 'write', 'set a 1');
   await group.settle();

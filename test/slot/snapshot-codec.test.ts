@@ -130,13 +130,13 @@ test('a chunk with another byte in it is refused, and so is one that is too long
     bytes: Buffer.from('rows'),
   });
   chunk[chunk.length - 1]! ^= 1;
-  assert.throws(() => decodeSnapshotMessage(chunk), /another checksum/);
+  assert.throws(() => decodeSnapshotMessage(chunk), /checksum mismatch/);
   const long = Buffer.alloc(SNAPSHOT_CHUNK_BYTES_MAX + 1);
   const message = encodeSnapshotMessage({ kind: 'chunk', transferId: 't', sequence: 1, bytes: long });
   assert.throws(() => decodeSnapshotMessage(message), FormatError);
   const later = Buffer.from(message);
   later[0] = 2;
-  assert.throws(() => decodeSnapshotMessage(later), /protocol 2, known is 1/);
+  assert.throws(() => decodeSnapshotMessage(later), /protocol version 2; expected 1/);
 });
 
 const row = fc.record(

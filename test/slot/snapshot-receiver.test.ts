@@ -134,7 +134,7 @@ test('what does not follow, or does not add up, ends it, and nothing of it stays
       { ...chunks[0]!, sequence: chunks.length + 1 } as never,
     ],
     'another count': [...chunks, { ...end, rows: 3 }],
-    'another checksum': [...chunks, { ...end, checksum: end.checksum + 1 }],
+    'checksum mismatch': [...chunks, { ...end, checksum: end.checksum + 1 }],
     'no rows at all': [{ kind: 'chunk', transferId, sequence: 1, bytes: Buffer.alloc(8) }],
     'given up': [chunks[0]!, { kind: 'cancel', transferId }],
   };

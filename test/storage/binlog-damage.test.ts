@@ -238,13 +238,16 @@ test('any single changed bit is harmless, or reported, or cut from the last batc
 test('a state ahead of the log, or a log that starts after the state, is damage and not a start', async () => {
   const files = await written([[descriptor(1), append(1, run(1, 5, 1))]]);
   const ahead = await open(files, () => 6, one);
-  assert.match(ahead.replicas.get(1)!.corruptionReason!, /state holds entry 6, the log ends at 5/);
+  assert.match(ahead.replicas.get(1)!.corruptionReason!, /applied index is 6, but the log ends at index 5/);
   await ahead.binlog.append([
     { kind: 'snapshot', replicaId: 1, index: 9, term: 2, metadata: Buffer.alloc(0) },
   ]);
   await ahead.binlog.close();
   const behind = await open(files.incarnation(), () => 4, one);
-  assert.match(behind.replicas.get(1)!.corruptionReason!, /log starts after 9, the state ends at 4/);
+  assert.match(
+    behind.replicas.get(1)!.corruptionReason!,
+    /log starts after index 9, but the applied index is only 4/,
+  );
 });
 
 test('damage ends with a tombstone, and until then no segment is purged', async () => {

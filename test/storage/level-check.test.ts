@@ -127,28 +127,33 @@ const MATRIX: readonly (readonly [
   edit: (bytes: Buffer) => Buffer | undefined,
   message: RegExp,
 ])[] = [
-  ['a bit flipped in the log', LOG, flipAt(0.3), /\.log at \d+: a record is missing/],
-  ['a zeroed page in the log', LOG, zeroPage, /\.log at 0: a record is missing/],
+  ['a bit flipped in the log', LOG, flipAt(0.3), /\.log at offset \d+: a record is corrupt or missing/],
+  ['a zeroed page in the log', LOG, zeroPage, /\.log at offset 0: a record is corrupt or missing/],
   [
     'a bit flipped at the start of a table',
     TABLE,
     flipAt(0.01),
-    /\.ldb: the block at \d+ has another checksum/,
+    /\.ldb: checksum mismatch in the block at offset \d+/,
   ],
   [
     'a bit flipped in the middle of a table',
     TABLE,
     flipAt(0.5),
-    /\.ldb: the block at \d+ has another checksum/,
+    /\.ldb: checksum mismatch in the block at offset \d+/,
   ],
-  ['a bit flipped at the end of a table', TABLE, flipAt(0.9999), /\.ldb: a table without its end/],
-  ['a zeroed page in a table', TABLE, zeroPage, /\.ldb: the block at \d+ has another checksum/],
-  ['a bit flipped in the manifest', MANIFEST, flipAt(0.2), /MANIFEST-\d+ at \d+: a record is missing/],
+  ['a bit flipped at the end of a table', TABLE, flipAt(0.9999), /\.ldb: table file has no valid footer/],
+  ['a zeroed page in a table', TABLE, zeroPage, /\.ldb: checksum mismatch in the block at offset \d+/],
+  [
+    'a bit flipped in the manifest',
+    MANIFEST,
+    flipAt(0.2),
+    /MANIFEST-\d+ at offset \d+: a record is corrupt or missing/,
+  ],
   [
     'a zeroed page in the manifest',
     MANIFEST,
     zeroPage,
-    /MANIFEST-\d+ (at \d+: a record is missing|holds nothing)/,
+    /MANIFEST-\d+ (at offset \d+: a record is corrupt or missing|contains no records)/,
   ],
   ['a bit flipped in CURRENT', /^CURRENT$/, flipAt(0.5), /CURRENT names no manifest|MANIFEST-\S+ is missing/],
 ];
@@ -198,7 +203,7 @@ test('a write that a power cut has torn is no damage, whichever of its pages are
     await writeFile(log, torn(page));
     await assert.rejects(
       checkLevelDirectory(directory, { tables: false }),
-      /\.log at \d+: a record is missing/,
+      /\.log at offset \d+: a record is corrupt or missing/,
     );
     await writeFile(log, torn(page).subarray(0, endOfLarge));
     await checkLevelDirectory(directory, { tables: false });
@@ -212,7 +217,7 @@ test('a write that a power cut has torn is no damage, whichever of its pages are
 test('a truncated table', async () => {
   const directory = await copy();
   await truncate(await fileOf(directory, TABLE), 1000);
-  await assertFound(directory, /\.ldb has 1000 bytes instead of \d+/);
+  await assertFound(directory, /\.ldb has 1000 bytes, expected \d+/);
 });
 
 test('a manifest that lost its last word', async () => {
@@ -256,7 +261,7 @@ test('a log that is missing between two shows in the numbers of the writes', asy
   await writeFile(later, bytes);
   await assert.rejects(
     checkLevelDirectory(directory, { tables: false }),
-    /write \d+ where \d+ should follow/,
+    /expected sequence number \d+, found \d+/,
   );
 });
 

@@ -68,8 +68,14 @@ test('rows of a newer version are refused, and rows without a version, which old
   const version = Buffer.from([0, 0, 0, 0, 0xff, 0, 0, 0, 0]);
   const engine = await openChecksumEngine(raw);
   await engine.write([{ kind: 'put', key: version, value: Buffer.from([0, 0, 0, 9]) }], synced);
-  await assert.rejects(openChecksumEngine(raw), /format 9, this program reads 2 and 3: a newer version/);
+  await assert.rejects(
+    openChecksumEngine(raw),
+    /format 9, written by a newer version.*supports only formats 2 and 3/,
+  );
   const old = new MemoryEngine();
   await old.write([put('a', 'unsealed')], synced);
-  await assert.rejects(openChecksumEngine(old), /format 1, this program reads 2 and 3: an older version/);
+  await assert.rejects(
+    openChecksumEngine(old),
+    /format 1, written by an older version.*supports only formats 2 and 3/,
+  );
 });

@@ -21,7 +21,7 @@ test('a copy is exact though its target loses nodes', async (context) => {
   await sendWithRetries(client, realEnv, everyKind(60, 1000));
   const from = `redis://127.0.0.1:${source.port}`;
   const copy = runTalus('import', from, '--to', `127.0.0.1:${talus.respPort(1)}`);
-  await eventually('the copy follows', () => /behind by/.test(copy.stderr()));
+  await eventually('the copy follows', () => /replication lag/.test(copy.stderr()));
   const writers = new Writers(client);
   await eventually('much is to be done', () => writers.count >= ROUNDS);
   await writers.stop();

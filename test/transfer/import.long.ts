@@ -30,7 +30,7 @@ test('a million keys under writes', async (context) => {
   void copy.end.then(() => {
     ended = true;
   });
-  while (!/behind by/.test(copy.stderr()) && !ended)
+  while (!/replication lag/.test(copy.stderr()) && !ended)
     await new Promise((resolve) => setTimeout(resolve, 1000));
   await writers.stop();
   copy.interrupt();

@@ -54,15 +54,15 @@ test('a copy follows its source through a broken link, and ends when clients hav
   const road = await Road.to(source.port);
   const writers = new Writers(client);
   const copy = runTalus('import', `redis://127.0.0.1:${road.port}`, '--to', to, '--cut-over');
-  await eventually('the copy follows', () => /behind by/.test(copy.stderr()));
+  await eventually('the copy follows', () => /replication lag/.test(copy.stderr()));
   road.cut();
-  await eventually('the copy notices', () => /trying again/.test(copy.stderr()));
+  await eventually('the copy notices', () => /; retrying/.test(copy.stderr()));
   await writers.stop();
   const { code, stdout, stderr } = await copy.end;
   road.close();
   assert.equal(code, 0, stderr);
-  assert.match(stdout, /everything is copied, up to its offset \d+$/m);
-  assert.doesNotMatch(stderr, /begins again/);
+  assert.match(stdout, /imported everything up to replication offset \d+$/m);
+  assert.doesNotMatch(stderr, /starting a new full sync/);
   assert.ok(writers.count > 0);
   assert.ok((await assertSame([source.port, '0'], [talus.port, '0'])) > 200);
 });
@@ -157,10 +157,13 @@ test('what can not be copied is told in one sentence, and changes nothing', asyn
   await writeFile(`${file}.short`, corrupt.subarray(0, corrupt.length / 2));
   const into = ['--to', to, '--table', '2'];
   const cases: readonly (readonly [args: readonly string[], message: RegExp])[] = [
-    [[file, '--to', to], /table 0 has \d+ keys already: empty it, or add to them with --merge/],
-    [[`${file}.damaged`, ...into], /is no sound RDB file/],
-    [[`${file}.longer`, ...into], /goes on behind its data: an append-only file/],
-    [[`${file}.short`, ...into], /is cut off: it ends in the middle/],
+    [[file, '--to', to], /table 0 already contains \d+ keys: empty it, or use --merge/],
+    [[`${file}.damaged`, ...into], /is not a valid RDB file/],
+    [
+      [`${file}.longer`, ...into],
+      /has data after the end of the RDB contents; it may be an append-only file/,
+    ],
+    [[`${file}.short`, ...into], /is truncated/],
     [[`redis://bob:secret@127.0.0.1:${source.port}`, ...into], /refuses the password: WRONGPASS/],
     [['redis://127.0.0.1:1', ...into], /127\.0\.0\.1:1 can't be reached: nothing listens there/],
   ];

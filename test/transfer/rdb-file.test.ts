@@ -110,8 +110,8 @@ test('one flipped bit is found at the end at the latest', async () => {
   const file = await fileOf(encodeSelectDatabase(0), key('k', text));
   const corrupt = Buffer.from(file);
   corrupt[file.length - 100]! ^= 1;
-  assert.throws(() => read(corrupt, 100), /its checksum is wrong/);
-  assert.throws(() => read(Buffer.from('no RDB at all, but long enough'), 100), /does not begin as an RDB/);
+  assert.throws(() => read(corrupt, 100), /checksum mismatch/);
+  assert.throws(() => read(Buffer.from('no RDB at all, but long enough'), 100), /the RDB header is missing/);
   assert.doesNotMatch(read(file.subarray(0, -20), 100).join(), /"end"/);
 });
 
@@ -141,7 +141,7 @@ test('all that would stop the copy of a file is found before it begins, with key
   assert.deepEqual([strict.keys, ...strict.tables], [2, 'shop']);
   assert.throws(
     () => strict.throwIfFailed('dump.rdb'),
-    /nothing was written: key "json" is of the module \w+, .*; key "array" is an array, .*; key "long" has more than 999 bytes in one word$/,
+    /nothing was written: key "json" is of the module \w+, .*; key "array" is an array, .*; key "long" contains an element larger than the target's limit of 999 bytes$/,
   );
   assert.throws(() => taken(check(true)).throwIfFailed('dump.rdb'), /nothing was written: key "long" has/);
 });

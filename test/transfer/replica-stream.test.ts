@@ -68,7 +68,7 @@ test('data that ends before its length is damaged', async () => {
     file,
     Buffer.alloc(9),
   ]);
-  assert.throws(() => read(all, all.length), /ends before its announced length/);
+  assert.throws(() => read(all, all.length), /shorter than its announced length/);
 });
 
 function done(commands: CommandTranslator, line: string): string[] {
@@ -90,9 +90,9 @@ test('commands of one database become commands on one table', () => {
   );
   assert.deepEqual(done(commands, 'MOVE a 5'), ['shop: UNLINK a']);
   assert.deepEqual(done(commands, 'FLUSHDB'), ['flush shop']);
-  assert.match(done(commands, 'SWAPDB 0 2').join(), /has swapped/);
+  assert.match(done(commands, 'SWAPDB 0 2').join(), /swapped databases/);
   done(commands, 'SELECT 5');
-  assert.match(done(commands, 'MOVE a 2').join(), /came into database 2/);
+  assert.match(done(commands, 'MOVE a 2').join(), /moved or copied into database 2/);
   assert.deepEqual(done(commands, 'MOVE a 3'), []);
   assert.deepEqual(done(commands, 'FUNCTION DELETE lib'), ['everywhere: FUNCTION DELETE lib']);
 });
@@ -108,7 +108,7 @@ test('COPY names its database anywhere, by a number that the table here need not
   );
   assert.deepEqual(done(commands, 'COPY a b REPLACE DB 1'), []);
   done(commands, 'SELECT 1');
-  assert.match(done(commands, 'COPY a b REPLACE DB 2').join(), /came into database 2/);
+  assert.match(done(commands, 'COPY a b REPLACE DB 2').join(), /moved or copied into database 2/);
   const all = new CommandTranslator(String);
   assert.deepEqual(done(all, 'COPY a b REPLACE DB 4'), ['0: COPY a b REPLACE DB 4']);
 });

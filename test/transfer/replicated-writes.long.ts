@@ -185,7 +185,7 @@ async function importDuring(port: number, change: () => Promise<unknown>): Promi
     '--all-databases',
   );
   try {
-    await eventually('the import follows', () => /behind by/.test(running.stderr()));
+    await eventually('the import follows', () => /replication lag/.test(running.stderr()));
     await change();
   } finally {
     running.interrupt();
@@ -321,12 +321,12 @@ test('the import of a cluster fails if a key moves between its primaries', async
   const args = ['--to', `127.0.0.1:${talus.port}`, '--cluster', '--table', '4'];
   const running = runTalus('import', `redis://127.0.0.1:${from.port}`, ...args);
   context.after(() => running.interrupt());
-  await eventually('the import follows', () => /behind by/.test(running.stderr()));
+  await eventually('the import follows', () => /replication lag/.test(running.stderr()));
   await sendWithRetries(to.client, realEnv, [
     ['CLUSTER', 'SETSLOT', hash14(Buffer.from('b')), 'IMPORTING', replyText(fromId)!],
   ]);
   await sendWithRetries(from.client, realEnv, [['MIGRATE', '127.0.0.1', to.port, 'b', 0, 60_000]]);
   const { code, stderr } = await running.end;
   assert.equal(code, 1);
-  assert.match(stderr, /after its resharding has finished; a part of the data is in table 4: empty it/);
+  assert.match(stderr, /after its resharding has finished; partial data remains in table 4: empty it/);
 });

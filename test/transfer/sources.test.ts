@@ -43,7 +43,7 @@ async function copied(
   change: () => Promise<unknown>,
 ): Promise<Outcome> {
   const copy = runTalus('import', `redis://127.0.0.1:${port}`, '--to', `127.0.0.1:${talus.port}`, ...args);
-  await eventually('the copy follows', () => /behind by/.test(copy.stderr()));
+  await eventually('the copy follows', () => /replication lag/.test(copy.stderr()));
   await change();
   copy.interrupt();
   return copy.end;
@@ -132,15 +132,18 @@ test('a command that Talus has not ends a copy at once, and is named; or it is l
   context.after(() => source.stop());
   const from = [`redis://127.0.0.1:${source.port}`, '--to', `127.0.0.1:${talus.port}`, '--table'];
   const stopped = runTalus('import', ...from, '8');
-  await eventually('the copy follows', () => /behind by/.test(stopped.stderr()));
+  await eventually('the copy follows', () => /replication lag/.test(stopped.stderr()));
   source.send(['SET', 'before', 1], ['TS.ADD', 'series:1', '*', '1']);
   const { code, stderr } = await stopped.end;
   assert.equal(code, 1);
-  assert.match(stderr, /the source has done TS\.ADD "series:1", which Talus has not: --skip-modules/);
+  assert.match(
+    stderr,
+    /the source executed TS\.ADD "series:1", which Talus does not support: use --skip-modules/,
+  );
   assert.deepEqual(await replies(8, ['GET', 'before']), ['1']);
 
   const copy = runTalus('import', ...from, '9', '--skip-modules', '--cut-over');
-  await eventually('the copy follows', () => /behind by/.test(copy.stderr()));
+  await eventually('the copy follows', () => /replication lag/.test(copy.stderr()));
   source.send(
     ['TS.ADD', 'series:1', '*', '1'],
     ['RESTORE', 'series:2', 0, encodeDumpPayload([MODULE_VALUE])],
@@ -200,12 +203,12 @@ test('a Redis with TLS as it comes wants a certificate of its clients, and says 
   ];
   const known = ['--tls-ca-file', certificate];
   const cases: readonly (readonly [more: readonly string[], message: RegExp])[] = [
-    [[], /its certificate is from an authority that is not known here \(--tls-ca-file\)/],
-    [known, /it asks its clients for a certificate \(--tls-cert-file, --tls-key-file\)/],
-    [[...known, '--tls-cert-file', certificate], /a certificate and its key go together/],
+    [[], /certificate is signed by an unknown CA \(use --tls-ca-file\)/],
+    [known, /requires a client certificate \(use --tls-cert-file and --tls-key-file\)/],
+    [[...known, '--tls-cert-file', certificate], /must be specified together/],
     [
       [...known, '--tls-cert-file', certificate, '--tls-key-file', certificate],
-      /the files for TLS can't be used/,
+      /failed to load the TLS files/,
     ],
   ];
   for (const [more, message] of cases) {
@@ -233,7 +236,7 @@ test('no table is written to where another one of the same copy is in use', asyn
   const args = [`redis://127.0.0.1:${source.port}`, '--to', `127.0.0.1:${talus.port}`, '--all-databases'];
   const { code, stderr } = await runTalus('import', ...args).end;
   assert.equal(code, 1);
-  assert.match(stderr, /table 13 has 1 keys already.*; no keys were copied/);
+  assert.match(stderr, /table 13 already contains 1 key.*; no keys were imported/);
   assert.deepEqual(await replies(12, ['GET', 'a']), [undefined]);
 });
 
@@ -241,12 +244,12 @@ test('a source that aborts every full sync is given up on, and the error says wh
   const value = Buffer.concat([...writeValue({ kind: 'string', bytes: Buffer.from('v') })]);
   const data = await dataOf(['first', value], ['second', value]);
   const cases = [
-    { table: 14, bytes: 10, more: [], left: /; no keys were copied/ },
+    { table: 14, bytes: 10, more: [], left: /; no keys were imported/ },
     {
       table: 15,
       bytes: data.length - 12,
       more: ['--merge'],
-      left: /; a part of the data is in table 15: run the import again/,
+      left: /; partial data remains in table 15: run the import again/,
     },
   ];
   await Promise.all(

@@ -276,11 +276,12 @@ export class ClientContext implements ClientContextView {
     const { databases } = this.deps;
     if (selectedDatabase >= databases.count) return NO_TABLE;
     if (this.deps.topology().tableById(DEFAULT_TABLE_ID) === undefined) return STARTING;
+    // `talus import` of every release retries on the words "is not there yet" (command-runner.ts).
     return databases.open(selectedDatabase).then(
       () => this.resolveTable(nameOrNumber),
       (cause: Error) =>
         error(
-          `ERR database ${selectedDatabase} is created on first use and is not available yet: ${cause.message}`,
+          `ERR database ${selectedDatabase} is created on first use and is not there yet: ${cause.message}`,
         ),
     );
   }

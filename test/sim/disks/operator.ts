@@ -30,7 +30,9 @@ export class Operator {
     const acts = [
       ...commands.map((command) => () => this.type(command)),
       ...down.map((machine) => () => this.start(machine)),
-      ...(/add machines|start another node/.test(advice.join('\n')) ? [() => this.add()] : []),
+      ...(/add nodes on more machines|start another node|add a node/.test(advice.join('\n'))
+        ? [() => this.add()]
+        : []),
     ];
     this.rejections = [];
     if (acts.length === 0) return false;
