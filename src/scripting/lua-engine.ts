@@ -11,11 +11,11 @@ import type {
   ScriptInput,
 } from '../commands/scripts/script-engine.js';
 import type { Reply } from '../resp/reply.js';
+import { sha1Hex } from '../util/hashes.js';
 import { CommandCalls } from './command-calls.js';
 import { EvalScripts } from './eval-scripts.js';
 import { FunctionLibraries } from './function-libraries.js';
 import type { ScriptRunner } from './runner.js';
-import { sha1Hex } from './sha1.js';
 
 export class LuaEngine implements ScriptEngine {
   readonly version: string;

@@ -3,10 +3,10 @@
 import { CommandError } from '../commands/core/command-spec.js';
 import { error, type Reply } from '../resp/reply.js';
 import { invariant } from '../util/assert.js';
+import { sha1Hex } from '../util/hashes.js';
 import type { RedisProfile } from './environment.js';
 import { fromByteString, popReply } from './reply-conversion.js';
 import { isLimitError, Sandbox } from './sandbox.js';
-import { sha1Hex } from './sha1.js';
 import { LUA_WASM_SHA1, patchLuaWasm } from './vm/lua-build.js';
 import { type LuaVm, orFatal, TYPE } from './vm/lua-vm.js';
 import { Module } from './vm/web-assembly.js';
@@ -55,7 +55,7 @@ export class ScriptRunner {
   private get sandbox(): Sandbox {
     this.instance ??= orFatal('failed to initialize the Lua VM', () => {
       const build = this.readLuaWasm();
-      const isExpectedBuild = sha1Hex(Buffer.from(build)) === LUA_WASM_SHA1;
+      const isExpectedBuild = sha1Hex(build) === LUA_WASM_SHA1;
       invariant(
         isExpectedBuild,
         'the installed version of wasmoon-lua5.1 is not the one that Talus was built for',

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { FIRST_LEVEL, PROBABILISTIC_TYPES_LEVEL } from '../../src/cluster/features.js';
 import { lookupCommand } from '../../src/commands/core/command-table.js';
 import { checkFeatureLevel } from '../../src/commands/core/feature-levels.js';
-import { xxh3 } from '../../src/commands/util/xxh3.js';
+import { xxh3 } from '../../src/util/hashes.js';
 import { FakeSlot } from './fake-slot.js';
 import { run, words } from './harness.js';
 

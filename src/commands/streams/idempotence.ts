@@ -4,13 +4,13 @@
  */
 import { OK } from '../../resp/reply.js';
 import type { EditableStream, Txn } from '../../slot/model/txn.js';
+import { xxh3 } from '../../util/hashes.js';
 import { existsAs } from '../collections/collection.js';
 import { integerArgument, isKeyword } from '../core/arguments.js';
 import { flagsAndCategories } from '../core/command-flags.js';
 import { type Args, CommandError, type WriteCommand } from '../core/command-spec.js';
 import { syntaxError } from '../core/errors.js';
 import { UPDATE_KEY } from '../core/key-specs.js';
-import { xxh3 } from '../util/xxh3.js';
 import { idArgument } from './id.js';
 import {
   findMessage,

@@ -5,9 +5,9 @@
  * A missing key is not equal to any value, so only IFNE and IFDNE hold for it.
  */
 import type { View } from '../../slot/model/txn.js';
+import { xxh3 } from '../../util/hashes.js';
 import { isKeyword } from '../core/arguments.js';
 import { CommandError } from '../core/command-spec.js';
-import { xxh3 } from '../util/xxh3.js';
 import { openString } from './value.js';
 
 const KEYWORDS = ['ifeq', 'ifne', 'ifdeq', 'ifdne'] as const;

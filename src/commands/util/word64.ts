@@ -32,7 +32,7 @@ export class Word64 {
 }
 
 /** Returns the upper 32 bits of the unsigned product of two 32-bit integers. */
-export function mulHigh(a: number, b: number): number {
+function mulHigh(a: number, b: number): number {
   const aLow = a & 0xffff;
   const aHigh = a >>> 16;
   const bLow = b & 0xffff;

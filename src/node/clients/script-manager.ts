@@ -12,13 +12,13 @@
  * first call that does not find its function.
  */
 
-import { createHash } from 'node:crypto';
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args } from '../../commands/core/command-spec.js';
 import { isWrite, type Request, resolveCommand } from '../../commands/core/command-table.js';
 import { declaresFlag } from '../../commands/scripts/script.js';
 import { array, type ErrorKind, integer, type Reply } from '../../resp/reply.js';
 import { invariant } from '../../util/assert.js';
+import { sha1Hex } from '../../util/hashes.js';
 import { outcomeToReply } from '../routing/error-replies.js';
 import { sendToSlots } from '../routing/send-to-slots.js';
 import type { SessionQueue } from '../routing/session-queue.js';
@@ -183,7 +183,7 @@ export class ScriptManager {
 
   private cacheText(text: Buffer): void {
     if (this.lastText?.equals(text)) return;
-    const digest = createHash('sha1').update(text).digest('hex');
+    const digest = sha1Hex(text);
     const cached = this.texts.get(digest);
     if (cached === undefined) this.textBytes += text.length;
     this.texts.delete(digest);

@@ -5,9 +5,9 @@
 import { usesRedis74Behavior } from '../../commands/core/feature-levels.js';
 import { formatDouble } from '../../resp/number.js';
 import type { Reply } from '../../resp/reply.js';
+import { sha1Hex } from '../../util/hashes.js';
 import type { CommandExecutor, LuaHost, LuaLibrary } from '../lua-host.js';
 import { pushError, pushReply } from '../reply-conversion.js';
-import { sha1Hex } from '../sha1.js';
 import { type LuaState, TYPE } from '../vm/lua-vm.js';
 
 /**
