@@ -42,7 +42,7 @@ function needsBuild() {
   if (!existsSync(join(compiled, 'cli', 'main.js')) || !existsSync(lastOutput)) return true;
   if (process.env.npm_command !== 'pack' || !existsSync(join(root, 'src'))) return false;
   const builtAtMs = statSync(lastOutput).mtimeMs;
-  return ['src', 'board'].some((directory) =>
+  return ['src', 'board', 'proto'].some((directory) =>
     readdirSync(join(root, directory), { recursive: true }).some(
       (name) => statSync(join(root, directory, name)).mtimeMs > builtAtMs,
     ),
@@ -74,8 +74,9 @@ function buildWithTemporaryTools() {
   try {
     run(['npm', 'install', '--prefix', toolsDirectory, '--no-save', ...INSTALL_OPTIONS, ...tools], env);
     rmSync(dist, { recursive: true, force: true });
+    const generate = [process.execPath, join('bin', 'generate-proto-types.js')];
     const compile = ['tsc', '-p', 'tsconfig.package.json'];
-    build([compile, ['npm', 'run', '-s', 'build:board']], env);
+    build([generate, compile, ['npm', 'run', '-s', 'build:board']], env);
   } finally {
     rmSync(toolsDirectory, { recursive: true, force: true });
   }

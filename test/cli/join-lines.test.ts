@@ -5,8 +5,20 @@ import { joinSummaryLines } from '../../src/cli/setup/join.js';
 import type { AdminNode } from '../../src/rpc/admin/admin-wire.js';
 
 function node(nodeId: number, machine: string, alive = true): AdminNode {
-  const ports = { respPort: 1, clusterPort: 2, peerPort: 3, httpPort: 4 };
-  return { nodeId, name: `n${nodeId}`, host: 'h', ...ports, zone: '', machine, pid: 1, alive, leaders: 0 };
+  const ports = { respPort: 1, clusterPort: 2, peerPort: 3, httpPort: 4, managerPort: 0 };
+  const defaults = { slots: 0, draining: false, version: '', certificateEndsMs: 0, disconnected: false };
+  return {
+    nodeId,
+    name: `n${nodeId}`,
+    host: 'h',
+    ...ports,
+    ...defaults,
+    zone: '',
+    machine,
+    pid: 1,
+    alive,
+    leaders: 0,
+  };
 }
 
 test('machines that are down are named, and not counted', () => {

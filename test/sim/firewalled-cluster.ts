@@ -105,7 +105,12 @@ export class FirewalledCluster {
       nodes,
       manager: {
         nodeId: machine.nodeId,
-        status: clusterView(manager.state(), manager.nodeRegistry, manager.risks(), KEYS.length),
+        status: {
+          ...clusterView(manager.state(), manager.nodeRegistry, manager.risks(), KEYS.length),
+          pmVersion: '',
+          settling: false,
+          leaderAddress: '',
+        },
         dashboard: buildOverview(manager, new ActivityHistory(), now, Number.POSITIVE_INFINITY),
         metrics: await this.scrape(manager, () => createHealth(manager, leadership).metrics),
       },

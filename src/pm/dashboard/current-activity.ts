@@ -2,7 +2,7 @@
  * Builds the response to `GetActivity` (`talus top`) from the nodes' latest reports: the current load by
  * node, slot, command and key, busiest first.
  */
-import type { AdminActivity, AdminCommandActivity, AdminSlotActivity } from '../../rpc/admin/admin-wire.js';
+import type { AdminActivity, CommandActivity, SlotActivity } from '../../rpc/admin/admin-wire.js';
 import type { Manager } from '../manager.js';
 import type { ActivityHistory } from './history.js';
 import { LatencyHistogram } from './latency-histogram.js';
@@ -30,7 +30,7 @@ export function buildActivity(
   const limit = rowsMax > 0 ? rowsMax : DEFAULT_ROWS;
   const keys = [...reports.keys()].flatMap((nodeId) => {
     const hot = history.hotKeysOf(nodeId, now.monotonicMs)?.keys ?? [];
-    return hot.map(({ key, perMille }) => ({ key, nodeId, perMille }));
+    return hot.map(({ key, perMille }) => ({ key: Buffer.from(key), nodeId, perMille }));
   });
   return {
     commandsPerSecond: callsPerSecond,
@@ -67,7 +67,7 @@ function nodeActivity(manager: Manager, reports: ReportsByNode): AdminActivity['
 }
 
 /** Returns only the slots that executed commands, because a cluster may have 100,000 slots. */
-function slotActivity(manager: Manager, reports: ReportsByNode): AdminSlotActivity[] {
+function slotActivity(manager: Manager, reports: ReportsByNode): SlotActivity[] {
   const rates = new Map<number, { readonly leaderNodeId: number; readonly commandsPerSecond: number }>();
   for (const [leaderNodeId, { slots, spanMs }] of reports)
     for (const { groupId, commands } of slots)
@@ -80,7 +80,7 @@ function slotActivity(manager: Manager, reports: ReportsByNode): AdminSlotActivi
   );
 }
 
-function commandActivity(reports: ReportsByNode): AdminCommandActivity[] {
+function commandActivity(reports: ReportsByNode): CommandActivity[] {
   const byName = new Map<string, { calls: number; failed: number; readonly latencies: LatencyHistogram }>();
   for (const { commands, spanMs } of reports.values())
     for (const command of commands) {

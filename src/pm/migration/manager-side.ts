@@ -37,10 +37,9 @@ export class MetadataMigration {
       );
     await this.metadataGuard.check();
     const after = await this.catalog.commit((state) => {
-      const change =
-        toPm === null
-          ? finalizeSourceForNodes(state, this.placementView(state))
-          : finalizeSourceForPm(state, toPm);
+      const change = toPm
+        ? finalizeSourceForPm(state, toPm)
+        : finalizeSourceForNodes(state, this.placementView(state));
       return dryRun ? undefined : change;
     });
     return stateToRecords(after);

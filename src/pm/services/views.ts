@@ -31,7 +31,7 @@ export function clusterView(
   risks: readonly AdminRisk[],
   slotsMax: number,
   autoSplitter?: Pick<AutoSplitter, 'splitBlockedReason'>,
-): AdminCluster {
+): Omit<AdminCluster, 'pmVersion' | 'settling' | 'leaderAddress'> {
   const health = new HealthView(nodeRegistry);
   return {
     clusterId: state.cluster.clusterId,
@@ -51,6 +51,8 @@ export function nodeViews(state: State, nodeRegistry: NodeRegistry): readonly Ad
   const slots = slotCountsByNode(state, nodeRegistry);
   return state.nodes.map(({ registrationKey: _secret, boot: _boot, registeredEpoch: _epoch, ...node }) => ({
     ...node,
+    machine: node.machine ?? '',
+    managerPort: node.managerPort ?? 0,
     draining: node.draining === true,
     pid: nodeRegistry.pidOf(node.nodeId),
     version: nodeRegistry.versionOf(node.nodeId),
@@ -87,11 +89,11 @@ export function slotViews(
 ): readonly AdminSlot[] {
   return table.groups.slice(from, to).map(({ groupId }, at) => {
     const reason = autoSplitter?.splitBlockedReason(table, groupId);
-    return { ...slotView(table, from + at, health), ...(reason && { full: SPLIT_BLOCKED_MESSAGES[reason] }) };
+    return { ...slotView(table, from + at, health), full: reason ? SPLIT_BLOCKED_MESSAGES[reason] : '' };
   });
 }
 
-function slotView(table: TableInfo, slot: number, health: HealthView): AdminSlot {
+function slotView(table: TableInfo, slot: number, health: HealthView): Omit<AdminSlot, 'full'> {
   const group = table.groups[slot]!;
   const { first, last } = isByRange(table) ? { first: 0, last: 0 } : hashRangeOf(table, slot);
   const leader = health.leaderOf(group.groupId);

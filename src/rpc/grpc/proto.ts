@@ -1,7 +1,7 @@
 /**
- * Loads the gRPC service definitions under `proto/` at run time. There is no generated code. proto-loader
- * reads the same files that `buf lint` checks, and the message types are written by hand next to the code
- * that uses them.
+ * Loads the gRPC service definitions under `proto/` at run time. proto-loader reads the same files that
+ * `buf lint` checks. The build generates only the message types, into `src/rpc/generated`
+ * (`bin/generate-proto-types.js`), and they depend on the options below.
  *
  * Field names are converted to camelCase, 64-bit integers to numbers (all Talus counters stay below 2^53),
  * and enums to their names. Absent fields get their default values.
@@ -12,6 +12,10 @@ import { loadSync, type PackageDefinition } from '@grpc/proto-loader';
 import { packageRoot } from './package-root.js';
 
 export type { PackageDefinition } from '@grpc/proto-loader';
+
+/** A message in which the sender may omit the given fields. The receiver sees their default values. */
+export type WithOptional<Message, Field extends keyof Message> = Omit<Message, Field> &
+  Partial<Pick<Message, Field>>;
 
 /** Loads `.proto` files. The paths are relative to `proto/`, for example `talus/admin/v1/admin.proto`. */
 export function loadProto(...files: readonly string[]): PackageDefinition {

@@ -1,23 +1,34 @@
 /**
- * TypeScript types for the messages of the placement service, in the form that proto-loader produces and
- * accepts. Also converts node reports to and from the types in `cluster/topology.ts`. The topology's own
- * messages are in `topology-wire.ts`.
+ * The messages and the service definition of the placement service. Also converts node reports to and from
+ * the types in `cluster/topology.ts`. The topology itself is converted in `topology-wire.ts`.
  */
+
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import type { Activity } from '../../cluster/activity.js';
-import type {
-  Boot,
-  CorruptMember,
-  ReplicaReport,
-  ReportedConfiguration,
-  TransferOrder,
-} from '../../cluster/topology.js';
+import type { CorruptMember, ReplicaReport, ReportedConfiguration } from '../../cluster/topology.js';
 import { fromLatin1, toLatin1 } from '../../util/bytes.js';
+import type * as proto from '../generated/placement.js';
+import type { ReplicaRole as WireRole } from '../generated/placement.js';
 import { packageVersion } from '../grpc/package-root.js';
+import type { WithOptional } from '../grpc/proto.js';
 import { loadProto, type PackageDefinition, serviceDefinition } from '../grpc/proto.js';
 import type { ReportDelta } from './report-delta.js';
-import type { WireTopologyChange } from './topology-change-wire.js';
-import { decodeMember, type NodeAddress, type WireTopology, type WireUser } from './topology-wire.js';
+import { decodeMember, type NodeAddress } from './topology-wire.js';
+
+export type {
+  ChangeUserRequest,
+  ChangeUserResponse,
+  GetMembershipResponse,
+  Hello,
+  OpenDatabaseRequest,
+  OpenDatabaseResponse,
+  RegisterResponse,
+  SessionResponse,
+} from '../generated/placement.js';
+
+export interface RegisterRequest extends WithOptional<Omit<proto.RegisterRequest, 'address'>, 'pmAddresses'> {
+  readonly address: NodeAddress | null;
+}
 
 /**
  * The key under which a rejected call's trailing metadata holds the address of the placement manager (PM)
@@ -25,66 +36,11 @@ import { decodeMember, type NodeAddress, type WireTopology, type WireUser } from
  */
 export const LEADER_ADDRESS_HEADER = 'leader-address';
 
-export interface RegisterRequest {
-  readonly registrationKey: string;
-  readonly nodeId: number;
-  readonly clusterId: string;
-  readonly address: NodeAddress | null;
-  readonly boot?: Boot | null;
-  readonly featureLevel: number;
-  readonly pmAddresses?: readonly string[];
-}
-
-export interface RegisterResponse {
-  readonly clusterId: string;
-  readonly nodeId: number;
-}
-
-export interface GetMembershipResponse {
-  readonly clusterId: string;
-}
-
-export interface OpenDatabaseRequest {
-  readonly number: number;
-}
-
-export interface OpenDatabaseResponse {
-  readonly epoch: number;
-}
-
-export interface ChangeUserRequest {
-  readonly name: string;
-  readonly before?: WireUser | null;
-  readonly after?: WireUser | null;
-}
-
-export interface ChangeUserResponse {
-  readonly epoch: number;
-  readonly done: boolean;
-}
-
-export interface Hello {
-  readonly clusterId: string;
-  readonly nodeId: number;
-  readonly registrationKey: string;
-  /** True if the node supports topology deltas (`SessionResponse.change`). */
-  readonly takesChanges: boolean;
-}
-
 /** Exactly one of the fields is set. */
 export interface SessionRequest {
-  readonly hello?: Hello;
+  readonly hello?: proto.Hello;
   readonly report?: WireReport;
 }
-
-export interface SessionResponse {
-  readonly topology?: WireTopology;
-  readonly change?: WireTopologyChange;
-  readonly transfers?: { readonly orders: readonly TransferOrder[] };
-  readonly notice?: { readonly text: string };
-}
-
-export type WireRole = `REPLICA_ROLE_${'UNSPECIFIED' | Uppercase<ReplicaReport['role']>}`;
 
 export interface WireReport extends Omit<ReportDelta, 'replicas'> {
   readonly replicas: readonly WireReplica[];

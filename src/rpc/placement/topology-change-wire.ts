@@ -7,6 +7,10 @@
 import type { TableChange } from '../../cluster/table-change.js';
 import type { TopologyChange } from '../../cluster/topology-change.js';
 import { toSmi } from '../../util/bytes.js';
+import type {
+  TableChange as WireTableChange,
+  TopologyChange as WireTopologyChange,
+} from '../generated/placement.js';
 import {
   decodeGroup,
   decodeNode,
@@ -18,38 +22,7 @@ import {
   encodePosition,
   encodeTable,
   encodeUser,
-  type WireGroup,
-  type WireNode,
-  type WirePosition,
-  type WireTable,
-  type WireUser,
 } from './topology-wire.js';
-
-export interface WireTopologyChange {
-  readonly fromEpoch: number;
-  readonly epoch: number;
-  readonly featureLevel: number;
-  readonly nodes: readonly WireNode[];
-  readonly goneNodeIds: readonly number[];
-  readonly tables: readonly WireTable[];
-  readonly tableChanges: readonly WireTableChange[];
-  readonly goneTableIds: readonly number[];
-  readonly groups: readonly {
-    readonly tableId: number;
-    readonly slot: number;
-    readonly group: WireGroup | null;
-  }[];
-  readonly droppedTables: { readonly ids: readonly number[] } | null;
-  readonly removedNodes: { readonly ids: readonly number[] } | null;
-  readonly userList: { readonly users: readonly WireUser[] } | null;
-}
-
-interface WireTableChange {
-  readonly settings: WireTable | null;
-  readonly goneSlots: readonly number[];
-  readonly groups: readonly { readonly slot: number; readonly group: WireGroup | null }[];
-  readonly starts: readonly ({ readonly slot: number } & WirePosition)[];
-}
 
 export function encodeTopologyChange(change: TopologyChange): WireTopologyChange {
   const { droppedTableIds, removedNodeIds, users } = change;

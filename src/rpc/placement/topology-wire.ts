@@ -20,72 +20,23 @@ import type {
   UserInfo,
 } from '../../cluster/topology.js';
 import { fromLatin1, toLatin1, toSmi } from '../../util/bytes.js';
+import type {
+  GroupInfo as WireGroup,
+  TableMode as WireMode,
+  NodeInfo as WireNode,
+  Recovery as WireRecovery,
+  Cut as WireSplit,
+  TableInfo as WireTable,
+  Topology as WireTopology,
+  UserInfo as WireUser,
+} from '../generated/placement.js';
+
+export type { WireTopology };
 
 export type NodeAddress = Omit<NodeInfo, 'nodeId' | 'boot' | 'registeredEpoch'>;
 
-export type WireMode = `TABLE_MODE_${'UNSPECIFIED' | Uppercase<TableInfo['mode']>}`;
-
-export interface WireUser extends Omit<UserInfo, 'tables'> {
-  readonly limited: boolean;
-  readonly tables: readonly string[];
-}
-
-export interface WireTopology {
-  readonly clusterId: string;
-  readonly epoch: number;
-  readonly nodes: readonly WireNode[];
-  readonly tables: readonly WireTable[];
-  readonly droppedTableIds: readonly number[];
-  readonly featureLevel: number;
-  readonly removedNodeIds: readonly number[];
-  readonly users: readonly WireUser[];
-}
-
-export interface WireNode {
-  readonly nodeId: number;
-  readonly address: NodeAddress | null;
-  readonly boot: Boot | null;
-  readonly registeredEpoch: number;
-}
-
-type ConvertedField =
-  | 'mode'
-  | 'passwordHash'
-  | 'olderPasswordHash'
-  | 'by'
-  | 'starts'
-  | 'cuts'
-  | 'merges'
-  | 'newestGroupId'
-  | 'movedIn'
-  | 'groups';
-
-export interface WireTable extends Omit<TableInfo, ConvertedField> {
-  readonly mode: WireMode;
-  readonly passwordHash: string;
-  readonly olderPasswordHash: string;
-  readonly byRange: boolean;
-  readonly starts: readonly number[];
-  readonly startKeys: readonly Buffer[];
-  readonly cuts: readonly WireSplit[];
-  readonly merges: readonly Merge[];
-  readonly newestGroupId: number;
-  readonly replicasWanted: number;
-  readonly movedIn: boolean;
-  readonly groups: readonly WireGroup[];
-}
-
 /** A position in a table: a hash slot (`at`), or a key (`atKey`) if the table is partitioned by range. */
-export interface WirePosition {
-  readonly at: number;
-  readonly atKey: Buffer;
-}
-
-type WireSplit = Omit<Cut, 'at'> & WirePosition;
-
-export interface WireGroup extends Required<Omit<GroupInfo, 'recovery'>> {
-  readonly recovery: Recovery | null;
-}
+type WirePosition = Pick<WireSplit, 'at' | 'atKey'>;
 
 export function encodeMode(mode: TableInfo['mode']): WireMode {
   return `TABLE_MODE_${mode.toUpperCase() as Uppercase<TableInfo['mode']>}`;
@@ -118,7 +69,12 @@ export function decodeTopology(wire: WireTopology): Topology {
 }
 
 export function encodeNode({ nodeId, boot, registeredEpoch = 0, ...address }: NodeInfo): WireNode {
-  return { nodeId, address, boot: boot ?? null, registeredEpoch };
+  return {
+    nodeId,
+    address: { machine: '', managerPort: 0, ...address },
+    boot: boot ?? null,
+    registeredEpoch,
+  };
 }
 
 export function decodeNode({ nodeId, address, boot, registeredEpoch }: WireNode): NodeInfo {
@@ -251,8 +207,8 @@ function decodeMerge({ groupId, guestId: sourceId }: Merge): Merge {
   return { groupId: toSmi(groupId), guestId: toSmi(sourceId) };
 }
 
-function decodeRecovery({ survivor, givenUp }: Recovery): Recovery {
-  return { survivor: decodeMember(survivor), givenUp: givenUp.map(decodeMember) };
+function decodeRecovery({ survivor, givenUp }: WireRecovery): Recovery {
+  return { survivor: decodeMember(survivor!), givenUp: givenUp.map(decodeMember) };
 }
 
 export function decodeMember({ nodeId, incarnation }: GroupMember): GroupMember {

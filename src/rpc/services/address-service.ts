@@ -2,33 +2,20 @@
  * The client and server of talus.placement.v1.AddressService. Nodes use it to gossip the addresses that they
  * know, and a caller uses it to find out which node listens at an address.
  */
+
 import { type handleUnaryCall, type Server, type ServiceDefinition, status } from '@grpc/grpc-js';
 import type { Env } from '../../runtime/env.js';
+import type {
+  ExchangeAddressesRequest,
+  ExchangeAddressesResponse as ExchangeResponse,
+} from '../generated/placement.js';
 import { GrpcClient } from '../grpc/grpc-client.js';
 import { loadProto, serviceDefinition } from '../grpc/proto.js';
 import type { Security } from '../security/credentials.js';
-import type { NodeLocation } from '../transport/address-book.js';
 
-export interface KnownAddresses {
-  readonly nodes: readonly NodeLocation[];
-  /**
-   * The address of the standalone placement manager (PM) with which the sender has a session, or empty if
-   * there is none.
-   */
-  readonly pmAddress: string;
-}
-
-export interface ExchangeRequest {
-  readonly clusterId?: string;
-  readonly known?: KnownAddresses | null;
-}
-
-export interface ExchangeResponse {
-  readonly clusterId: string;
-  readonly nodeId: number;
-  readonly bootId: string;
-  readonly known?: KnownAddresses | null;
-}
+export type { KnownAddresses } from '../generated/placement.js';
+export type { ExchangeResponse };
+export type ExchangeRequest = Partial<ExchangeAddressesRequest>;
 
 /** Handles an address exchange. Returns undefined if the node has not registered yet. */
 export type ExchangeHandler = (request: ExchangeRequest) => ExchangeResponse | undefined;

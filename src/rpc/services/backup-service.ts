@@ -2,25 +2,24 @@
  * The client and server of talus.backup.v1.BackupService, through which a backup streams a slot's state and
  * log from its leader. Each node serves it on its peer port.
  */
+
 import type { ServerWritableStream, ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js';
 import { status } from '@grpc/grpc-js';
+import type {
+  ReadLogRequest,
+  ReadLogResponse,
+  ReadStateRequest,
+  ReadStateResponse,
+} from '../generated/backup.js';
 import { GrpcClient, grpcErrorMessage } from '../grpc/grpc-client.js';
 import { loadProto, serviceDefinition } from '../grpc/proto.js';
 import type { Security } from '../security/credentials.js';
 
 /** One chunk of a slot's state. The first chunk has `meta`. */
-export interface StatePart {
-  readonly meta?: Buffer;
-  readonly rows?: Buffer;
-}
+export type StatePart = Partial<ReadStateResponse>;
 
 /** One chunk of a slot's log. The first chunk has `lastIndex`, `throughMs` and `nowMs`. */
-export interface LogPart {
-  readonly lastIndex?: number;
-  readonly throughMs?: number;
-  readonly nowMs?: number;
-  readonly entries?: Buffer;
-}
+export type LogPart = Partial<ReadLogResponse>;
 
 /** The slot cannot be read from this node. */
 export class NotReadable extends Error {
@@ -54,12 +53,6 @@ export function backupService(): ServiceDefinition {
 }
 
 type Call<Request, Part> = ServerWritableStream<Request, Part>;
-interface StateRequest {
-  readonly groupId: number;
-}
-interface LogRequest extends StateRequest {
-  readonly afterIndex: number;
-}
 
 export function backupHandlers(security: Security, slots: SlotReader): UntypedServiceImplementation {
   const serve =
@@ -69,8 +62,8 @@ export function backupHandlers(security: Security, slots: SlotReader): UntypedSe
       else endWithStatus(call, status.UNAUTHENTICATED, 'wrong or missing cluster token');
     };
   return {
-    ReadState: serve(({ groupId }: StateRequest) => slots.readState(groupId)),
-    ReadLog: serve(({ groupId, afterIndex }: LogRequest) => slots.readLog(groupId, afterIndex)),
+    ReadState: serve(({ groupId }: ReadStateRequest) => slots.readState(groupId)),
+    ReadLog: serve(({ groupId, afterIndex }: ReadLogRequest) => slots.readLog(groupId, afterIndex)),
   };
 }
 

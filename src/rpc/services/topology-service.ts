@@ -3,25 +3,16 @@
  * lost its placement manager (PM). A node returns its own copy of the topology, from which the metadata can
  * be rebuilt, and accepts the new PM's address. Each node serves it on its peer port.
  */
+
 import type { handleUnaryCall, ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js';
 import { status } from '@grpc/grpc-js';
 import type { Topology } from '../../cluster/topology.js';
 import type { Env } from '../../runtime/env.js';
+import type { BeginManagerRequest, FollowPmRequest, GetTopologyResponse } from '../generated/placement.js';
 import { GrpcClient } from '../grpc/grpc-client.js';
-import { loadProto, serviceDefinition } from '../grpc/proto.js';
-import { decodeTopology, encodeTopology, type WireTopology } from '../placement/topology-wire.js';
+import { loadProto, serviceDefinition, type WithOptional } from '../grpc/proto.js';
+import { decodeTopology, encodeTopology } from '../placement/topology-wire.js';
 import type { Security } from '../security/credentials.js';
-
-interface Response {
-  readonly topology: WireTopology | null;
-}
-
-interface FollowPmRequest {
-  readonly address: string;
-  readonly clusterId: string;
-  /** 0 or absent if the sender runs an earlier release. */
-  readonly epoch?: number;
-}
 
 const CALL_TIMEOUT_MS = 5000;
 /** Matches the host of a PM that listens on all addresses of its machine. */
@@ -42,7 +33,7 @@ export function topologyHandlers(
     throw new Error('the node does not run a built-in PM');
   },
 ): UntypedServiceImplementation {
-  const handleGetTopology: handleUnaryCall<object, Response> = (call, callback) => {
+  const handleGetTopology: handleUnaryCall<object, GetTopologyResponse> = (call, callback) => {
     if (!security.isAuthorized(call.metadata)) {
       callback({ code: status.UNAUTHENTICATED, details: 'wrong or missing cluster token' });
       return;
@@ -53,7 +44,7 @@ export function topologyHandlers(
     else callback(null, { topology: encodeTopology(current) });
   };
   const handleFollowPm: handleUnaryCall<FollowPmRequest, object> = (call, callback) => {
-    const { address, clusterId, epoch = 0 } = call.request;
+    const { address, clusterId, epoch } = call.request;
     if (!security.isAuthorized(call.metadata))
       return callback({ code: status.UNAUTHENTICATED, details: 'wrong or missing cluster token' });
     if (topology()?.clusterId !== clusterId)
@@ -61,7 +52,7 @@ export function topologyHandlers(
     followPm(address.replace(WILDCARD_HOST, parseHost(call.getPeer())), epoch);
     callback(null, {});
   };
-  const handleBeginManager: handleUnaryCall<Response, object> = (call, callback) => {
+  const handleBeginManager: handleUnaryCall<BeginManagerRequest, object> = (call, callback) => {
     if (!security.isAuthorized(call.metadata))
       return callback({ code: status.UNAUTHENTICATED, details: 'wrong or missing cluster token' });
     beginManager(decodeTopology(call.request.topology!)).then(
@@ -79,14 +70,14 @@ function parseHost(peer: string): string {
 
 /** Fetches the topology from the node with the peer address `address`. Rejects with a `ServiceError`. */
 export async function fetchTopology(address: string, security: Security, env: Env): Promise<Topology> {
-  const response = await callNode<Response>(address, security, env, 'GetTopology', {});
+  const response = await callNode<GetTopologyResponse>(address, security, env, 'GetTopology', {});
   return decodeTopology(response.topology!);
 }
 
 /** Sends PM's address to a node. */
 export async function announcePmAddress(
   address: string,
-  pm: FollowPmRequest,
+  pm: WithOptional<FollowPmRequest, 'epoch'>,
   security: Security,
   env: Env,
 ): Promise<void> {
