@@ -2,12 +2,14 @@
  * Implements `talus pm move`, which migrates the placement manager (PM) and its metadata while the cluster is
  * running: either to the built-in PM of the nodes, or to a separate PM process.
  */
+
 import type { Command } from 'commander';
 import { pmConfigSchema } from '../../pm/config.js';
 import type { MigrationReport } from '../../pm/migration/command.js';
 import { managerAddresses } from '../../rpc/placement/manager-addresses.js';
 import { loadConfig } from '../../runtime/config.js';
-import { addClientOptions, formatCount, resolveClientOptions } from '../common/admin-client.js';
+import { plural } from '../../util/plural.js';
+import { addClientOptions, resolveClientOptions } from '../common/admin-client.js';
 
 interface MoveOptions extends Readonly<Record<string, unknown>> {
   readonly toNodes?: boolean;
@@ -59,7 +61,7 @@ function outcomeLines(
     return [`${cluster}: the metadata has already been migrated to ${description}`, ...startHint];
   if (kind === 'possible')
     return [`${cluster}: the metadata can be migrated to ${description} (dry run, nothing was changed)`];
-  const moved = `${cluster} (${formatCount(state.nodes.length, 'node')}): migrated the metadata to ${description}`;
+  const moved = `${cluster} (${plural(state.nodes.length, 'node')}): migrated the metadata to ${description}`;
   if (file !== undefined)
     return [
       moved,

@@ -2,18 +2,14 @@
  * Implements `talus table create|list|replicas|slots|password|drop`. A table is an independent keyspace, like
  * a Redis database, with its own replication settings.
  */
+
 import { createInterface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { decodeSecret, readSecretFile } from '../../runtime/config-parsing.js';
-import {
-  addClientOptions,
-  formatCount,
-  formatTable,
-  integerOption,
-  withAdminClient,
-} from '../common/admin-client.js';
+import { plural } from '../../util/plural.js';
+import { addClientOptions, formatTable, integerOption, withAdminClient } from '../common/admin-client.js';
 import { formatEnumName, formatReplicaCount, tableJson } from '../diagnostics/status.js';
 import { addWaitOptions, reportOperation, type WaitOptions } from './operations.js';
 import { registerTableReplicas } from './table-replicas.js';
@@ -143,7 +139,7 @@ async function create(name: string, options: CreateOptions): Promise<void> {
       `table ${name} was created with hash partitioning, because this PM version does not support range partitioning: drop the table and upgrade PM`,
     );
   process.stdout.write(
-    `table ${created.name} created: ${formatCount(created.slots, 'slot')} x ${formatReplicaCount(created)}\n`,
+    `table ${created.name} created: ${plural(created.slots, 'slot')} x ${formatReplicaCount(created)}\n`,
   );
 }
 

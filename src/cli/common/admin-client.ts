@@ -150,11 +150,6 @@ export function integerOption(name: string, min: number): (text: string) => numb
   };
 }
 
-/** Formats a count and a noun, for example `1 slot` or `2 slots`. */
-export function formatCount(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`;
-}
-
 /** Formats rows as a text table. Each column is as wide as its widest cell, and numbers are right-aligned. */
 export function formatTable(
   header: readonly string[],

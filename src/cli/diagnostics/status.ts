@@ -2,6 +2,7 @@
  * Implements `talus status`, which prints the placement manager's (PM's) view of nodes, tables and slots, as
  * text or as JSON with a stable schema.
  */
+
 import type { Command } from 'commander';
 import type { AdminClient } from '../../rpc/admin/admin-client.js';
 import type {
@@ -13,13 +14,8 @@ import type {
 } from '../../rpc/admin/admin-wire.js';
 import { pause, silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
-import {
-  addClientOptions,
-  formatCount,
-  formatTable,
-  getSettledCluster,
-  withAdminClient,
-} from '../common/admin-client.js';
+import { plural } from '../../util/plural.js';
+import { addClientOptions, formatTable, getSettledCluster, withAdminClient } from '../common/admin-client.js';
 
 interface StatusOptions extends Readonly<Record<string, unknown>> {
   readonly json?: boolean;
@@ -125,7 +121,7 @@ export function tableJson(table: AdminTable): object {
 export function formatReplicaCount({ replicas, replicasWanted = 0 }: AdminTable): string {
   return replicasWanted > replicas
     ? `${replicas} of ${replicasWanted} replicas`
-    : formatCount(replicas, 'replica');
+    : plural(replicas, 'replica');
 }
 
 export function formatEnumName(wireName: string): string {
@@ -217,18 +213,18 @@ export function formatStatus(cluster: AdminCluster): string {
 function formatTableStatus(table: AdminTable): string {
   const leaderless = table.slotList.filter((slot) => slot.leaderNodeId === 0).length;
   const leaderSummary =
-    leaderless === 0 ? 'every slot has a leader' : `${formatCount(leaderless, 'slot')} without a leader`;
+    leaderless === 0 ? 'every slot has a leader' : `${plural(leaderless, 'slot')} without a leader`;
   const changing = table.slotList.filter((slot) => slot.leaderNodeId !== 0 && !slot.asWished).length;
   const underReplicated = table.slotList.filter(
     ({ missingNodeIds = [] }) => missingNodeIds.length > 0,
   ).length;
   const states = [
-    changing > 0 && `${formatCount(changing, 'slot')} changing membership`,
-    underReplicated > 0 && `${formatCount(underReplicated, 'slot')} under-replicated`,
+    changing > 0 && `${plural(changing, 'slot')} changing membership`,
+    underReplicated > 0 && `${plural(underReplicated, 'slot')} under-replicated`,
     isUnreplicated(table) && 'not replicated (as configured)',
   ];
   const health = [leaderSummary, ...states.filter(Boolean)].join('  ');
-  const header = `table ${table.name}  ${formatCount(table.slots, 'slot')} x ${formatReplicaCount(table)}  ${formatEnumName(table.mode)}  ${health}`;
+  const header = `table ${table.name}  ${plural(table.slots, 'slot')} x ${formatReplicaCount(table)}  ${formatEnumName(table.mode)}  ${health}`;
   const rows = table.slotList.map((slot) => [
     slot.slot,
     slot.keysOf ?? `${slot.firstHashSlot}-${slot.lastHashSlot}`,

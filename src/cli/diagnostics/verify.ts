@@ -2,12 +2,14 @@
  * Implements `talus verify`, which runs the replica consistency check on every slot immediately instead of
  * waiting for the background check.
  */
+
 import type { Command } from 'commander';
 import type { AdminClient } from '../../rpc/admin/admin-client.js';
 import type { VerifyProblem, VerifyResponse } from '../../rpc/admin/verify-wire.js';
 import { silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
-import { addClientOptions, formatCount, withAdminClient } from '../common/admin-client.js';
+import { plural } from '../../util/plural.js';
+import { addClientOptions, withAdminClient } from '../common/admin-client.js';
 import { ProgressLine } from '../common/progress-line.js';
 
 /** Exit code 1 is reserved for failures of the command itself. */
@@ -47,8 +49,7 @@ async function verify(client: AdminClient, table: string): Promise<void> {
         return printSummary(progress, kinds);
       }
       progressLine.update(
-        () =>
-          `checked ${progress.slotsDone} of ${formatCount(progress.slots, 'slot')}, ${formatAmount(progress)}`,
+        () => `checked ${progress.slotsDone} of ${plural(progress.slots, 'slot')}, ${formatAmount(progress)}`,
       );
     }
   } finally {
@@ -67,12 +68,12 @@ function printSummary(result: VerifyResponse, kinds: ReadonlySet<VerifyProblem['
       : 'all replicas are consistent';
   const compared = slotsDone - slotsUnreplicated;
   if (slotsUnreplicated > 0)
-    process.stdout.write(`skipped ${formatCount(slotsUnreplicated, 'slot')} with a single replica\n`);
+    process.stdout.write(`skipped ${plural(slotsUnreplicated, 'slot')} with a single replica\n`);
   if (compared > 0)
-    process.stdout.write(`checked ${formatCount(compared, 'slot')}, ${formatAmount(result)}: ${verdict}\n`);
+    process.stdout.write(`checked ${plural(compared, 'slot')}, ${formatAmount(result)}: ${verdict}\n`);
   if (kinds.size > 0) process.exitCode = hasMismatch ? EXIT_MISMATCH : EXIT_INCOMPLETE;
 }
 
 function formatAmount({ rows, bytes }: VerifyResponse): string {
-  return `${formatCount(rows, 'row')} (${(bytes / MIB).toFixed(1)} MiB)`;
+  return `${plural(rows, 'row')} (${(bytes / MIB).toFixed(1)} MiB)`;
 }

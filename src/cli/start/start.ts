@@ -10,6 +10,7 @@
  * A process that exits is not restarted, because a developer may have killed it on purpose. Instead, the
  * command prints how to restart it.
  */
+
 import { join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { z } from 'zod';
@@ -21,7 +22,7 @@ import { rejectIfDirectoryLocked } from '../../runtime/directory-lock.js';
 import { pause, silentLog } from '../../runtime/env.js';
 import { waitForStopSignal } from '../../runtime/process.js';
 import { systemEnv } from '../../runtime/system-env.js';
-import { formatCount } from '../common/admin-client.js';
+import { plural } from '../../util/plural.js';
 import { DEFAULT_START_DIRECTORY, usesBuiltInPm } from '../config/start-directory.js';
 import { formatReplicaCount } from '../diagnostics/status.js';
 import { rejectNodeDirectory } from '../setup/existing-data.js';
@@ -265,7 +266,7 @@ async function waitUntilReady(
       warned = true;
       const risks = cluster?.risks?.map(({ text }) => `  ${text}\n`).join('') ?? '';
       process.stdout.write(
-        `still waiting for the cluster: ${formatCount(alive, 'node')} up, ${formatCount(slotsWithLeader, 'slot')} with a leader; see the logs in ${config.dataDir}/*/log\n${risks}`,
+        `still waiting for the cluster: ${plural(alive, 'node')} up, ${plural(slotsWithLeader, 'slot')} with a leader; see the logs in ${config.dataDir}/*/log\n${risks}`,
       );
     }
     await pause(env, READY_POLL_MS);
@@ -283,7 +284,7 @@ function printBanner(
   cluster: AdminCluster,
   builtInPmAddresses: readonly string[] | undefined,
 ): void {
-  const processes = `started ${formatCount(config.nodes, 'node')} ${builtInPmAddresses === undefined ? 'and a separate PM' : 'with built-in PM'}`;
+  const processes = `started ${plural(config.nodes, 'node')} ${builtInPmAddresses === undefined ? 'and a separate PM' : 'with built-in PM'}`;
   const isDefaultPm =
     config.pmPort === 9300 &&
     (builtInPmAddresses === undefined || resolve(config.dataDir) === resolve(DEFAULT_START_DIRECTORY));
@@ -297,12 +298,12 @@ function printBanner(
     `  status          npx talus status${isDefaultPm ? '' : ` --pm ${pm}`}`,
     `  admin API       127.0.0.1:${config.pmPort} (gRPC with reflection), http://127.0.0.1:${config.pmPort + 1}/metrics`,
     `  dashboard       http://127.0.0.1:${config.pmPort + 1}/board/`,
-    `table default: ${formatCount(table.slots, 'slot')}, ${formatReplicaCount(table)}, every slot has a leader: ready`,
+    `table default: ${plural(table.slots, 'slot')}, ${formatReplicaCount(table)}, every slot has a leader: ready`,
   ];
   process.stdout.write(`${lines.join('\n')}\n`);
 }
 
 function describePlacement({ leader, hosts }: StartConfig): string {
-  const simulated = hosts === undefined ? '' : `; simulating ${formatCount(hosts, 'host')}`;
+  const simulated = hosts === undefined ? '' : `; simulating ${plural(hosts, 'host')}`;
   return leader === undefined ? simulated : `${simulated}; preferred leader: ${leader}`;
 }
