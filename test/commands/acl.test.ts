@@ -102,6 +102,21 @@ test('keys are judged by what is done to them; one set of rights has to allow th
   assert.equal(hears('+talus.range %R~*', 'talus.range - +'), '');
 });
 
+test('SORT is denied if any of its options, in any position, reads or writes a forbidden key', () => {
+  const harmless = ['', 'get #', 'by nosort', 'by get', 'limit 0 1', 'alpha', 'store list', 'store get'];
+  const rules = '+sort ~list ~get';
+  for (const before of harmless) {
+    const sort = (...options: string[]) =>
+      hears(rules, ['sort list', before, ...options].filter(Boolean).join(' '));
+    assert.equal(sort('desc'), '', before);
+    assert.match(sort('store secret'), /^NOPERM/, before);
+    for (const after of harmless) {
+      assert.match(sort('get secret:*', after), /^ERR GET option of SORT denied/, `${before}, ${after}`);
+      assert.match(sort('by secret:*', after), /^ERR BY option of SORT denied/, `${before}, ${after}`);
+    }
+  }
+});
+
 test('rules are kept as they were given, each once, the newest last, and read back as they are shown', () => {
   const steps: readonly (readonly [rule: string, shown: string])[] = [
     ['+@all -@hash -@slow +hget', '+@all -@hash -@slow +hget'],

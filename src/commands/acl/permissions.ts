@@ -99,15 +99,20 @@ export class Permissions {
   }
 }
 
+/** Returns the first option of SORT that reads other keys. Both options may be repeated, so all are checked. */
 function externalKeyOption({ spec, argv }: Call): 'BY' | 'GET' | undefined {
   if (spec.name !== 'sort' && spec.name !== 'sort_ro') return undefined;
-  const argAfter = (option: string): Buffer | undefined =>
-    argv.find((_, at) => at > 2 && isKeyword(argv[at - 1]!, option));
-  if (argAfter('by')?.includes('*')) return 'BY';
-  const getPattern = argAfter('get');
-  return getPattern === undefined || getPattern.equals(OWN_ELEMENT) ? undefined : 'GET';
+  for (let at = 2; at + 1 < argv.length; at++) {
+    const [option, value] = [argv[at]!, argv[at + 1]!];
+    if (isKeyword(option, 'by') && value.includes('*')) return 'BY';
+    if (isKeyword(option, 'get') && !value.equals(OWN_ELEMENT)) return 'GET';
+    if (OPTIONS_WITH_NAME.some((name) => isKeyword(option, name))) at++;
+  }
+  return undefined;
 }
 
+/** The options of SORT that are followed by a pattern or a key, which could itself be spelled like an option. */
+const OPTIONS_WITH_NAME = ['by', 'get', 'store'];
 const OWN_ELEMENT = Buffer.from('#');
 
 class CompiledSelector {

@@ -258,8 +258,7 @@ function findKeyPositions(args: Args): readonly KeyPosition[] {
     const keyword = args[at]!;
     if (isKeyword(keyword, 'limit')) at += 2;
     else if (isKeyword(keyword, 'get') || isKeyword(keyword, 'by')) at++;
-    else if (isKeyword(keyword, 'store') && at + 1 < args.length)
-      target = { at: at + 1, flags: TARGET.flags };
+    else if (isKeyword(keyword, 'store') && at + 1 < args.length) target = { at: ++at, flags: TARGET.flags };
   }
   return target === undefined ? [source] : [source, target];
 }
