@@ -1,32 +1,35 @@
 /**
- * The house rules that a machine can check: which folder may import from which, what the deterministic parts must not touch,
- * files that open with their reason and stay readable, and nothing that nobody uses.
+ * Structural rules that a program can check: the layering of directories, the APIs that deterministic code
+ * must not use, head comments, size limits, dead files, and the project's vocabulary.
  */
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, posix, relative } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { DENIED_TERMS, RELEASED_NAMES } from './deny-list.js';
 
-/** What a folder may import: whole folders, or single files of them. Root files of src are open to all. */
-const ARROWS: Readonly<Record<string, readonly string[]>> = {
+/** The directories, or single files of them, that each directory of src/ may import besides `SHARED`. */
+const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
+  util: [],
+  runtime: [],
   raft: [],
   resp: [],
   storage: [],
   cluster: [],
   rdb: ['resp/number'],
   slot: ['raft', 'storage', 'cluster'],
-  transfer: ['rdb', 'resp', 'slot/model/hash'],
+  'import-export': ['rdb', 'resp', 'slot/model/hash-slot'],
   commands: [
     'slot/model/txn',
     'slot/state/keyspace',
-    'slot/model/keys',
-    'slot/model/hash',
-    'slot/model/own-records',
+    'slot/model/key-encoding',
+    'slot/model/hash-slot',
+    'slot/model/range-records',
     'slot/model/position',
-    'slot/model/locks',
-    'slot/model/kept-units',
-    'slot/model/steps',
+    'slot/txn/key-locks',
+    'slot/txn/txn-records',
+    'slot/model/internal-commands',
     'resp/packer',
     'resp/byte-counter',
     'resp/reply',
@@ -37,124 +40,145 @@ const ARROWS: Readonly<Record<string, readonly string[]>> = {
   scripting: ['commands', 'cluster/features', 'slot/model/txn', 'resp/reply', 'resp/number'],
   rpc: ['raft', 'cluster'],
   join: ['rpc'],
-  node: ['raft', 'resp', 'storage', 'slot', 'commands', 'scripting', 'rpc', 'join', 'cluster', 'transfer'],
+  node: [
+    'raft',
+    'resp',
+    'storage',
+    'slot',
+    'commands',
+    'scripting',
+    'rpc',
+    'join',
+    'cluster',
+    'import-export',
+  ],
   pm: [
     'rpc',
     'join',
     'cluster',
-    'slot/model/hash',
-    'slot/model/layout',
+    'slot/model/hash-slot',
+    'slot/model/table-layout',
     'slot/model/position',
     'resp/decoder',
     'resp/reply',
   ],
   backup: ['node', 'pm', 'rpc', 'slot', 'storage', 'cluster'],
-  cli: ['node', 'pm', 'join', 'rpc', 'resp', 'cluster', 'transfer', 'backup'],
+  cli: ['node', 'pm', 'join', 'rpc', 'resp', 'cluster', 'import-export', 'backup'],
 };
+/** Directories that all others may import. */
+const SHARED = ['util', 'runtime'];
 /**
- * Within these folders a subfolder imports only from those to its right; `.` stands for the files at the folder's root that aren't
- * named: they put the others together or, where they come late, are open to them.
+ * Within these directories, an entry may import only the entries that follow it. `.` stands for the files at
+ * the top of the directory that are not listed by name.
  */
-const ORDERS: Readonly<Record<string, readonly string[]>> = {
+const LAYERS: Readonly<Record<string, readonly string[]>> = {
   slot: [
     '.',
     'blocked',
     'requests',
     'async',
     'snapshot',
+    'log-compaction.ts',
     'checkpoint',
     'apply',
     'state',
     'engine',
+    'txn',
     'model',
     'tree',
   ],
   node: [
     'process.ts',
-    'ops',
+    'admin',
     '.',
     'disk',
     'clients',
     'peers',
     'consistency',
-    'units',
+    'txn',
     'replicas',
     'routing',
-    'measures',
+    'stats',
     'splits',
-    'channels',
-    'world',
+    'pubsub',
+    'runtime.ts',
+    'config',
+    'topology',
+    'identity',
+    'node-slot.ts',
+    'trace-sink.ts',
   ],
 };
-/** Of these folders a folder may know the shapes only. */
+/** Each key may import only types from its value. */
 const TYPES_ONLY: Readonly<Record<string, string>> = { rpc: 'raft' };
 
-/** A word that begins with a byte that begins no command's name. Beside what nodes ask each other a folder's lock has such a name. */
-const WRITTEN_NAME = /['"`]\\(?:0|x00|x01)[a-z$]/;
-const WITH_WRITTEN_NAMES = ['folder-lock.ts', 'node/routing/payload.ts'];
-/** Steps, users and units are written as commands: that is known where logs and messages are written, read and shown, and nowhere else. */
+/** The name of an internal command begins with a control byte. So does the name of a directory lock's socket. */
+const INTERNAL_NAME = /['"`]\\(?:0|x00|x01)[a-z$]/;
+const FILES_WITH_INTERNAL_NAMES = ['node/routing/payload.ts', 'runtime/directory-lock.ts'];
+/** The codecs that encode internal commands as argument lists, and the only files that may import them. */
 const CODECS: Readonly<Record<string, readonly string[]>> = {
-  'slot/model/step-codec.ts': ['slot/model/group-codec.ts', 'slot/model/kept-units.ts'],
-  'slot/model/group-codec.ts': ['node/disk/binlog-dump.ts', 'node/routing/payload.ts', 'slot/model/entry.ts'],
+  'slot/model/internal-command-codec.ts': ['slot/model/request-body-codec.ts', 'slot/txn/txn-records.ts'],
+  'slot/model/request-body-codec.ts': [
+    'node/disk/binlog-dump.ts',
+    'node/routing/payload.ts',
+    'slot/model/log-entry.ts',
+  ],
 };
 
-/** Where the same inputs must give the same run. */
+/** Code that must behave identically for identical inputs. */
 const DETERMINISTIC =
-  /^(raft|slot|commands|rdb)\/|^scripting\/(?!machine)|^pm\/(plan|resize|tables)\.ts$|^node\/world\/membership-plan\.ts$/;
+  /^(raft|slot|commands|rdb)\/|^scripting\/(?!state-machine)|^pm\/(replica-placement|replicas\/resize|tables)\.ts$|^node\/topology\/membership-plan\.ts$/;
 const BANNED: readonly (readonly [name: RegExp, instead: string])[] = [
-  [/\bDate\b/, 'the time that is handed in (Env, WriteContext)'],
-  [/\bMath\.random\b/, 'the dice that are handed in (Random)'],
+  [/\bDate\b/, 'the injected clock (Env, WriteContext)'],
+  [/\bMath\.random\b/, 'the injected random source (Random)'],
   [/\bperformance\b/, 'Env.monotonicMs'],
   [/\b(setTimeout|setInterval|setImmediate|queueMicrotask)\b/, 'Env.after, Env.defer'],
   [/\bprocess\.(nextTick|hrtime|env)\b/, 'Env, or the configuration'],
   [/\bcrypto\b/, 'Random'],
 ];
 
-/** Calls that are given a spread list whose length is a constant of the program. */
+/** Calls with a spread argument whose length is a small constant. */
 const SHORT_SPREADS: readonly string[] = [
-  'cli/machine.ts: entrance.screen',
-  'commands/filters/digests.ts: meanBetween',
-  'commands/key-specs.ts: keysBetween',
-  'node/routing/range-walk.ts: words',
-  'pm/board/data.ts: client.ask',
-  'pm/planning.ts: this.env.log.info',
-  'scripting/vm/wasm-code.ts: Uint8Array.of',
-  'storage/binlog/index.ts: this.sorted.splice',
-  'transfer/client.ts: this.ask',
-  'transfer/source.ts: this.call',
+  'cli/setup/node-setup.ts: strategy.formatBanner',
+  'commands/core/key-specs.ts: keysBetween',
+  'commands/probabilistic/tdigest-commands.ts: trimmedMeanOf',
+  'import-export/client/resp-client.ts: this.send',
+  'import-export/source/replication-link.ts: this.call',
+  'node/routing/range-scan.ts: toArgs',
+  'pm/dashboard/key-browser.ts: client.send',
+  'pm/planner-loop.ts: this.env.log.info',
+  'scripting/vm/wasm-rewriter.ts: Uint8Array.of',
+  'storage/binlog/binlog-index.ts: this.sortedRegions.splice',
 ];
 
-/** A file is as long as its idea: this only finds those that hold several. */
-const LINES_MAX = 600;
+/** Limits on lines of code, not counting comments. A longer file usually has more than one job. */
+const LINES_MAX = 530;
 const FUNCTION_LINES_MAX = 60;
 
-/** Started from outside, as what founds a cluster in an empty folder; the second engine, which the simulated world is built on; and trees, until collections stand on them. */
-const ENTRIES = [
-  'cli/main.ts',
-  'index.ts',
-  'slot/tree/ordered.ts',
-  'slot/tree/positional.ts',
-  'storage/engine/memory-engine.ts',
-];
+/** Files that no other source file imports: the entry points, and the engine that the simulator uses. */
+const ENTRIES = ['cli/main.ts', 'index.ts', 'storage/engine/memory-engine.ts'];
+
+/** These files explain or forbid the old terms. */
+const NAMING_OLD_TERMS = ['test/deny-list.ts', 'test/tidy.test.ts', 'docs/reference/glossary.md'];
 
 interface Source {
-  /** Below src, with forward slashes. */
+  /** Relative to src/, with forward slashes. */
   readonly path: string;
   readonly text: string;
 }
 
 interface Import {
-  /** Below src, or a package. */
+  /** A path relative to src/, or the name of a package. */
   readonly target: string;
   readonly typesOnly: boolean;
 }
 
 const sources = readSources();
 
-test('the rules below see what they judge', () => {
+test('the checks detect planted violations', () => {
   const slot = sources.find(({ path }) => path === 'slot/slot.ts');
   const targets = importsOf(slot!).map(({ target }) => target);
-  assert.ok(targets.includes('raft/raft.ts') && targets.includes('env.ts'), targets.join());
+  assert.ok(targets.includes('raft/raft.ts') && targets.includes('runtime/env.ts'), targets.join());
   const probe = (body: string): Source => ({ path: 'raft/probe.ts', text: `/** */\n${body}` });
   assert.equal(mayImport('raft', 'slot/slot.ts'), false);
   assert.equal(
@@ -168,7 +192,7 @@ test('the rules below see what they judge', () => {
   assert.equal(longFunctions(probe(long)).length, 1);
 });
 
-test('folders import along the arrows only', () => {
+test('directories import only what they are allowed to', () => {
   const wrong = sources.flatMap((source) => {
     const directory = directoryOf(source.path);
     return importsOf(source)
@@ -178,7 +202,7 @@ test('folders import along the arrows only', () => {
   assert.deepEqual(wrong, []);
 });
 
-test('subfolders import in one direction', () => {
+test('subdirectories import only from lower layers', () => {
   const wrong = sources.flatMap((source) =>
     importsOf(source)
       .filter(({ target }) => isAgainstOrder(source.path, target))
@@ -187,7 +211,7 @@ test('subfolders import in one direction', () => {
   assert.deepEqual(wrong, []);
 });
 
-test('where shapes are enough, nothing but shapes is imported', () => {
+test('type-only dependencies import no values', () => {
   const wrong = sources.flatMap((source) =>
     importsOf(source)
       .filter(
@@ -198,18 +222,18 @@ test('where shapes are enough, nothing but shapes is imported', () => {
   assert.deepEqual(wrong, []);
 });
 
-test('the deterministic parts touch no clock, no dice, no timer and no part of Node', () => {
+test('deterministic code uses no clock, random source, timer or Node.js module', () => {
   const wrong = sources
     .filter(({ path }) => DETERMINISTIC.test(path))
     .flatMap((source) => [...bannedNames(source), ...nodeImports(source)]);
   assert.deepEqual(wrong, []);
 });
 
-test('a node asks a command for what its row says, and never for its name', () => {
+test('the node dispatches on command specs, never on command names', () => {
   const asks =
-    /(?:switch \(|\.has\(|\.includes\()[\w.]*row\??\.name\)|row\??\.name(?:\.\w+With| [!=]==)|isWord\(arg(?:s|v)\[0\]/;
-  assert.match("if (request.row.name === 'get')", asks);
-  assert.doesNotMatch('show(row.name, argv)', asks);
+    /(?:switch \(|\.has\(|\.includes\()[\w.]*spec\??\.name\)|spec\??\.name(?:\.\w+With| [!=]==)|isWord\(arg(?:s|v)\[0\]/;
+  assert.match("if (request.spec.name === 'get')", asks);
+  assert.doesNotMatch('show(spec.name, argv)', asks);
   const wrong = sources
     .filter(({ path }) => path.startsWith('node/'))
     .flatMap(({ path, text }) =>
@@ -218,18 +242,20 @@ test('a node asks a command for what its row says, and never for its name', () =
   assert.deepEqual(wrong, []);
 });
 
-test('a file opens with its reason', () => {
+test('every file has a head comment', () => {
   const silent = sources.filter(({ text }) => !text.startsWith('/**')).map(({ path }) => path);
   assert.deepEqual(silent, []);
 });
 
 test('comments name their subject', () => {
-  // What begins with "Of", "By" or "Who" leaves the subject to be guessed.
+  // A sentence that begins with "Of", "By" or "Who" usually has no subject.
   const guessed = sources.flatMap(({ path, text }) =>
     text
       .split('\n')
       .flatMap((line, at) =>
-        /^\s*(?:\/\*\*|\/\/|\*) (?:Of|By|Who|Whose) /.test(line) ? [`${path}:${at + 1}: ${line.trim()}`] : [],
+        /^\s*(?:\/\*\*|\/\/|\*) (?:Of|By(?! default| \w+ing\b)|Who|Whose) /.test(line)
+          ? [`${path}:${at + 1}: ${line.trim()}`]
+          : [],
       ),
   );
   assert.deepEqual(guessed, []);
@@ -237,19 +263,19 @@ test('comments name their subject', () => {
 
 test('files and functions stay short enough to be read', () => {
   const long = sources
-    .map(({ path, text }) => ({ path, lines: text.split('\n').length - 1 }))
+    .map(({ path, text }) => ({ path, lines: withoutCommentLines(text).length - 1 }))
     .filter(({ lines }) => lines > LINES_MAX)
     .map(({ path, lines }) => `${path}: ${lines} lines`);
   assert.deepEqual([...long, ...sources.flatMap(longFunctions)], []);
 });
 
-test('no list is spread into the arguments of a call: a long one overflows the stack (src/util/lists.ts)', () => {
+test('no list is spread into a call, because a long list overflows the stack (src/util/lists.ts)', () => {
   const probe = 'const a = Math.max(0, ...sizes(of([...keys])));\nlist.push([...keys], { ...one });';
   assert.deepEqual(spreadInto({ path: 'probe.ts', text: probe }), ['probe.ts: Math.max']);
   assert.deepEqual([...new Set(sources.flatMap(spreadInto))], SHORT_SPREADS);
 });
 
-test('no file that nobody imports', () => {
+test('every file is imported', () => {
   const imported = new Set(sources.flatMap((source) => importsOf(source).map(({ target }) => target)));
   const dead = sources
     .map(({ path }) => path)
@@ -257,33 +283,33 @@ test('no file that nobody imports', () => {
   assert.deepEqual(dead, []);
 });
 
-test('imports make no circle of files, types included', () => {
+test('files have no import cycles, even through types', () => {
   const imports = new Map(
     sources.map((source) => [source.path, importsOf(source).map(({ target }) => target)]),
   );
   const done = new Set<string>();
-  const visit = (path: string, road: readonly string[]): void => {
-    assert.ok(!road.includes(path), [...road.slice(road.indexOf(path)), path].join(' -> '));
+  const visit = (path: string, trail: readonly string[]): void => {
+    assert.ok(!trail.includes(path), [...trail.slice(trail.indexOf(path)), path].join(' -> '));
     if (done.has(path)) return;
-    for (const next of imports.get(path) ?? []) visit(next, [...road, path]);
+    for (const next of imports.get(path) ?? []) visit(next, [...trail, path]);
     done.add(path);
   };
   for (const path of imports.keys()) visit(path, []);
 });
 
-test('imports make no circle of folders', () => {
+test('directories have no import cycles', () => {
   const below = (directory: string): readonly string[] =>
-    (ARROWS[directory] ?? []).map((target) => target.split('/')[0]!);
-  const visit = (directory: string, road: readonly string[]): void => {
-    assert.ok(!road.includes(directory), [...road, directory].join(' -> '));
-    for (const next of below(directory)) visit(next, [...road, directory]);
+    (ALLOWED_IMPORTS[directory] ?? []).map((target) => target.split('/')[0]!);
+  const visit = (directory: string, trail: readonly string[]): void => {
+    assert.ok(!trail.includes(directory), [...trail, directory].join(' -> '));
+    for (const next of below(directory)) visit(next, [...trail, directory]);
   };
-  for (const directory of Object.keys(ARROWS)) visit(directory, []);
+  for (const directory of Object.keys(ALLOWED_IMPORTS)) visit(directory, []);
 });
 
-test('only codecs know how steps, users and units are written as commands', () => {
-  const named = sources.filter(({ text }) => WRITTEN_NAME.test(text)).map(({ path }) => path);
-  assert.deepEqual(named, WITH_WRITTEN_NAMES);
+test('only the codecs know how internal commands are encoded', () => {
+  const named = sources.filter(({ text }) => INTERNAL_NAME.test(text)).map(({ path }) => path);
+  assert.deepEqual(named, FILES_WITH_INTERNAL_NAMES);
   for (const [codec, users] of Object.entries(CODECS)) {
     const met = sources.filter((source) => importsOf(source).some(({ target }) => target === codec));
     assert.deepEqual(
@@ -293,21 +319,54 @@ test('only codecs know how steps, users and units are written as commands', () =
   }
 });
 
+test('names, comments, messages and docs use the standard terms', () => {
+  const probe = (text: string) => findDeniedTerms({ path: 'probe.ts', text });
+  assert.equal(probe('class RaftPump {}\n// The data folder is made anew.').length, 3);
+  assert.deepEqual(probe('const { sisterId } = split; // pumpkin'), []);
+  const root = packageRoot();
+  const paths = ['.', 'src', 'board', 'proto', 'docs', 'test', 'testkit', 'bench', 'jepsen-style']
+    .flatMap((top) =>
+      (readdirSync(join(root, top), { recursive: top !== '.' }) as string[]).map((name) =>
+        posix.join(top, name),
+      ),
+    )
+    .filter((path) => /\.(tsx?|md|proto)$/.test(path) && !NAMING_OLD_TERMS.includes(path));
+  const files = paths.map((path) => ({ path, text: readFileSync(join(root, path), 'utf8') }));
+  assert.deepEqual(files.flatMap(findDeniedTerms), []);
+});
+
+function findDeniedTerms({ path, text }: Source): string[] {
+  const words = RELEASED_NAMES.reduce((rest, name) => rest.replace(name, ''), text)
+    .replace(/(?<=[a-z])(?=[A-Z])|_/g, ' ')
+    .toLowerCase();
+  return DENIED_TERMS.flatMap(([pattern, replacement]) =>
+    [...words.matchAll(new RegExp(`\\b(?:${pattern})\\b`, 'g'))].map(({ 0: term, index }) => {
+      const line = words.slice(0, index).split('\n').length;
+      return `${path}:${line}: "${term}"; use ${replacement}`;
+    }),
+  );
+}
+
+function withoutCommentLines(text: string): string[] {
+  return text.split('\n').filter((line) => !/^\s*(\/\/|\/\*|\*( |\/|$))/.test(line));
+}
+
 function mayImport(directory: string, target: string): boolean {
-  if (!target.endsWith('.ts') || directoryOf(target) === '' || directoryOf(target) === directory) return true;
-  const allowed = ARROWS[directory];
-  assert.ok(allowed !== undefined, `src/${directory} has no arrows: say which it has`);
+  if (!target.endsWith('.ts') || SHARED.includes(directoryOf(target)) || directoryOf(target) === directory)
+    return true;
+  const allowed = ALLOWED_IMPORTS[directory];
+  assert.ok(allowed !== undefined, `src/${directory} is missing from ALLOWED_IMPORTS`);
   return allowed.includes(directoryOf(target)) || allowed.includes(target.slice(0, -'.ts'.length));
 }
 
 function isAgainstOrder(path: string, target: string): boolean {
-  const order = ORDERS[directoryOf(path)];
+  const order = LAYERS[directoryOf(path)];
   if (order === undefined || directoryOf(target) !== directoryOf(path)) return false;
   const [from, to] = [path, target].map((one) => {
     const [, first, second] = one.split('/');
     const isListed = second !== undefined || order.includes(first!);
     const at = order.indexOf(isListed ? first! : '.');
-    assert.ok(at >= 0, `src/${one}: its subfolder has no place in the order`);
+    assert.ok(at >= 0, `src/${one}: its subdirectory is missing from LAYERS`);
     return at;
   }) as [number, number];
   return to < from;
@@ -357,13 +416,13 @@ function bannedNames({ path, text }: Source): string[] {
     );
 }
 
-/** Without comments and the insides of strings, line for line. */
+/** Blanks out comments and strings, and keeps the line numbers. */
 function codeOf(text: string): string {
   const blank = (part: string): string => part.replace(/[^\n]/g, ' ');
   return text.replace(/\/\*[\s\S]*?\*\/|\/\/[^\n]*|'(?:\\.|[^'\\\n])*'|"(?:\\.|[^"\\\n])*"/g, blank);
 }
 
-/** The functions that are called with a spread list. A rest parameter looks alike, but has a type behind it. */
+/** Lists the calls that have a spread argument. A rest parameter looks the same, but is followed by a type. */
 function spreadInto({ path, text }: Source): string[] {
   const open: string[] = [];
   const found: string[] = [];
@@ -376,9 +435,9 @@ function spreadInto({ path, text }: Source): string[] {
   return found;
 }
 
-/** The formatter puts a function's closing brace where its first line begins. */
+/** Relies on the formatter, which indents a function's closing brace like its first line. */
 function longFunctions({ path, text }: Source): string[] {
-  const lines = text.split('\n');
+  const lines = withoutCommentLines(text);
   const found: string[] = [];
   lines.forEach((line, start) => {
     const indent = /^( *).*(?:\)|\S): ?.*\{$|^( *).*(?:=>|\)) \{$/.exec(line);
@@ -387,7 +446,7 @@ function longFunctions({ path, text }: Source): string[] {
     if (/^\s*(?:export )?(?:abstract )?(?:class|interface|type)\b/.test(line)) return;
     const margin = indent[1] ?? indent[2] ?? '';
     const length = lines.slice(start + 1).findIndex((one) => one.startsWith(`${margin}}`));
-    if (length > FUNCTION_LINES_MAX) found.push(`${path}:${start + 1}: ${length} lines`);
+    if (length > FUNCTION_LINES_MAX) found.push(`${path}: ${line.trim()} has ${length} lines`);
   });
   return found;
 }
@@ -402,7 +461,7 @@ function readSources(): Source[] {
     .sort((a, b) => (a.path < b.path ? -1 : 1));
 }
 
-/** The compiled test may lie in any output folder below the package. */
+/** The compiled test may be in any output directory below the package root. */
 function packageRoot(): string {
   for (let directory = dirname(fileURLToPath(import.meta.url)); ; directory = dirname(directory)) {
     const file = join(directory, 'package.json');

@@ -245,28 +245,18 @@ export class Node implements SessionDeps {
     pid: number,
     observer: NodeObserver = {},
   ): Promise<Node> {
-    const { env } = runtime;
+    const { env, fatal } = runtime;
     const observers = withManagerNotifications(observer, () => node.manager);
     const { engine, states, notes: corruptionLog } = await openNodeEngine(runtime);
-    const checkpointer = new Checkpointer(
-      env,
-      engine,
-      settings.checkpoint,
-      states.lastStateId,
-      runtime.fatal,
-    );
-    const onPinned = (): void => void checkpointer.runRound();
-    const recovery = await openNodeBinlog(
-      runtime,
-      { ...settings.binlog, onPinned },
-      appliedIndexLookup(states),
-    );
+    const checkpointer = new Checkpointer(env, engine, settings.checkpoint, states.lastStateId, fatal);
+    const binlogOptions = { ...settings.binlog, onPinned: (): void => void checkpointer.runRound() };
+    const recovery = await openNodeBinlog(runtime, binlogOptions, appliedIndexLookup(states));
     const { binlog } = recovery;
     checkpointer.skipStateIds(maxSnapshotStateId(recovery.replicas.values()));
-    const scheduler = new RaftScheduler<Reply>(env, binlog, settings.tickMs, runtime.fatal, () =>
+    const scheduler = new RaftScheduler<Reply>(env, binlog, settings.tickMs, fatal, () =>
       node.outbox?.flush(),
     );
-    const shared = { env, engine, checkpointer, fatal: runtime.fatal };
+    const shared = { env, engine, checkpointer, fatal };
     const snapshots = new Snapshots<Reply>({
       ...shared,
       settings: settings.snapshot,

@@ -239,13 +239,8 @@ function addServices(
   const Verify = verifyHandler({ env, security, manager, service, calls: admin, otherLeader });
   server.addService(service, { ...site.handlers, Verify });
   const placementDefinition = serviceDefinition(placementProto, PLACEMENT_SERVICE);
-  const placement = new CallDispatcher({
-    service: placementDefinition,
-    security,
-    env,
-    tokenRequired: true,
-    otherLeader,
-  });
+  const nodeCallOptions = { security, env, tokenRequired: true, otherLeader };
+  const placement = new CallDispatcher({ ...nodeCallOptions, service: placementDefinition });
   const onActivity: PlacementOptions['onActivity'] = (nodeId, activity) => {
     manager.nodeRegistry.noteLoads(nodeId, activity);
     site.dashboard.recordActivity(nodeId, activity);
@@ -260,13 +255,7 @@ function addServices(
     identify,
   });
   server.addService(placementDefinition, sessions);
-  const migrationCalls = new CallDispatcher({
-    service: moveService(),
-    security,
-    env,
-    tokenRequired: true,
-    otherLeader,
-  });
+  const migrationCalls = new CallDispatcher({ ...nodeCallOptions, service: moveService() });
   server.addService(
     moveService(),
     migrationHandlers({

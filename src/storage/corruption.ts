@@ -4,7 +4,7 @@
  * corrupt replica is quarantined and rebuilt from its peers.
  */
 export class CorruptionError extends Error {
-  override readonly name = 'DamageError';
+  override readonly name = 'CorruptionError';
 }
 
 /** Returns true if the error indicates corrupt data, whether Talus or LevelDB detected it. */

@@ -62,6 +62,23 @@ export function nodeMetrics(node: Node, stats: ProcessStats): Registry {
     'Bytes of changes not yet checkpointed to the storage engine',
     () => node.checkpointer.dirtyBytes,
   );
+  binlogMetrics(metric, node);
+  peerMetrics(metric, stats);
+  metric('disk_low', '1 if free disk space is low, otherwise 0', () => (node.replicas.diskLow ? 1 : 0));
+  metric('clients', 'Number of client connections', () => stats.connections());
+  metric('requests_total', 'Number of client requests received', () => stats.counters().requests);
+  snapshotMetrics(metric, node);
+  lostWriteMetrics(metric, node);
+  verifyMetrics(metric, node);
+  commandMetrics(registry, () => node.view.commandStats);
+  metric('topology_epoch', 'Epoch of the topology that this node uses', () => node.topology().epoch);
+  metric('placement_up', '1 if the placement manager is reachable, otherwise 0', () =>
+    node.placementUp ? 1 : 0,
+  );
+  return registry;
+}
+
+function binlogMetrics(metric: AddMetric, node: Node): void {
   metric('binlog_bytes', 'Size of the binlog in bytes', () => node.binlog.sizeBytes);
   const binlog = (): Node['binlog']['stats'] => node.binlog.stats;
   metric(
@@ -76,21 +93,12 @@ export function nodeMetrics(node: Node, stats: ProcessStats): Registry {
   );
   metric('binlog_entries_total', 'Number of Raft entries written to the binlog', () => binlog().entries);
   metric('binlog_written_bytes_total', 'Bytes written to the binlog', () => binlog().bytes);
+}
+
+function peerMetrics(metric: AddMetric, stats: ProcessStats): void {
   metric('peer_messages_sent_total', 'Number of gRPC messages sent to peers', () => stats.sent().messages);
   metric('peer_frames_sent_total', 'Number of frames sent to peers', () => stats.sent().frames);
   metric('peer_sent_bytes_total', 'Bytes sent to peers', () => stats.sent().bytes);
-  metric('disk_low', '1 if free disk space is low, otherwise 0', () => (node.replicas.diskLow ? 1 : 0));
-  metric('clients', 'Number of client connections', () => stats.connections());
-  metric('requests_total', 'Number of client requests received', () => stats.counters().requests);
-  snapshotMetrics(metric, node);
-  lostWriteMetrics(metric, node);
-  verifyMetrics(metric, node);
-  commandMetrics(registry, () => node.view.commandStats);
-  metric('topology_epoch', 'Epoch of the topology that this node uses', () => node.topology().epoch);
-  metric('placement_up', '1 if the placement manager is reachable, otherwise 0', () =>
-    node.placementUp ? 1 : 0,
-  );
-  return registry;
 }
 
 function snapshotMetrics(metric: AddMetric, node: Node): void {

@@ -166,12 +166,12 @@ export interface HeatView {
 
 export interface CommandsView {
   readonly minutes: number;
-  readonly commands: readonly CommandRow[];
+  readonly commands: readonly CommandStatsRow[];
   readonly errors: readonly { readonly code: string; readonly count: number }[];
   readonly slow: readonly SlowRow[];
 }
 
-export interface CommandRow {
+export interface CommandStatsRow {
   readonly name: string;
   readonly calls: number;
   readonly failed: number;

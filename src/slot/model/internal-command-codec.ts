@@ -56,13 +56,10 @@ export function isInternalCommand(argv: Argv): boolean {
 
 export function encodeInternalCommand(command: InternalCommand): Argv {
   switch (command.kind) {
-    case 'lock':
-      return [
-        encodeName('lock'),
-        latin1(command.txnId),
-        latin1(encodeLockOptions(command)),
-        ...keysOfInternalCommand(command),
-      ];
+    case 'lock': {
+      const args = [command.txnId, encodeLockOptions(command)].map(latin1);
+      return [encodeName('lock'), ...args, ...keysOfInternalCommand(command)];
+    }
     case 'readRows':
       return [encodeName('rows'), latin1(command.txnId ?? ''), ...command.rows];
     case 'confirm':
@@ -82,13 +79,10 @@ export function encodeInternalCommand(command: InternalCommand): Argv {
     }
     case 'compareSlot':
       return [encodeName('quiet'), latin1(command.txnId ?? ''), latin1(command.readVersion)];
-    case 'commit':
-      return [
-        encodeName('commit'),
-        latin1(command.txnId),
-        command.writeSet,
-        ...encodeParticipantWriteSets(command.participants),
-      ];
+    case 'commit': {
+      const participants = encodeParticipantWriteSets(command.participants);
+      return [encodeName('commit'), latin1(command.txnId), command.writeSet, ...participants];
+    }
     case 'finish':
       return [encodeName('finish'), latin1(command.txnId), command.writeSet];
     case 'forget':
@@ -110,12 +104,10 @@ export function encodeInternalCommand(command: InternalCommand): Argv {
       return [encodeName('leave'), own.encodeMergeTarget(command.target)];
     case 'transact':
       return [encodeName('transact'), Buffer.from(JSON.stringify(command.txn))];
-    case 'digest':
-      return [
-        encodeName('digest'),
-        command.from.row,
-        ...[command.from.page, command.bytes].map(own.encodeNumber),
-      ];
+    case 'digest': {
+      const numbers = [command.from.page, command.bytes].map(own.encodeNumber);
+      return [encodeName('digest'), command.from.row, ...numbers];
+    }
     case 'merge': {
       const numbers = [command.groupId, command.generationOffset].map(own.encodeNumber);
       return [encodeName('merge'), own.encodeInterval(command.interval), ...numbers];

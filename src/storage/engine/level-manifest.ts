@@ -63,7 +63,7 @@ export async function currentManifestName(path: string): Promise<string> {
 }
 
 /**
- * Reads the current MANIFEST of the database in `path`. Rejects with a DamageError if it is missing or
+ * Reads the current MANIFEST of the database in `path`. Rejects with a `CorruptionError` if it is missing or
  * corrupt.
  */
 export async function readManifest(path: string): Promise<Manifest> {
