@@ -7,6 +7,9 @@
  * that need a higher level are rejected until the last node has been upgraded. A node stops if it encounters
  * an entry with an unknown level, because it cannot be sure how to apply the entry.
  *
+ * The minor version of the package rises with each level, starting with 0.2.0 at level 7. All earlier levels
+ * were released as 0.1.0.
+ *
  * - Level 1: the first release.
  * - Level 2: commands added since the first release (`commands/core/feature-levels.ts`).
  * - Level 3: cross-slot transactions take shared locks on keys that they only read.

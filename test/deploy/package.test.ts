@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { packedFiles, referencesOf } from './package-files.js';
 
@@ -69,4 +70,11 @@ test('the only types are those that programs reach', () => {
     for (const { to } of referencesOf(path)) if (to.endsWith('.d.ts')) reached.add(to);
   }
   assert.deepEqual([...declarations].sort(), [...reached].sort());
+});
+
+test('the version rises with the feature level, and has a section in the changelog', () => {
+  const levelOfVersion2 = 7;
+  assert.equal(Number(manifest.version.split('.')[1]), 2 + FEATURE_LEVEL - levelOfVersion2);
+  const changelog = readFileSync(join(packageRoot(), 'CHANGELOG.md'), 'utf8');
+  assert.equal(/^## (\S+)/m.exec(changelog)?.[1], manifest.version);
 });
