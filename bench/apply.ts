@@ -111,7 +111,7 @@ class Node {
       timeMs: 1,
       seedHigh: 1,
       seedLow: this.index,
-      bodies: [{ kind: 'lone', commands: argvs }],
+      bodies: [{ kind: 'pipelined', commands: argvs }],
     });
     const before = process.cpuUsage();
     const run = new EntryExecution<Reply>(this.state, stateMachine, data, ++this.index);

@@ -40,7 +40,7 @@ const handler: RequestHandler = {
   execute: (argv, reply) => {
     const run = COMMANDS[argv[0]!.toString('latin1').toUpperCase()];
     reply(run === undefined ? error('ERR unknown command') : run(argv));
-    return 'go';
+    return 'resume';
   },
   closed: () => {},
 };

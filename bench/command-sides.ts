@@ -80,7 +80,7 @@ export class NodeSide implements Side {
   }
 
   private write(commands: readonly (readonly Buffer[])[]): void {
-    const bodies = [{ kind: 'lone' as const, commands }];
+    const bodies = [{ kind: 'pipelined' as const, commands }];
     const entry = { featureLevel: FEATURE_LEVEL, timeMs: 1, seedHigh: 1, seedLow: this.index, bodies };
     const run = new EntryExecution<Reply>(this.state, stateMachine, encodeEntry(entry), ++this.index);
     for (let needs = run.resume(); needs !== undefined; needs = run.resume())

@@ -70,7 +70,7 @@ function measureConnection(): void {
   const connection = new Connection(stream, options, () => ({
     execute: (_argv, reply) => {
       reply(OK);
-      return 'go';
+      return 'resume';
     },
     closed: () => {},
   }));

@@ -80,7 +80,7 @@ export type MetadataTxnOutcome =
    * The transaction was not applied and never will be. If `isPermanent` is true, retrying will not help, even
    * at the next leader.
    */
-  | { readonly kind: 'refused'; readonly reason: string; readonly isPermanent: boolean }
+  | { readonly kind: 'rejected'; readonly reason: string; readonly isPermanent: boolean }
   | { readonly kind: 'unknown' };
 
 /** The interface through which a built-in PM accesses the metadata slot on its own node. */

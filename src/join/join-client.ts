@@ -47,7 +47,9 @@ export async function joinCluster(
  * The cluster rejected the join token or the node name. Its other nodes would do the same, so they are not
  * tried.
  */
-class JoinRejected extends Error {}
+class JoinRejected extends Error {
+  override readonly name = 'JoinRejected';
+}
 
 async function joinAt(
   address: string,

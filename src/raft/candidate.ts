@@ -53,7 +53,7 @@ export class Candidate {
 
   tick(): RoleTransition | undefined {
     if (this.state.nowMs < this.state.electionDueMs) return undefined;
-    if (!this.state.isVoter) return { kind: 'follow', leader: NO_MEMBER };
+    if (!this.state.isVoter) return { kind: 'becomeFollower', leader: NO_MEMBER };
     return { kind: 'campaign', stage: 'preVote', transfer: false };
   }
 
@@ -78,7 +78,7 @@ export class Candidate {
   }
 
   readIndex(context: number): void {
-    this.state.outbox.reads.push({ kind: 'refused', context });
+    this.state.outbox.reads.push({ kind: 'rejected', context });
   }
 
   flush(): void {}
@@ -113,10 +113,10 @@ export class Candidate {
     switch (quorumVote(this.state.configuration, (id) => this.votes.get(id))) {
       case 'won':
         return this.stage === 'vote'
-          ? { kind: 'lead', transfer: this.transfer }
+          ? { kind: 'becomeLeader', transfer: this.transfer }
           : { kind: 'campaign', stage: 'vote', transfer: false };
       case 'lost':
-        return { kind: 'follow', leader: NO_MEMBER };
+        return { kind: 'becomeFollower', leader: NO_MEMBER };
       case 'pending':
         return undefined;
     }

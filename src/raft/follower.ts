@@ -52,7 +52,7 @@ export class Follower {
     const { state } = this;
     this.reads.tick();
     if (this.isQuiesced || state.nowMs < state.electionDueMs) return undefined;
-    if (!state.isVoter && state.leader !== NO_MEMBER) return { kind: 'follow', leader: NO_MEMBER };
+    if (!state.isVoter && state.leader !== NO_MEMBER) return { kind: 'becomeFollower', leader: NO_MEMBER };
     if (!this.mayCampaign()) return undefined;
     return { kind: 'campaign', stage: 'preVote', transfer: false };
   }

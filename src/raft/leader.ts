@@ -30,7 +30,7 @@ import type { ConfigurationChange, ProposeResult } from './ready.js';
 import { Replication } from './replication.js';
 import type { MessageBody, RaftState, RoleTransition } from './state.js';
 
-export type ConfigurationResult = ProposeResult | { kind: 'refused'; reason: string };
+export type ConfigurationResult = ProposeResult | { kind: 'rejected'; reason: string };
 
 const EMPTY_DATA = Buffer.alloc(0);
 
@@ -117,7 +117,7 @@ export class Leader {
     if (this.quiescence.quiesced) return undefined;
     const { graceUntilMs } = this.state;
     if (Math.max(this.quorumActiveAtMs(), graceUntilMs) + settings.electionTimeoutMs <= nowMs)
-      return { kind: 'follow', leader: NO_MEMBER };
+      return { kind: 'becomeFollower', leader: NO_MEMBER };
     this.replication.tick();
     this.transfer.tick(nowMs);
     this.maybeLeaveJoint();
@@ -155,24 +155,24 @@ export class Leader {
   propose(data: Buffer): ProposeResult {
     const { settings } = this.state;
     this.wake();
-    if (!this.state.isVoter) return { kind: 'refused', reason: 'notLeader' };
-    if (this.transfer.inProgress) return { kind: 'refused', reason: 'transferring' };
-    if (data.length > settings.proposalBytesMax) return { kind: 'refused', reason: 'tooLarge' };
+    if (!this.state.isVoter) return { kind: 'rejected', reason: 'notLeader' };
+    if (this.transfer.inProgress) return { kind: 'rejected', reason: 'transferring' };
+    if (data.length > settings.proposalBytesMax) return { kind: 'rejected', reason: 'tooLarge' };
     const full = this.uncommittedBytes + data.length > settings.uncommittedBytesMax;
-    if (full && this.uncommittedBytes > 0) return { kind: 'refused', reason: 'uncommittedFull' };
+    if (full && this.uncommittedBytes > 0) return { kind: 'rejected', reason: 'uncommittedFull' };
     return this.append('command', data);
   }
 
   proposeConfiguration(change: ConfigurationChange): ConfigurationResult {
     this.wake();
-    if (this.transfer.inProgress) return { kind: 'refused', reason: 'transferring' };
+    if (this.transfer.inProgress) return { kind: 'rejected', reason: 'transferring' };
     if (!this.hasCommittedInTerm)
-      return { kind: 'refused', reason: 'the leader has not committed an entry in its term yet' };
+      return { kind: 'rejected', reason: 'the leader has not committed an entry in its term yet' };
     if (this.pendingConfigurationIndex > this.state.log.appliedIndex) {
-      return { kind: 'refused', reason: 'an earlier configuration change may still be unapplied' };
+      return { kind: 'rejected', reason: 'an earlier configuration change may still be unapplied' };
     }
     const plan = planMembershipChange(this.state.configuration, change);
-    if (plan.kind === 'refused') return plan;
+    if (plan.kind === 'rejected') return plan;
     return this.appendConfiguration(encodeMembershipChange(plan.step));
   }
 

@@ -41,7 +41,7 @@ export type MembershipChange =
 
 export type MembershipResult =
   | { readonly kind: 'changed'; readonly configuration: Configuration }
-  | { readonly kind: 'refused'; readonly reason: string };
+  | { readonly kind: 'rejected'; readonly reason: string };
 
 export const emptyConfiguration: Configuration = {
   voters: [],
@@ -100,11 +100,11 @@ export function planMembershipChange(
   change: ConfigurationChange,
 ):
   | { readonly kind: 'planned'; readonly step: MembershipChange }
-  | { readonly kind: 'refused'; readonly reason: string } {
+  | { readonly kind: 'rejected'; readonly reason: string } {
   const operations = toOperations(change);
   const step = chooseMembershipChange(configuration, operations, change.transition);
   const result = applyMembershipChange(configuration, step);
-  return result.kind === 'refused' ? result : { kind: 'planned', step };
+  return result.kind === 'rejected' ? result : { kind: 'planned', step };
 }
 
 /**
@@ -114,7 +114,7 @@ export function planMembershipChange(
 export function applyConfigurationEntry(configuration: Configuration, data: Uint8Array): Configuration {
   const result = applyMembershipChange(configuration, decodeMembershipChange(data));
   invariant(result.kind === 'changed', 'configuration entry cannot be applied to the current configuration', {
-    why: result.kind === 'refused' ? result.reason : '',
+    why: result.kind === 'rejected' ? result.reason : '',
     configuration,
   });
   return result.configuration;
@@ -187,7 +187,7 @@ function leaveJoint(configuration: Configuration): MembershipResult {
 }
 
 function rejected(reason: string): MembershipResult {
-  return { kind: 'refused', reason };
+  return { kind: 'rejected', reason };
 }
 
 function sorted(ids: Iterable<MemberId>): MemberId[] {

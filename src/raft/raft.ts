@@ -126,13 +126,13 @@ export class Raft implements RaftCore {
 
   propose(data: Buffer, nowMs: number): ProposeResult {
     this.state.advanceClock(nowMs);
-    if (this.role.kind !== 'leader') return { kind: 'refused', reason: 'notLeader' };
+    if (this.role.kind !== 'leader') return { kind: 'rejected', reason: 'notLeader' };
     return this.role.propose(data);
   }
 
   proposeConfiguration(change: ConfigurationChange, nowMs: number): ConfigurationResult {
     this.state.advanceClock(nowMs);
-    if (this.role.kind !== 'leader') return { kind: 'refused', reason: 'notLeader' };
+    if (this.role.kind !== 'leader') return { kind: 'rejected', reason: 'notLeader' };
     return this.role.proposeConfiguration(change);
   }
 
@@ -406,12 +406,12 @@ export class Raft implements RaftCore {
 
   private enterRole(transition: RoleTransition): RoleTransition | undefined {
     switch (transition.kind) {
-      case 'follow':
+      case 'becomeFollower':
         this.becomeFollower(this.state.term, transition.leader);
         return undefined;
       case 'campaign':
         return this.becomeCandidate(transition.stage, transition.transfer);
-      case 'lead':
+      case 'becomeLeader':
         this.state.voteGuard = undefined;
         this.role = new Leader(this.state, transition.transfer);
         this.applyTransition(this.role.tick());

@@ -120,7 +120,7 @@ export class ReadRounds {
   }
 
   private reject({ context, from }: LeaderRead): void {
-    if (from === this.state.id) this.state.outbox.reads.push({ kind: 'refused', context });
+    if (from === this.state.id) this.state.outbox.reads.push({ kind: 'rejected', context });
     else this.state.send(from, { kind: 'readIndexReply', context, index: 0, rejected: true });
   }
 }
@@ -199,6 +199,6 @@ export class ForwardedReads {
   }
 
   private reject(contexts: readonly number[]): void {
-    for (const context of contexts) this.state.outbox.reads.push({ kind: 'refused', context });
+    for (const context of contexts) this.state.outbox.reads.push({ kind: 'rejected', context });
   }
 }

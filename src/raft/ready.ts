@@ -187,7 +187,7 @@ export type ReadState =
    */
   | { readonly kind: 'ready'; readonly context: number; readonly index: Index; readonly leased: boolean }
   /** The read was not executed, because this member is not, or is no longer, the leader. */
-  | { readonly kind: 'refused'; readonly context: number };
+  | { readonly kind: 'rejected'; readonly context: number };
 
 export interface EntryLoad {
   readonly to: MemberId;
@@ -223,7 +223,7 @@ export type ProposeResult =
   | { readonly kind: 'accepted'; readonly index: Index; readonly term: Term }
   /** Nothing was appended, so it is safe to report a definite failure to the client. */
   | {
-      readonly kind: 'refused';
+      readonly kind: 'rejected';
       readonly reason: 'notLeader' | 'transferring' | 'tooLarge' | 'uncommittedFull';
     };
 
@@ -255,7 +255,7 @@ export interface RaftCore {
   proposeConfiguration(
     change: ConfigurationChange,
     nowMs: number,
-  ): ProposeResult | { kind: 'refused'; reason: string };
+  ): ProposeResult | { kind: 'rejected'; reason: string };
   /**
    * Requests a read index, which is returned through `Ready.reads`. A follower forwards the request to the
    * leader.

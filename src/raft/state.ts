@@ -32,9 +32,9 @@ export type MessageBody = WithoutEnvelope<Message>;
 
 /** A role's request to switch to another role. */
 export type RoleTransition =
-  | { readonly kind: 'follow'; readonly leader: MemberId }
+  | { readonly kind: 'becomeFollower'; readonly leader: MemberId }
   | { readonly kind: 'campaign'; readonly stage: 'preVote' | 'vote'; readonly transfer: boolean }
-  | { readonly kind: 'lead'; readonly transfer: boolean };
+  | { readonly kind: 'becomeLeader'; readonly transfer: boolean };
 
 /**
  * Followers and candidates wait for the election timeout multiplied by one of these factors, randomized up to

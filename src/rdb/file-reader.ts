@@ -23,7 +23,7 @@ import { KEY_EXPIRY_MS_MAX, type ValuePart } from './value.js';
 
 export type RdbItem =
   /** An auxiliary field (AUX) with information about the server that wrote the file. */
-  | { readonly kind: 'about'; readonly name: Buffer; readonly value: Buffer }
+  | { readonly kind: 'aux'; readonly name: Buffer; readonly value: Buffer }
   /** Selects the database for the keys that follow. */
   | { readonly kind: 'database'; readonly number: number }
   /** The source code of a function library. */
@@ -85,7 +85,7 @@ const KEY_DISPLAY_BYTES = 100;
 const NO_CHECKSUM = Buffer.alloc(CHECKSUM_BYTES);
 const EMPTY = Buffer.alloc(0);
 
-type Stage = 'magic' | 'items' | 'value' | 'passedOver' | 'checksum' | 'end';
+type Stage = 'magic' | 'items' | 'value' | 'skipping' | 'checksum' | 'end';
 
 export class RdbReader {
   private readonly input = new Input();
@@ -160,7 +160,7 @@ export class RdbReader {
         return this.input.atomically(() => this.readItem());
       case 'value':
         return this.readPart();
-      case 'passedOver':
+      case 'skipping':
         if (this.skipElement()) return undefined;
         this.stage = 'items';
         this.key = undefined;
@@ -197,7 +197,7 @@ export class RdbReader {
       case DATABASE:
         return { kind: 'database', number: readLength(input) };
       case AUX:
-        return { kind: 'about', name: readString(input), value: readString(input) };
+        return { kind: 'aux', name: readString(input), value: readString(input) };
       case LIBRARY:
         return { kind: 'library', code: readString(input) };
       case MODULE_AUX:
@@ -260,7 +260,7 @@ export class RdbReader {
   private beginSkipping(item: RdbItem, skip: () => boolean): undefined {
     this.skippedItem = item;
     this.skipElement = skip;
-    this.stage = 'passedOver';
+    this.stage = 'skipping';
     this.attributes = { expireAtMs: undefined };
   }
 

@@ -11,7 +11,7 @@ import type { ReplyWriter } from './writer.js';
 /**
  * Completes a request without a reply, because the client has turned replies off (CLIENT REPLY OFF and SKIP).
  */
-export const NO_REPLY = { kind: 'silence' } as const;
+export const NO_REPLY = { kind: 'noReply' } as const;
 /**
  * Completes a request for which no reply can be given. The earlier replies are sent, and then the connection
  * is closed.
@@ -37,7 +37,7 @@ export interface RequestHandler {
    * Returns `resume` if the next request may be dispatched. Returns `hold` if the next request must not be
    * parsed until this one completes, as for AUTH and HELLO, which change how later requests are read.
    */
-  execute(argv: Buffer[], respond: ReplyCallback): 'go' | 'hold';
+  execute(argv: Buffer[], respond: ReplyCallback): 'resume' | 'hold';
   /**
    * Called when the client closes its sending side. It may still be reading, or may be about to disconnect.
    */

@@ -332,7 +332,7 @@ class ReplyQueue {
     this.completedCount += 1;
     this.argumentsInFlight -= pending.argumentCount;
     if (completion.kind === 'close') pending.closesConnection = true;
-    else if (completion.kind !== 'silence') {
+    else if (completion.kind !== 'noReply') {
       pending.reply = completion;
       pending.bytes = estimateReplyBytes(completion);
     }

@@ -15,7 +15,7 @@ import { estimateReplyBytes } from './encoder.js';
 import type { Reply } from './reply.js';
 
 /** Duplicates the types in resp/handler.ts, which depends on this file. */
-type Completion = Reply | { readonly kind: 'silence' } | { readonly kind: 'close' };
+type Completion = Reply | { readonly kind: 'noReply' } | { readonly kind: 'close' };
 type ReplyCallback = (completion: Completion) => void;
 
 const LARGE_BYTES = 262_144;
@@ -94,7 +94,7 @@ export class ReplySharing {
 
   private onReadCompleted(id: string, flight: Flight, completion: Completion): void {
     const bytes =
-      completion.kind === 'close' || completion.kind === 'silence' ? 0 : estimateReplyBytes(completion);
+      completion.kind === 'close' || completion.kind === 'noReply' ? 0 : estimateReplyBytes(completion);
     // An error, such as a timeout, reveals nothing about the size.
     if (completion.kind !== 'error') flight.size = bytes >= LARGE_BYTES ? 'large' : 'small';
     if (flight.size === 'large' || flight.waiting.length > 0) this.rememberSize(id, flight);

@@ -83,7 +83,7 @@ export class CommandCalls implements CommandExecutor {
     const request = resolveCommand(originalArgv);
     const { spec } = request;
     if (spec === undefined || ('level' in spec && this.isTooNew(spec.level))) return UNKNOWN;
-    if (request.kind === 'refused') return WRONG_ARITY;
+    if (request.kind === 'rejected') return WRONG_ARITY;
     if (spec.flags.includes('noscript')) return NOT_ALLOWED;
     const denied = this.environment.checkPermission?.(originalArgv);
     if (denied !== undefined) return denied;

@@ -26,7 +26,7 @@ export interface CommandExecutor {
 export interface LuaHost {
   vm: LuaVm;
   /** The command executor of the current run. Undefined while a function library is being loaded. */
-  surroundings: CommandExecutor | undefined;
+  executor: CommandExecutor | undefined;
   /**
    * The RESP version set by `redis.setresp`. It determines how replies are converted for the script, and how
    * the script's booleans are returned.

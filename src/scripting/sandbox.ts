@@ -29,7 +29,7 @@ export class Sandbox {
     profile: RedisProfile,
   ) {
     // The host functions need the VM, and the VM is created from them, so `vm` is assigned afterwards.
-    this.host = { surroundings: undefined, protocol: 2 } as unknown as LuaHost;
+    this.host = { executor: undefined, protocol: 2 } as unknown as LuaHost;
     this.environment = new LuaEnvironment(this.host, profile);
     this.host.vm = this.newVm();
     this.environment.build();
@@ -46,7 +46,7 @@ export class Sandbox {
     if (host.vm.memory.length > RETAINED_MEMORY_BYTES_MAX) host.vm = this.newVm();
     restoreImage(host.vm, image ?? this.baseImage);
     host.vm.setBudget(steps);
-    host.surroundings = executor;
+    host.executor = executor;
     host.protocol = 2;
     this.environment.reset();
     return host.vm;

@@ -74,10 +74,11 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
   /** Stage 1: accepts or rejects a request. An `expectedTerm` of 0 matches any term. */
   execute(request: SlotRequest<R>, expectedTerm: number): void {
     const reason = this.rejectionReason(request, expectedTerm);
-    if (reason !== undefined) return request.done({ kind: 'refused', reason });
+    if (reason !== undefined) return request.done({ kind: 'rejected', reason });
     if (request.kind === 'write') {
       if (this.tryReadOnlyFastPath(request)) return;
-      if (this.slot.isDiskFullFor(request.body)) return request.done({ kind: 'refused', reason: 'diskFull' });
+      if (this.slot.isDiskFullFor(request.body))
+        return request.done({ kind: 'rejected', reason: 'diskFull' });
     }
     const { blocking } = this.slot.stateMachine;
     if (request.blockingPart !== undefined && blocking !== undefined)
@@ -120,7 +121,7 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     requests.trackDeadline(pending);
     if (pending.kind === 'read') requests.queueRead(pending, hasKeylessCommand(body, this.slot.stateMachine));
     else if (body.watched === undefined || this.checkWatchedKeys(pending)) requests.queueWrite(pending);
-    else requests.complete(pending, { kind: 'refused', reason: 'touched' });
+    else requests.complete(pending, { kind: 'rejected', reason: 'watchConflict' });
   }
 
   /** Admits the session's held requests, up to the first one that a barrier still blocks. */
@@ -252,7 +253,7 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
    */
   private tryReadOnlyFastPath(request: SlotRequest<R>): boolean {
     const { session, body, expectedRange, trackingNodeId } = request;
-    if (body.kind !== 'lone' || body.commands.length !== 1) return false;
+    if (body.kind !== 'pipelined' || body.commands.length !== 1) return false;
     const name = this.slot.stateMachine.fastPathKey?.(body.commands[0]!);
     if (name === undefined || !this.fastPath.shouldTry(name)) return false;
     try {
@@ -326,7 +327,9 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
 
   private returnsData({ kind, body }: SlotRequest<R>): boolean {
     if (kind === 'read' || body.kind === 'atomic') return true;
-    return body.kind === 'lone' && body.commands.some((argv) => this.slot.stateMachine.returnsData?.(argv));
+    return (
+      body.kind === 'pipelined' && body.commands.some((argv) => this.slot.stateMachine.returnsData?.(argv))
+    );
   }
 
   /**

@@ -67,7 +67,7 @@ export class ClockCorrection<R> {
     // A merge raises the target's time to the source's, so the target must not step back while it expects a
     // merge.
     const alignment = clock.align(state.ownership.expectedSource === undefined);
-    if (alignment === 'wentBack') this.releaseReads();
+    if (alignment === 'steppedBack') this.releaseReads();
     const isStepping = this.stepIndex > applier.index;
     if (!isLeaderUpToDate || !(isStepping || alignment === 'ahead' || alignment === 'pending')) {
       this.finish();

@@ -52,7 +52,7 @@ export class Serving<R> implements ApplyListener<R> {
   }
 
   queryAcks(query: AckQuery): void {
-    if (this.slot.isClosed || !this.slot.isLeader) return query.reply({ kind: 'refused' });
+    if (this.slot.isClosed || !this.slot.isLeader) return query.reply({ kind: 'rejected' });
     this.acks.add(query);
     this.slot.raft.flushAppends();
     this.slot.wake();

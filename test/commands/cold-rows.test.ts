@@ -66,7 +66,7 @@ const home = new Home(seededRandom(3), LIMITS, {
 });
 
 async function apply(argv: Argv, timeMs: number): Promise<string> {
-  const bodies = [{ kind: 'lone' as const, commands: [argv] }];
+  const bodies = [{ kind: 'pipelined' as const, commands: [argv] }];
   const [[reply]] = (await home.append({ featureLevel: 2, timeMs, seedHigh: 1, seedLow: 1, bodies })) as [
     [string],
   ];

@@ -29,7 +29,7 @@ export class Cold {
   }
 
   async run(argv: Argv): Promise<string> {
-    const bodies = [{ kind: 'lone' as const, commands: [argv] }];
+    const bodies = [{ kind: 'pipelined' as const, commands: [argv] }];
     const [[reply]] = (await this.home.append({
       featureLevel: FEATURE_LEVEL,
       timeMs: NOW_MS,

@@ -55,7 +55,7 @@ export function show(reply: Reply): string {
 /** As the node would: gate, then parse, then the slot. A fault of the first run is answered by a second. */
 export function execute(slot: FakeSlot, argv: Argv, faultAt?: number): Reply {
   const gated = resolveCommand(argv);
-  if (gated.kind === 'refused') return gated.reply;
+  if (gated.kind === 'rejected') return gated.reply;
   const rejected = validateRequest(gated);
   if (rejected !== undefined) return rejected;
   if (isLocal(gated.spec)) throw new InvariantError(`${gated.spec.name} runs on a node`);
@@ -69,7 +69,7 @@ export function run(slot: FakeSlot, line: string): string {
 export async function runOnNode(session: Session, line: string): Promise<string> {
   const argv = words(line);
   const gated = resolveCommand(argv);
-  if (gated.kind === 'refused') return show(gated.reply);
+  if (gated.kind === 'rejected') return show(gated.reply);
   if (!isLocal(gated.spec)) throw new InvariantError(`${gated.spec.name} runs on a slot`);
   return show(validateRequest(gated) ?? (await runLocal(gated.spec, session, argv)));
 }

@@ -32,7 +32,7 @@ test('a stream of 100,000 entries is trimmed, and read in the middle, by few of 
   const home = new Home(seededRandom(1), BODY_LIMITS, machine);
   await home.open(CHECKPOINT);
   const runAll = async (lines: readonly string[]): Promise<readonly string[]> => {
-    const bodies = lines.map((line) => ({ kind: 'lone' as const, commands: [words(line)] }));
+    const bodies = lines.map((line) => ({ kind: 'pipelined' as const, commands: [words(line)] }));
     const replies = await home.append({ featureLevel: 1, timeMs: NOW_MS, seedHigh: 1, seedLow: 1, bodies });
     return (replies as readonly (readonly string[])[]).map(([reply]) => reply!);
   };

@@ -17,7 +17,7 @@ const all = commandTable.flatMap((row) => [row, ...(row.subcommands ?? [])]);
 
 function rejected(line: string): string | undefined {
   const gated = resolveCommand(words(line));
-  return gated.kind === 'refused' ? show(gated.reply) : undefined;
+  return gated.kind === 'rejected' ? show(gated.reply) : undefined;
 }
 
 function keys(line: string): string[] {
@@ -53,7 +53,7 @@ test('refusals at the gate are word for word', () => {
 
 test('a line end in an argument cannot break the reply in two', () => {
   const reply = resolveCommand([Buffer.from('a\r\nb'), Buffer.from('c\nd')]);
-  assert.ok(reply.kind === 'refused');
+  assert.ok(reply.kind === 'rejected');
   assert.equal(show(reply.reply), "-ERR unknown command 'a  b', with args beginning with: 'c d' ");
 });
 

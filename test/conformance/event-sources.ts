@@ -37,7 +37,7 @@ export class SlotEvents {
 
   /** Applies one entry with these commands, and returns all its events. */
   apply(...lines: readonly string[]): readonly KeyEvent[] {
-    const bodies = lines.map((line) => ({ kind: 'lone', commands: [argvOf(line)] }) as const);
+    const bodies = lines.map((line) => ({ kind: 'pipelined', commands: [argvOf(line)] }) as const);
     const data = encodeEntry({
       featureLevel: FEATURE_LEVEL,
       timeMs: this.nowMs,

@@ -38,7 +38,7 @@ test('a large filter takes no room before it is used, and finds what it has when
   const home = new Home(seededRandom(1), undefined, onTheWire(2));
   await home.open();
   const write = async (...lines: string[]): Promise<string> => {
-    const bodies = [{ kind: 'lone', commands: lines.map(words) }] as const;
+    const bodies = [{ kind: 'pipelined', commands: lines.map(words) }] as const;
     const [replies] = await home.append({
       featureLevel: FEATURE_LEVEL,
       timeMs: 1,

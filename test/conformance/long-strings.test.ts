@@ -39,7 +39,7 @@ class Sides {
 
   async compare(...words: string[]): Promise<void> {
     const argv = words.map((word) => Buffer.from(word, 'latin1'));
-    const bodies = [{ kind: 'lone' as const, commands: [argv] }];
+    const bodies = [{ kind: 'pipelined' as const, commands: [argv] }];
     const replies = await this.home.append({
       featureLevel: 1,
       timeMs: 1000,

@@ -108,7 +108,7 @@ export class Pair {
 
   private reply(argv: Argv): Reply | Promise<Reply> {
     const gated = resolveCommand(argv);
-    if (gated.kind === 'refused' || !isLocal(gated.spec)) return this.slot.reply(argv, Date.now());
+    if (gated.kind === 'rejected' || !isLocal(gated.spec)) return this.slot.reply(argv, Date.now());
     return validateRequest(gated) ?? runLocal(gated.spec, this.session, argv);
   }
 }

@@ -59,7 +59,7 @@ export class Replicas implements Machine {
     if (nowMs > this.timeMs) await this.moveTime(nowMs);
     for (const step of steps) {
       const request = resolveCommand(step.commands[0]!);
-      const isReading = !step.isAtomic && (request.kind === 'refused' || isRead(request.spec));
+      const isReading = !step.isAtomic && (request.kind === 'rejected' || isRead(request.spec));
       if (isReading || writes.length === ENTRY_STEPS_MAX) await write();
       if (isReading) replies.push([await this.read(step.commands[0]!)]);
       else writes.push(step);
@@ -93,7 +93,7 @@ export class Replicas implements Machine {
       timeMs: this.timeMs,
       seedHigh: random.u32(),
       seedLow: random.u32(),
-      bodies: steps.map(({ isAtomic, commands }) => ({ kind: isAtomic ? 'atomic' : 'lone', commands })),
+      bodies: steps.map(({ isAtomic, commands }) => ({ kind: isAtomic ? 'atomic' : 'pipelined', commands })),
     };
     const [first, ...others] = this.homes;
     const replies = await this.applied(first!, entry);

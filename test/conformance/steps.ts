@@ -72,5 +72,5 @@ function waiting(argv: Argv): Argv {
 
 /** What isn't would end the whole transaction. */
 function isQueued(argv: Argv): boolean {
-  return resolveCommand(argv).kind !== 'refused';
+  return resolveCommand(argv).kind !== 'rejected';
 }

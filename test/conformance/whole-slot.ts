@@ -20,7 +20,7 @@ export class WholeSlot {
 
   execute(argv: Argv): Reply {
     const gated = resolveCommand(argv);
-    if (gated.kind === 'refused') return gated.reply;
+    if (gated.kind === 'rejected') return gated.reply;
     const rejected = validateRequest(gated);
     if (rejected !== undefined) return rejected;
     const index = ++this.index;

@@ -79,7 +79,7 @@ async function startRespServer(t: TestContext, options: Partial<RespServerOption
   const server = new RespServer({
     ...{ host: '127.0.0.1', port: 0, maxClients: 10, limits: DEFAULT_CONNECTION_LIMITS, env: realEnv },
     nextConnectionId: () => 1,
-    open: () => ({ execute: () => 'go', closed: () => {} }),
+    open: () => ({ execute: () => 'resume', closed: () => {} }),
     ...options,
   });
   await server.listen();
@@ -208,7 +208,7 @@ test('an import reads its password file for each connection, and keeps a passwor
       execute: (argv, reply) => {
         if (String(argv[0]) === 'AUTH') passwords.push(String(argv.at(-1)));
         reply(OK);
-        return 'go';
+        return 'resume';
       },
       closed: () => {},
     }),

@@ -121,7 +121,7 @@ test('with a leader a client that only waits loses nothing; one whose pop was un
   assert.equal(world.news, 'write 1, write 2');
   world.calls.peerDown(2);
   assert.equal(world.news, 'read 2');
-  world.reply({ kind: 'refused', reason: 'noLeader' });
+  world.reply({ kind: 'rejected', reason: 'noLeader' });
   await world.clock.pass(100);
   assert.equal(world.news, 'read 2');
   // There is something: now it is taken.

@@ -14,8 +14,8 @@ import { eventually, temporaryDirectory } from '../pm/real.js';
 test('only the answers of all others found a cluster, and one member is enough to join', () => {
   const [fresh, member] = [{ state: 'new' }, { state: 'member' }] as const;
   const silent = { state: 'unknown', address: 'node-3:9300', why: 'refused' } as const;
-  assert.equal(decideBootstrap([]), 'found');
-  assert.equal(decideBootstrap([fresh, fresh]), 'found');
+  assert.equal(decideBootstrap([]), 'initialize');
+  assert.equal(decideBootstrap([fresh, fresh]), 'initialize');
   assert.equal(decideBootstrap([fresh, silent]), 'wait');
   assert.equal(decideBootstrap([fresh, member]), 'join');
   assert.equal(decideBootstrap([silent, member]), 'join');

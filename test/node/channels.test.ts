@@ -297,9 +297,9 @@ test('frames are read as they were written', () => {
   const name = toTopic('channel', Buffer.from([200, 0, 13]));
   for (const frame of [
     { kind: 'topics', number: 300, isFirst: true, changes: [{ topic: name, isAdded: false }] },
-    { kind: 'heard', number: 300 },
+    { kind: 'topicsAck', number: 300 },
     { kind: 'message', id: 2 ** 50, topic: name, payload },
-    { kind: 'question', id: 7, topics: [name, 'pa*'] },
+    { kind: 'countRequest', id: 7, topics: [name, 'pa*'] },
     { kind: 'counts', id: 7, counts: [0, 1000] },
     { kind: 'classes', atMs: 1_700_000_000_000, letters: 'KEA' },
   ] as const) {

@@ -40,7 +40,7 @@ function entryOf(commands: readonly Argv[], timeMs = START_MS): CommandEntry {
     timeMs,
     seedHigh: 1,
     seedLow: 2,
-    bodies: [{ kind: 'lone', commands }],
+    bodies: [{ kind: 'pipelined', commands }],
   };
 }
 
@@ -79,7 +79,7 @@ for (const [name, generate, isByRange] of [
     const [, writing, restarting] = replicas as [Home, Home, Home];
     const writes = [...generate(3, 400)].filter((command) => {
       const request = resolveCommand(command);
-      return request.kind !== 'refused' && !isRead(request.spec);
+      return request.kind !== 'rejected' && !isRead(request.spec);
     });
     let from = START;
     let passes = 0;

@@ -52,7 +52,7 @@ export class Fleet {
   /** What the own replica says of any member. */
   ownVerdict: RemovalProof = { verdict: 'unknown', term: 0 };
   /** What the own replicas say to WAIT. */
-  onAcks: (question: AckQuery) => void = (question) => question.reply({ kind: 'refused' });
+  onAcks: (question: AckQuery) => void = (question) => question.reply({ kind: 'rejected' });
   /** Serves what reaches the own replicas. */
   /** The own replicas can answer no read at once, unless the test says so. */
   onReadNow: (session: string) => readonly Reply[] | undefined = () => undefined;
@@ -137,7 +137,7 @@ export class Fleet {
   ): void {
     const commands = [words.split(' ').map((word) => Buffer.from(word))];
     const done = (outcome: RouteOutcome): void => void this.replies.push(`${words} -> ${described(outcome)}`);
-    const request = { kind, allowFollowerRead, body: { kind: 'lone', commands } } as const;
+    const request = { kind, allowFollowerRead, body: { kind: 'pipelined', commands } } as const;
     if (!this.reroutes) return session.execute(groupId, { ...request, done });
     const sender: CommandSender = {
       route: (_table, _slot, _row, _argv, ended) =>
@@ -166,7 +166,7 @@ export class Fleet {
     const { requestId } = one.request;
     this.forwarder.onReply(
       encodeReplyMessage({
-        kind: 'refused',
+        kind: 'rejected',
         requestId,
         reason,
         leaderNodeId: leader.nodeId,
@@ -208,7 +208,7 @@ function text(args: readonly Buffer[]): string {
 }
 
 export function described(outcome: RouteOutcome): string {
-  if (outcome.kind !== 'done') return outcome.kind === 'refused' ? outcome.reason : 'unknown';
+  if (outcome.kind !== 'done') return outcome.kind === 'rejected' ? outcome.reason : 'unknown';
   const [reply] = outcome.replies;
   return reply?.kind === 'bulk' ? reply.bytes.toString() : JSON.stringify(reply);
 }

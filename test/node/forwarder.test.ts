@@ -44,7 +44,7 @@ function serving(bytesMax = Number.POSITIVE_INFINITY): Served {
       term: 4,
     }),
     queryAcks: (groupId: number, question: AckQuery) =>
-      question.reply(groupId === 7 ? { kind: 'acks', count: 2, lost: false } : { kind: 'refused' }),
+      question.reply(groupId === 7 ? { kind: 'acks', count: 2, lost: false } : { kind: 'rejected' }),
     removeWaiter: () => {},
   };
   return {
@@ -62,7 +62,7 @@ const REQUEST = {
   remainingMs: 1500,
   session: 'their session',
   access: 'write',
-  body: { kind: 'lone', commands: [[Buffer.from('x')]] },
+  body: { kind: 'pipelined', commands: [[Buffer.from('x')]] },
 } as const;
 
 test('a request is executed here with its term, session and what is left of its time, and answered to whom it came from', () => {
@@ -87,7 +87,7 @@ test('for an answer that finds no room a word goes: a read was not done, of a wr
   assert.deepEqual(
     replies.map(({ message }) => message),
     [
-      { kind: 'refused', requestId: 11, reason: 'busy', leaderNodeId: 9, term: 4 },
+      { kind: 'rejected', requestId: 11, reason: 'busy', leaderNodeId: 9, term: 4 },
       { kind: 'unknown', requestId: 12 },
     ],
   );
@@ -97,12 +97,12 @@ test('a refusal says who leads; an unknown outcome says just that', () => {
   const { forwarder, requests, replies } = serving();
   forwarder.onRequest(5, encodeRequest(REQUEST));
   forwarder.onRequest(5, encodeRequest({ ...REQUEST, requestId: 12 }));
-  requests[0]!.request.done({ kind: 'refused', reason: 'notLeader' });
+  requests[0]!.request.done({ kind: 'rejected', reason: 'notLeader' });
   requests[1]!.request.done({ kind: 'unknown' });
   assert.deepEqual(
     replies.map(({ message }) => message),
     [
-      { kind: 'refused', requestId: 11, reason: 'notLeader', leaderNodeId: 9, term: 4 },
+      { kind: 'rejected', requestId: 11, reason: 'notLeader', leaderNodeId: 9, term: 4 },
       { kind: 'unknown', requestId: 12 },
     ],
   );

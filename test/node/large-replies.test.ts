@@ -46,7 +46,7 @@ test('twenty megabytes each, three at once, and a small one that was asked last 
   const arrived: string[] = [];
   const ask = (word: string): Promise<readonly Reply[]> =>
     new Promise((resolve, reject) => {
-      const body = { kind: 'lone', commands: [[Buffer.from(word)]] } as const;
+      const body = { kind: 'pipelined', commands: [[Buffer.from(word)]] } as const;
       const request = {
         session: 's',
         kind: 'read',

@@ -88,7 +88,7 @@ class ModelGroup {
   step(): MembershipStep {
     const step = planMembershipStep(this.progress());
     if (step.kind === 'change') this.change(step.change);
-    if (step.kind === 'handOver') {
+    if (step.kind === 'transferLeader') {
       assert.ok(this.at.desired.includes(step.to) && this.hasAll(step.to), 'a wished one that has all');
       assert.ok(this.configuration.voters.includes(step.to));
       this.leader = step.to;
@@ -263,7 +263,7 @@ test('a change under way, or a hand-over, is waited for', () => {
 test('an unwished leader hands over to the wished voter that has most; when that fails, it removes itself', () => {
   const group = progress({ desired: [2, 3] });
   const peers = group.peers.map((peer) => (peer.id === 2 ? { ...peer, match: LAST_INDEX - 1 } : peer));
-  assert.deepEqual(planMembershipStep({ ...group, peers }), { kind: 'handOver', to: 3 });
+  assert.deepEqual(planMembershipStep({ ...group, peers }), { kind: 'transferLeader', to: 3 });
   assert.deepEqual(planMembershipStep({ ...group, mayTransfer: false }), {
     kind: 'change',
     change: { add: [], addLearners: [], remove: [1], transition: 'auto' },

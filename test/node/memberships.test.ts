@@ -46,7 +46,7 @@ class FakeSlot {
 
   proposeConfiguration({ add, addLearners, remove }: ConfigurationChange): ConfigurationResult {
     this.asked.push(`add ${add}; learn ${addLearners}; remove ${remove}`);
-    return { kind: 'refused', reason: 'busy' };
+    return { kind: 'rejected', reason: 'busy' };
   }
 }
 

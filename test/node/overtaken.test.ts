@@ -5,7 +5,7 @@ import { findOvertaken, type OrderedRequest } from '../../src/node/routing/overt
 
 function asked(sequence: number, kind: OrderedRequest['kind'], words: string): OrderedRequest {
   const argv = words.split(' ').map((word) => Buffer.from(word));
-  return { sequence, kind, body: { kind: 'lone', commands: [argv] } };
+  return { sequence, kind, body: { kind: 'pipelined', commands: [argv] } };
 }
 
 test('a command is overtaken by newer ones that may have to do with the same keys, and by no others', () => {

@@ -16,7 +16,7 @@ function slotsAfter(name: string, before: TableInfo, now: TableInfo): readonly n
   const node = { topology: () => ({ tableById: () => now }) };
   const command = { table: before, slot: 0, spec, argv } as RoutedCommand;
   const { plan } = replan({ node } as unknown as Router, command, false)!;
-  return plan !== 'unit' && plan.kind === 'parts' ? plan.parts.map(({ slot }) => slot) : undefined;
+  return plan !== 'distTxn' && plan.kind === 'parts' ? plan.parts.map(({ slot }) => slot) : undefined;
 }
 
 for (const name of ['FLUSHDB', 'FLUSHALL', 'DBSIZE']) {

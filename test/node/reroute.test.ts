@@ -39,7 +39,7 @@ class Client implements CommandSender {
     this.fleet.session.add(to.groups[slot]!.groupId, {
       kind: isWrite(spec) ? 'write' : 'read',
       allowFollowerRead: false,
-      body: { kind: 'lone', commands: [argv] },
+      body: { kind: 'pipelined', commands: [argv] },
       command: { sender: this, table: to, slot, spec, argv, rerouteDeadlineMs },
       skipsHold: rerouteDeadlineMs !== undefined,
       done,

@@ -265,7 +265,7 @@ test('a group led here goes to the own replica, and its refusal names who leads'
     [['w', 5]],
   );
   fleet.ownView = { nodeId: 2, term: 6 };
-  fleet.local[0]!.request.done({ kind: 'refused', reason: 'notLeader' });
+  fleet.local[0]!.request.done({ kind: 'rejected', reason: 'notLeader' });
   assert.deepEqual(fleet.sentWords, ['2: w']);
 });
 
@@ -279,7 +279,7 @@ test('a read for the own replica goes there whoever leads; refused, it takes the
     [['r', 0, true]],
   );
   assert.deepEqual(fleet.sentWords, []);
-  fleet.local[0]!.request.done({ kind: 'refused', reason: 'notLeader' });
+  fleet.local[0]!.request.done({ kind: 'rejected', reason: 'notLeader' });
   assert.deepEqual(fleet.sentWords, ['2: r']);
 });
 
@@ -291,7 +291,7 @@ test('a read that the own replica refuses goes to the leader although a later on
   fleet.askHere('r');
   fleet.local[1]!.request.done({ kind: 'done', replies: [bulk('ok')] });
   // It has met a key that is to expire.
-  fleet.local[0]!.request.done({ kind: 'refused', reason: 'notLeader' });
+  fleet.local[0]!.request.done({ kind: 'rejected', reason: 'notLeader' });
   assert.deepEqual(fleet.sentWords, ['2: due']);
   fleet.done(fleet.sent[0]!);
   assert.deepEqual(fleet.replies, ['r -> ok', 'due -> ok']);
@@ -304,7 +304,7 @@ test('a read that the own replica refuses late has the whole time to find a lead
   fleet.askHere('r');
   await fleet.clock.pass(2500);
   fleet.ownView = { nodeId: 0, term: 6 };
-  fleet.local[0]!.request.done({ kind: 'refused', reason: 'notLeader' });
+  fleet.local[0]!.request.done({ kind: 'rejected', reason: 'notLeader' });
   await fleet.clock.pass(1900);
   assert.deepEqual([fleet.replies, fleet.sentWords], [[], []]);
   fleet.leads(3, 6);
@@ -365,7 +365,7 @@ test('a replica that says it leads and refuses is asked again later, not at once
   fleet.ask('write', 'w');
   for (let passed = 0, rejected = 0; passed < 2100; passed++) {
     if (rejected < fleet.local.length)
-      fleet.local[rejected++]!.request.done({ kind: 'refused', reason: 'notLeader' });
+      fleet.local[rejected++]!.request.done({ kind: 'rejected', reason: 'notLeader' });
     await fleet.clock.pass(1);
   }
   assert.deepEqual(fleet.replies, ['w -> noLeader']);

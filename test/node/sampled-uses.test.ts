@@ -82,7 +82,7 @@ test('keys that are used alone can be parted in the middle; those of transaction
   const alike = sampled(200, (uses) => command(uses, 'waiting', 'active'));
   for (const uses of [transactions, scripts, alike])
     assert.deepEqual(chooseLoadSplitKey(uses.splitCandidates(ALL_HASH_SLOTS), ALL_HASH_SLOTS), {
-      reason: 'together',
+      reason: 'keysUsedTogether',
     });
 });
 
@@ -92,7 +92,7 @@ test('queues with a hash tag each can be parted, and a single key can not', () =
   assert.ok(best && 'at' in best);
   const single = sampled(512, (uses) => command(uses, 'counter'));
   assert.deepEqual(chooseLoadSplitKey(single.splitCandidates(ALL_HASH_SLOTS), ALL_HASH_SLOTS), {
-    reason: 'one-place',
+    reason: 'hotSpot',
   });
   assert.equal(
     chooseLoadSplitKey(
@@ -105,7 +105,7 @@ test('queues with a hash tag each can be parted, and a single key can not', () =
 
 test('where keys only grow no cut shares out what comes', () => {
   const uses = sampled(512, (one, at) => command(one, `event:${String(at).padStart(9, '0')}`), true);
-  assert.deepEqual(chooseLoadSplitKey(uses.splitCandidates(ALL_NAMES), ALL_NAMES), { reason: 'one-place' });
+  assert.deepEqual(chooseLoadSplitKey(uses.splitCandidates(ALL_NAMES), ALL_NAMES), { reason: 'hotSpot' });
 });
 
 test('a table by range is cut before a name, and what lies outside of the slot is forgotten', () => {

@@ -40,7 +40,7 @@ function joined(line: string, outcomes: readonly RouteOutcome[]): RouteOutcome {
 }
 
 const done = (reply: Reply): RouteOutcome => ({ kind: 'done', replies: [reply] });
-const rejected: RouteOutcome = { kind: 'refused', reason: 'noLeader' };
+const rejected: RouteOutcome = { kind: 'rejected', reason: 'noLeader' };
 const unknown: RouteOutcome = { kind: 'unknown' };
 
 test('keys of one slot go as they are; others only where the policy cuts', () => {

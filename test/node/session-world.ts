@@ -221,13 +221,13 @@ export class SessionWorld {
 
 function commandsOf(asked: Payload): readonly Omit<TableCommand, 'tableId'>[] {
   assert.ok(asked.kind !== 'step');
-  if (asked.kind === 'unit') return asked.commands;
+  if (asked.kind === 'distTxn') return asked.commands;
   return asked.commands.map((argv, at) => ({ argv, user: asked.users?.[at] }));
 }
 
 /** Whatever has happened since its last request: no gate is missing that should stand in its way. */
 class WatchedSession extends ClientSession {
-  override execute(argv: Args, reply: ReplyCallback): 'go' | 'hold' {
+  override execute(argv: Args, reply: ReplyCallback): 'resume' | 'hold' {
     assert.equal(
       computeActiveChecks(this) & ~this.activeChecks,
       0,

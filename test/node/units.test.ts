@@ -32,7 +32,7 @@ test('what only reads is no answer where another leader of the home may have let
   const commands = ['a', 'b', 'c', 'd'].map((key) => {
     return { tableId: 0, argv: [Buffer.from('GET'), Buffer.from(key)] };
   });
-  const distTxn = { kind: 'unit', watched: [], commands } as const;
+  const distTxn = { kind: 'distTxn', watched: [], commands } as const;
   const outcomeOf = (homeSays: RouteOutcome): Promise<unknown> =>
     new TxnCoordinator({
       ...{ env, stateMachine, id: '1.1.x.1', coordinator: HOME, topology },
@@ -52,7 +52,7 @@ test('what only reads is no answer where another leader of the home may have let
     }).run();
   const replies = commands.map(() => NULL);
   assert.deepEqual(await outcomeOf({ kind: 'done', replies: [array([])] }), { kind: 'done', replies });
-  const rejected = { kind: 'refused', reason: 'notLeader' } as const;
+  const rejected = { kind: 'rejected', reason: 'notLeader' } as const;
   assert.deepEqual(await outcomeOf(rejected), rejected);
 });
 
@@ -61,7 +61,7 @@ test('what only reads in two slots goes to the other one once, after the home, a
   const commands = ['a', 'b', 'c', 'd'].map((key) => {
     return { tableId: 0, argv: [Buffer.from('GET'), Buffer.from(key)] };
   });
-  const distTxn = { kind: 'unit', watched: [], commands } as const;
+  const distTxn = { kind: 'distTxn', watched: [], commands } as const;
   const ran = await new OptimisticRead({
     ...{
       env,
@@ -94,7 +94,7 @@ test('what only reads in two slots goes to the other one once, after the home, a
 test('a key that has another slot than its locks say is locked there, and changed there', async () => {
   const keys = ['a', 'b', 'c', 'd'];
   const commands = keys.map((key) => ({ tableId: 0, argv: [Buffer.from('INCR'), Buffer.from(key)] }));
-  const distTxn = { kind: 'unit', watched: [], commands } as const;
+  const distTxn = { kind: 'distTxn', watched: [], commands } as const;
   // As at a node that has heard of a merge from the slots, and then of a topology from before it.
   const merged = table(0, 'default', 1);
   const changed: [groupId: number, keys: number][] = [];
@@ -133,7 +133,7 @@ test('who leads the home no more leaves the rest to whoever does, though a slot 
   const session = {
     execute: (_groupId: number, { done }: { done: (outcome: RouteOutcome) => void }) => {
       asked++;
-      done({ kind: 'refused', reason: 'noLeader' });
+      done({ kind: 'rejected', reason: 'noLeader' });
     },
   } as unknown as SessionQueue;
   const finisher = new CommitResolver(

@@ -68,10 +68,10 @@ test('after all replicas have disagreed, a mismatch elsewhere in the slot condem
 test('messages survive encoding, and malformed ones are rejected', () => {
   const head = { groupId: 3, term: 4, index: 9 };
   const messages: readonly CheckMessage[] = [
-    { ...head, kind: 'ask', memberId: 2 ** 32 + 1 },
-    { ...head, kind: 'answer', memberId: 2, result: { kind: 'digest', hash: 'ab12' } },
-    { ...head, kind: 'answer', memberId: 2, result: { kind: 'unreadable', reason: 'checksum' } },
-    { ...head, kind: 'answer', memberId: 2, result: { kind: 'skipped' } },
+    { ...head, kind: 'digestRequest', memberId: 2 ** 32 + 1 },
+    { ...head, kind: 'digestReply', memberId: 2, result: { kind: 'digest', hash: 'ab12' } },
+    { ...head, kind: 'digestReply', memberId: 2, result: { kind: 'unreadable', reason: 'checksum' } },
+    { ...head, kind: 'digestReply', memberId: 2, result: { kind: 'skipped' } },
     ...['baa', 'ab?', 'abc'].map(
       (replies) => ({ ...head, kind: 'finding', finding: findingOf(replies) }) as const,
     ),

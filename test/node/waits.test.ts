@@ -69,7 +69,7 @@ test('who leads no more is not believed: the next leader is asked', async () => 
   const fleet = new Fleet();
   let asked = 0;
   fleet.onAcks = (question) =>
-    question.reply(++asked === 1 ? { kind: 'refused' } : { kind: 'acks', count: 1, lost: false });
+    question.reply(++asked === 1 ? { kind: 'rejected' } : { kind: 'acks', count: 1, lost: false });
   fleet.leads(SELF, 5);
   const result = waiting(fleet, [GROUP], 1, Number.POSITIVE_INFINITY);
   await fleet.clock.pass(10);

@@ -39,7 +39,7 @@ const request: fc.Arbitrary<WireRequest> = fc.oneof(
       access: fc.constantFrom('read' as const, 'write' as const),
       body: fc.record(
         {
-          kind: fc.constantFrom('lone' as const, 'atomic' as const),
+          kind: fc.constantFrom('pipelined' as const, 'atomic' as const),
           commands: fc.array(command, { maxLength: 4 }),
         },
         PLAIN,
@@ -66,7 +66,7 @@ const reply: fc.Arbitrary<WireReply> = fc.oneof(
   ),
   fc.record(
     {
-      kind: fc.constant('refused' as const),
+      kind: fc.constant('rejected' as const),
       requestId: id,
       reason: fc.constantFrom('notLeader', 'busy', 'tooLarge', 'diskFull', 'timeout', 'replyTooLarge'),
       leaderNodeId: id,
@@ -90,7 +90,7 @@ test('a time left is never sent as less than nothing', () => {
     remainingMs: -3.5,
     session: 's',
     access: 'read',
-    body: { kind: 'lone', commands: [] },
+    body: { kind: 'pipelined', commands: [] },
   });
   const back = decodeRequest(sent);
   assert.equal(back.kind === 'execute' && back.remainingMs, 0);
@@ -154,7 +154,7 @@ test('what a client leans on, and units, are said in the words of version 859279
     ],
     [
       {
-        kind: 'unit',
+        kind: 'distTxn',
         watched: [{ groupId: 5, token: '7:1', keys: [key] }],
         commands: [
           { tableId: 0, argv: get, user: undefined },

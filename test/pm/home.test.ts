@@ -289,8 +289,8 @@ test('a home that was left gives its metadata to no second one, and an old comma
   await assert.rejects(cluster.toNodes(cluster.pm), /has already been moved to the other PM/);
   const next = await cluster.startPm(second);
   await cluster.attach(next);
-  assert.equal((await cluster.toPm(cluster.pm, second))?.kind, 'there');
-  assert.equal((await cluster.toPm(next, second))?.kind, 'there');
+  assert.equal((await cluster.toPm(cluster.pm, second))?.kind, 'alreadyMoved');
+  assert.equal((await cluster.toPm(next, second))?.kind, 'alreadyMoved');
   await cluster.toPm(next, third);
   await assert.rejects(cluster.toPm(cluster.pm, second), /has already been moved/);
   assert.equal(cluster.liveMax, 1);

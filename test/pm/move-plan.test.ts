@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { type Move, type MoveGroup, type MoveNode, planMoves } from '../../src/pm/operations/move-plan.js';
 
-function node(nodeId: number, role: MoveNode['role'] = 'takes', place: Partial<MoveNode> = {}): MoveNode {
+function node(nodeId: number, role: MoveNode['role'] = 'accepting', place: Partial<MoveNode> = {}): MoveNode {
   return { nodeId, role, host: `host-${nodeId}`, zone: '', ...place };
 }
 
@@ -26,10 +26,13 @@ function loads(nodes: readonly MoveNode[], groups: readonly MoveGroup[]): Readon
 
 const cluster = fc
   .record({
-    roles: fc.array(fc.constantFrom<MoveNode['role']>('takes', 'takes', 'takes', 'leaves', 'stays'), {
-      minLength: 3,
-      maxLength: 12,
-    }),
+    roles: fc.array(
+      fc.constantFrom<MoveNode['role']>('accepting', 'accepting', 'accepting', 'leaving', 'inactive'),
+      {
+        minLength: 3,
+        maxLength: 12,
+      },
+    ),
     machines: fc.integer({ min: 3, max: 12 }),
     zones: fc.integer({ min: 1, max: 4 }),
     slots: fc.array(fc.tuple(fc.nat(1000), fc.integer({ min: 1, max: 9 })), { minLength: 1, maxLength: 60 }),
@@ -56,15 +59,15 @@ test('whatever moves, copies of a slot stay apart, go only where they may, and n
       const { moves, stuck } = planMoves(nodes, groups, { even: true });
       assert.deepEqual(planMoves(nodes, groups, { even: true }), { moves, stuck }, 'the same answer again');
       for (const { toNodeId, fromNodeId } of moves) {
-        assert.equal(byId.get(toNodeId)!.role, 'takes');
-        assert.notEqual(byId.get(fromNodeId)!.role, 'stays');
+        assert.equal(byId.get(toNodeId)!.role, 'accepting');
+        assert.notEqual(byId.get(fromNodeId)!.role, 'inactive');
       }
       const then = after(groups, moves);
       for (const { nodeIds } of then) {
         const machines = nodeIds.map((id) => byId.get(id)!.machine);
         assert.equal(new Set(machines).size, nodeIds.length, 'two copies on one machine');
       }
-      const leaving = nodes.filter(({ role }) => role === 'leaves').map(({ nodeId }) => nodeId);
+      const leaving = nodes.filter(({ role }) => role === 'leaving').map(({ nodeId }) => nodeId);
       const left = then.flatMap(({ nodeIds }) => nodeIds).filter((id) => leaving.includes(id)).length;
       assert.equal(left, stuck, 'what can leave has left');
       assert.deepEqual(planMoves(nodes, then, { even: true }).moves, []);
@@ -97,9 +100,9 @@ test('bytes count: one large slot weighs as much as many small ones', () => {
 
 test('a zone that has a copy gets no second one to even things out, and does to save a copy', () => {
   const zones = [
-    node(1, 'takes', { zone: 'a' }),
-    node(2, 'takes', { zone: 'b' }),
-    node(3, 'takes', { zone: 'b' }),
+    node(1, 'accepting', { zone: 'a' }),
+    node(2, 'accepting', { zone: 'b' }),
+    node(3, 'accepting', { zone: 'b' }),
   ];
   const groups = Array.from({ length: 6 }, (_, i) => ({ groupId: i + 1, nodeIds: [1, 2], weight: 1 }));
   const even = planMoves(zones, groups, { even: true }).moves;
@@ -107,13 +110,13 @@ test('a zone that has a copy gets no second one to even things out, and does to 
     [...new Set(even.map(({ fromNodeId, toNodeId }) => `${fromNodeId}>${toNodeId}`))],
     ['2>3'],
   );
-  const emptied = [{ ...zones[0]!, role: 'leaves' as const }, ...zones.slice(1)];
+  const emptied = [{ ...zones[0]!, role: 'leaving' as const }, ...zones.slice(1)];
   assert.equal(planMoves(emptied, groups, { even: false }).moves.length, 6);
 });
 
 test('1,000 nodes with 100,000 slots are planned, and even then', () => {
   const nodes = Array.from({ length: 1000 }, (_, i) =>
-    node(i + 1, i < 10 ? 'leaves' : 'takes', { zone: `z${i % 3}` }),
+    node(i + 1, i < 10 ? 'leaving' : 'accepting', { zone: `z${i % 3}` }),
   );
   const groups = Array.from({ length: 100_000 }, (_, i): MoveGroup => {
     const first = (i * 7) % 900;

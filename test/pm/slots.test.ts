@@ -245,7 +245,7 @@ test('a slot whose keys are used together stays whole, and tells why as long as 
     cluster.pm.manager.autoSplitter.splitBlockedReason(cluster.table, cluster.table.groups[0]!.groupId);
   await work(cluster, 60, [0.95, 0.1], { at: 512, left: 60, right: 60, across: 80 });
   assert.equal(cluster.table.slots, 16);
-  assert.equal(reason(), 'together');
+  assert.equal(reason(), 'keysUsedTogether');
   await work(cluster, 40, [0.2, 0.1], { at: 512, left: 60, right: 60, across: 80 });
   assert.equal(reason(), undefined);
 });

@@ -208,7 +208,7 @@ test('a transfer goes to a member that caught up, past all pledges, and ends whe
   assert(!network.raft(2).transferLeadership(3, network.nowMs), 'not by a follower');
   network.propose(1, 'a');
   assert(network.raft(1).transferLeadership(2, network.nowMs));
-  assert.deepEqual(network.propose(1, 'b'), { kind: 'refused', reason: 'transferring' });
+  assert.deepEqual(network.propose(1, 'b'), { kind: 'rejected', reason: 'transferring' });
   network.settle();
   assert.equal(network.leader!.id, 2);
   assert.equal(network.raft(2).status.lastIndex, 3);

@@ -128,13 +128,13 @@ class Script {
     const raft = network.raft(id);
     let result = raft.proposeConfiguration(change, network.nowMs);
     if (
-      result.kind === 'refused' &&
+      result.kind === 'rejected' &&
       result.reason.startsWith('the leader has not committed an entry in its term yet')
     ) {
       network.settle([id]);
       result = raft.proposeConfiguration(change, network.nowMs);
     }
-    if (result.kind === 'refused') raft.propose(Buffer.alloc(0), network.nowMs);
+    if (result.kind === 'rejected') raft.propose(Buffer.alloc(0), network.nowMs);
   }
 
   private tick(id: MemberId, spanMs: number): void {

@@ -11,7 +11,7 @@ test('one configuration change at a time, and none before the term has a committ
   network.passes = ({ kind }) => kind !== 'append';
   network.raft(1).campaign(0);
   network.settle();
-  assert.equal(network.raft(1).proposeConfiguration({ ...noChange, addLearners: [4] }, 0).kind, 'refused');
+  assert.equal(network.raft(1).proposeConfiguration({ ...noChange, addLearners: [4] }, 0).kind, 'rejected');
   network.passes = () => true;
   network.advance(200);
   network.member(1).applies = false;
@@ -20,7 +20,7 @@ test('one configuration change at a time, and none before the term has a committ
   network.settle();
   assert.equal(
     network.raft(1).proposeConfiguration({ ...noChange, add: [4] }, 0).kind,
-    'refused',
+    'rejected',
     'not applied yet',
   );
   network.apply(network.member(1));

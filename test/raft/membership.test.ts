@@ -30,9 +30,9 @@ test('every configuration case of etcd raft ends alike', {
     let configuration = emptyConfiguration;
     for (const testCase of cases) {
       const result = applyMembershipChange(configuration, stepOf(testCase));
-      const expected = testCase.output[0]!.startsWith('voters=') ? testCase.output[0]! : 'refused';
+      const expected = testCase.output[0]!.startsWith('voters=') ? testCase.output[0]! : 'rejected';
       assert.equal(
-        result.kind === 'changed' ? show(result.configuration) : 'refused',
+        result.kind === 'changed' ? show(result.configuration) : 'rejected',
         expected,
         testCase.where,
       );
@@ -79,7 +79,7 @@ test('one voter alone fits any configuration, joint ones too', () => {
 
 test('a change that would leave no voter, or change nothing joint, is refused', () => {
   const nothing = { add: [], addLearners: [], remove: [], transition: 'auto' } as const;
-  assert.equal(planMembershipChange(plain([1]), { ...nothing, remove: [1] }).kind, 'refused');
-  assert.equal(planMembershipChange(plain([1, 2]), { ...nothing, remove: [1, 2] }).kind, 'refused');
-  assert.equal(planMembershipChange(plain([1]), nothing).kind, 'refused');
+  assert.equal(planMembershipChange(plain([1]), { ...nothing, remove: [1] }).kind, 'rejected');
+  assert.equal(planMembershipChange(plain([1, 2]), { ...nothing, remove: [1, 2] }).kind, 'rejected');
+  assert.equal(planMembershipChange(plain([1]), nothing).kind, 'rejected');
 });

@@ -63,7 +63,7 @@ test('a leader that is not one any more confirms no read', () => {
   network.raft(1).readIndex(1, network.nowMs);
   network.scheduler();
   network.advance(1500);
-  assert.deepEqual(network.member(1).reads, [{ kind: 'refused', context: 1 }]);
+  assert.deepEqual(network.member(1).reads, [{ kind: 'rejected', context: 1 }]);
 });
 
 test('a follower reads through its leader; without an answer the read is refused', () => {
@@ -72,7 +72,7 @@ test('a follower reads through its leader; without an answer the read is refused
   network.settle();
   assert.deepEqual(
     network.member(2).reads.splice(0),
-    [{ kind: 'refused', context: 1 }],
+    [{ kind: 'rejected', context: 1 }],
     'no leader is known',
   );
   network.elect(1);
@@ -88,7 +88,7 @@ test('a follower reads through its leader; without an answer the read is refused
   network.passes = ({ kind }) => kind !== 'readIndexReply';
   network.raft(2).readIndex(4, network.nowMs);
   network.advance(1100);
-  assert.deepEqual(network.member(2).reads, [{ kind: 'refused', context: 4 }]);
+  assert.deepEqual(network.member(2).reads, [{ kind: 'rejected', context: 4 }]);
 });
 
 test('a late answer to a question of an earlier life meets no question', () => {

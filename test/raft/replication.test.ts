@@ -160,14 +160,14 @@ test('limits: a proposal too large, a tail too long; one always fits an empty ta
   network.elect(1);
   network.passes = () => false;
   const big = 'x'.repeat(80);
-  assert.deepEqual(network.propose(1, `${big}${big}`), { kind: 'refused', reason: 'tooLarge' });
+  assert.deepEqual(network.propose(1, `${big}${big}`), { kind: 'rejected', reason: 'tooLarge' });
   assert.equal(network.propose(1, big).kind, 'accepted');
-  assert.deepEqual(network.propose(1, 'x'), { kind: 'refused', reason: 'uncommittedFull' });
+  assert.deepEqual(network.propose(1, 'x'), { kind: 'rejected', reason: 'uncommittedFull' });
   network.settle();
   network.passes = () => true;
   network.advance(300);
   assert.equal(network.propose(1, 'x').kind, 'accepted', 'what was committed counts no more');
-  assert.deepEqual(network.propose(2, 'x'), { kind: 'refused', reason: 'notLeader' });
+  assert.deepEqual(network.propose(2, 'x'), { kind: 'rejected', reason: 'notLeader' });
 });
 
 test('a follower whose state machine lags takes no more than it can hold, and catches up', () => {

@@ -60,7 +60,7 @@ test('a sleeper that was deposed unawares answers no read', () => {
   network.settle();
   network.raft(1).readIndex(1, network.nowMs);
   network.advance(2500);
-  assert.deepEqual(network.member(1).reads, [{ kind: 'refused', context: 1 }]);
+  assert.deepEqual(network.member(1).reads, [{ kind: 'rejected', context: 1 }]);
 });
 
 test('whose leader is gone campaigns after its turn, without waiting for an election time-out', () => {

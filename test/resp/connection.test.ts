@@ -174,7 +174,7 @@ test('requests of many arguments are taken up few at a time, so that others have
 test('a client that does not read gets no more requests taken up until it does', () => {
   const { stream, asked, send, settle, clientReads } = bench({ replyBytesSoft: 1_000 }, ({ reply }) => {
     reply(bulk('x'.repeat(300)));
-    return 'go';
+    return 'resume';
   });
   stream.holding = true;
   send(repeat(20));
@@ -240,7 +240,7 @@ test('a client that writes its whole pipeline before it reads is answered all of
   const limits = { replyBytesSoft: 1_000, replyBytesInitialEstimate: 100, replyBytesMax: 100_000 };
   const { stream, connection, asked, send, settle, clientReads } = bench(limits, ({ reply: answer }) => {
     answer(bulk(reply));
-    return 'go';
+    return 'resume';
   });
   stream.holding = true;
   send(repeat(200));
@@ -263,7 +263,7 @@ test('a client that asks for more than the bound and reads nothing is cut, with 
     { replyBytesSoft: 1_000, replyBytesInitialEstimate: 100, replyBytesMax: 20_000 },
     ({ reply }) => {
       reply(bulk('x'.repeat(300)));
-      return 'go';
+      return 'resume';
     },
   );
   stream.holding = true;
@@ -281,7 +281,7 @@ test('a client that asks for more than the bound and reads nothing is cut, with 
 test('a client that has nothing more to ask may leave its replies unread as long as it likes', () => {
   const { stream, connection, send, settle } = bench({ replyBytesSoft: 1_000 }, ({ reply }) => {
     reply(bulk('x'.repeat(5_000)));
-    return 'go';
+    return 'resume';
   });
   stream.holding = true;
   send(repeat(1));
@@ -301,10 +301,10 @@ test('replies that wait behind a slow one count as well', () => {
 
 test('quit: what came before is answered, what came after is not taken up, then it ends', () => {
   const { stream, asked, closings, send, settle } = bench({}, ({ argv, reply }, connection) => {
-    if (argv[0] !== 'QUIT') return 'go';
+    if (argv[0] !== 'QUIT') return 'resume';
     connection.closeAfterReplies();
     reply(OK);
-    return 'go';
+    return 'resume';
   });
   send('slow\nQUIT\nlate\n');
   settle();
@@ -375,7 +375,7 @@ test('a kill ends it in the middle of a chunk', () => {
   const { stream, asked, closings, send, settle } = bench({}, ({ argv, reply }, connection) => {
     if (argv[0] === 'b') connection.kill();
     reply(OK);
-    return 'go';
+    return 'resume';
   });
   send('a\nb\nc\n');
   settle();

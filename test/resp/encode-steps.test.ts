@@ -114,7 +114,7 @@ function clientOf(scheduler: FairScheduler, reply: Reply): FakeStream {
   const connection = new Connection(stream, options, () => ({
     execute: (_argv, answer) => {
       answer(reply);
-      return 'go';
+      return 'resume';
     },
     closed: () => {},
   }));

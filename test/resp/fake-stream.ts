@@ -71,7 +71,7 @@ export interface Bench {
   clientReads(): void;
 }
 
-export type Script = (asked: Asked, connection: Connection) => 'go' | 'hold' | undefined;
+export type Script = (asked: Asked, connection: Connection) => 'resume' | 'hold' | undefined;
 
 /** By default each request waits for a later answer; names that start with `hold` hold. */
 export function bench(limits: Partial<ConnectionLimits> = {}, script: Script = () => undefined): Bench {
@@ -93,7 +93,7 @@ export function bench(limits: Partial<ConnectionLimits> = {}, script: Script = (
     execute: (argv, reply) => {
       const one: Asked = { argv: argv.map(String), reply };
       asked.push(one);
-      return script(one, connection) ?? (one.argv[0]!.startsWith('hold') ? 'hold' : 'go');
+      return script(one, connection) ?? (one.argv[0]!.startsWith('hold') ? 'hold' : 'resume');
     },
     closed: () => {
       closings.count += 1;
@@ -131,5 +131,5 @@ export function bench(limits: Partial<ConnectionLimits> = {}, script: Script = (
 /** Answers at once with the request's own name. */
 export const echo: Script = ({ argv, reply }) => {
   reply(bulk(argv[0]!));
-  return 'go';
+  return 'resume';
 };

@@ -97,7 +97,7 @@ async function startOurs(t: TestContext, authenticated: boolean): Promise<number
           if (argv[0]!.toString() === 'QUIT') reply({ kind: 'simple', text: 'OK' });
           else if (argv.length === 2) reply(bulk(argv[1]!));
           else reply(error("ERR wrong number of arguments for 'echo' command"));
-          return 'go';
+          return 'resume';
         },
         closed: () => {},
       };

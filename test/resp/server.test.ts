@@ -28,7 +28,7 @@ function handler(connection: Connection, world: Pick<World, 'late' | 'closings'>
       else if (name === 'ECHO') reply(bulk(argv[1]!));
       else if (name === 'BIG') reply(bulk(Buffer.alloc(Number(argv[1]), 'x')));
       else reply(name === 'PING' ? simple('PONG') : OK);
-      return 'go';
+      return 'resume';
     },
     closed: () => {
       world.closings.count += 1;

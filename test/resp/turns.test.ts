@@ -31,7 +31,7 @@ function clients(requestsMax = A_TURN): Clients {
       execute: (_argv, reply) => {
         taken[id]!++;
         reply(OK);
-        return 'go';
+        return 'resume';
       },
       closed: () => {},
     };
@@ -108,7 +108,7 @@ test('an answer that comes later leaves when the callback that brought it return
   const handler: RequestHandler = {
     execute: (_argv, reply) => {
       replies.push(() => reply(OK));
-      return 'go';
+      return 'resume';
     },
     closed: () => {},
   };

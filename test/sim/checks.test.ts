@@ -342,7 +342,7 @@ test('what is on disk is what was synced, and after a crash what survived', asyn
 test('a write that is acknowledged and not logged, logged twice, or refused and logged is found', () => {
   const entry = (word: string): CommandEntry => {
     const commands = [['SET', 'key', word].map((text) => Buffer.from(text))];
-    return { featureLevel: 1, timeMs: 1, seedHigh: 1, seedLow: 1, bodies: [{ kind: 'lone', commands }] };
+    return { featureLevel: 1, timeMs: 1, seedHigh: 1, seedLow: 1, bodies: [{ kind: 'pipelined', commands }] };
   };
   const { faults, tell: own } = tell();
   const ledger = new Ledger(own);
@@ -367,7 +367,9 @@ function lostTail(keptTo: number): {
   const word = (index: number): string =>
     encodeEntry({
       ...{ featureLevel: 1, timeMs: 1, seedHigh: 1, seedLow: 1 },
-      bodies: [{ kind: 'lone', commands: [['SET', 'key', `x${index};`].map((text) => Buffer.from(text))] }],
+      bodies: [
+        { kind: 'pipelined', commands: [['SET', 'key', `x${index};`].map((text) => Buffer.from(text))] },
+      ],
     }).toString('latin1');
   const { faults, tell: own } = tell();
   const replica = new Replica();

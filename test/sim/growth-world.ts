@@ -133,7 +133,7 @@ class Growth {
     for (const client of world.clients) client.start();
     await this.pass('a slot for each node', 15, () => ledBy(world).every((led) => led > 0));
     if (hasQueue)
-      await this.pass('a reason why the queue is whole', 3, () => reasonWhole(world) === 'together');
+      await this.pass('a reason why the queue is whole', 3, () => reasonWhole(world) === 'keysUsedTogether');
     const laterUs = world.scheduler.nowUs + 2 * MINUTE_US;
     await this.pass('two minutes more', 3, () => world.scheduler.nowUs >= laterUs);
     const { slots } = tableOf(world);

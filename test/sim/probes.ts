@@ -85,7 +85,7 @@ around(Leader.prototype, 'propose', (_leader, _given, call) => {
   const result = call() as ReturnType<Leader['propose']>;
   met(
     'proposal refused: uncommitted log full',
-    result.kind === 'refused' && result.reason === 'uncommittedFull',
+    result.kind === 'rejected' && result.reason === 'uncommittedFull',
   );
   return result;
 });

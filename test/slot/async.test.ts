@@ -202,7 +202,7 @@ for (const isAsync of [false, true]) {
     group.ask(leader, 'write', 'set a 1');
     await group.clock.pass(200);
     assert.equal(group.replies.at(-1), 'set a 1 -> ok');
-    assert.deepEqual(ask(group.followers[1]!, 1, 1e9), [{ kind: 'refused' }]);
+    assert.deepEqual(ask(group.followers[1]!, 1, 1e9), [{ kind: 'rejected' }]);
     const one = ask(leader, 1, 1e9);
     const two = ask(leader, 2, 1e9);
     const late = ask(leader, 2, group.nowMs + 50);

@@ -70,7 +70,7 @@ class World {
     const finish = (outcome: Outcome<string>): void =>
       void this.log.push(`${session}: ${outcome.kind === 'done' ? outcome.replies[0] : outcome.kind}`);
     const commands = [line.split(' ').map((word) => Buffer.from(word))];
-    const body = { kind: 'lone', commands } as const;
+    const body = { kind: 'pipelined', commands } as const;
     this.clients.submit({
       session,
       kind,

@@ -129,7 +129,7 @@ async function append(home: Home, line: string): Promise<void> {
     timeMs: 1000,
     seedHigh: 1,
     seedLow: 1,
-    bodies: [{ kind: 'lone', commands }],
+    bodies: [{ kind: 'pipelined', commands }],
   });
 }
 

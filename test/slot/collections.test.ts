@@ -116,7 +116,7 @@ class Scenario {
 
   private group(): CommandBatch {
     const { random } = this;
-    const kind = random.below(3) === 0 ? 'atomic' : 'lone';
+    const kind = random.below(3) === 0 ? 'atomic' : 'pipelined';
     if (random.below(10) === 0) return { kind, commands: comeAndGone(random).map(bytes) };
     return { kind, commands: Array.from({ length: 1 + random.below(4) }, () => bytes(command(random))) };
   }
@@ -128,7 +128,7 @@ class Scenario {
       const txn = model.begin();
       const ctx = { nowMs: model.nowMs, index: 1, featureLevel: 1, random: rng() };
       const { reply, failed } = machine.apply(txn, argv, ctx);
-      assert.ok(kind === 'atomic' || kind === 'lone');
+      assert.ok(kind === 'atomic' || kind === 'pipelined');
       if (!failed) model.commit(txn);
       assert.notEqual(reply, '-ERR internal error', words({ kind, commands }).join());
       return reply;
@@ -365,7 +365,7 @@ test('a page that was read before it was changed, written and evicted is not tak
       timeMs: 1000,
       seedHigh: 1,
       seedLow: 1,
-      bodies: [{ kind: 'lone' as const, commands: [bytes(line.split(' '))] }],
+      bodies: [{ kind: 'pipelined' as const, commands: [bytes(line.split(' '))] }],
     });
   await entry(`rpush l ${Array.from({ length: 8 }, (_, i) => `old${i}`).join(' ')}`);
   await home.bag.until(home.checkpointer.runRound());
@@ -407,7 +407,7 @@ test('a command on cold pages runs again as often as its trees are deep, and not
     home.state.evict(0);
     home.faults = 0;
     const commands = lines.map((line) => bytes(line.split(' ')));
-    const bodies = [{ kind: 'lone' as const, commands }];
+    const bodies = [{ kind: 'pipelined' as const, commands }];
     await home.append({ featureLevel: 1, timeMs: 1000, seedHigh: 1, seedLow: 1, bodies });
     return home.faults;
   };
@@ -457,7 +457,7 @@ test('a huge key goes at once, its pages in bounded steps through power cuts, an
       timeMs: 1000,
       seedHigh: 1,
       seedLow: 1,
-      bodies: [{ kind: 'lone' as const, commands: [bytes(line.split(' '))] }],
+      bodies: [{ kind: 'pipelined' as const, commands: [bytes(line.split(' '))] }],
     });
   const pagesLeft = async (): Promise<number> =>
     (await home.rows()).filter(([key]) => key.readUInt16BE(4) >= 0x4000 && key.readUInt16BE(4) < 0x8000)
@@ -492,7 +492,7 @@ test('fields that die together go with several entries, are seen by nobody meanw
       timeMs,
       seedHigh: 1,
       seedLow: 1,
-      bodies: lines.map((line) => ({ kind: 'lone' as const, commands: [bytes(line.split(' '))] })),
+      bodies: lines.map((line) => ({ kind: 'pipelined' as const, commands: [bytes(line.split(' '))] })),
     });
   const names = Array.from({ length: 2500 }, (_, i) => `f${i}`);
   await at(1000, `hset h ${names.map((name) => `${name} v`).join(' ')} stays v`);
@@ -515,7 +515,7 @@ test('fields that die together go with several entries, are seen by nobody meanw
 test('a read asks for a clock entry when it newly finds a field dead', async () => {
   const home = new Home(seededRandom(9), SMALL, machine);
   await home.open(CHECKPOINT);
-  const line = (text: string) => ({ kind: 'lone' as const, commands: [bytes(text.split(' '))] });
+  const line = (text: string) => ({ kind: 'pipelined' as const, commands: [bytes(text.split(' '))] });
   const bodies = [line('hset h a 1 b 2'), line('hpexpire h 10 fields 1 a')];
   await home.append({ featureLevel: 2, timeMs: 1000, seedHigh: 1, seedLow: 1, bodies });
   const readAt = (nowMs: number, stampedMs: number) =>
@@ -532,7 +532,7 @@ test("who reads a very large collection says so first, once, and whoever stops e
   const home = new Home(seededRandom(9), undefined, machine);
   await home.open({ ...CHECKPOINT, slotDirtyBytesMax: 1 << 28, checkpointBytesMax: 1 << 28 });
   const members = Array.from({ length: 60_000 }, (_, at) => `m${at}`);
-  const bodies = [{ kind: 'lone' as const, commands: [bytes(['rpush', 'l', ...members])] }];
+  const bodies = [{ kind: 'pipelined' as const, commands: [bytes(['rpush', 'l', ...members])] }];
   await home.append({ featureLevel: 1, timeMs: 1000, seedHigh: 1, seedLow: 1, bodies });
   const read = (words: readonly string[], ranges: LoadProgress) =>
     faultOf(() => {
@@ -540,7 +540,7 @@ test("who reads a very large collection says so first, once, and whoever stops e
       return machine.read(view, bytes(words), { nowMs: 1000, random: seededRandom(1) });
     });
   const ranges = new LoadProgress();
-  assert.deepEqual(read(['lrange', 'l', '0', '-1'], ranges), [{ kind: 'silence', entries: 60_000 }]);
+  assert.deepEqual(read(['lrange', 'l', '0', '-1'], ranges), [{ kind: 'announceStall', entries: 60_000 }]);
   ranges.announcedEntries = 60_000;
   assert.equal(typeof read(['lrange', 'l', '0', '-1'], ranges), 'string');
   assert.equal(typeof read(['lpos', 'l', 'm10'], new LoadProgress()), 'string');

@@ -14,7 +14,7 @@ import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
 import { argv, tinyMachine } from './tiny-machine.js';
 
 function entry(index: number, term: number, ...lines: readonly string[]): BinlogEntry {
-  const bodies = lines.map((line) => ({ kind: 'lone' as const, commands: [argv(line)] }));
+  const bodies = lines.map((line) => ({ kind: 'pipelined' as const, commands: [argv(line)] }));
   const data = encodeEntry({ featureLevel: 1, timeMs: 1, seedHigh: 1, seedLow: 1, bodies });
   return { index, term, kind: 'command', data };
 }

@@ -18,7 +18,7 @@ const command = fc
   .filter(([name]) => name === undefined || name.length === 0 || name[0]! > 1);
 const group = fc.record(
   {
-    kind: fc.constantFrom('lone' as const, 'atomic' as const),
+    kind: fc.constantFrom('pipelined' as const, 'atomic' as const),
     commands: fc.array(command, { maxLength: 4 }),
   },
   { noNullPrototype: true },

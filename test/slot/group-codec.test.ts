@@ -84,7 +84,7 @@ const WORDS: readonly (readonly [words: readonly string[], group: RequestBody])[
   [
     ['\x01', 'anna', '~a* +@all', 'eval', 'return 1', '0'],
     {
-      kind: 'lone',
+      kind: 'pipelined',
       commands: [[key('eval'), key('return 1'), key('0')]],
       users: [{ name: 'anna', permissions: '~a* +@all' }],
     },
@@ -98,7 +98,7 @@ function step(one: InternalCommand): RequestBody {
 test('steps and the rights of scripts are said to nodes of a released version in its own words', () => {
   for (const [words, group] of WORDS) {
     const written = [words.map((word) => Buffer.from(word, 'latin1'))];
-    assert.deepEqual(bodyFromCommands('lone', written), group);
+    assert.deepEqual(bodyFromCommands('pipelined', written), group);
     assert.deepEqual(bodyToCommands(group), written);
     assert.equal(argumentCountOf(group), words.length);
   }
@@ -119,7 +119,8 @@ test('steps that only newer nodes know come back as they were sent', () => {
       txn: { atMs: 1, compares: [{ key: 'a', revision: 3 }], writes: [{ kind: 'delete', key: 'a' }] },
     },
   ];
-  for (const one of steps) assert.deepEqual(bodyFromCommands('lone', bodyToCommands(step(one))), step(one));
+  for (const one of steps)
+    assert.deepEqual(bodyFromCommands('pipelined', bodyToCommands(step(one))), step(one));
 });
 
 test('what is no step, or has not all that belongs to it, is refused', () => {
@@ -129,9 +130,9 @@ test('what is no step, or has not all that belongs to it, is refused', () => {
     fc.property(name, fc.array(word, { maxLength: 5 }), (first, others) => {
       const written = [[first, ...others].map((one) => Buffer.from(one, 'latin1'))];
       try {
-        const group = bodyFromCommands('lone', written);
+        const group = bodyFromCommands('pipelined', written);
         assert.equal(group.kind, 'step');
-        assert.deepEqual(bodyFromCommands('lone', bodyToCommands(group)), group);
+        assert.deepEqual(bodyFromCommands('pipelined', bodyToCommands(group)), group);
       } catch (thrown) {
         assert.ok(thrown instanceof FormatError, String(thrown));
       }

@@ -272,7 +272,7 @@ export class Group {
       kind,
       allowFollowerRead,
       trackingNodeId,
-      body: isLine ? { kind: 'lone', commands: [argv(asked)] } : internalBatch(asked),
+      body: isLine ? { kind: 'pipelined', commands: [argv(asked)] } : internalBatch(asked),
       deadlineMs: this.nowMs + forMs,
       done: (outcome) => void this.replies.push(`${name} -> ${words(outcome)}`),
     };
@@ -406,7 +406,7 @@ function gauged(
 
 function words(outcome: Outcome<string>): string {
   if (outcome.kind === 'done') return outcome.replies.join();
-  return outcome.kind === 'refused' ? outcome.reason : 'unknown';
+  return outcome.kind === 'rejected' ? outcome.reason : 'unknown';
 }
 
 function short(line: string): string {

@@ -19,7 +19,7 @@ function exec(group: Group, member: Member, token: string, line: string): void {
       body: { kind: 'atomic', commands: [argv(line)], watched: [{ token, keys: [KEY] }] },
       deadlineMs: group.nowMs + 5000,
       done: (outcome) =>
-        void group.replies.push(`${line} -> ${outcome.kind === 'refused' ? outcome.reason : outcome.kind}`),
+        void group.replies.push(`${line} -> ${outcome.kind === 'rejected' ? outcome.reason : outcome.kind}`),
     },
     0,
   );
@@ -44,7 +44,7 @@ test('a transaction is done where its key was left alone, and not where it was t
   await group.settle();
   assert.deepEqual(
     group.replies.filter((reply) => !reply.startsWith('set other')).map((reply) => reply.split(' ')[4]),
-    ['done', 'done', 'touched', 'touched', 'ok'],
+    ['done', 'done', 'watchConflict', 'watchConflict', 'ok'],
   );
 });
 
@@ -99,7 +99,7 @@ test('what dies by itself is missed by those who lean on it, removed or not, and
   await group.settle();
   assert.deepEqual(group.replies.slice(2), [
     'set early 1 -> done',
-    'set late 1 -> touched',
+    'set late 1 -> watchConflict',
     'set after 1 -> done',
   ]);
 });

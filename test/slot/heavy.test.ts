@@ -8,7 +8,7 @@ import { stateMachine } from '../../src/scripting/state-machine.js';
 import { STALL_MS_MAX, StallAnnouncer } from '../../src/slot/model/long-running-commands.js';
 import { words } from '../commands/harness.js';
 
-const group = (kind: 'lone' | 'atomic', ...lengths: number[]) => ({
+const group = (kind: 'pipelined' | 'atomic', ...lengths: number[]) => ({
   kind,
   commands: lengths.map((length) => new Array<Buffer>(length).fill(Buffer.from('a'))),
 });
@@ -19,7 +19,7 @@ test('small commands are begun without a word, however many stand in one entry',
     shouldYield: () => false,
     announceStall: (ms) => said.push(ms),
   });
-  const many = group('lone', ...new Array<number>(5000).fill(100));
+  const many = group('pipelined', ...new Array<number>(5000).fill(100));
   assert.equal(announcements.mustWait(0, many), false);
   assert.deepEqual(said, []);
   assert.equal(announcements.mustWait(1, { ...many, kind: 'atomic' }), true, 'unless they are one piece');
@@ -31,10 +31,10 @@ test('a large one is announced once, and waits two turns', () => {
     shouldYield: () => false,
     announceStall: (ms) => said.push(ms),
   });
-  const large = group('lone', 3, 100_000);
+  const large = group('pipelined', 3, 100_000);
   const waits = [1, 2, 3].map(() => announcements.mustWait(7, large));
   assert.deepEqual([waits, said.length], [[true, true, false], 1]);
-  announcements.mustWait(8, group('lone', 10_000_000));
+  announcements.mustWait(8, group('pipelined', 10_000_000));
   assert.equal(said[1], STALL_MS_MAX);
 });
 

@@ -208,7 +208,7 @@ export class Home implements CheckpointTarget {
       if (need.kind === 'expiries') await this.bag.until(this.state.loadExpiries());
       if (need.kind === 'range')
         await this.bag.until(loadScanRange(this.engine, this.state, need.scanRange, ranges));
-      if (need.kind === 'silence') ranges.announcedEntries = need.entries;
+      if (need.kind === 'announceStall') ranges.announcedEntries = need.entries;
       assert.notEqual(need.kind, 'clock', 'nothing is newly dead here');
     }
   }

@@ -93,7 +93,10 @@ class Scenario {
       seedHigh: 1,
       seedLow: random.u32(),
       bodies: [
-        { kind: 'lone', commands: commands.map((words) => words.map((word) => Buffer.from(word, 'latin1'))) },
+        {
+          kind: 'pipelined',
+          commands: commands.map((words) => words.map((word) => Buffer.from(word, 'latin1'))),
+        },
       ],
     });
   }

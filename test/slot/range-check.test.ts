@@ -12,7 +12,7 @@ const machine = { keys: (argv: readonly Buffer[]): readonly Buffer[] => argv.sli
 
 function asked(own: KeyOwnership, ...words: readonly string[]): boolean {
   const commands = [words.map((word) => Buffer.from(word))];
-  return ownsRequest(own, machine, { body: { kind: 'lone', commands } });
+  return ownsRequest(own, machine, { body: { kind: 'pipelined', commands } });
 }
 
 test('a slot has the keys of its own hash slots, whatever its table has', () => {

@@ -5,7 +5,7 @@ import { PageFault } from '../../src/slot/model/txn.js';
 import { StubSlot } from './stub-slot.js';
 import { argv } from './tiny-machine.js';
 
-const GET = { kind: 'lone', commands: [argv('get k')] } as const;
+const GET = { kind: 'pipelined', commands: [argv('get k')] } as const;
 
 class Stand extends StubSlot {
   readonly requests = this.admission.requests;
@@ -76,7 +76,7 @@ test('what a read saw while others elected a leader and wrote is told to nobody'
   stand.indexKnown(1, true);
   stand.requests.rejectUnlogged();
   stand.indexKnown(2, false);
-  assert.deepEqual(stand.replies, ['refused']);
+  assert.deepEqual(stand.replies, ['rejected']);
 });
 
 test('a read is answered at once by a lease that holds before and after it', () => {

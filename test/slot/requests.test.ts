@@ -75,7 +75,7 @@ class Bench {
 
   private ask(kind: 'read' | 'write', line: string, name: string, session: string, deadlineMs: number): void {
     const done = (outcome: Outcome<string>): void => void this.replies.push(`${name} ${words(outcome)}`);
-    const body = { kind: 'lone', commands: [argv(line)] } as const;
+    const body = { kind: 'pipelined', commands: [argv(line)] } as const;
     this.isAsking = true;
     this.slot.admission.execute({ session, kind, allowFollowerRead: false, body, deadlineMs, done }, 0);
     this.isAsking = false;
@@ -88,7 +88,7 @@ function openBefore(write: PendingWrite<string>): readonly PendingRead<string>[]
 
 function words(outcome: Outcome<string>): string {
   if (outcome.kind === 'done') return outcome.replies.join();
-  return outcome.kind === 'refused' ? outcome.reason : 'unknown';
+  return outcome.kind === 'rejected' ? outcome.reason : 'unknown';
 }
 
 test("a read runs after its session's earlier writes, whatever the read index says", () => {
@@ -206,13 +206,15 @@ test('with leadership lost, what is in no entry is refused, and what is in one w
   bench.write('pending');
   const index = bench.append();
   bench.write('waiting');
-  bench.read('asking', 'a');
+  bench.read('readIndexQueued', 'a');
   bench.requests.startReadIndexRound(1);
   bench.read('arrived', 'b');
   bench.scan('scan', 'b');
   bench.write('held', 'b');
   bench.requests.rejectUnlogged();
-  const rejected = ['waiting', 'arrived', 'scan', 'asking', 'held'].map((name) => `${name} notLeader`);
+  const rejected = ['waiting', 'arrived', 'scan', 'readIndexQueued', 'held'].map(
+    (name) => `${name} notLeader`,
+  );
   assert.deepEqual(bench.replies, rejected);
   bench.apply(index);
   assert.equal(bench.replies.at(-1), 'pending reply 0');
@@ -259,7 +261,7 @@ test('entries that an earlier term left behind a new one are decided by their ow
 
 test('an answer that contradicts the log, or a second one, stops the process before a client gets it', () => {
   const replies: string[] = [];
-  const body = { kind: 'lone', commands: [] } as const;
+  const body = { kind: 'pipelined', commands: [] } as const;
   const done = (outcome: Outcome<string>): void => void replies.push(words(outcome));
   const write = new PendingWrite({
     session: 's',
@@ -274,7 +276,7 @@ test('an answer that contradicts the log, or a second one, stops the process bef
   assert.throws(() => write.complete({ kind: 'unknown' }), /inconsistent with whether it was logged/);
   write.transitionTo('logged');
   assert.throws(
-    () => write.complete({ kind: 'refused', reason: 'timeout' }),
+    () => write.complete({ kind: 'rejected', reason: 'timeout' }),
     /inconsistent with whether it was logged/,
   );
   write.complete({ kind: 'unknown' });
@@ -287,7 +289,7 @@ test('past the deadline: refused where nothing was appended, unknown where it wa
   bench.write('pending', 'a', 10);
   const index = bench.append();
   bench.write('waiting', 'b', 10);
-  bench.read('asking', 'c', 10);
+  bench.read('readIndexQueued', 'c', 10);
   bench.write('in time', 'd', 20);
   bench.requests.expire(10);
   assert.deepEqual(bench.replies, ['waiting timeout', 'pending unknown', 'asking timeout']);

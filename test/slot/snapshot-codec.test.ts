@@ -65,7 +65,7 @@ const message: fc.Arbitrary<SnapshotMessage> = fc.oneof(
 const ack: fc.Arbitrary<SnapshotAck> = fc.oneof(
   fc.record({ kind: fc.constant('written' as const), transferId, sequence: number }, plain),
   fc.record(
-    { kind: fc.constant('refused' as const), transferId, reason: fc.string({ maxLength: 100 }) },
+    { kind: fc.constant('rejected' as const), transferId, reason: fc.string({ maxLength: 100 }) },
     plain,
   ),
   fc.record({ kind: fc.constant('installed' as const), transferId }, plain),

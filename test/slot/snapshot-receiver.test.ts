@@ -83,7 +83,7 @@ class Stand {
 
 function words(ack: SnapshotAck): string {
   if (ack.kind === 'written') return `written ${ack.sequence}`;
-  return ack.kind === 'refused' ? `refused: ${ack.reason}` : ack.kind;
+  return ack.kind === 'rejected' ? `rejected: ${ack.reason}` : ack.kind;
 }
 
 function stream(): {
@@ -142,7 +142,7 @@ test('what does not follow, or does not add up, ends it, and nothing of it stays
     const stand = new Stand();
     await stand.clock.pass(0);
     await stand.take(...messages);
-    assert.match(stand.acks.at(-1)!, /^refused/, name);
+    assert.match(stand.acks.at(-1)!, /^rejected/, name);
     assert.deepEqual(stand.installed, [], name);
     await stand.assertNothingLeft();
   }
@@ -157,7 +157,7 @@ test('silence ends it; a sign of generation does not', async () => {
   }
   assert.equal(stand.acks.at(-1), `written ${chunks.length}`);
   await stand.clock.pass(SILENCE_MS * 2);
-  assert.equal(stand.acks.at(-1), 'refused: nothing heard');
+  assert.equal(stand.acks.at(-1), 'rejected: nothing heard');
   await stand.assertNothingLeft();
 });
 
@@ -184,7 +184,7 @@ test('a sender that ignores its window is cut off', async () => {
   for (let sequence = 1; sequence <= RECEIVED_CHUNKS_MAX + 1; sequence++) {
     stand.receiver.onMessage({ kind: 'chunk', transferId, sequence, bytes: Buffer.alloc(1) });
   }
-  assert.match(stand.acks.at(-1)!, /^refused: chunk/);
+  assert.match(stand.acks.at(-1)!, /^rejected: chunk/);
   stand.unstick();
   await stand.assertNothingLeft();
 });
@@ -212,14 +212,14 @@ test('a disk that fills up, and a replica that needs it no more, end it too', as
   await full.clock.pass(0);
   full.diskLow = true;
   await full.take(...stream().chunks.slice(0, 1));
-  assert.equal(full.acks.at(-1), 'refused: the disk is nearly full');
+  assert.equal(full.acks.at(-1), 'rejected: the disk is nearly full');
   await full.assertNothingLeft();
   const late = new Stand();
   await late.clock.pass(0);
   late.outcome = 'unwanted';
   const { chunks, end } = stream();
   await late.take(...chunks, end);
-  assert.equal(late.acks.at(-1), 'refused: no longer needed');
+  assert.equal(late.acks.at(-1), 'rejected: no longer needed');
   await late.assertNothingLeft();
 });
 
@@ -245,7 +245,7 @@ test('it is installed in a turn of its own: no checkpoint is under way, and none
 test('what a closing node leaves to its next start survives the last checkpoint of this one', async () => {
   const stand = new Stand();
   await stand.clock.pass(0);
-  stand.outcome = 'left';
+  stand.outcome = 'deferred';
   const { chunks, end } = stream();
   await stand.take(...chunks, end);
   assert.equal(await stand.over, false);

@@ -77,7 +77,7 @@ class Scenario {
   }
 
   private group(): CommandBatch {
-    const kind = this.random.below(3) === 0 ? 'atomic' : 'lone';
+    const kind = this.random.below(3) === 0 ? 'atomic' : 'pipelined';
     return { kind, commands: Array.from({ length: 1 + this.random.below(3) }, () => argv(this.command())) };
   }
 
@@ -170,7 +170,7 @@ test('a scan meets every key that is there all the while, whatever happens to th
         timeMs: 1000,
         seedHigh: 1,
         seedLow: 1,
-        bodies: [{ kind: 'lone', commands: lines.map(argv) }],
+        bodies: [{ kind: 'pipelined', commands: lines.map(argv) }],
       });
     const stays = Array.from({ length: 40 }, (_, i) => `stays${i}`);
     for (const name of stays) await entry(`set ${name} v`, `set goes${name} v`);
@@ -203,7 +203,7 @@ test('keys that share a position stay together, though the page asked for fewer'
       timeMs: 1,
       seedHigh: 0,
       seedLow: 0,
-      bodies: [{ kind: 'lone', commands: [argv(`set ${key} v`)] }],
+      bodies: [{ kind: 'pipelined', commands: [argv(`set ${key} v`)] }],
     });
   }
   for (const written of [false, true]) {
@@ -242,8 +242,8 @@ test('an entry that clients wait for removes no more keys than it has arguments,
     argv(`set k${i} v`),
     argv(`expire k${i} 50`),
   ]).flat();
-  await home.append({ ...entry, featureLevel: 2, timeMs: 1, bodies: [{ kind: 'lone', commands }] });
-  const one = [{ kind: 'lone', commands: [argv('set other v')] }] as const;
+  await home.append({ ...entry, featureLevel: 2, timeMs: 1, bodies: [{ kind: 'pipelined', commands }] });
+  const one = [{ kind: 'pipelined', commands: [argv('set other v')] }] as const;
   await home.append({ ...entry, featureLevel: 2, timeMs: 60, bodies: one });
   assert.equal(home.state.keys, 398);
   await home.append({ ...entry, featureLevel: 1, timeMs: 60, bodies: one });
@@ -255,7 +255,7 @@ test('more keys due than one entry removes: the rest is dead to all, and goes wi
   home.expiriesKept = 50;
   await home.open();
   const groups = (lines: string[]): CommandBatch[] =>
-    lines.map((line) => ({ kind: 'lone', commands: [argv(line)] }));
+    lines.map((line) => ({ kind: 'pipelined', commands: [argv(line)] }));
   const at = (timeMs: number, lines: string[]): Promise<string[][]> =>
     home.append({ featureLevel: 1, timeMs, seedHigh: 0, seedLow: 0, bodies: groups(lines) });
   const names = Array.from({ length: 1500 }, (_, i) => `k${i}`);
@@ -287,7 +287,7 @@ test('clearing garbage leaves the round to what is dirty, and begins again after
       timeMs: 1,
       seedHigh: 0,
       seedLow: 0,
-      bodies: [{ kind: 'lone', commands: lines }],
+      bodies: [{ kind: 'pipelined', commands: lines }],
     });
   const round = (): Promise<void> => home.bag.until(home.checkpointer.runRound());
   const left = async (): Promise<number> => {
@@ -315,7 +315,7 @@ test('a record that was read before it was changed, written and evicted is not t
       timeMs: 1,
       seedHigh: 0,
       seedLow: 0,
-      bodies: [{ kind: 'lone', commands: [argv(`set a ${value}`)] }],
+      bodies: [{ kind: 'pipelined', commands: [argv(`set a ${value}`)] }],
     });
   const written = async (): Promise<void> => {
     await home.bag.until(home.checkpointer.runRound());

@@ -77,7 +77,7 @@ test('commands that may only read are answered by a trial exactly if they do', a
     timeMs: 1,
     seedHigh: 1,
     seedLow: 1,
-    bodies: [{ kind: 'lone', commands }],
+    bodies: [{ kind: 'pipelined', commands }],
   });
   for (const [argv, expected] of LINES) {
     const txn = new ReadOnlyTxn(home.state, 1, {}, 1);

@@ -10,7 +10,7 @@ import { ReadView } from '../../src/slot/state/view.js';
 import { faultOf, Home } from './home.js';
 import { argv, tinyMachine } from './tiny-machine.js';
 
-const lone = (...lines: string[]): CommandBatch => ({ kind: 'lone', commands: lines.map(argv) });
+const lone = (...lines: string[]): CommandBatch => ({ kind: 'pipelined', commands: lines.map(argv) });
 const atomic = (...lines: string[]): CommandBatch => ({ kind: 'atomic', commands: lines.map(argv) });
 const entry = (timeMs: number, ...bodies: CommandBatch[]) => ({
   featureLevel: 1,

@@ -89,7 +89,7 @@ test('dump: births, votes, marks, members and commands, byte for byte', async ()
     seedLow: 2,
     bodies: [
       {
-        kind: 'lone',
+        kind: 'pipelined',
         commands: [[Buffer.from('SET'), Buffer.from('key:1'), Buffer.from([0, 0xff, 0x22, 0x41])]],
       },
       {

@@ -57,7 +57,7 @@ function outcomeLines(
   const cluster = `cluster ${state.cluster.clusterId}`;
   const startHint =
     file === undefined ? [] : [`If that PM is not running yet, start it with: talus pm --config ${file}`];
-  if (kind === 'there')
+  if (kind === 'alreadyMoved')
     return [`${cluster}: the metadata has already been migrated to ${description}`, ...startHint];
   if (kind === 'possible')
     return [`${cluster}: the metadata can be migrated to ${description} (dry run, nothing was changed)`];
@@ -77,7 +77,7 @@ function outcomeLines(
 }
 
 function differenceLines({ kind, differences }: MigrationReport): readonly string[] {
-  if (kind === 'there' || differences.length === 0) return [];
+  if (kind === 'alreadyMoved' || differences.length === 0) return [];
   return [
     'The following settings come from configuration files and differ between the old and the new PM:',
     ...differences.map((line) => `  ${line}`),

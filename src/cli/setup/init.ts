@@ -61,7 +61,7 @@ async function initializeCluster(
   const name = options.name ?? defaultNodeName();
   const pm = [hostPort(address, Number(options.managerPort ?? MANAGER_PORT))];
   const file = await planMemberConfig(paths, options, { name, address, manager: true, pm });
-  if (directoryState === 'founded') return file;
+  if (directoryState === 'initialized') return file;
   const restored = isRestoredCluster(paths.directory)
     ? await import('../../backup/adopt-restored-cluster.js')
     : undefined;

@@ -95,10 +95,10 @@ async function resolveNodePaths({ dataDir }: SetupOptions): Promise<NodePaths> {
 }
 
 /**
- * The state of a data directory. `founded` means that `talus init` created the cluster but was interrupted
- * before it wrote node.yaml.
+ * The state of a data directory. `initialized` means that `talus init` created the cluster but was
+ * interrupted before it wrote node.yaml.
  */
-export type DirectoryState = 'empty' | 'founded' | 'member';
+export type DirectoryState = 'empty' | 'initialized' | 'member';
 
 /**
  * Returns the state of the data directory. Throws if it belongs to a node that was not created by `talus
@@ -107,7 +107,7 @@ export type DirectoryState = 'empty' | 'founded' | 'member';
 function detectDirectoryState({ directory, configFile, nodePem }: NodePaths): DirectoryState {
   if (existsSync(configFile) && existsSync(nodePem)) return 'member';
   if (!existsSync(join(directory, IDENTITY_FILE))) return 'empty';
-  if (existsSync(nodePem)) return 'founded';
+  if (existsSync(nodePem)) return 'initialized';
   throw new Error(
     `data-dir ${directory} belongs to a node with its own configuration file: start that node with \`talus node --config\`, or use a different --data-dir`,
   );

@@ -35,26 +35,27 @@ export interface ShardPolicy {
 
 /**
  * How a command is routed when its keys do not determine the slots:
- * - `'walk'`: to one slot at a time, as selected by the cursor (SCAN).
- * - `'names'`: to all slots, each of which is read in many small steps (KEYS).
- * - `'sample'`: to all slots; if none finds a key, they are searched one by one in small steps (RANDOMKEY).
+ * - `'scan'`: to one slot at a time, as selected by the cursor (SCAN).
+ * - `'listKeys'`: to all slots, each of which is read in many small steps (KEYS).
+ * - `'randomKey'`: to all slots; if none finds a key, they are searched one by one in small steps
+ *   (RANDOMKEY).
  * - `'range'`: to one slot after another until the page is full (TALUS.RANGE).
  * - `'databases'`: to all slots of all numbered databases (FLUSHALL).
  */
-export type Routing = 'walk' | 'names' | 'sample' | 'range' | 'databases';
+export type Routing = 'scan' | 'listKeys' | 'randomKey' | 'range' | 'databases';
 
 /**
  * The role of a command in a MULTI transaction, for commands that are not simply queued:
- * - `'begins'`, `'runs'`, `'drops'`: MULTI, EXEC and DISCARD.
- * - `'guards'`: WATCH.
- * - `'turns'`: the command is queued, and later commands refer to another database (SELECT).
- * - `'passes'`: the command runs immediately, even inside a transaction.
+ * - `'multi'`, `'exec'`, `'discard'`: MULTI, EXEC and DISCARD.
+ * - `'watch'`: WATCH.
+ * - `'select'`: the command is queued, and later commands refer to another database (SELECT).
+ * - `'immediate'`: the command runs immediately, even inside a transaction.
  */
-export type TransactionRole = 'begins' | 'runs' | 'drops' | 'guards' | 'turns' | 'passes';
+export type TransactionRole = 'multi' | 'exec' | 'discard' | 'watch' | 'select' | 'immediate';
 
 /**
  * How a command uses scripts and functions. The client's node uses this to keep them identical in all slots
- * (`node/clients/script-manager.ts`). The kinds `'load'`, `'tell'` and `'forget'` stand for SCRIPT LOAD,
+ * (`node/clients/script-manager.ts`). The kinds `'load'`, `'exists'` and `'flush'` stand for SCRIPT LOAD,
  * SCRIPT EXISTS and SCRIPT FLUSH.
  */
 export type ScriptUse =
@@ -67,7 +68,7 @@ export type ScriptUse =
       /** Name of the variant that takes the script's text instead of its SHA-1 digest. */
       readonly textCommand?: string;
     }
-  | { readonly kind: 'load' | 'tell' | 'forget' }
+  | { readonly kind: 'load' | 'exists' | 'flush' }
   /** The command changes or lists the table's function libraries. */
   | { readonly kind: 'libraries' };
 

@@ -217,7 +217,7 @@ export class Request {
 const NO_KEYS: readonly Buffer[] = [];
 
 export interface Rejected {
-  readonly kind: 'refused';
+  readonly kind: 'rejected';
   readonly reply: Reply;
   /** Set if the command is known and only its arity is wrong. */
   readonly spec: CommandSpec | undefined;
@@ -237,9 +237,9 @@ let lastRequest: Request | undefined;
 export function resolveCommand(argv: Args): Request | Rejected {
   if (lastRequest?.argv === argv) return lastRequest;
   const spec = commandRegistry.find(argv);
-  if (spec === undefined) return { kind: 'refused', reply: error(unknownCommand(argv)), spec };
+  if (spec === undefined) return { kind: 'rejected', reply: error(unknownCommand(argv)), spec };
   const hasValidArity = spec.arity >= 0 ? argv.length === spec.arity : argv.length >= -spec.arity;
-  if (!hasValidArity) return { kind: 'refused', reply: error(wrongArity(spec.name)), spec };
+  if (!hasValidArity) return { kind: 'rejected', reply: error(wrongArity(spec.name)), spec };
   lastRequest = new Request(spec, argv);
   return lastRequest;
 }

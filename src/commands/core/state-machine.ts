@@ -127,7 +127,7 @@ export function createStateMachine(
 
 function read(view: View, argv: Args, ctx: ReadContext, scripts: ScriptEngine): Reply {
   const request = resolveCommand(argv);
-  if (request.kind === 'refused') return request.reply;
+  if (request.kind === 'rejected') return request.reply;
   const { spec, keys } = request;
   if (!isRead(spec) && spec.blocking === undefined) return error(INTERNAL_ERROR);
   const rejected = validateRequest(request);
@@ -161,7 +161,7 @@ function probeBlockingCommand(
 function apply(txn: Txn, argv: Args, ctx: WriteContext, scripts: ScriptEngine): Outcome {
   const request = resolveCommand(argv);
   if (request.spec === undefined) throw unknownCommandError(argv, ctx);
-  if (request.kind === 'refused') return { reply: request.reply, failed: true };
+  if (request.kind === 'rejected') return { reply: request.reply, failed: true };
   const { spec } = request;
   if (!isWrite(spec) && !isRead(spec)) return { reply: error(INTERNAL_ERROR), failed: true };
   const rejected = validateRequest(request);
@@ -191,12 +191,12 @@ function unknownCommandError(argv: Args, { index }: WriteContext): InvariantErro
 
 function keys(argv: Args): readonly Buffer[] {
   const request = resolveCommand(argv);
-  return request.kind === 'refused' ? [] : request.keys;
+  return request.kind === 'rejected' ? [] : request.keys;
 }
 
 function keysRead(argv: Args): readonly Buffer[] {
   const request = resolveCommand(argv);
-  if (request.kind === 'refused') return [];
+  if (request.kind === 'rejected') return [];
   const { spec, keys } = request;
   if (isRead(spec)) return keys;
   return (spec.keys?.positions(argv) ?? []).flatMap(({ at, flags }) =>
@@ -206,7 +206,7 @@ function keysRead(argv: Args): readonly Buffer[] {
 
 function mayOnlyRead(argv: Args): string | undefined {
   const request = resolveCommand(argv);
-  if (request.kind === 'refused' || !isWrite(request.spec)) return undefined;
+  if (request.kind === 'rejected' || !isWrite(request.spec)) return undefined;
   const { spec } = request;
   if (spec.mayOnlyRead === undefined || validateRequest(request) !== undefined || !spec.mayOnlyRead(argv))
     return undefined;

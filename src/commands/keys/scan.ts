@@ -40,7 +40,7 @@ const scan = {
   complexity:
     'O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return back to 0.',
   arity: -2,
-  routing: 'walk',
+  routing: 'scan',
   ...flagsAndCategories('keyspace', ['readonly']),
   policy: { request: 'special', response: 'special' },
   validate(args: Args) {
@@ -152,7 +152,7 @@ const keys = {
   arity: 2,
   ...flagsAndCategories(['keyspace', 'dangerous'], ['readonly']),
   policy: { request: 'all_shards', response: 'concat' },
-  routing: 'names',
+  routing: 'listKeys',
   pausesPipeline: true,
   read(view, args) {
     const found: Reply[] = [];
@@ -173,7 +173,7 @@ const randomkey = {
   arity: 1,
   ...flagsAndCategories('keyspace', ['readonly']),
   policy: { request: 'all_shards', response: 'special' },
-  routing: 'sample',
+  routing: 'randomKey',
   // The node may continue the search, which must not find the keys of the client's later writes.
   pausesPipeline: true,
   read: (view, _args, { random }) => randomKey(view, random),
@@ -185,7 +185,9 @@ type Scannable = Pick<View, 'scan' | 'isByRange'>;
 /** RANDOMKEY gives up after this many pages without a live key. Most of its pages have one key. */
 const EMPTY_PAGES_MAX = 256;
 
-class TooManyExpired extends Error {}
+class TooManyExpired extends Error {
+  override readonly name = 'TooManyExpired';
+}
 
 /**
  * Like `randomKey`, but may return null if there are many expired keys. The client's node then continues the

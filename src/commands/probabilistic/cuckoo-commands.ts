@@ -123,7 +123,7 @@ function insertAll(
   if (before.filters >= filtersMax) throw new CommandError('Maximum expansions reached');
   const filter = new EditableCuckooFilter(before, bytes);
   const outcomes = elements.map((element) =>
-    onlyNew && filter.contains(element) ? 'there' : filter.add(element),
+    onlyNew && filter.contains(element) ? 'exists' : filter.add(element),
   );
   if (filter.head !== before || !keyExists)
     bytes.save(encodeCuckooHeader(filter.head), totalBucketBytes(filter.head));
@@ -202,7 +202,7 @@ const insertnx = {
     "Adds one or more elements to a cuckoo filter unless they are already present. Creates the filter with the given capacity if it doesn't exist.",
   validate: (args: Args) => void parseInsertOptions(args, 'cf.insertnx', true),
   write(txn, args) {
-    const codes: Readonly<Record<InsertOutcome, number>> = { added: 1, there: 0, full: -1, 'too large': -1 };
+    const codes: Readonly<Record<InsertOutcome, number>> = { added: 1, exists: 0, full: -1, 'too large': -1 };
     const outcomes = insertAll(txn, args[1]!, parseInsertOptions(args, 'cf.insertnx', true));
     return array(outcomes.map((outcome) => integer(codes[outcome])));
   },

@@ -121,7 +121,7 @@ function alternateHash(hash: number, fingerprint: number): number {
   return (hash ^ Math.imul(fingerprint, ALT_HASH_MULTIPLIER)) >>> 0;
 }
 
-export type InsertOutcome = 'added' | 'there' | 'full' | 'too large';
+export type InsertOutcome = 'added' | 'exists' | 'full' | 'too large';
 
 /**
  * A cuckoo filter opened for one command. The caller must save any changes to `bytes` together with the

@@ -182,7 +182,7 @@ const exists = {
   arity: -3,
   ...flagsAndCategories('scripting', ['noscript']),
   policy: { request: 'all_shards', response: 'agg_logical_and' },
-  scripts: { kind: 'tell' },
+  scripts: { kind: 'exists' },
   read(view, args) {
     const names = args
       .slice(2)
@@ -200,7 +200,7 @@ const flush = {
   arity: -2,
   ...flagsAndCategories('scripting', ['noscript']),
   policy: ALL_SLOTS,
-  scripts: { kind: 'forget' },
+  scripts: { kind: 'flush' },
   validate: (args: Args) => checkFlushMode(args, 'ERR SCRIPT FLUSH only support SYNC|ASYNC option'),
   write(txn) {
     for (const name of txn.internalNames(SCRIPT_RECORD_PREFIX)) txn.putInternal(name, undefined);

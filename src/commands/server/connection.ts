@@ -133,7 +133,7 @@ const select = {
   complexity: 'O(1)',
   arity: 2,
   ...flagsAndCategories('connection', FAST),
-  transactionRole: 'turns',
+  transactionRole: 'select',
   local: (session, args) => session.context.select(args[1]!.toString()),
 } as const satisfies LocalCommand;
 
@@ -173,7 +173,7 @@ const quit = {
   complexity: 'O(1)',
   arity: -1,
   ...flagsAndCategories('connection', UNAUTHENTICATED),
-  transactionRole: 'passes',
+  transactionRole: 'immediate',
   allowedWhileSubscribed: true,
   local(session) {
     session.quit();
@@ -189,7 +189,7 @@ const reset = {
   complexity: 'O(1)',
   arity: 1,
   ...flagsAndCategories('connection', UNAUTHENTICATED),
-  transactionRole: 'passes',
+  transactionRole: 'immediate',
   allowedWhileSubscribed: true,
   local(session) {
     session.reset();

@@ -25,7 +25,7 @@ const syncCommand = {
   complexity: 'O(N) where N is the size of the table.',
   arity: 1,
   ...SYNC_SPEC,
-  transactionRole: 'passes',
+  transactionRole: 'immediate',
   local: ({ sync }) => (sync.isReplica ? NO_REPLICAS : sync.send()),
 } as const satisfies LocalCommand;
 

@@ -17,7 +17,7 @@ const multi = {
   complexity: 'O(1)',
   arity: 1,
   ...flagsAndCategories('transaction', FAST_FLAGS),
-  transactionRole: 'begins',
+  transactionRole: 'multi',
   local: (session) => session.transaction.begin(),
 } as const satisfies LocalCommand;
 
@@ -29,7 +29,7 @@ const exec = {
   complexity: 'Depends on commands in the transaction',
   arity: 1,
   ...flagsAndCategories('transaction', [...CONNECTION_FLAGS, 'skip_slowlog']),
-  transactionRole: 'runs',
+  transactionRole: 'exec',
   local: (session) => session.runTransaction(),
 } as const satisfies LocalCommand;
 
@@ -41,7 +41,7 @@ const discard = {
   complexity: 'O(N), when N is the number of queued commands',
   arity: 1,
   ...flagsAndCategories('transaction', FAST_FLAGS),
-  transactionRole: 'drops',
+  transactionRole: 'discard',
   local: (session) => session.transaction.discard(),
 } as const satisfies LocalCommand;
 
@@ -56,7 +56,7 @@ const watch = {
   ...flagsAndCategories('transaction', FAST_FLAGS),
   keys: keys(keysFrom(1, 'RO')),
   policy: { request: 'special', response: 'special' },
-  transactionRole: 'guards',
+  transactionRole: 'watch',
   // Runs on each slot that holds a watched key. The connection keeps the replies for its EXEC.
   read: (view, args) => bulk(view.watch(args.slice(1))),
 } as const satisfies ReadCommand;

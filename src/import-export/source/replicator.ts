@@ -55,7 +55,9 @@ interface SubmittedOffset {
 }
 
 /** Keys are being moved between the source's masters, so the imported data may be missing some of them. */
-export class ReshardingDetected extends Error {}
+export class ReshardingDetected extends Error {
+  override readonly name = 'ReshardingDetected';
+}
 
 export class Replicator {
   loader: RdbLoader;
@@ -195,7 +197,7 @@ export class Replicator {
   }
 
   private async applySnapshotItem(item: RdbItem, start: ReplicationPosition): Promise<void> {
-    if (item.kind === 'about' && item.name.equals(STREAM_DATABASE_FIELD))
+    if (item.kind === 'aux' && item.name.equals(STREAM_DATABASE_FIELD))
       this.translator.reset(Number(item.value));
     await this.loader.loadItem(item);
     if (item.kind === 'end') this.finishFullSync(start);

@@ -98,7 +98,7 @@ export class KeyspaceSection {
       session.execute(groupId, {
         kind: 'read',
         allowFollowerRead: false,
-        body: { kind: 'lone', commands: [DBSIZE] },
+        body: { kind: 'pipelined', commands: [DBSIZE] },
         done: (outcome) => {
           const reply: Reply | undefined = outcome.kind === 'done' ? outcome.replies[0] : undefined;
           if (reply?.kind === 'integer') this.remoteKeyCounts.set(groupId, Number(reply.value));

@@ -21,7 +21,7 @@ const NOT_IN_CLUSTER = error('ERR accessing another database is not allowed in c
 export function databaseArgIndex({ spec, argv }: Request, isInTransaction: boolean): number | undefined {
   // SELECT is the only command that switches a transaction to another database. Outside a transaction, the
   // session runs it as a local command.
-  if (spec.transactionRole === 'turns') return isInTransaction ? 1 : undefined;
+  if (spec.transactionRole === 'select') return isInTransaction ? 1 : undefined;
   return spec.otherDatabase?.at(argv);
 }
 

@@ -1,6 +1,6 @@
 /**
- * Runs a connection's multi-slot commands as cross-slot transactions (docs/internals/transactions.md), in the order in which
- * the client sent them.
+ * Runs a connection's multi-slot commands as cross-slot transactions (docs/internals/transactions.md), in the
+ * order in which the client sent them.
  *
  * Consecutive pipelined commands that are waiting behind an earlier request are batched into one transaction,
  * which needs no more round trips than a single command would.
@@ -74,6 +74,6 @@ export class DistTxnPipeline {
  * wait that long again.
  */
 function shouldRetryIndividually(outcome: RouteOutcome, commands: number): boolean {
-  if (outcome.kind === 'refused') return outcome.reason !== 'timeout' && outcome.reason !== 'noLeader';
+  if (outcome.kind === 'rejected') return outcome.reason !== 'timeout' && outcome.reason !== 'noLeader';
   return outcome.kind === 'done' && outcome.replies.length !== commands;
 }

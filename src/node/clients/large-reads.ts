@@ -19,7 +19,7 @@ export interface ReadingClient {
   readonly pubsub: PubSubClient;
   readonly queue: SessionQueue;
   readonly allowFollowerRead: boolean;
-  runOnSlots(request: Request, respond: ReplyCallback): 'go' | 'hold';
+  runOnSlots(request: Request, respond: ReplyCallback): 'resume' | 'hold';
 }
 
 /** Takes over the request, or returns undefined if the session should run it as usual. */
@@ -27,12 +27,12 @@ export function runLargeRead(
   client: ReadingClient,
   request: Request,
   respond: ReplyCallback,
-): 'go' | 'hold' | undefined {
+): 'resume' | 'hold' | undefined {
   const { replyThrottle, replySharing } = client.connection;
   const admit = (done: ReplyCallback): boolean => replyThrottle.admit(() => client.runOnSlots(request, done));
   const id = sharingKey(client, request);
   if (id === undefined || replySharing === undefined) return admit(respond) ? undefined : 'hold';
-  const run = (done: ReplyCallback): 'go' | 'hold' =>
+  const run = (done: ReplyCallback): 'resume' | 'hold' =>
     admit(done) ? client.runOnSlots(request, done) : 'hold';
   if (!replySharing.mustWait(id)) return run(replySharing.track(id, respond));
   // The shared execution may run in another client's session, where it would not be ordered after this

@@ -42,7 +42,7 @@ export class Monitors {
   }
 
   onCallStart(spec: CommandSpec, argv: Args, caller: Caller): void {
-    if (spec.transactionRole !== 'runs' && !spec.flags.includes('admin'))
+    if (spec.transactionRole !== 'exec' && !spec.flags.includes('admin'))
       this.broadcastForClient(redactSecrets(spec.name, argv), caller);
   }
 

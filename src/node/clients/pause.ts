@@ -64,7 +64,7 @@ export class ClientPause {
     transaction: { readonly writes: boolean },
     resume: () => unknown,
   ): boolean {
-    const writes = request.spec.transactionRole === 'runs' ? transaction.writes : mayWrite(request);
+    const writes = request.spec.transactionRole === 'exec' ? transaction.writes : mayWrite(request);
     const isPaused = this.mode === 'all' || (this.mode === 'write' && writes);
     if (isPaused) this.pausedRequests.push(resume);
     return isPaused;

@@ -22,7 +22,7 @@ interface SyncClient {
   readonly connection: Connection;
   readonly transaction: { readonly isOpen: boolean };
   readonly replies: { setMode(mode: 'on'): void };
-  execute(argv: Buffer[], respond: ReplyCallback): 'go' | 'hold';
+  execute(argv: Buffer[], respond: ReplyCallback): 'resume' | 'hold';
 }
 
 const EOF_MARKER_WORDS = 5;
@@ -82,11 +82,11 @@ export class RdbSync implements SyncView {
     return Promise.all(replies);
   }
 
-  private startCommand(argv: Argv): { readonly flow: 'go' | 'hold'; readonly reply: Promise<Reply> } {
-    let flow!: 'go' | 'hold';
+  private startCommand(argv: Argv): { readonly flow: 'resume' | 'hold'; readonly reply: Promise<Reply> } {
+    let flow!: 'resume' | 'hold';
     const reply = new Promise<Reply>((resolve, reject) => {
       flow = this.client.execute(argv.map(argToBuffer), (completion) => {
-        if (completion.kind === 'close' || completion.kind === 'silence')
+        if (completion.kind === 'close' || completion.kind === 'noReply')
           reject(new Error('a read returned no reply'));
         else resolve(this.toResp2(completion));
       });

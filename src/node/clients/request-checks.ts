@@ -56,10 +56,10 @@ export interface CheckedClient {
   readonly allowFollowerRead: boolean;
   describe(currentArgs: Args): string;
   /** Runs a command, starting with the first check. */
-  execute(argv: Args, respond: ReplyCallback): 'go' | 'hold';
-  runLocalCommand(spec: LocalCommand, argv: Args, respond: ReplyCallback): 'go' | 'hold';
-  reject(spec: CommandSpec, reply: Reply, respond: ReplyCallback): 'go';
-  runOnSlots(request: Request, respond: ReplyCallback): 'go' | 'hold';
+  execute(argv: Args, respond: ReplyCallback): 'resume' | 'hold';
+  runLocalCommand(spec: LocalCommand, argv: Args, respond: ReplyCallback): 'resume' | 'hold';
+  reject(spec: CommandSpec, reply: Reply, respond: ReplyCallback): 'resume';
+  runOnSlots(request: Request, respond: ReplyCallback): 'resume' | 'hold';
   /** Wraps `respond` so that the command is counted as a call in the statistics. */
   withCallStats(request: Request, respond: ReplyCallback): ReplyCallback;
 }
@@ -71,7 +71,7 @@ export interface CheckedClient {
  * - `resume`: the check has taken over the request, and the client's next request may start.
  * - `hold`: the check has taken over the request, and the client's next request waits for its reply.
  */
-export type CheckResult = Reply | 'go' | 'hold' | undefined;
+export type CheckResult = Reply | 'resume' | 'hold' | undefined;
 
 interface RequestCheck {
   readonly name: string;
@@ -82,10 +82,10 @@ interface RequestCheck {
   readonly while: string;
   readonly effect: string;
   /**
-   * How the statistics count the result. With `refuses`, an error counts as a rejected call, and with
-   * `fails`, as a failed call. With `does`, the check runs the command itself.
+   * How the statistics count the result. With `rejects`, an error counts as a rejected call, and with
+   * `fails`, as a failed call. With `executes`, the check runs the command itself.
    */
-  readonly kind: 'refuses' | 'fails' | 'does';
+  readonly kind: 'rejects' | 'fails' | 'executes';
   isActive(client: CheckedClient): boolean;
   appliesTo(spec: CommandSpec): boolean;
   run(client: CheckedClient, request: Request, respond: ReplyCallback): CheckResult;
@@ -98,7 +98,7 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
     name: 'password',
     while: 'the connection has not authenticated for its table',
     effect: '`NOAUTH`',
-    kind: 'refuses',
+    kind: 'rejects',
     isActive: ({ authenticated }) => !authenticated,
     appliesTo: ({ flags }) => !flags.includes('no_auth'),
     run: ({ authenticated }) => (authenticated ? undefined : NOT_AUTHENTICATED),
@@ -107,25 +107,25 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
     name: 'tracking',
     while: 'client-side caching is on (`CLIENT TRACKING`)',
     effect: 'records the keys and continues',
-    kind: 'refuses',
+    kind: 'rejects',
     isActive: ({ pubsub }) => pubsub.tracking.state !== undefined,
     appliesTo: ({ keepsCachingFlag }) => !keepsCachingFlag,
     run: ({ pubsub }, request) => void pubsub.tracking.trackKeys(request),
   },
   {
-    name: 'listening',
+    name: 'subscribed',
     while: 'the client has Pub/Sub subscriptions',
     effect: "`ERR Can't execute`, in RESP2",
-    kind: 'refuses',
+    kind: 'rejects',
     isActive: ({ pubsub }) => pubsub.isSubscribed,
     appliesTo: ({ allowedWhileSubscribed }) => !allowedWhileSubscribed,
     run: ({ pubsub }, request) => pubsub.rejectIfSubscribed(request),
   },
   {
-    name: 'rights',
+    name: 'acl',
     while: 'ACL users exist (`ACL SETUSER`)',
     effect: '`NOPERM`',
-    kind: 'refuses',
+    kind: 'rejects',
     isActive: ({ deps }) => deps.topology().users !== undefined,
     appliesTo: always,
     run: (client, request) => checkPermission(client.deps, client, request),
@@ -134,7 +134,7 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
     name: 'loading',
     while: 'the node is loading its data',
     effect: '`LOADING`',
-    kind: 'refuses',
+    kind: 'rejects',
     isActive: ({ deps }) => deps.isLoading === true,
     // Redis sets the `loading` flag on WATCH, but in Talus WATCH needs slots, like every command that is not
     // local.
@@ -145,7 +145,7 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
     name: 'pause',
     while: 'clients are paused (`CLIENT PAUSE`)',
     effect: 'waits for the pause to end',
-    kind: 'refuses',
+    kind: 'rejects',
     isActive: ({ deps }) => deps.view.clients.pause.isOn,
     appliesTo: always,
     run: waitForPause,
@@ -160,7 +160,7 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
     run: (_client, request) => validateRequest(request),
   },
   {
-    name: 'level',
+    name: 'featureLevel',
     while: 'some nodes run an older release',
     effect: '`ERR ... needs all nodes to be upgraded`',
     kind: 'fails',
@@ -172,17 +172,17 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
     name: 'database',
     while: 'always, for commands that name another database',
     effect: 'runs across both databases; `ERR` or `NOPERM` if the other one is not accessible',
-    kind: 'refuses',
+    kind: 'rejects',
     isActive: always,
     appliesTo: ({ otherDatabase, transactionRole }) =>
-      otherDatabase !== undefined || transactionRole === 'turns',
+      otherDatabase !== undefined || transactionRole === 'select',
     run: resolveDatabase,
   },
   {
     name: 'transaction',
     while: 'a transaction is open (`MULTI`)',
     effect: '`QUEUED`; `CROSSSLOT` on the cluster port',
-    kind: 'refuses',
+    kind: 'rejects',
     isActive: ({ transaction }) => transaction.isOpen,
     appliesTo: isQueued,
     run: (client, request) => (client.transaction.isOpen ? addToTransaction(client, request) : undefined),
@@ -191,34 +191,34 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
     name: 'watch',
     while: 'always, for `WATCH`',
     effect: 'registers the keys with their slots',
-    kind: 'does',
+    kind: 'executes',
     isActive: always,
-    appliesTo: ({ transactionRole }) => transactionRole === 'guards',
+    appliesTo: ({ transactionRole }) => transactionRole === 'watch',
     run: watch,
   },
   {
-    name: 'here',
+    name: 'local',
     while: 'always, for local commands',
     effect: 'runs the command on this node',
-    kind: 'does',
+    kind: 'executes',
     isActive: always,
     appliesTo: isLocal,
     run: (client, { spec, argv }, respond) => client.runLocalCommand(spec as LocalCommand, argv, respond),
   },
   {
-    name: 'element',
+    name: 'blocking',
     while: 'always, for blocking commands (`BLPOP`)',
     effect: 'blocks the client (see below)',
-    kind: 'does',
+    kind: 'executes',
     isActive: always,
     appliesTo: ({ blocking }) => blocking !== undefined,
     run: ({ blocked }, request, respond) => (blocked.start(request, respond) ? 'hold' : undefined),
   },
   {
-    name: 'room',
+    name: 'largeRead',
     while: 'always, for reads whose replies may be large',
     effect: 'waits while too many replies are unread, or shares the reply of an identical read',
-    kind: 'does',
+    kind: 'executes',
     isActive: always,
     appliesTo: (spec) => isRead(spec) && !spec.flags.includes('fast'),
     run: runLargeRead,
@@ -228,7 +228,7 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
 /** A bit mask in which bit i represents `REQUEST_CHECKS[i]`. */
 export type CheckSet = number;
 invariant(REQUEST_CHECKS.length <= 31, 'too many request checks for the bit mask', {
-  gates: REQUEST_CHECKS.length,
+  checks: REQUEST_CHECKS.length,
 });
 
 /** Returns the checks that are currently active for the connection. */
@@ -311,14 +311,14 @@ function runWithDatabase(
 ): CheckResult {
   const { transaction, context, port } = client;
   const ownTable = effectiveTable(client);
-  if (request.spec.transactionRole === 'turns' && !('kind' in found))
+  if (request.spec.transactionRole === 'select' && !('kind' in found))
     return transaction.select(request, found);
   const resolved = resolveCrossDatabase(request, ownTable ?? context.noTableError, found, port);
   if (ownTable === undefined || 'kind' in resolved) return resolved as Reply;
   if ('sameDatabase' in resolved) return client.execute(resolved.sameDatabase, respond);
   if (transaction.isOpen) return transaction.queue(resolved.crossDatabase, MULTIPLE_SLOTS, ownTable);
   client.slots.runCrossSlot(ownTable, resolved.crossDatabase, client.withCallStats(request, respond));
-  return 'go';
+  return 'resume';
 }
 
 /**

@@ -44,29 +44,29 @@ const ROUTE_CACHE_ENTRIES_MAX = 4096;
 const ROUTE_CACHE_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Remembers whether a script needs only the slot of its declared keys (`narrow`) or several slots (`wide`).
- * The key is the script's text, digest or function name.
+ * Remembers whether a script needs only the slot of its declared keys (`singleSlot`) or several slots
+ * (`crossSlot`). The key is the script's text, digest or function name.
  */
 class ScriptRouteCache {
-  private readonly routes = new Map<string, 'narrow' | 'wide'>();
+  private readonly routes = new Map<string, 'singleSlot' | 'crossSlot'>();
   private namesBytes = 0;
 
-  get(name: string): 'narrow' | 'wide' | undefined {
+  get(name: string): 'singleSlot' | 'crossSlot' | undefined {
     return this.routes.get(name);
   }
 
   /**
-   * Records a script's route. A `wide` script stays `wide`: one slot may suffice for other arguments, but
-   * running across slots costs little more.
+   * Records a script's route. A `crossSlot` script stays `crossSlot`: one slot may suffice for other
+   * arguments, but running across slots costs little more.
    */
-  set(name: string, route: 'narrow' | 'wide'): void {
+  set(name: string, route: 'singleSlot' | 'crossSlot'): void {
     if (this.routes.size >= ROUTE_CACHE_ENTRIES_MAX || this.namesBytes > ROUTE_CACHE_BYTES_MAX) {
       this.routes.clear();
       this.namesBytes = 0;
     }
     const cached = this.routes.get(name);
     if (cached === undefined) this.namesBytes += name.length;
-    if (cached !== 'wide') this.routes.set(name, route);
+    if (cached !== 'crossSlot') this.routes.set(name, route);
   }
 }
 
@@ -131,9 +131,9 @@ export class ScriptManager {
         return this.call(request, spec.scripts.identifiedBy, table, dispatch, respond);
       case 'load':
         return this.loadWithRetry(request, dispatch, respond, LOAD_ATTEMPTS_MAX);
-      case 'tell':
+      case 'exists':
         return dispatch(request, (reply) => respond(this.addCachedScripts(argv, reply)));
-      case 'forget':
+      case 'flush':
         this.clearCache();
         break;
       case 'libraries':

@@ -89,11 +89,11 @@ export class ClientSession implements Session, RequestHandler {
 
   // --- Request path ----------------------------------------------------------------------------------------
 
-  execute(argv: Args, respondToClient: ReplyCallback): 'go' | 'hold' {
+  execute(argv: Args, respondToClient: ReplyCallback): 'resume' | 'hold' {
     const request = resolveCommand(argv);
     const isReplyModeOn = this.replies.mode === 'on' && request.spec?.setsReplyMode !== true;
     let respond = isReplyModeOn ? respondToClient : this.replies.wrap(request.spec, respondToClient);
-    if (request.kind === 'refused') return this.reject(request.spec, request.reply, respond);
+    if (request.kind === 'rejected') return this.reject(request.spec, request.reply, respond);
     const { spec } = request;
     this.lastCommand = spec.name;
     this.lastRequestAtMs = this.deps.view.clients.env.cachedMonotonicMs();
@@ -104,14 +104,14 @@ export class ClientSession implements Session, RequestHandler {
       remaining = withoutFirstCheck(remaining)
     ) {
       const { kind, run } = firstCheck(remaining);
-      if (kind === 'does' && !isCounted) {
+      if (kind === 'executes' && !isCounted) {
         respond = this.withCallStats(request, respond);
         isCounted = true;
       }
       const result = run(this, request, respond);
       if (result === undefined) continue;
-      if (result === 'go' || result === 'hold') return result;
-      if (kind === 'refuses' && result.kind === 'error') return this.reject(spec, result, respond);
+      if (result === 'resume' || result === 'hold') return result;
+      if (kind === 'rejects' && result.kind === 'error') return this.reject(spec, result, respond);
       if (kind === 'fails') {
         this.transaction.noteRejection(spec);
         respond = this.withCallStats(request, respond);
@@ -150,7 +150,7 @@ export class ClientSession implements Session, RequestHandler {
   withCallStats(request: Request, respond: ReplyCallback): ReplyCallback {
     const { transaction, lastRequestAtMs } = this;
     const slowLogArgs =
-      request.spec.transactionRole === 'runs' ? transaction.slowLogArgs(request) : request.argv;
+      request.spec.transactionRole === 'exec' ? transaction.slowLogArgs(request) : request.argv;
     return this.deps.view.commandStats.startCall(request.spec, respond, slowLogArgs, this, lastRequestAtMs);
   }
 
@@ -158,8 +158,8 @@ export class ClientSession implements Session, RequestHandler {
    * Rejects a command. Unauthenticated clients only ever get NOAUTH. A rejected SELECT deselects the table,
    * and an open transaction is marked as aborted.
    */
-  reject(spec: CommandSpec | undefined, reply: Reply, respond: ReplyCallback): 'go' {
-    if (spec?.transactionRole === 'turns') this.context.deselect();
+  reject(spec: CommandSpec | undefined, reply: Reply, respond: ReplyCallback): 'resume' {
+    if (spec?.transactionRole === 'select') this.context.deselect();
     const isAllowed = this.authenticated || spec?.flags.includes('no_auth') === true;
     const errorReply = isAllowed ? reply : NOT_AUTHENTICATED;
     this.transaction.noteRejection(spec);
@@ -167,21 +167,21 @@ export class ClientSession implements Session, RequestHandler {
     return this.respondNow(respond, errorReply);
   }
 
-  private respondNow(respond: ReplyCallback, reply: Reply): 'go' {
+  private respondNow(respond: ReplyCallback, reply: Reply): 'resume' {
     respond(reply);
-    return 'go';
+    return 'resume';
   }
 
   /**
    * Runs a local command, which this node handles without a slot. The command may change the active checks,
    * even if it completes asynchronously.
    */
-  runLocalCommand(spec: LocalCommand, argv: Args, respond: ReplyCallback): 'go' | 'hold' {
+  runLocalCommand(spec: LocalCommand, argv: Args, respond: ReplyCallback): 'resume' | 'hold' {
     // PUBLISH and EXEC preserve the request order themselves, so the next request need not wait for them. The
     // exception is an EXEC that contains local commands or may run as a cross-slot transaction.
     const { hasLocalCommands, mayBeCrossSlot } = this.transaction;
     const mayStartNext =
-      isWrite(spec) || (spec.transactionRole === 'runs' && !hasLocalCommands && !mayBeCrossSlot);
+      isWrite(spec) || (spec.transactionRole === 'exec' && !hasLocalCommands && !mayBeCrossSlot);
     const reply = runLocal(spec, this, argv);
     this.invalidateChecks();
     if (!(reply instanceof Promise)) return this.respondNow(respond, reply);
@@ -189,16 +189,16 @@ export class ClientSession implements Session, RequestHandler {
       this.invalidateChecks();
       respond(asyncReply);
     });
-    return mayStartNext ? 'go' : 'hold';
+    return mayStartNext ? 'resume' : 'hold';
   }
 
-  runOnSlots(request: Request, respond: ReplyCallback, triedReadNow = false): 'go' | 'hold' {
+  runOnSlots(request: Request, respond: ReplyCallback, triedReadNow = false): 'resume' | 'hold' {
     const table = this.context.currentTable;
     if (table === undefined) return this.respondNow(respond, this.context.noTableError);
     if (request.spec.scripts !== undefined) return this.slots.runScript(table, request, respond);
     if (request.spec.routing !== 'databases') return this.slots.run(table, request, respond, triedReadNow);
     this.slots.runInTables(table, this.context.flushAllTables, request, respond);
-    return 'go';
+    return 'resume';
   }
 
   async runTransaction(): Promise<Reply> {

@@ -61,7 +61,7 @@ export class SlotRequests implements CommandSender {
     if (!isRead(spec) || spec.scripts !== undefined) return undefined;
     const plan = this.planRequest(table, request);
     if ('redirect' in plan || plan.kind !== 'one') return undefined;
-    const body: CommandBatch = { kind: 'lone', commands: [argv] };
+    const body: CommandBatch = { kind: 'pipelined', commands: [argv] };
     return this.queue.readNow(
       table.groups[plan.slot]!.groupId,
       body,
@@ -73,13 +73,13 @@ export class SlotRequests implements CommandSender {
    * Runs a command on the slots that it needs. `triedReadNow` is set if the caller has already tried
    * `readNow`.
    */
-  run(table: TableInfo, request: Request, respond: OnReply, triedReadNow = false): 'go' | 'hold' {
+  run(table: TableInfo, request: Request, respond: OnReply, triedReadNow = false): 'resume' | 'hold' {
     const plan = this.planRequest(table, request);
     if ('redirect' in plan) respond(plan.redirect);
     else if (plan.kind === 'one') this.runOnSlot(table, plan.slot, request, respond, triedReadNow);
     else if (plan.kind === 'crossSlot') this.runCrossSlot(table, request, respond);
     else this.runPlan(table, plan, request, respond);
-    return 'go';
+    return 'resume';
   }
 
   /**
@@ -89,7 +89,7 @@ export class SlotRequests implements CommandSender {
    * Until a call has revealed which path the script needs, the client's next request is held. An error such
    * as NOSCRIPT does not reveal that.
    */
-  runScript(table: TableInfo, original: Request, respond: OnReply): 'go' | 'hold' {
+  runScript(table: TableInfo, original: Request, respond: OnReply): 'resume' | 'hold' {
     if (!this.allowsCrossSlot || targetsAllSlots(original)) {
       this.deps.scripts.run(
         original,
@@ -97,22 +97,22 @@ export class SlotRequests implements CommandSender {
         (rewritten, done) => void this.run(table, rewritten, done),
         respond,
       );
-      return 'go';
+      return 'resume';
     }
     const { routes } = this.deps.scripts;
     // Nothing is cached for a table that has always had one slot, because a script can only encounter other
     // slots there during the first split.
     const name = wasNeverSplit(table) ? undefined : routeCacheKey(table, original);
-    const route = name === undefined ? 'narrow' : routes.get(name);
+    const route = name === undefined ? 'singleSlot' : routes.get(name);
     let requestCountAtSend = 0;
     const dispatch = (request: Request, done: OnReply): void => {
-      if (route === 'wide') return this.runCrossSlot(table, request, done);
+      if (route === 'crossSlot') return this.runCrossSlot(table, request, done);
       this.run(table, request, (reply) => {
         const usesOtherSlots = reply.kind === 'error' && reply.why === 'foreignKeys';
         if (name !== undefined && (usesOtherSlots || reply.kind !== 'error'))
-          routes.set(name, usesOtherSlots ? 'wide' : 'narrow');
+          routes.set(name, usesOtherSlots ? 'crossSlot' : 'singleSlot');
         if (!usesOtherSlots) return done(reply);
-        if (route !== 'narrow') return this.runCrossSlot(table, request, done);
+        if (route !== 'singleSlot') return this.runCrossSlot(table, request, done);
         // Later requests of this client have already been sent, so a second run would be out of order.
         if (this.queue.requestCount !== requestCountAtSend || this.queue.isHeld)
           return done(RETRY_CROSS_SLOT_SCRIPT);
@@ -121,7 +121,7 @@ export class SlotRequests implements CommandSender {
       requestCountAtSend = this.queue.requestCount;
     };
     this.deps.scripts.run(original, table, dispatch, respond);
-    return route === undefined ? 'hold' : 'go';
+    return route === undefined ? 'hold' : 'resume';
   }
 
   /**
@@ -198,7 +198,7 @@ export class SlotRequests implements CommandSender {
           done: (outcome) => respond(outcomeToReply(outcome)),
         });
       case 'parts':
-        if (spec.routing === 'names') return this.runKeysScan(table, plan, request, respond);
+        if (spec.routing === 'listKeys') return this.runKeysScan(table, plan, request, respond);
         return this.runParts(
           spec,
           plan,
@@ -279,8 +279,8 @@ export class SlotRequests implements CommandSender {
   private buildBatch(spec: CommandSpec, argv: Args): CommandBatch {
     const user = spec.scripts && this.client.scriptUser(spec);
     return user === undefined
-      ? { kind: 'lone', commands: [argv] }
-      : { kind: 'lone', commands: [argv], users: [user] };
+      ? { kind: 'pipelined', commands: [argv] }
+      : { kind: 'pipelined', commands: [argv], users: [user] };
   }
 
   /** Sends a command to a slot without trying `readNow`. */

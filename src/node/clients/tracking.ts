@@ -98,10 +98,10 @@ export class ClientTracking implements TrackingView, TrackingClient, Subscriber 
     const isTracked = state.isOptIn ? state.overridesNextRequest : !state.overridesNextRequest;
     const readKeys = (isRead(spec) || spec.group === 'scripting') && isTracked ? keys.map(toKeyName) : [];
     const { transactionRole } = spec;
-    if (transactionRole === 'begins') this.queuedKeys = [];
-    else if (this.queuedKeys !== undefined && transactionRole !== 'runs' && transactionRole !== 'drops')
+    if (transactionRole === 'multi') this.queuedKeys = [];
+    else if (this.queuedKeys !== undefined && transactionRole !== 'exec' && transactionRole !== 'discard')
       pushAll(this.queuedKeys, readKeys);
-    else this.recordReads(spec, transactionRole === 'runs' ? (this.queuedKeys ?? []) : readKeys);
+    else this.recordReads(spec, transactionRole === 'exec' ? (this.queuedKeys ?? []) : readKeys);
   }
 
   private recordReads(spec: CommandSpec, names: readonly string[]): void {

@@ -1,6 +1,7 @@
 /**
  * MULTI, EXEC and WATCH for one connection. Commands are queued until EXEC, which runs them as one atomic
- * entry in their slot's log or, if they span slots, as a cross-slot transaction (docs/internals/transactions.md).
+ * entry in their slot's log or, if they span slots, as a cross-slot transaction
+ * (docs/internals/transactions.md).
  *
  * As in Redis, EXEC aborts if a command was rejected while being queued. Watched keys are sent along with the
  * transaction (slot/requests/watch-check.ts). EXEC also aborts after a rejected WATCH, because the client may
@@ -45,7 +46,7 @@ const SLOW_LOG_ARG_BYTES_MAX = 128;
  * Returns whether the command is queued after MULTI. Other commands, such as EXEC and WATCH, run immediately.
  */
 export function isQueued({ transactionRole }: CommandSpec): boolean {
-  return transactionRole === undefined || transactionRole === 'turns';
+  return transactionRole === undefined || transactionRole === 'select';
 }
 
 export interface QueuedTransaction {
@@ -167,7 +168,7 @@ export class Transaction {
    */
   noteRejection(spec: CommandSpec | undefined): void {
     if (this.isOpen) this.isAborted = true;
-    else if (spec?.transactionRole === 'guards') this.watchFailed = true;
+    else if (spec?.transactionRole === 'watch') this.watchFailed = true;
   }
 
   /** Implements WATCH by fetching a token from each slot that holds some of the keys. */
@@ -261,7 +262,7 @@ export async function execTransaction(
     const outcome = isCrossSlot(queued)
       ? await sendDistTxn(deps, queue, keyCommands, scriptUser, watched)
       : await sendToSingleSlot(deps, queued, keyCommands, queue, scriptUser);
-    if (outcome.kind === 'refused' && outcome.reason === 'touched') return NULL_ARRAY;
+    if (outcome.kind === 'rejected' && outcome.reason === 'watchConflict') return NULL_ARRAY;
     if (outcome.kind !== 'done') return outcomeToReply(outcome);
     replies = outcome.replies;
     // A single error applies to the entire transaction.

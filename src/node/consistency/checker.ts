@@ -103,13 +103,13 @@ export class ConsistencyChecker {
   private handle(from: NodeId, message: CheckMessage): void {
     const { groupId, index, term } = message;
     const slot = this.deps.replicas.get(groupId);
-    if (message.kind === 'ask') {
+    if (message.kind === 'digestRequest') {
       const { memberId } = message;
       const sendReply = (result: DigestReply): void =>
-        void this.send(from, 'reply', { kind: 'answer', groupId, index, term, memberId, result });
+        void this.send(from, 'reply', { kind: 'digestReply', groupId, index, term, memberId, result });
       if (slot?.descriptor.memberId !== memberId || this.findings.isQuarantined(slot)) sendReply(ABSENT);
       else this.digests.request(slot, message, sendReply);
-    } else if (message.kind === 'answer') {
+    } else if (message.kind === 'digestReply') {
       const round = this.rounds.get(groupId);
       if (round?.entry.index === index && round.entry.term === term)
         round.add(message.memberId, message.result);
@@ -173,7 +173,7 @@ export class ConsistencyChecker {
     this.rounds.set(groupId, round);
     for (const memberId of voters.filter((member) => member !== self)) {
       const nodeId = nodeIdOf(memberId);
-      const request = { kind: 'ask', groupId, index, term, memberId } as const;
+      const request = { kind: 'digestRequest', groupId, index, term, memberId } as const;
       if (!node.isReachable(nodeId) || !this.send(nodeId, 'request', request)) round.add(memberId, ABSENT);
     }
     return round;

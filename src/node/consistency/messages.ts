@@ -29,14 +29,14 @@ export type DigestReply =
   | { readonly kind: 'skipped' | 'absent' };
 
 export type CheckMessage = { readonly groupId: number; readonly term: number; readonly index: number } & (
-  | { readonly kind: 'ask'; readonly memberId: MemberId }
-  | { readonly kind: 'answer'; readonly memberId: MemberId; readonly result: DigestReply }
+  | { readonly kind: 'digestRequest'; readonly memberId: MemberId }
+  | { readonly kind: 'digestReply'; readonly memberId: MemberId; readonly result: DigestReply }
   | { readonly kind: 'finding'; readonly finding: Finding }
   | { readonly kind: 'clean' }
 );
 
 /** The position in each list is the code on the wire, so only append to these lists. */
-const KINDS = ['ask', 'answer', 'finding', 'clean'] as const;
+const KINDS = ['digestRequest', 'digestReply', 'finding', 'clean'] as const;
 const OUTCOMES = ['digest', 'unreadable', 'skipped', 'absent'] as const;
 
 export function isCheckMessage(bytes: Buffer): boolean {
@@ -46,8 +46,8 @@ export function isCheckMessage(bytes: Buffer): boolean {
 export function encodeCheckMessage(message: CheckMessage): Buffer {
   const out = new ByteWriter().u8(TAG).u8(KINDS.indexOf(message.kind));
   out.varint(message.groupId).varint(message.term).varint(message.index);
-  if (message.kind === 'ask') out.varint(message.memberId);
-  if (message.kind === 'answer') {
+  if (message.kind === 'digestRequest') out.varint(message.memberId);
+  if (message.kind === 'digestReply') {
     const { result } = message;
     const text = result.kind === 'digest' ? result.hash : result.kind === 'unreadable' ? result.reason : '';
     out.varint(message.memberId).u8(OUTCOMES.indexOf(result.kind)).text(text);
@@ -75,9 +75,9 @@ function readMessage(input: ByteReader): CheckMessage {
   const kind = KINDS[code];
   const header = { groupId: input.varint(), term: input.varint(), index: input.varint() };
   switch (kind) {
-    case 'ask':
+    case 'digestRequest':
       return { ...header, kind, memberId: input.varint() };
-    case 'answer':
+    case 'digestReply':
       return { ...header, kind, memberId: input.varint(), result: readDigestReply(input) };
     case 'finding': {
       const [hasMajority, nodeIds, condemned] = [input.u8() === 1, readList(input), readList(input)];

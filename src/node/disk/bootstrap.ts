@@ -26,15 +26,15 @@ import { writeInitialFiles } from './init-cluster.js';
 
 const POLL_INTERVAL_MS = 200;
 
-type BootstrapDecision = 'found' | 'join' | 'wait';
+type BootstrapDecision = 'initialize' | 'join' | 'wait';
 
 /**
- * Decides what the first node does, given the replies of all other nodes. `found` means to initialize a new
- * cluster.
+ * Decides what the first node does, given the replies of all other nodes. `initialize` means to initialize a
+ * new cluster.
  */
 export function decideBootstrap(others: readonly Membership[]): BootstrapDecision {
   if (others.some(({ state }) => state === 'member')) return 'join';
-  return others.every(({ state }) => state === 'new') ? 'found' : 'wait';
+  return others.every(({ state }) => state === 'new') ? 'initialize' : 'wait';
 }
 
 /**
@@ -51,7 +51,7 @@ export async function bootstrap(config: NodeConfig, stopped: Promise<void>): Pro
   try {
     const env = systemEnv(directory.log);
     const decision = await pollOtherNodes(config, env, stopped);
-    if (decision === 'found')
+    if (decision === 'initialize')
       env.log.info(
         'initialized a new cluster',
         await writeInitialFiles(nodeFiles(config.dataDir), env.random, advertisedAddress(config)),

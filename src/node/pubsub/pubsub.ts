@@ -51,7 +51,7 @@ export interface PubSubSettings extends TrackingTableSettings {
 
 /** Delay before retrying when the send buffer of the connection to a node was full. */
 const INVALIDATION_RETRY_MS = 100;
-type InvalidationFrame = Omit<PubSubFrame & { kind: 'stale' }, 'kind'>;
+type InvalidationFrame = Omit<PubSubFrame & { kind: 'invalidate' }, 'kind'>;
 
 const FIRST_ID_MAX = 2 ** 50;
 /** Id of messages whose receivers need not be counted. */
@@ -164,7 +164,7 @@ export class PubSub {
    * instead. A node whose connection breaks invalidates all keys on its own.
    */
   private sendInvalidation(to: NodeId, frame: InvalidationFrame): void {
-    if (this.pendingFullInvalidation.has(to) || this.sendFrame(to, 'reply', { kind: 'stale', ...frame }))
+    if (this.pendingFullInvalidation.has(to) || this.sendFrame(to, 'reply', { kind: 'invalidate', ...frame }))
       return;
     this.pendingFullInvalidation.add(to);
     this.env.after(INVALIDATION_RETRY_MS, () => {
@@ -209,7 +209,7 @@ export class PubSub {
     const localCounts = topics.map((topic) => this.localSubscriptions.subscriberCount(topic));
     const peers = this.peersMatching((known) => topics.some((topic) => known.has(topic)));
     return this.countAggregator.count(localCounts, peers, (id) =>
-      this.frameSender({ kind: 'question', id, topics }),
+      this.frameSender({ kind: 'countRequest', id, topics }),
     );
   }
 
@@ -267,9 +267,9 @@ export class PubSub {
     switch (frame.kind) {
       case 'topics':
         this.updatePeerTopics(from, frame.isFirst, frame.changes);
-        this.sendFrame(from, 'reply', { kind: 'heard', number: frame.number });
+        this.sendFrame(from, 'reply', { kind: 'topicsAck', number: frame.number });
         break;
-      case 'heard':
+      case 'topicsAck':
         this.announcer.handleAck(from, frame.number);
         break;
       case 'message': {
@@ -278,12 +278,12 @@ export class PubSub {
           this.sendFrame(from, 'request', { kind: 'counts', id: frame.id, counts: [count] });
         break;
       }
-      case 'question': {
+      case 'countRequest': {
         const counts = frame.topics.map((topic) => this.localSubscriptions.subscriberCount(topic));
         this.sendFrame(from, 'request', { kind: 'counts', id: frame.id, counts });
         break;
       }
-      case 'stale':
+      case 'invalidate':
         this.invalidateLocally(frame);
         break;
       case 'classes':

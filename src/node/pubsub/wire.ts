@@ -6,16 +6,16 @@
  * of the frame:
  * - `topics`: `varint number | u8 isFirst | [u8 isAdded | bytes topic]`. Announces subscription changes under
  *   a sequence number. `isFirst` starts a new full list.
- * - `heard`: `varint number`. Acknowledges all `topics` frames up to this sequence number.
+ * - `topicsAck`: `varint number`. Acknowledges all `topics` frames up to this sequence number.
  * - `message`: `varint id | bytes topic | bytes payload`. If `id` is 0, no receiver count is requested.
- * - `question`: `varint id | [bytes topic]`. Requests the number of subscribers to each topic.
+ * - `countRequest`: `varint id | [bytes topic]`. Requests the number of subscribers to each topic.
  * - `counts`: `varint id | [varint count]`. Returns the number of receivers of a message, or of subscribers
  *   to each topic.
  * - `classes`: `varint atMs | text letters`. Carries `notify-keyspace-events` and the time at which it was
  *   set (request stream).
- * - `stale`: `varint flags | text writer | [bytes key]`. Invalidates keys that the session `writer` changed
- *   (reply stream). Flag 1 addresses prefix trackers instead of readers of the keys, and flag 2 means all
- *   keys.
+ * - `invalidate`: `varint flags | text writer | [bytes key]`. Invalidates keys that the session `writer`
+ *   changed (reply stream). Flag 1 addresses prefix trackers instead of readers of the keys, and flag 2 means
+ *   all keys.
  *
  * The first byte distinguishes these frames from forwarded requests (node/routing/wire.ts). Peers at feature
  * level 1 do not support them, and are sent none.
@@ -37,12 +37,12 @@ export type PubSubFrame =
       readonly isFirst: boolean;
       readonly changes: readonly TopicChange[];
     }
-  | { readonly kind: 'heard'; readonly number: number }
+  | { readonly kind: 'topicsAck'; readonly number: number }
   | { readonly kind: 'message'; readonly id: number; readonly topic: Topic; readonly payload: Buffer }
-  | { readonly kind: 'question'; readonly id: number; readonly topics: readonly Topic[] }
+  | { readonly kind: 'countRequest'; readonly id: number; readonly topics: readonly Topic[] }
   | { readonly kind: 'classes'; readonly atMs: number; readonly letters: string }
   | {
-      readonly kind: 'stale';
+      readonly kind: 'invalidate';
       /**
        * Set if the invalidation is for subscribers to a key prefix (BCAST), rather than for connections that
        * read the keys.
@@ -57,12 +57,12 @@ export type PubSubFrame =
 /** The index of each kind is its code on the wire, so only append to this list. */
 const KINDS: readonly PubSubFrame['kind'][] = [
   'topics',
-  'heard',
+  'topicsAck',
   'message',
-  'question',
+  'countRequest',
   'counts',
   'classes',
-  'stale',
+  'invalidate',
 ];
 
 export function isPubSubFrame(bytes: Buffer): boolean {
@@ -77,17 +77,17 @@ export function encodePubSubFrame(frame: PubSubFrame): Buffer {
       out.varint(frame.number).u8(frame.isFirst ? 1 : 0);
       for (const { topic, isAdded } of frame.changes) writeTopic(out.u8(isAdded ? 1 : 0), topic);
       break;
-    case 'heard':
+    case 'topicsAck':
       out.varint(frame.number);
       break;
     case 'message':
       writeTopic(out.varint(frame.id), frame.topic).bytes(frame.payload);
       break;
-    case 'question':
+    case 'countRequest':
       out.varint(frame.id);
       for (const topic of frame.topics) writeTopic(out, topic);
       break;
-    case 'stale':
+    case 'invalidate':
       out.varint((frame.isBroadcast ? 1 : 0) + (frame.names === undefined ? 2 : 0)).text(frame.writer);
       for (const name of frame.names ?? []) writeTopic(out, name);
       break;
@@ -111,13 +111,13 @@ export function decodePubSubFrame(bytes: Buffer): PubSubFrame {
       const changes = readUntilEnd(input, () => ({ isAdded: input.u8() === 1, topic: input.latin1() }));
       return { kind, number, isFirst, changes };
     }
-    case 'heard':
+    case 'topicsAck':
       return { kind, number };
     case 'message':
       return { kind, id: number, topic: input.latin1(), payload: input.bytes() };
-    case 'question':
+    case 'countRequest':
       return { kind, id: number, topics: readUntilEnd(input, () => input.latin1()) };
-    case 'stale': {
+    case 'invalidate': {
       const writer = input.text();
       const names = readUntilEnd(input, () => input.latin1());
       return { kind, isBroadcast: number % 2 === 1, writer, names: number >= 2 ? undefined : names };

@@ -71,9 +71,9 @@ export class IncomingSnapshots<R> {
     const sendAck = (ack: SnapshotAck): void =>
       void this.deps.send(from, 'snapshotAck', encodeSnapshotAck(ack));
     const slot = this.deps.getSlot(offer.groupId);
-    if (slot === undefined) return sendAck({ kind: 'refused', transferId, reason: 'no such replica' });
+    if (slot === undefined) return sendAck({ kind: 'rejected', transferId, reason: 'no such replica' });
     const reason = this.findRejectionReason(slot, offer);
-    if (reason !== undefined) return sendAck({ kind: 'refused', transferId, reason });
+    if (reason !== undefined) return sendAck({ kind: 'rejected', transferId, reason });
     if (this.countOtherTransfers(slot) >= this.deps.settings.incomingMax)
       return sendAck({ kind: 'busy', transferId });
     for (const { receiver } of this.transfersFor(slot)) receiver.cancel('replaced by a newer snapshot');

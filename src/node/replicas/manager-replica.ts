@@ -106,12 +106,12 @@ export class ManagerReplica implements MetadataSlot {
   async propose(txn: MetadataTxn): Promise<MetadataTxnOutcome> {
     const outcome = await this.execute('write', { kind: 'transact', txn });
     if (outcome.kind === 'unknown') return outcome;
-    if (outcome.kind === 'refused')
+    if (outcome.kind === 'rejected')
       return { ...outcome, isPermanent: outcome.reason === 'tooLarge' || outcome.reason === 'diskFull' };
     const [reply] = outcome.replies;
     if (reply?.kind !== 'integer')
       return {
-        kind: 'refused',
+        kind: 'rejected',
         reason: 'the metadata slot does not support transactions',
         isPermanent: true,
       };
@@ -172,7 +172,7 @@ export class ManagerReplica implements MetadataSlot {
   private execute(kind: 'read' | 'write', command: InternalCommand): Promise<Outcome<Reply>> {
     const { env, replicas } = this.deps;
     const { groupId } = this;
-    if (groupId === undefined) return Promise.resolve({ kind: 'refused', reason: 'notLeader' });
+    if (groupId === undefined) return Promise.resolve({ kind: 'rejected', reason: 'notLeader' });
     const deadlineMs = env.monotonicMs() + REQUEST_TIMEOUT_MS;
     const body = internalBatch(command);
     return new Promise((done) => {

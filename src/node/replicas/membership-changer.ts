@@ -116,7 +116,7 @@ export class MembershipChanger {
       case 'wait':
         if (step.reason !== progress.reason) this.logWaitReason(slot, step);
         return { ...progress, reason: step.reason };
-      case 'handOver':
+      case 'transferLeader':
         slot.transferLeadershipTo(nodeIdOf(step.to));
         return { ...progress, transferAttempts: progress.transferAttempts + 1 };
       case 'change':

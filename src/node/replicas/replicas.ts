@@ -302,7 +302,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
 
   execute(groupId: number, incoming: SlotRequest<Reply, Payload>, expectedTerm: number): void {
     const { body } = incoming;
-    if (body.kind === 'unit') return this.distTxns.begin(groupId, incoming, body, expectedTerm);
+    if (body.kind === 'distTxn') return this.distTxns.begin(groupId, incoming, body, expectedTerm);
     const request = incoming as SlotRequest<Reply>;
     if (body.kind === 'step' && body.command.kind === 'isOpen' && request.kind === 'write')
       return this.distTxns.checkTxnStatus(groupId, request, body.command.txnId, expectedTerm);
@@ -310,13 +310,13 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     // A follower without disk space falls behind, so other replicas must serve the reads.
     const isLagging = request.allowFollowerRead && this.diskPressure.localSpace >= DISK_CRITICAL;
     if (slot === undefined || (isLagging && !slot.isLeader))
-      request.done({ kind: 'refused', reason: 'notLeader' });
+      request.done({ kind: 'rejected', reason: 'notLeader' });
     else slot.execute(request, expectedTerm);
   }
 
   queryAcks(groupId: number, question: AckQuery): void {
     const slot = this.byGroup.get(groupId);
-    if (slot === undefined) question.reply({ kind: 'refused' });
+    if (slot === undefined) question.reply({ kind: 'rejected' });
     else slot.queryAcks(question);
   }
 

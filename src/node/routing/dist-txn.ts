@@ -32,7 +32,7 @@ export interface TableCommand {
  * is executed by `node/txn/dist-txn-manager.ts` rather than by a slot.
  */
 export interface DistTxn {
-  readonly kind: 'unit';
+  readonly kind: 'distTxn';
   readonly watched: readonly Watched[];
   readonly commands: readonly TableCommand[];
 }

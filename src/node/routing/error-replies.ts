@@ -33,7 +33,7 @@ export const LOADING = { kind: 'error', text: 'LOADING Talus is loading the data
 const UNCERTAIN = error('UNCERTAIN the command may or may not have been executed', 'uncertain');
 export const TABLE_DROPPED = error('ERR the selected table was dropped; SELECT another table');
 
-const REJECTIONS: Readonly<Record<(RouteOutcome & { kind: 'refused' })['reason'], Reply>> = {
+const REJECTIONS: Readonly<Record<(RouteOutcome & { kind: 'rejected' })['reason'], Reply>> = {
   noLeader: error('CLUSTERDOWN Hash slot not served'),
   notLeader: error('CLUSTERDOWN Hash slot not served'),
   busy: error('TRYAGAIN too many requests are pending for this slot'),
@@ -43,7 +43,7 @@ const REJECTIONS: Readonly<Record<(RouteOutcome & { kind: 'refused' })['reason']
   moved: error(
     'TRYAGAIN the slot was split or merged while the command was in flight; the command was not executed',
   ),
-  touched: error('TRYAGAIN a watched key was modified'),
+  watchConflict: error('TRYAGAIN a watched key was modified'),
   diskFull: error('MISCONF the disk is nearly full; commands that may need more space are rejected'),
 };
 

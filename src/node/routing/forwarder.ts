@@ -3,8 +3,8 @@
  * and executes and replies to the requests that peers forward to this node.
  *
  * Once a write has been handed to the transport, its outcome is unknown until the reply arrives. A broken
- * stream or a missed deadline therefore results in `unknown`, never in `refused`. A request that the
- * transport did not accept was never sent, so it is reported as `refused`.
+ * stream or a missed deadline therefore results in `unknown`, never in `rejected`. A request that the
+ * transport did not accept was never sent, so it is reported as `rejected`.
  */
 
 import type { MemberId } from '../../raft/message.js';
@@ -143,7 +143,7 @@ export class Forwarder {
     // Register the request first, because a transport may deliver the reply from within `send`.
     this.outstanding.add(requestId, { peer, deadlineMs: request.deadlineMs + REPLY_GRACE_MS, request });
     if (this.transport.send(peer, 'request', message)) return;
-    this.outstanding.settle(requestId, { kind: 'refused', reason: 'notLeader', leader: undefined });
+    this.outstanding.settle(requestId, { kind: 'rejected', reason: 'notLeader', leader: undefined });
   }
 
   /** Queries a peer for a group's leader. `onReply` is never called if no reply arrives in time. */
@@ -181,9 +181,9 @@ export class Forwarder {
       if (this.ackQueries.delete(requestId)) query.reply(result);
     };
     this.ackQueries.set(requestId, settle);
-    this.env.after(remainingMs + REPLY_GRACE_MS, () => settle({ kind: 'refused' }));
+    this.env.after(remainingMs + REPLY_GRACE_MS, () => settle({ kind: 'rejected' }));
     const message = encodeRequest({ kind: 'acks', requestId, groupId, index, term, needed, remainingMs });
-    if (!this.transport.send(peer, 'request', message)) settle({ kind: 'refused' });
+    if (!this.transport.send(peer, 'request', message)) settle({ kind: 'rejected' });
   }
 
   /** Removes a blocked client from the wait queue on the peer that leads the group. */
@@ -227,7 +227,7 @@ export class Forwarder {
     if (request.kind === 'acks') return this.handleAckQuery(from, request);
     if (request.kind === 'leave') return this.local.removeWaiter(groupId, request.session, request.part);
     if (this.peerRequests.add(from, request, message.length)) return;
-    this.sendReply(from, this.toWireReply(requestId, groupId, { kind: 'refused', reason: 'busy' }));
+    this.sendReply(from, this.toWireReply(requestId, groupId, { kind: 'rejected', reason: 'busy' }));
   }
 
   onReply(message: Buffer, from: NodeId = 0): void {
@@ -261,12 +261,12 @@ export class Forwarder {
       case 'acks':
         this.ackQueries.get(reply.requestId)?.({ kind: 'acks', count: reply.count, lost: reply.lost });
         break;
-      case 'refused': {
-        this.ackQueries.get(reply.requestId)?.({ kind: 'refused' });
+      case 'rejected': {
+        this.ackQueries.get(reply.requestId)?.({ kind: 'rejected' });
         const leader = { nodeId: reply.leaderNodeId, term: reply.term };
         const { reason, range } = reply;
         this.outstanding.settle(reply.requestId, {
-          kind: 'refused',
+          kind: 'rejected',
           reason,
           leader,
           ...(range && { range }),
@@ -295,12 +295,12 @@ export class Forwarder {
         return;
       // The transport rejected the reply but may accept a short one. Report a read as rejected, and the
       // outcome of a write as unknown.
-      const fallback: Outcome<Reply> = isRead ? { kind: 'refused', reason: 'busy' } : { kind: 'unknown' };
+      const fallback: Outcome<Reply> = isRead ? { kind: 'rejected', reason: 'busy' } : { kind: 'unknown' };
       this.sendReply(from, this.toWireReply(requestId, groupId, fallback));
     };
     const { waits: blockingPart } = request;
     const replies =
-      isRead && blockingPart === undefined && body.kind !== 'unit'
+      isRead && blockingPart === undefined && body.kind !== 'distTxn'
         ? this.local.readNow(groupId, session, body, expectedTerm, expectedRange, trackingNodeId)
         : undefined;
     if (replies !== undefined) return done({ kind: 'done', replies });
@@ -331,7 +331,7 @@ export class Forwarder {
       if (result.kind === 'acks') return void this.sendReply(from, { ...result, requestId });
       const { nodeId: leaderNodeId, term: leaderTerm } = this.local.leadership(groupId);
       this.sendReply(from, {
-        kind: 'refused',
+        kind: 'rejected',
         requestId,
         reason: 'notLeader',
         leaderNodeId,
@@ -352,7 +352,7 @@ export class Forwarder {
     }
     const { nodeId, term } = this.local.leadership(groupId);
     const range = outcome.reason === 'moved' ? this.local.rangeOf(groupId) : undefined;
-    return { kind: 'refused', requestId, reason: outcome.reason, leaderNodeId: nodeId, term, range };
+    return { kind: 'rejected', requestId, reason: outcome.reason, leaderNodeId: nodeId, term, range };
   }
 
   private sendReply(to: NodeId, reply: WireReply): boolean {

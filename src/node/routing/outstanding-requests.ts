@@ -33,9 +33,9 @@ export interface Leadership {
  * for `moved`, the key range of its replica.
  */
 export type ForwardOutcome =
-  | Exclude<Outcome<Reply>, { kind: 'refused' }>
+  | Exclude<Outcome<Reply>, { kind: 'rejected' }>
   | {
-      readonly kind: 'refused';
+      readonly kind: 'rejected';
       readonly reason: RejectionReason;
       readonly leader: Leadership | undefined;
       readonly range?: Interval | undefined;
@@ -157,7 +157,7 @@ export class OutstandingRequests {
         deadlineMs <= nowMs && this.timeoutForPeer(peer).effectiveDeadlineMs(deadlineMs) <= nowMs,
     );
     for (const [requestId, attempt] of expired) {
-      const timedOut: ForwardOutcome = { kind: 'refused', reason: 'timeout', leader: undefined };
+      const timedOut: ForwardOutcome = { kind: 'rejected', reason: 'timeout', leader: undefined };
       this.end(requestId, attempt, attempt.request.kind === 'read' ? timedOut : { kind: 'unknown' });
     }
   }

@@ -66,7 +66,7 @@ export function findOvertaken<Request extends OrderedRequest>(
  * command may.
  */
 function requestKeys(body: Payload): readonly string[] | undefined {
-  if (body.kind !== 'lone' && body.kind !== 'atomic') return undefined;
+  if (body.kind !== 'pipelined' && body.kind !== 'atomic') return undefined;
   const keys: string[] = [];
   for (const argv of body.commands) {
     const request = resolveCommand(argv);

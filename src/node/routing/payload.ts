@@ -38,11 +38,11 @@ const [DIST_TXN, WATCHED, TABLE] = ['unit', 'watched', 'table'].map((name) => Bu
 
 /** Returns whether the payload is encoded as an atomic batch. */
 export function isAtomic(payload: Payload): boolean {
-  return payload.kind === 'atomic' || payload.kind === 'unit' || payload.watched !== undefined;
+  return payload.kind === 'atomic' || payload.kind === 'distTxn' || payload.watched !== undefined;
 }
 
 export function encodePayload(payload: Payload): readonly Argv[] {
-  if (payload.kind === 'unit') return encodeDistTxn(payload);
+  if (payload.kind === 'distTxn') return encodeDistTxn(payload);
   const commands = bodyToCommands(payload);
   if (payload.watched === undefined) return commands;
   return [...payload.watched.map(({ token, keys }) => [WATCH, toArg(token), ...keys]), ...commands];
@@ -51,7 +51,7 @@ export function encodePayload(payload: Payload): readonly Argv[] {
 /** Decodes a payload. Throws `FormatError` if it is malformed. */
 export function decodePayload(kind: CommandBatch['kind'], encoded: readonly Argv[]): Payload {
   const name = encoded[0]?.[0];
-  if (kind === 'lone' || name === undefined) return bodyFromCommands(kind, encoded);
+  if (kind === 'pipelined' || name === undefined) return bodyFromCommands(kind, encoded);
   if (name.equals(DIST_TXN)) return decodeDistTxn(encoded.slice(1));
   if (!name.equals(WATCH)) return bodyFromCommands(kind, encoded);
   const watches = encoded.filter(([first]) => first?.equals(WATCH));
@@ -78,7 +78,7 @@ function decodeDistTxn(encoded: readonly Argv[]): DistTxn {
     else if (name?.equals(TABLE)) tableId = parseNumber(first);
     else commands.push({ tableId, argv: stripUserPrefix(argv), user: parseUserPrefix(argv) });
   }
-  return { kind: 'unit', watched, commands };
+  return { kind: 'distTxn', watched, commands };
 }
 
 function decodeWatchedKeys([token, ...keys]: Argv): WatchedKeys {

@@ -41,10 +41,10 @@ export interface ReplannedCommand {
   /** The current layout of the command's table. */
   readonly table: TableInfo;
   /**
-   * `unit` means that the keys are no longer in one slot, so the command needs a cross-slot transaction.
+   * `distTxn` means that the keys are no longer in one slot, so the command needs a cross-slot transaction.
    * `crossSlot` means that the command is rejected.
    */
-  readonly plan: Plan | 'unit';
+  readonly plan: Plan | 'distTxn';
 }
 
 /**
@@ -61,7 +61,7 @@ export function findNewRoute(
   invariant(command !== undefined, 'a request that does not support rerouting was rerouted');
   const planned = replan(router, command, hasPaused);
   return (
-    planned && { isDistTxn: planned.plan === 'unit', send: (done) => sendReplanned(router, planned, done) }
+    planned && { isDistTxn: planned.plan === 'distTxn', send: (done) => sendReplanned(router, planned, done) }
   );
 }
 
@@ -80,7 +80,7 @@ export function replan(
   const request = resolveCommand(command.argv) as Request;
   if (request.keys.length === 0) return { command, table, plan: planWithin(table, originalRange, request) };
   const plan = planRequest(request, table);
-  return { command, table, plan: plan.kind === 'crossSlot' ? 'unit' : plan };
+  return { command, table, plan: plan.kind === 'crossSlot' ? 'distTxn' : plan };
 }
 
 /** Sends the command along its new route, as one or more requests. */
@@ -90,7 +90,7 @@ function sendReplanned(
   done: Done,
 ): void {
   const { spec, argv, sender } = command;
-  if (plan === 'unit') return void sender.runAsDistTxn(table, resolveCommand(argv) as Request).then(done);
+  if (plan === 'distTxn') return void sender.runAsDistTxn(table, resolveCommand(argv) as Request).then(done);
   const untilMs = command.rerouteDeadlineMs ?? env.monotonicMs() + settings.noLeaderTimeoutMs;
   const send = (slot: number, args: Args, onDone: Done): void =>
     sender.route(table, slot, spec, args, onDone, untilMs);

@@ -14,15 +14,15 @@ import type { Leadership } from './forwarder.js';
 import type { Payload } from './payload.js';
 
 /**
- * The outcome of a request as the client sees it. `refused` means that the request definitely had no effect.
+ * The outcome of a request as the client sees it. `rejected` means that the request definitely had no effect.
  */
 export type RouteOutcome =
   /** For a write, `at` is its position in the group's log. */
   | { readonly kind: 'done'; readonly replies: readonly Reply[]; readonly logPosition?: LogPosition }
-  | { readonly kind: 'refused'; readonly reason: RejectionReason | 'noLeader' }
+  | { readonly kind: 'rejected'; readonly reason: RejectionReason | 'noLeader' }
   | { readonly kind: 'unknown' };
 
-export const MOVED: RouteOutcome = { kind: 'refused', reason: 'moved' };
+export const MOVED: RouteOutcome = { kind: 'rejected', reason: 'moved' };
 
 export interface RouteRequest {
   readonly kind: 'read' | 'write';

@@ -3,7 +3,7 @@
  * replies according to the command's policy (Redis' `request_policy` and `response_policy` command tips).
  *
  * Each part is atomic, but the command as a whole is not. If one part of a write is rejected while another
- * may have run, the overall outcome is `unknown`, not `refused`.
+ * may have run, the overall outcome is `unknown`, not `rejected`.
  */
 
 import type { TableInfo } from '../../cluster/topology.js';
@@ -71,11 +71,11 @@ function undeclaredKeysAreInSlot({ spec, argv }: Request, slot: number, table: T
 
 function planWithoutKeys({ spec, argv }: Request, table: TableSlots): Plan {
   if (spec.policy?.request === 'all_shards') {
-    const slots = slotsInRange(table, spec.routing === 'names' ? patternRange(table, argv[1]) : undefined);
+    const slots = slotsInRange(table, spec.routing === 'listKeys' ? patternRange(table, argv[1]) : undefined);
     const parts = slots.map((slot) => ({ slot, argv, keyIndexes: [] }));
     return { kind: 'parts', parts, policy: spec.policy, keyCount: 0 };
   }
-  if (spec.routing === 'walk') return { kind: 'scan', slot: findCursorSlot(table, argv) };
+  if (spec.routing === 'scan') return { kind: 'scan', slot: findCursorSlot(table, argv) };
   if (spec.routing === 'range' && isByRange(table))
     return { kind: 'range', interval: parseInterval(argv[1]!, argv[2]!) };
   return { kind: 'one', slot: 0 };
@@ -136,20 +136,20 @@ export function scatterGather(
   const finish = (outcome: RouteOutcome, all: readonly RouteOutcome[] = [outcome]): void => {
     const isMoved =
       isRead(spec) &&
-      all.some((partOutcome) => partOutcome.kind === 'refused' && partOutcome.reason === 'moved');
+      all.some((partOutcome) => partOutcome.kind === 'rejected' && partOutcome.reason === 'moved');
     if (!isMoved || !restart()) onReply(outcomeToReply(outcome));
   };
   gather(
     plan.parts,
     ({ argv }, at, onDone) => {
-      if (spec.routing === 'names')
+      if (spec.routing === 'listKeys')
         scanAllKeys(argv[1]!, isByRange(at), (page, done) => send(at, page, done), onDone);
       else send(at, argv, onDone);
     },
     (outcomes) => {
       const merged = mergeOutcomes(spec, plan, outcomes, random);
       const foundNone =
-        spec.routing === 'sample' && merged.kind === 'done' && merged.replies[0]?.kind === 'null';
+        spec.routing === 'randomKey' && merged.kind === 'done' && merged.replies[0]?.kind === 'null';
       if (foundNone) findAnyKey({ count: plan.parts.length, isByRange, send }, random, finish);
       else finish(merged, outcomes);
     },
@@ -188,8 +188,8 @@ export function mergeOutcomes(
 ): RouteOutcome {
   const failed = outcomes.filter((outcome) => outcome.kind !== 'done');
   if (failed.length === 0) return mergeDone(spec, plan, outcomes.map(firstReply), random);
-  const allRejected = outcomes.every((outcome) => outcome.kind === 'refused');
-  if (allRejected || (!isWrite(spec) && failed[0]!.kind === 'refused')) return failed[0]!;
+  const allRejected = outcomes.every((outcome) => outcome.kind === 'rejected');
+  if (allRejected || (!isWrite(spec) && failed[0]!.kind === 'rejected')) return failed[0]!;
   return { kind: 'unknown' };
 }
 

@@ -65,9 +65,9 @@ export async function sendDistTxn(
       table: deps.topology().tableById(command.table.tableId) ?? command.table,
     }));
     const outcome = await sendToCoordinator(queue, currentCommands, scriptUser, watched, isLedLocally);
-    const reason = outcome.kind === 'refused' ? outcome.reason : undefined;
+    const reason = outcome.kind === 'rejected' ? outcome.reason : undefined;
     // A WATCH token is valid only in the slot that issued it, so keys that have moved count as modified.
-    if (reason === 'moved' && watched.length > 0) return { kind: 'refused', reason: 'touched' };
+    if (reason === 'moved' && watched.length > 0) return { kind: 'rejected', reason: 'watchConflict' };
     // Do not retry if a table was dropped.
     if (
       reason === 'moved' &&
@@ -80,7 +80,7 @@ export async function sendDistTxn(
       continue;
     }
     if (outcome.kind !== 'unknown' || !isReadOnly) return outcome;
-    if (attempt++ === READ_ATTEMPTS_MAX) return { kind: 'refused', reason: 'timeout' };
+    if (attempt++ === READ_ATTEMPTS_MAX) return { kind: 'rejected', reason: 'timeout' };
   }
 }
 
@@ -104,5 +104,5 @@ function sendToCoordinator(
   const commands = txnCommands.map(({ table: { tableId }, request: { spec, argv } }) => {
     return { tableId, argv, user: scriptUser(spec) };
   });
-  return sendToSlot(queue, coordinator, 'write', { kind: 'unit', watched, commands });
+  return sendToSlot(queue, coordinator, 'write', { kind: 'distTxn', watched, commands });
 }

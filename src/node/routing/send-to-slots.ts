@@ -31,11 +31,11 @@ export async function sendToSlots(
     const table = node.topology().tableById(knownTable.tableId) ?? knownTable;
     const results = await Promise.all(
       commandsFor(table).map(async (command) => {
-        const body = { kind: 'lone', commands: [command.argv] } as const;
+        const body = { kind: 'pipelined', commands: [command.argv] } as const;
         return { ...command, outcome: await sendToSlot(queue, command.groupId, kind, body) };
       }),
     );
-    const hasMoved = results.some(({ outcome }) => outcome.kind === 'refused' && outcome.reason === 'moved');
+    const hasMoved = results.some(({ outcome }) => outcome.kind === 'rejected' && outcome.reason === 'moved');
     if (!hasMoved || env.monotonicMs() >= deadlineMs) return results;
     await pause(env, REROUTE_PAUSE_MS);
   }

@@ -64,7 +64,7 @@ type RequestState =
   | 'rerouting'
   /** Waiting for its replacement requests to complete. */
   | 'rerouted'
-  | 'answered';
+  | 'completed';
 
 /**
  * Returns whether a request may go from `state` to `next`. This is a switch rather than a table so that,
@@ -86,8 +86,8 @@ function isValidTransition(next: RequestState, state: RequestState): boolean {
       return state === 'moved' || state === 'queued';
     case 'rerouted':
       return state === 'rerouting';
-    case 'answered':
-      return state !== 'held' && state !== 'rerouting' && state !== 'answered';
+    case 'completed':
+      return state !== 'held' && state !== 'rerouting' && state !== 'completed';
   }
 }
 
@@ -95,7 +95,7 @@ function isValidTransition(next: RequestState, state: RequestState): boolean {
 const SLOT_QUEUES_MAX = 256;
 /** How often a slot queue without a leader checks whether its group still exists. */
 const GROUP_EXISTS_CHECK_MS = 200;
-const NO_LEADER: RouteOutcome = { kind: 'refused', reason: 'noLeader' };
+const NO_LEADER: RouteOutcome = { kind: 'rejected', reason: 'noLeader' };
 const NOT_SENT: Leadership = { nodeId: 0, term: 0 };
 
 /** The subset of `SessionQueue` that is needed to send requests. */
@@ -181,8 +181,8 @@ export class SessionQueue {
     const { kind, waits, body } = request;
     const expectedRange =
       request.expectedRange ??
-      (body.kind === 'lone' ? this.router.node.topology().expectedRange(groupId) : undefined);
-    const mayServeSync = kind === 'read' && waits === undefined && body.kind !== 'unit';
+      (body.kind === 'pipelined' ? this.router.node.topology().expectedRange(groupId) : undefined);
+    const mayServeSync = kind === 'read' && waits === undefined && body.kind !== 'distTxn';
     const replies = mayServeSync ? this.readNow(groupId, body, expectedRange) : undefined;
     if (replies !== undefined) request.done({ kind: 'done', replies });
     else this.add(groupId, expectedRange === request.expectedRange ? request : { ...request, expectedRange });
@@ -343,7 +343,7 @@ export class SessionQueue {
    * the leader known to the replica and the replica's key range.
    */
   onLocalOutcome(request: QueuedRequest, outcome: Outcome<Reply>): void {
-    if (outcome.kind !== 'refused') return this.onAttemptOutcome(request, outcome);
+    if (outcome.kind !== 'rejected') return this.onAttemptOutcome(request, outcome);
     const { local } = this.router;
     const range = outcome.reason === 'moved' ? local.rangeOf(request.groupId) : undefined;
     this.onAttemptOutcome(request, { ...outcome, leader: local.leadership(request.groupId), range });
@@ -366,12 +366,12 @@ export class SessionQueue {
       request.allowFollowerRead = false;
       request.noLeaderDeadlineMs = undefined;
     }
-    const isMoved = outcome.kind === 'refused' && outcome.reason === 'moved';
+    const isMoved = outcome.kind === 'rejected' && outcome.reason === 'moved';
     if (isMoved && outcome.range)
       this.router.node.rangeReported(request.groupId, outcome.range, request.epoch);
     if (isMoved && isReroutable(request)) markMoved(slotQueue, request);
     else if (this.mayRetry(request, outcome)) markRetry(slotQueue, request);
-    else if (outcome.kind !== 'refused') recordExecuted(slotQueue, request);
+    else if (outcome.kind !== 'rejected') recordExecuted(slotQueue, request);
     const isFinal = request.state === 'sent';
     const overtakenRequests =
       slotQueue.inFlight === 0 && slotQueue.requests[0]?.state === 'retry' ? queueRetries(slotQueue) : [];
@@ -386,7 +386,7 @@ export class SessionQueue {
   private updateLeaderCache({ groupId, leader }: QueuedRequest, outcome: ForwardOutcome): void {
     const { leaders } = this.router;
     if (outcome.kind === 'unknown') leaders.invalidate(groupId, leader);
-    if (outcome.kind !== 'refused' || outcome.reason !== 'notLeader') return;
+    if (outcome.kind !== 'rejected' || outcome.reason !== 'notLeader') return;
     leaders.invalidate(groupId, leader);
     if (outcome.leader !== undefined && !isSameLeadership(outcome.leader, leader))
       leaders.update(groupId, outcome.leader);
@@ -395,7 +395,7 @@ export class SessionQueue {
   private mayRetry(request: QueuedRequest, outcome: ForwardOutcome): boolean {
     if (outcome.kind === 'done') return false;
     const nowMs = this.router.env.monotonicMs();
-    if (outcome.kind === 'refused')
+    if (outcome.kind === 'rejected')
       return outcome.reason === 'notLeader' && this.noLeaderDeadline(request) > nowMs;
     request.retryUntilMs ??= nowMs + this.router.settings.requestTimeoutMs;
     return request.kind === 'read' && request.retryUntilMs > nowMs;
@@ -516,7 +516,7 @@ export class SessionQueue {
 
   private complete(request: QueuedRequest, outcome: RouteOutcome): void {
     const wasRerouted = request.state === 'rerouted';
-    request.transitionTo('answered');
+    request.transitionTo('completed');
     // A rerouted write is in another group's log, and its replacement has already recorded that position.
     if (outcome.kind === 'done' && outcome.logPosition !== undefined && !wasRerouted)
       this.recordWrite(request.groupId, outcome.logPosition);
@@ -703,9 +703,9 @@ function bySequence(a: QueuedRequest, b: QueuedRequest): number {
  * unknown outcome becomes a timeout.
  */
 function finalOutcome({ kind }: QueuedRequest, outcome: ForwardOutcome): RouteOutcome {
-  if (outcome.kind === 'unknown' && kind === 'read') return { kind: 'refused', reason: 'timeout' };
-  if (outcome.kind !== 'refused') return outcome;
-  return { kind: 'refused', reason: outcome.reason === 'notLeader' ? 'noLeader' : outcome.reason };
+  if (outcome.kind === 'unknown' && kind === 'read') return { kind: 'rejected', reason: 'timeout' };
+  if (outcome.kind !== 'rejected') return outcome;
+  return { kind: 'rejected', reason: outcome.reason === 'notLeader' ? 'noLeader' : outcome.reason };
 }
 
 // Sends one request to a group's slot, and resolves to its outcome.

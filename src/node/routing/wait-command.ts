@@ -84,7 +84,7 @@ class AckWait {
         if (result.lost || result.count >= this.options.needed) return;
       } else if (leader !== undefined) this.deps.leaders.invalidate(groupId, leader);
       if (this.options.isClientClosed() || this.remainingMs() <= 0) return;
-      if (result.kind === 'refused') await this.waitForLeader(groupId);
+      if (result.kind === 'rejected') await this.waitForLeader(groupId);
     }
   }
 
@@ -115,4 +115,4 @@ class AckWait {
   }
 }
 
-const REJECTED: AckReply = { kind: 'refused' };
+const REJECTED: AckReply = { kind: 'rejected' };

@@ -15,7 +15,7 @@
  *     reply    u8 version (1) | u8 kind | varint requestId | ...
  *       part     bytes: one part of a single large reply; `done` carries the last part
  *       done     varint replies | each: bytes, RESP3 | for a write: varint index | varint term of its log entry
- *       refused  u8 reason | varint leaderNodeId | varint term | for `moved`: the slot's key range, which releases
+ *       rejected u8 reason | varint leaderNodeId | varint term | for `moved`: the slot's key range, which releases
  *                before feature level 7 omit and ignore
  *       unknown  no further fields
  *       leader   varint leaderNodeId | varint term
@@ -52,7 +52,7 @@ const REASONS: readonly RejectionReason[] = [
   'diskFull',
   'timeout',
   'replyTooLarge',
-  'touched',
+  'watchConflict',
   'moved',
 ];
 
@@ -116,7 +116,7 @@ export type WireReply =
   | { readonly kind: 'part'; readonly requestId: number; readonly bytes: Buffer }
   | { readonly kind: 'acks'; readonly requestId: number; readonly count: number; readonly lost: boolean }
   | {
-      readonly kind: 'refused';
+      readonly kind: 'rejected';
       readonly requestId: number;
       readonly reason: RejectionReason;
       readonly leaderNodeId: number;
@@ -203,7 +203,7 @@ export function decodeRequest(bytes: Buffer): WireRequest {
   const expectedRange = formAndFlags & HAS_RANGE ? decodeInterval(input) : undefined;
   const trace = formAndFlags & HAS_TRACE ? input.raw(CONTEXT_BYTES) : undefined;
   input.end();
-  const body = decodePayload(form === ATOMIC ? 'atomic' : 'lone', commands);
+  const body = decodePayload(form === ATOMIC ? 'atomic' : 'pipelined', commands);
   const request: MutableExecuteRequest = {
     kind,
     requestId,
@@ -257,7 +257,7 @@ function decodeQuery(
 
 const REPLY_KINDS: readonly WireReply['kind'][] = [
   'done',
-  'refused',
+  'rejected',
   'unknown',
   'leader',
   'removalProof',
@@ -281,7 +281,7 @@ export function encodeReplyMessage(reply: WireReply): Buffer {
     case 'acks':
       out.varint(reply.count).u8(reply.lost ? 1 : 0);
       break;
-    case 'refused':
+    case 'rejected':
       out.u8(REASONS.indexOf(reply.reason)).varint(reply.leaderNodeId).varint(reply.term);
       if (reply.range !== undefined) encodeInterval(out, reply.range);
       break;
@@ -313,7 +313,7 @@ export function decodeReplyMessage(bytes: Buffer): WireReply {
       return { kind, requestId, bytes: input.bytes() };
     case 'acks':
       return { kind, requestId, count: input.varint(), lost: input.u8() === 1 };
-    case 'refused': {
+    case 'rejected': {
       const reason = REASONS[input.u8()] ?? 'notLeader';
       const rejection = { kind, requestId, reason, leaderNodeId: input.varint(), term: input.varint() };
       return input.remaining === 0 ? rejection : { ...rejection, range: decodeInterval(input) };

@@ -160,7 +160,9 @@ export class SlotRequestTrace implements WriteTrace {
 
   ended(outcome: string): void {
     this.nextStage(undefined);
-    this.span.end(outcome === 'done' ? undefined : outcome);
+    // Exported spans have always described a rejection as `refused`, and saved queries may match that text.
+    const status = outcome === 'rejected' ? 'refused' : outcome;
+    this.span.end(status === 'done' ? undefined : status);
   }
 
   private nextStage(name: string | undefined): void {

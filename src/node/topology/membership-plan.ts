@@ -46,7 +46,7 @@ export type MembershipStep =
   | { readonly kind: 'done' }
   /** `isUnsafe` means that proceeding now could cost the group its quorum. */
   | { readonly kind: 'wait'; readonly reason: string; readonly isUnsafe: boolean }
-  | { readonly kind: 'handOver'; readonly to: MemberId }
+  | { readonly kind: 'transferLeader'; readonly to: MemberId }
   | { readonly kind: 'change'; readonly change: ConfigurationChange };
 
 /** A member that is at most this many entries behind counts as caught up. */
@@ -58,7 +58,7 @@ export function planMembershipStep(group: GroupProgress): MembershipStep {
   if (configuration.votersOutgoing.length > 0) return waitStep('the group is still in a joint configuration');
   if (isAsDesired(configuration, desired)) return { kind: 'done' };
   const successor = group.mayTransfer ? chooseSuccessor(group) : undefined;
-  if (successor !== undefined) return { kind: 'handOver', to: successor };
+  if (successor !== undefined) return { kind: 'transferLeader', to: successor };
   return planLearnerChange(group) ?? planVoterChange(group);
 }
 

@@ -1,6 +1,6 @@
 /**
- * The two-phase commit coordinator for one cross-slot transaction (docs/internals/transactions.md). It runs on the leader of
- * the coordinator slot, which is the slot that has most of the transaction's keys.
+ * The two-phase commit coordinator for one cross-slot transaction (docs/internals/transactions.md). It runs
+ * on the leader of the coordinator slot, which is the slot that has most of the transaction's keys.
  *
  * 1. Prepare: lock the keys in every participating slot, and read their values (`node/txn/lock-set.ts`).
  * 2. Execute: run the commands in memory, which produces a write set for each slot
@@ -211,7 +211,7 @@ export class TxnCoordinator {
     invariant(
       groups.includes(coordinator),
       'a transaction is committing without a lock in its coordinator slot',
-      { id, home: coordinator, groups },
+      { id, coordinator, groups },
     );
     const lost = [...writeSets.keys()].filter((groupId) => !groups.includes(groupId));
     // Write sets go only to locked slots, so a change in any other slot would be lost while the rest of the
@@ -227,7 +227,7 @@ export class TxnCoordinator {
       writeSet: writeSetOf(coordinator),
       participants,
     });
-    if (outcome.kind === 'refused') return this.releaseAndReturn(outcome);
+    if (outcome.kind === 'rejected') return this.releaseAndReturn(outcome);
     // Keep the locks. The coordinator slot's next leader will either resolve the transaction or release them.
     if (outcome.kind === 'unknown') return outcome;
     const [reply] = outcome.replies;
@@ -255,13 +255,13 @@ export class TxnCoordinator {
   /** Releases the locks of a transaction that commits nothing, and returns its outcome. */
   private releaseAndReturn(outcome: Outcome<Reply> | Failure): Outcome<Reply> {
     this.locks.releaseAll();
-    if (outcome.kind !== 'refused') return outcome.kind === 'unknown' ? TIMED_OUT : outcome;
+    if (outcome.kind !== 'rejected') return outcome.kind === 'unknown' ? TIMED_OUT : outcome;
     return toRejection(outcome.reason);
   }
 
   private async read(groupId: number, command: InternalCommand): Promise<Reply> {
     const outcome = await this.deps.send('read', groupId, internalBatch(command));
-    if (outcome.kind === 'refused' && outcome.reason === 'moved') this.staleRouteFailure = outcome;
+    if (outcome.kind === 'rejected' && outcome.reason === 'moved') this.staleRouteFailure = outcome;
     return outcome.kind === 'done' ? outcome.replies[0]! : error('');
   }
 }
@@ -270,7 +270,7 @@ export class TxnCoordinator {
  * Also used for a lock or read with an unknown outcome, because a transaction that was not committed
  * definitely had no effect.
  */
-const TIMED_OUT = { kind: 'refused', reason: 'timeout' } as const;
+const TIMED_OUT = { kind: 'rejected', reason: 'timeout' } as const;
 const EMPTY_WRITE_SET = Buffer.alloc(0);
 
 export function createWholeSlotReader(
@@ -285,8 +285,8 @@ export function createWholeSlotReader(
 }
 
 /** Returns the transaction's outcome when one of its slots has rejected a request. */
-export function toRejection(reason: Extract<RouteOutcome, { kind: 'refused' }>['reason']): Outcome<Reply> {
-  return { kind: 'refused', reason: reason === 'noLeader' ? 'timeout' : reason };
+export function toRejection(reason: Extract<RouteOutcome, { kind: 'rejected' }>['reason']): Outcome<Reply> {
+  return { kind: 'rejected', reason: reason === 'noLeader' ? 'timeout' : reason };
 }
 
 /** Publishes the transaction's Pub/Sub messages and keyspace events, table by table. */

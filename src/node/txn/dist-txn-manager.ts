@@ -77,8 +77,8 @@ const OPTIMISTIC_ATTEMPTS_MAX = 3;
  * Maximum number of transactions that this node runs or queues at a time. Further transactions are rejected.
  */
 const PENDING_TXNS_MAX = 4096;
-const NOT_LEADER = { kind: 'refused', reason: 'notLeader' } as const;
-const TIMED_OUT = { kind: 'refused', reason: 'timeout' } as const;
+const NOT_LEADER = { kind: 'rejected', reason: 'notLeader' } as const;
+const TIMED_OUT = { kind: 'rejected', reason: 'timeout' } as const;
 /** The reply to a status check for a transaction that may still commit. */
 const MAY_STILL_COMMIT = integer(1);
 
@@ -153,7 +153,7 @@ export class DistTxnManager implements DistTxnDriver {
     const coordinator = this.getCoordinatorState(groupId);
     if (coordinator === undefined || (expectedTerm !== 0 && expectedTerm !== coordinator.term))
       return request.done(NOT_LEADER);
-    if (this.pendingCount >= PENDING_TXNS_MAX) return request.done({ kind: 'refused', reason: 'busy' });
+    if (this.pendingCount >= PENDING_TXNS_MAX) return request.done({ kind: 'rejected', reason: 'busy' });
     const topology = this.deps.node.topology();
     if (!knowsTables(topology, distTxn)) return request.done(NOT_LEADER);
     this.pendingCount++;
@@ -330,11 +330,11 @@ export class DistTxnManager implements DistTxnDriver {
     const topology = node.topology();
     const isBatchable = txns.length === 1 || txns.every(({ distTxn }) => distTxn.watched.length === 0);
     invariant(isBatchable, 'a transaction with watched keys was batched', {
-      home: coordinator,
-      units: txns.length,
+      coordinator,
+      txns: txns.length,
     });
     const distTxn: DistTxn = {
-      kind: 'unit',
+      kind: 'distTxn',
       watched: txns[0]!.distTxn.watched,
       commands: txns.flatMap(({ distTxn: { commands } }) => commands),
     };
@@ -394,7 +394,7 @@ function isStillLeader({ slot, term }: CoordinatorState): boolean {
  * of its transactions may have caused that.
  */
 function isBatchFailure(outcome: Outcome<Reply>, txns: readonly PendingDistTxn[]): boolean {
-  if (outcome.kind === 'refused') return outcome.reason !== 'notLeader';
+  if (outcome.kind === 'rejected') return outcome.reason !== 'notLeader';
   const commands = txns.reduce((sum, { distTxn }) => sum + distTxn.commands.length, 0);
   return outcome.kind === 'done' && outcome.replies.length !== commands;
 }
@@ -427,7 +427,7 @@ class DistTxnSender {
       expectedRange,
     );
     const { node } = this.queue.router;
-    if (outcome.kind === 'refused' && outcome.reason === 'moved')
+    if (outcome.kind === 'rejected' && outcome.reason === 'moved')
       node.rangeReported(groupId, this.coordinator.state.range, node.topology().epoch);
     return outcome;
   }

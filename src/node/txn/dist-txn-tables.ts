@@ -23,7 +23,9 @@ import { TableTxn, type TableTxnDeps } from './table-txn.js';
 /** Limit on the bytes that one transaction fetches from slots. */
 const FETCHED_BYTES_MAX = 67_108_864;
 /** Thrown when the transaction has fetched more than `FETCHED_BYTES_MAX`. */
-export class ReadLimitExceeded extends Error {}
+export class ReadLimitExceeded extends Error {
+  override readonly name = 'ReadLimitExceeded';
+}
 
 export class DistTxnTables {
   private readonly engines = new Map<number, RemoteRowsEngine>();
@@ -181,7 +183,7 @@ function splitChangesByGroup(
     groupChanges.records.set(name, record);
   }
   for (const change of generations) {
-    const groupChanges = groups.get(groupIdAt(table, change.generation.home));
+    const groupChanges = groups.get(groupIdAt(table, change.generation.originPosition));
     invariant(
       groupChanges !== undefined,
       'a transaction modified pages in a slot in which it modified no key',

@@ -118,7 +118,7 @@ export class LockSet {
     const hadLocks = this.lockedGroups.has(groupId);
     this.lockedGroups.add(groupId);
     const outcome = await this.deps.write(groupId, body);
-    if (outcome.kind === 'refused' && !hadLocks) this.lockedGroups.delete(groupId);
+    if (outcome.kind === 'rejected' && !hadLocks) this.lockedGroups.delete(groupId);
     if (outcome.kind !== 'done') return outcome;
     const rows = arrayItems(outcome.replies[0]!);
     keysOfInternalCommand(command).forEach((key, i) => {
@@ -138,7 +138,7 @@ export class LockSet {
 }
 
 function isBusy(failure: Failure): boolean {
-  return failure.kind === 'refused' && failure.reason === 'busy';
+  return failure.kind === 'rejected' && failure.reason === 'busy';
 }
 
 function arrayItems(reply: Reply): readonly Reply[] {

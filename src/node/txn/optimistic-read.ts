@@ -42,11 +42,17 @@ export type OptimisticReadDeps = Pick<
  * `changed` means that keys were modified during the attempt. `writes` means that the transaction needs
  * locks, for example because a script modified keys.
  */
-export type ReadOutcome = ExecutionResult | 'changed' | 'writes' | Extract<RouteOutcome, { kind: 'refused' }>;
+export type ReadOutcome =
+  | ExecutionResult
+  | 'changed'
+  | 'writes'
+  | Extract<RouteOutcome, { kind: 'rejected' }>;
 
 /** Aborts the attempt when a slot rejects a read or reports a change. */
 class ReadAborted extends Error {
-  constructor(readonly outcome: Extract<ReadOutcome, 'changed' | { kind: 'refused' }>) {
+  override readonly name = 'ReadAborted';
+
+  constructor(readonly outcome: Extract<ReadOutcome, 'changed' | { kind: 'rejected' }>) {
     super();
   }
 }
@@ -88,7 +94,7 @@ export class OptimisticRead {
       await this.readAllDeclaredKeys(locks);
       const wholeSlotReader = createWholeSlotReader(undefined, this.deps, async (groupId, command) => {
         const outcome = await this.deps.send('read', groupId, internalBatch(command));
-        if (outcome.kind === 'refused') throw new ReadAborted(outcome);
+        if (outcome.kind === 'rejected') throw new ReadAborted(outcome);
         return outcome.kind === 'done' ? outcome.replies[0]! : error('');
       });
       const result = await new CommandExecutor(this.tables, wholeSlotReader, executorDeps).run(
@@ -179,7 +185,7 @@ export class OptimisticRead {
 
   private async sendRead(groupId: number, command: InternalCommand): Promise<readonly Reply[]> {
     const outcome = await this.deps.send('read', groupId, internalBatch(command));
-    if (outcome.kind === 'refused') throw new ReadAborted(outcome);
+    if (outcome.kind === 'rejected') throw new ReadAborted(outcome);
     const [reply] = outcome.kind === 'done' ? outcome.replies : [];
     if (reply?.kind !== 'array') throw new ReadAborted('changed');
     return reply.items;

@@ -32,9 +32,13 @@ export interface RemoteRowsDeps {
 }
 
 /** Thrown when keys must be locked before the attempt can continue. */
-export class LocksRequired extends Error {}
+export class LocksRequired extends Error {
+  override readonly name = 'LocksRequired';
+}
 /** Thrown when a slot's leader did not return the requested rows. */
-export class RowsUnavailable extends Error {}
+export class RowsUnavailable extends Error {
+  override readonly name = 'RowsUnavailable';
+}
 
 /** Maximum number of rows in one request. The slot can serve other clients between two requests. */
 const ROWS_PER_REQUEST_MAX = 256;

@@ -78,7 +78,7 @@ export class TableTxn extends WriteTxn {
   override put(key: Buffer, record: KeyRecord): void {
     const generation = generationOf(record);
     const isInOtherSlot =
-      generation !== undefined && this.deps.groupOf(generation.home) !== this.deps.groupOfKey(key);
+      generation !== undefined && this.deps.groupOf(generation.originPosition) !== this.deps.groupOfKey(key);
     super.put(key, isInOtherSlot ? copyRecord(this, record, key) : record);
   }
 

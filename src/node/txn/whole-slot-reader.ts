@@ -17,7 +17,9 @@ import type { ScanEntry } from '../../slot/state/scan/scan-index-block.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
 
 /** Thrown when a slot has changed, or another transaction is about to change it. */
-export class SlotsChanged extends Error {}
+export class SlotsChanged extends Error {
+  override readonly name = 'SlotsChanged';
+}
 
 /** Number of key names to fetch in one request, unless the scan needs more. */
 const NAMES_PER_REQUEST = 10_000;

@@ -41,6 +41,8 @@ const HTTP_STATUS: Readonly<Record<number, number>> = {
 
 /** An error with an HTTP status and a message that is shown to the user. */
 export class HttpError extends Error {
+  override readonly name = 'HttpError';
+
   constructor(
     readonly status: number,
     message: string,

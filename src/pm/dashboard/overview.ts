@@ -183,7 +183,9 @@ function nodeStats(report: NodeReport): NodeLoad {
 function tableRow(table: TableInfo, health: HealthView): TableRow {
   const leaders = table.groups.map((group) => health.leaderOf(group.groupId));
   const changing = table.groups.filter((group) =>
-    missingReplicas(group, health).some(({ missingReason }) => missingReason === 'gets its copy'),
+    missingReplicas(group, health).some(
+      ({ missingReason }) => missingReason === 'is still receiving its replica',
+    ),
   );
   return {
     name: table.name,

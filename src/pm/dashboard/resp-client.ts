@@ -19,7 +19,9 @@ const REPLY_BYTES_MAX = 4 * 1024 * 1024;
 const CRLF = Buffer.from('\r\n');
 
 /** An error that is shown to the dashboard user: an error reply from the node, or a connection failure. */
-export class RespError extends Error {}
+export class RespError extends Error {
+  override readonly name = 'RespError';
+}
 
 export class RespClient {
   private readonly decoder = new ReplyDecoder({ ...DEFAULT_DECODER_LIMITS, replyBytesMax: REPLY_BYTES_MAX });

@@ -35,14 +35,13 @@ export interface Risk {
 }
 
 /**
- * The reason why a desired replica is unavailable. `describeProblem` turns it into the text after the node's
- * name in a risk message.
+ * The reason why a desired replica is unavailable. A risk message prints it after the node's name.
  */
 type MissingReason =
   | 'is down'
   | 'has a corrupt replica'
   | 'is unreachable from the leader'
-  | 'gets its copy'
+  | 'is still receiving its replica'
   | 'is lagging behind the leader';
 
 /**
@@ -100,7 +99,7 @@ function checkReplica(
   if (leader === undefined || voters === undefined) return [];
   if (view.arePartitioned?.(leader.nodeId, nodeId))
     return [{ nodeId, missingReason: 'is unreachable from the leader' }];
-  if (!hasMember(voters, member)) return [{ nodeId, missingReason: 'gets its copy' }];
+  if (!hasMember(voters, member)) return [{ nodeId, missingReason: 'is still receiving its replica' }];
   return view.lagMs?.(groupId, nodeId) ? [{ nodeId, missingReason: 'is lagging behind the leader' }] : [];
 }
 
@@ -209,14 +208,12 @@ function diagnoseSlot(table: TableInfo, group: GroupInfo, view: RiskView): SlotP
 function describeProblem(nodes: readonly NodeInfo[], recovery: string, problem: SlotProblem): Risk {
   const { hasLeader, hasMajority, available, total, missing, isRecoverable } = problem;
   const reason = missing
-    .map(
-      (replica) =>
-        `${nodeLabel(nodes, replica.nodeId)} ${replica.missingReason === 'gets its copy' ? 'is still receiving its replica' : replica.missingReason}`,
-    )
+    .map((replica) => `${nodeLabel(nodes, replica.nodeId)} ${replica.missingReason}`)
     .join(', ');
   if (hasLeader) {
     const isGrowing =
-      missing.length === 0 || missing.some(({ missingReason }) => missingReason === 'gets its copy');
+      missing.length === 0 ||
+      missing.some(({ missingReason }) => missingReason === 'is still receiving its replica');
     const isOneFailureFromOutage = !isGrowing && (available - 1) * 2 <= total;
     const consequence = !hasMajority
       ? '; the healthy replicas do not form a quorum'

@@ -56,10 +56,10 @@ export interface MoveOptions {
 
 export interface MigrationOutcome {
   /**
-   * `possible` means that a dry run found no obstacles. `there` means that the metadata was already at the
-   * destination.
+   * `possible` means that a dry run found no obstacles. `alreadyMoved` means that the metadata was already at
+   * the destination.
    */
-  readonly kind: 'moved' | 'possible' | 'there';
+  readonly kind: 'moved' | 'possible' | 'alreadyMoved';
   readonly state: State;
 }
 
@@ -78,7 +78,7 @@ export async function moveToPm(
   const freshId = newId(env);
   const before = await leave(freshId, true);
   const destination = await readStore(store);
-  if (isSuccessor(destination.state, before)) return { kind: 'there', state: destination.state! };
+  if (isSuccessor(destination.state, before)) return { kind: 'alreadyMoved', state: destination.state! };
   // Reuse the id of an earlier attempt, because its `Leave` call may still be in flight.
   const id = reservationId(destination.state, before) ?? freshId;
   rejectIfMovedElsewhere(before, ({ cluster }) => cluster.move?.id === id);
@@ -102,13 +102,13 @@ export async function moveToNodes(
   const before = await leave(true);
   rejectIfMovedElsewhere(before, isForNodes);
   const isFinalized = before.cluster.move !== undefined;
-  if (!isFinalized && isForNodes(before)) return { kind: 'there', state: before };
+  if (!isFinalized && isForNodes(before)) return { kind: 'alreadyMoved', state: before };
   // When a migration is resumed, only a majority of the slot's nodes must be reachable.
   if (!isFinalized) await nodes.check(before.nodes);
   if (dryRun) return { kind: 'possible', state: before };
   const finalized = await withRetryAdvice(leave(false));
   rejectIfMovedElsewhere(finalized, isForNodes);
-  if (finalized.cluster.move === undefined) return { kind: 'there', state: finalized };
+  if (finalized.cluster.move === undefined) return { kind: 'alreadyMoved', state: finalized };
   await withRetryAdvice(fillSlot(nodes, finalized, env));
   return { kind: 'moved', state: migratedState(finalized) };
 }

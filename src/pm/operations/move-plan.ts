@@ -19,10 +19,10 @@ export interface MoveNode extends MachineLocation {
   readonly host: string;
   readonly zone: string;
   /**
-   * `takes` means that the node is alive and accepts replicas. `leaves` means that all of its replicas must
-   * move away. `stays` means neither, for example because the node is down.
+   * `accepting` means that the node is alive and accepts replicas. `leaving` means that all of its replicas
+   * must move away. `inactive` means neither, for example because the node is down.
    */
-  readonly role: 'takes' | 'leaves' | 'stays';
+  readonly role: 'accepting' | 'leaving' | 'inactive';
 }
 
 export interface MoveGroup {
@@ -138,7 +138,7 @@ class MovePlanner {
       return draft;
     });
     this.minWeight = groups.reduce((min, { weight }) => Math.min(min, weight), Number.POSITIVE_INFINITY);
-    this.targets = this.draftNodes.filter(({ role }) => role === 'takes');
+    this.targets = this.draftNodes.filter(({ role }) => role === 'accepting');
     this.targets.sort((a, b) => a.load - b.load || a.nodeId - b.nodeId);
   }
 
@@ -147,7 +147,7 @@ class MovePlanner {
    */
   drainNodes(): number {
     let stuck = 0;
-    for (const from of this.draftNodes.filter(({ role }) => role === 'leaves')) {
+    for (const from of this.draftNodes.filter(({ role }) => role === 'leaving')) {
       for (const draft of [...from.groups]) {
         const to = bestTarget(draft, from, this.targets);
         if (to === undefined) stuck += 1;

@@ -47,7 +47,11 @@ export function planOperationMoves(
 ): MovePlan {
   const leaving = new Set(operations.flatMap(({ kind, nodeId }) => (kind === 'drain' ? [nodeId!] : [])));
   const nodes = state.nodes.map((node): MoveNode => {
-    const role = acceptsReplicas(node, view) ? 'takes' : leaving.has(node.nodeId) ? 'leaves' : 'stays';
+    const role = acceptsReplicas(node, view)
+      ? 'accepting'
+      : leaving.has(node.nodeId)
+        ? 'leaving'
+        : 'inactive';
     return { ...node, role };
   });
   const even = operations.some(({ kind }) => kind === 'rebalance');

@@ -19,16 +19,16 @@ const CROSSING_FRACTION_MAX = 0.05;
 const SIDE_FRACTION_MIN = 0.2;
 
 /**
- * The reason why a hot slot is not split. `together` means that its keys are accessed together. `one-place`
- * means that most of the load goes to one key, one hash tag, or the newest keys of a range.
+ * The reason why a hot slot is not split. `keysUsedTogether` means that its keys are accessed together.
+ * `hotSpot` means that most of the load goes to one key, one hash tag, or the newest keys of a range.
  */
-export type SplitBlockedReason = 'together' | 'one-place';
+export type SplitBlockedReason = 'keysUsedTogether' | 'hotSpot';
 
 /** An explanation and a remedy for each reason. `talus status` prints them after "slot N is". */
 export const SPLIT_BLOCKED_MESSAGES: Readonly<Record<SplitBlockedReason, string>> = {
-  together:
+  keysUsedTogether:
     'overloaded, but will not be split because many requests use keys from both halves; group related keys with hash tags, a range-partitioned table or a separate database',
-  'one-place':
+  hotSpot:
     'overloaded, but will not be split because most of its load goes to one key, one hash tag or the newest keys in its range; choose key names that spread the load',
 };
 
@@ -69,6 +69,6 @@ export function chooseLoadSplitKey(
   if (acceptable.length > 0)
     return { at: acceptable.reduce((best, other) => (other.side > best.side ? other : best)).at };
   return {
-    reason: fractions.some(({ across }) => across > CROSSING_FRACTION_MAX) ? 'together' : 'one-place',
+    reason: fractions.some(({ across }) => across > CROSSING_FRACTION_MAX) ? 'keysUsedTogether' : 'hotSpot',
   };
 }

@@ -132,7 +132,7 @@ export class SlotStore implements MetadataStore {
     const atMs = Math.max(Math.floor(this.env.wallMs()), this.map.revision + 1);
     const outcome = await this.slot.propose({ atMs, compares: plainCompares, writes });
     if (outcome.kind === 'unknown') throw new StoreError('the metadata slot has not confirmed the write yet');
-    if (outcome.kind === 'refused')
+    if (outcome.kind === 'rejected')
       throw new StoreError(`the metadata slot rejected the write: ${outcome.reason}`, outcome.isPermanent);
     if (outcome.revision === COMPARE_FAILED) return { kind: 'conflict' };
     this.refresh();

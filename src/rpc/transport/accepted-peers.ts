@@ -74,7 +74,7 @@ export class AcceptedPeers {
     call.on('error', () => {});
     const { identity, security, boots } = this.options;
     const checked = validateCallerHello(call.metadata, identity, security, boots);
-    if (checked.kind === 'refused') {
+    if (checked.kind === 'rejected') {
       this.options.env.log.warn('rejected incoming peer call', {
         from: call.getPeer(),
         why: checked.rejection.details,

@@ -97,10 +97,10 @@ export function validateCallerHello(
   boots?: KnownBoots,
 ):
   | { readonly kind: 'hello'; readonly hello: Hello }
-  | { readonly kind: 'refused'; readonly rejection: Rejection } {
+  | { readonly kind: 'rejected'; readonly rejection: Rejection } {
   if (!security.isAuthorized(metadata)) {
     return {
-      kind: 'refused',
+      kind: 'rejected',
       rejection: { code: status.UNAUTHENTICATED, details: 'wrong or missing cluster token' },
     };
   }
@@ -115,10 +115,10 @@ export function validateCallerHello(
     return preconditionFailed(wrongNodeMessage(identity.nodeId, to));
   const concurrentBootReason = boots?.checkConcurrentBoot(hello.nodeId, hello.boot);
   if (concurrentBootReason !== undefined)
-    return { kind: 'refused', rejection: { code: status.UNAVAILABLE, details: concurrentBootReason } };
+    return { kind: 'rejected', rejection: { code: status.UNAVAILABLE, details: concurrentBootReason } };
   const staleBootReason = boots?.checkAndRecordBoot(hello.nodeId, hello.boot);
   if (staleBootReason !== undefined)
-    return { kind: 'refused', rejection: { code: status.DATA_LOSS, details: staleBootReason } };
+    return { kind: 'rejected', rejection: { code: status.DATA_LOSS, details: staleBootReason } };
   return { kind: 'hello', hello };
 }
 
@@ -176,7 +176,7 @@ function wrongNodeMessage(actual: NodeId, expected: NodeId | string): string {
 }
 
 function preconditionFailed(details: string) {
-  return { kind: 'refused', rejection: { code: status.FAILED_PRECONDITION, details } } as const;
+  return { kind: 'rejected', rejection: { code: status.FAILED_PRECONDITION, details } } as const;
 }
 
 function metadataText(metadata: Metadata, key: string): string {

@@ -26,7 +26,7 @@ export class MathRandom {
       random: (state) => {
         const { vm } = host;
         const { lua } = vm;
-        if (!this.isSeeded) this.seed(host.surroundings?.context.random.u32() ?? 0);
+        if (!this.isSeeded) this.seed(host.executor?.context.random.u32() ?? 0);
         const fraction = (this.next() % RAND_MAX) / RAND_MAX;
         const count = lua.lua_gettop(state);
         if (count === 0) {

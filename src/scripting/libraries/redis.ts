@@ -59,7 +59,7 @@ function commandFunctions(host: LuaHost): LuaLibrary {
     acl_check_cmd(state) {
       const argv = readCommandArgs(host, state);
       if (typeof argv === 'string') return raiseError(host, state, argv);
-      const mayCall = host.surroundings?.mayCall(argv);
+      const mayCall = host.executor?.mayCall(argv);
       if (mayCall === undefined)
         return raiseError(host, state, 'Invalid command passed to redis.acl_check_cmd()');
       return pushBoolean(host, state, mayCall);
@@ -117,7 +117,7 @@ export const REPLICATION_CONSTANTS = {
 } as const;
 
 function callCommand(host: LuaHost, state: LuaState, raises: boolean): number {
-  const { vm, surroundings: executor } = host;
+  const { vm, executor } = host;
   const argv = readCommandArgs(host, state);
   vm.lua.lua_settop(state, 0);
   if (typeof argv === 'string' || executor === undefined) {

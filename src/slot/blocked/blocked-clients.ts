@@ -78,12 +78,12 @@ export interface BlockedClient<R> extends Waiter {
   /**
    * The client is in its wait queues in the first two states only.
    *
-   * - `looking`: its read is in progress.
+   * - `reading`: its read is in progress.
    * - `waiting`: the read found no element for it.
    * - `woken`: its node is being notified.
-   * - `taking`: its command is going through the log.
+   * - `popping`: its command is going through the log.
    */
-  state: 'looking' | 'waiting' | 'woken' | 'taking';
+  state: 'reading' | 'waiting' | 'woken' | 'popping';
   /** The wait queue in which elements are reserved for this client. */
   reservedIn: WaitQueue<BlockedClient<R>> | undefined;
   /**
@@ -116,7 +116,7 @@ export class BlockedClients<R> {
     const id = clientId(request.session, request.blockingPart!);
     const existing = this.clients.get(id);
     if (existing === undefined && this.clients.size >= CLIENTS_MAX)
-      return request.done({ kind: 'refused', reason: 'busy' });
+      return request.done({ kind: 'rejected', reason: 'busy' });
     const client = this.register(id, request, existing);
     const { session, trackingNodeId, body, deadlineMs } = request;
     const done = (outcome: Outcome<R>): void => this.onReadCompleted(client, request, outcome);
@@ -148,13 +148,13 @@ export class BlockedClients<R> {
   /** Removes a client that has been served or has stopped waiting. */
   leave(session: string, part: number): void {
     const client = this.clients.get(clientId(session, part));
-    if (client !== undefined && client.state !== 'taking') this.removeClient(client);
+    if (client !== undefined && client.state !== 'popping') this.removeClient(client);
   }
 
   /** Drops a node's clients after the connection to that node broke, in either direction. */
   onNodeDisconnected(from: number): void {
     const nodeClients = [...this.clients.values()].filter(
-      (client) => client.from === from && client.state !== 'taking',
+      (client) => client.from === from && client.state !== 'popping',
     );
     for (const client of nodeClients) this.removeClient(client);
     if (nodeClients.length > 0) this.notifier.wakeAllClients(this.slot.descriptor.groupId, from);
@@ -166,7 +166,7 @@ export class BlockedClients<R> {
    */
   dropMovedClients(ownsKey: (key: Buffer) => boolean): void {
     const moved = [...this.clients.values()].filter(
-      ({ state, target }) => state !== 'taking' && !target.keys.every(ownsKey),
+      ({ state, target }) => state !== 'popping' && !target.keys.every(ownsKey),
     );
     for (const client of moved) this.removeClient(client);
     for (const from of new Set(moved.map((client) => client.from)))
@@ -198,7 +198,7 @@ export class BlockedClients<R> {
     const target = this.blockingRules.targetOf(argv!);
     const client: BlockedClient<R> = {
       ...{ id, session: request.session, part: request.blockingPart!, from: request.from },
-      ...{ order: existing?.order ?? ++this.arrivals, argv: argv!, target, queues: [], state: 'looking' },
+      ...{ order: existing?.order ?? ++this.arrivals, argv: argv!, target, queues: [], state: 'reading' },
       ...{ reservedIn: undefined, needsRecheck: false, wokenAtMs: 0, isNotified: false },
     };
     if (existing !== undefined) {
@@ -218,7 +218,7 @@ export class BlockedClients<R> {
     if (this.clients.get(client.id) !== client)
       return request.done(outcome.kind === 'done' ? NOT_LEADER : outcome);
     const { target, id, state } = client;
-    invariant(state === 'looking', 'blocked client changed state before its read completed', { id, state });
+    invariant(state === 'reading', 'blocked client changed state before its read completed', { id, state });
     const hasElement = outcome.kind === 'done' && !this.blockingRules.isEmptyReply(outcome.replies[0]!);
     if (outcome.kind !== 'done' || (hasElement && target.isRead)) {
       this.removeClient(client);
@@ -279,7 +279,7 @@ export class BlockedClients<R> {
   ): void {
     this.leaveQueues(client);
     this.reserve(client, waitQueue);
-    client.state = 'taking';
+    client.state = 'popping';
     const { session, trackingNodeId, body, deadlineMs } = request;
     const done = (outcome: Outcome<R>): void => {
       const isEmptyReply = outcome.kind === 'done' && this.blockingRules.isEmptyReply(outcome.replies[0]!);
@@ -336,7 +336,7 @@ export class BlockedClients<R> {
       if (this.availableCount(client, waitQueue, view) <= waitQueue.reserved + claimed) {
         if (popCount > 0) return true;
         at++;
-      } else if (client.state === 'looking') {
+      } else if (client.state === 'reading') {
         client.needsRecheck = true;
         claimed += popCount;
         at++;
@@ -413,12 +413,12 @@ export class BlockedClients<R> {
   private leaveQueues(client: BlockedClient<R>): void {
     for (const waitQueue of client.queues) waitQueue.remove(client);
     // Other clients may have been skipped in favor of this one.
-    if (client.state === 'looking') this.recheck(client.queues);
+    if (client.state === 'reading') this.recheck(client.queues);
   }
 }
 
 const NONE_AVAILABLE = { waitQueue: undefined, isFree: false } as const;
-const NOT_LEADER = { kind: 'refused', reason: 'notLeader' } as const;
+const NOT_LEADER = { kind: 'rejected', reason: 'notLeader' } as const;
 
 function clientId(session: string, part: number): string {
   return `${session}#${part}`;

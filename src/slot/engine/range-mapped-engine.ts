@@ -2,8 +2,8 @@
  * A storage engine wrapper that lets a split or merge transfer rows to another slot without copying them.
  *
  * A *state* is one replica's data, and the key of each of its rows starts with a state id
- * (docs/internals/key-layout.md). After a split or merge, rows keep the id under which they were written (their
- * *physical id*), even though they now belong to a state with a different id.
+ * (docs/internals/key-layout.md). After a split or merge, rows keep the id under which they were written
+ * (their *physical id*), even though they now belong to a state with a different id.
  *
  * Callers read and write a state under its own id, in key order. For a state that has taken over rows, a
  * mapping row lists which key interval is stored under which physical id. This layer rewrites keys
@@ -225,9 +225,9 @@ function isMappingKey(key: Buffer): boolean {
 export function positionOfRow(row: Buffer, byName: boolean): Position | undefined {
   const area = row.readUInt16BE(4);
   if (area < PAGE_AREA) return byName ? toLatin1(parseRecordKey(row).key) : area;
-  if (area < EXPIRY_AREA) return byName ? generationOfPageKey(row).home : area - PAGE_AREA;
+  if (area < EXPIRY_AREA) return byName ? generationOfPageKey(row).originPosition : area - PAGE_AREA;
   if (area === EXPIRY_AREA) return positionOfKey(parseExpiryKey(row).key, byName);
-  return area === RECLAIM_AREA ? parseReclaimKey(row).home : undefined;
+  return area === RECLAIM_AREA ? parseReclaimKey(row).originPosition : undefined;
 }
 
 /** Returns the physical ranges that hold a range of the state's rows, in key order. */

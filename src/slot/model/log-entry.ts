@@ -101,5 +101,5 @@ function maxEncodedBytesOfAll(bodies: readonly RequestBody[]): number {
 function decodeRequestBody(input: ByteReader): RequestBody {
   const kind = input.u8();
   if (kind > 1) throw new FormatError(`unknown request body kind ${kind}`);
-  return bodyFromCommands(kind === 1 ? 'atomic' : 'lone', decodeList(input, decodeArgv));
+  return bodyFromCommands(kind === 1 ? 'atomic' : 'pipelined', decodeList(input, decodeArgv));
 }

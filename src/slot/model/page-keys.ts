@@ -1,7 +1,7 @@
 /**
  * Encoding of the storage engine keys for the pages of large values, and for the *reclaim rows* that schedule
- * those pages for garbage collection (docs/internals/key-layout.md). Both are stored under the state's prefix but apart
- * from its records, so SCAN never sees them.
+ * those pages for garbage collection (docs/internals/key-layout.md). Both are stored under the state's prefix
+ * but apart from its records, so SCAN never sees them.
  *
  *   page      u32 stateId | u16 0x4000 + origin | u64 index | u32 ordinal | u32 page
  *   reclaim   u32 stateId | u16 0x9000 | u64 index | u32 ordinal | u16 origin
@@ -62,7 +62,7 @@ export function generationRange(stateId: number, generation: Generation): Engine
 }
 
 export function reclaimKey(stateId: number, generation: Generation): Buffer {
-  const { home: originPosition } = generation;
+  const { originPosition } = generation;
   const name = isByName(originPosition) ? fromLatin1(originPosition) : undefined;
   const out = Buffer.allocUnsafe(20 + (name?.length ?? 0));
   out.writeUInt32BE(stateId, 0);
@@ -94,7 +94,7 @@ export function reclaimRange(stateId: number): EngineRange {
 
 /** Returns the prefix of a generation's page keys, followed by `extraBytes` uninitialized bytes. */
 function generationKey(stateId: number, generation: Generation, extraBytes: number): Buffer {
-  const prefix = positionKey(stateId, PAGE_AREA, generation.home);
+  const prefix = positionKey(stateId, PAGE_AREA, generation.originPosition);
   const out = Buffer.allocUnsafe(prefix.length + GENERATION_BYTES + extraBytes);
   prefix.copy(out);
   writeGeneration(out, prefix.length, generation);

@@ -11,10 +11,10 @@ export type RequestBody = CommandBatch | InternalBatch;
 
 export interface CommandBatch {
   /**
-   * The commands of an `atomic` batch take effect together. Those of a `lone` (pipelined) batch are
+   * The commands of an `atomic` batch take effect together. Those of a `pipelined` batch are
    * independent and take effect one by one.
    */
-  readonly kind: 'lone' | 'atomic';
+  readonly kind: 'pipelined' | 'atomic';
   readonly commands: readonly Argv[];
   /**
    * For each command, the user whose ACL permissions restrict its script. Absent if no command is restricted.

@@ -44,7 +44,7 @@ const SLEW_INTERVAL_MS = 1;
  * - `ahead`: slot time is ahead, and only a log entry can set it back.
  * - `pending`: slot time is only an estimate from this node's own clock, and must not be used for stamps yet.
  */
-export type Alignment = 'aligned' | 'wentBack' | 'ahead' | 'pending';
+export type Alignment = 'aligned' | 'steppedBack' | 'ahead' | 'pending';
 
 export class SlotClock {
   /**
@@ -141,13 +141,13 @@ export class SlotClock {
     if (isProvisional) this.set(Math.max(this.stampMs, this.lowerBoundAt(atMs), time.earliestMs), atMs);
     const extrapolatedMs = this.extrapolatedMs(atMs);
     if (extrapolatedMs < time.earliestMs - STEP_THRESHOLD_MS) this.set(time.earliestMs, atMs);
-    if (extrapolatedMs <= time.latestMs + STEP_THRESHOLD_MS) return isProvisional ? 'wentBack' : 'aligned';
+    if (extrapolatedMs <= time.latestMs + STEP_THRESHOLD_MS) return isProvisional ? 'steppedBack' : 'aligned';
     const floorMs = this.isLeading ? Math.max(this.stampMs, this.lastIssuedMs) : this.stampMs;
     this.isAhead = !mayStepBack || floorMs > time.latestMs;
     if (this.isAhead) return 'ahead';
     this.onRollback(this.stampMs);
     this.set(time.latestMs, atMs);
-    return 'wentBack';
+    return 'steppedBack';
   }
 
   /** Returns the time within the cluster time bounds that is closest to slot time, in whole milliseconds. */

@@ -367,6 +367,6 @@ export type PageNeed =
    * The command reads so many collection entries without yielding that the node must first announce the stall
    * to its peers.
    */
-  | { readonly kind: 'silence'; readonly entries: number }
+  | { readonly kind: 'announceStall'; readonly entries: number }
   /** The command would write, so it must go through the log. */
   | { readonly kind: 'log' };

@@ -118,13 +118,13 @@ export interface Generation {
    * Position of the key for which the generation was created. The pages stay at this position if the key is
    * renamed.
    */
-  readonly home: Position;
+  readonly originPosition: Position;
   /** Map key of this generation. Precomputed, because every page access needs it. */
   readonly name: string;
 }
 
 export function createGeneration(index: number, ordinal: number, originPosition: Position): Generation {
-  return { index, ordinal, home: originPosition, name: `${index}.${ordinal}.${originPosition}` };
+  return { index, ordinal, originPosition, name: `${index}.${ordinal}.${originPosition}` };
 }
 
 /**

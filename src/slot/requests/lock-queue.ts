@@ -409,7 +409,7 @@ function ignoresLocks(body: RequestBody): boolean {
 }
 
 function reject<R>({ pending }: QueueEntry<R>, reason: RejectionReason): void {
-  pending.complete({ kind: 'refused', reason });
+  pending.complete({ kind: 'rejected', reason });
 }
 
 /** Returns a copy of the request that calls `hook` before it completes. */
@@ -417,7 +417,7 @@ function withCompletionHook<R>(request: SlotRequest<R>, hook: (isRejected: boole
   return {
     ...request,
     done: (outcome) => {
-      hook(outcome.kind === 'refused');
+      hook(outcome.kind === 'rejected');
       request.done(outcome);
     },
   };

@@ -29,9 +29,9 @@ export type RequestState =
   /** A write that is waiting for its entry to be applied. */
   | 'logged'
   /** A read that is waiting for the next read index round to start. */
-  | 'asking'
+  | 'readIndexQueued'
   /** A read that is waiting for its read index round to complete. */
-  | 'asked'
+  | 'readIndexPending'
   /** A read that is waiting for earlier writes of the same session. */
   | 'parked'
   /** A read that is waiting for its read index to be applied and for the slot to be scheduled. */
@@ -39,22 +39,22 @@ export type RequestState =
   /** A read that is waiting for records or pages from disk. */
   | 'loading'
   /** The request has completed. It may still be in a list, where it is skipped. */
-  | 'answered';
+  | 'completed';
 
 const NEXT_STATES: Readonly<Record<RequestState, readonly RequestState[]>> = {
-  arrived: ['queued', 'asking', 'locked', 'held', 'answered'],
-  locked: ['arrived', 'answered'],
-  held: ['arrived', 'answered'],
-  queued: ['logged', 'answered'],
-  logged: ['answered'],
-  asking: ['asked', 'answered'],
-  asked: ['ready', 'parked', 'answered'],
-  parked: ['ready', 'answered'],
+  arrived: ['queued', 'readIndexQueued', 'locked', 'held', 'completed'],
+  locked: ['arrived', 'completed'],
+  held: ['arrived', 'completed'],
+  queued: ['logged', 'completed'],
+  logged: ['completed'],
+  readIndexQueued: ['readIndexPending', 'completed'],
+  readIndexPending: ['ready', 'parked', 'completed'],
+  parked: ['ready', 'completed'],
   // After an attempt, a read may have to wait for slot time, for the disk, or for another read index if the
   // lease has expired.
-  ready: ['answered', 'ready', 'loading', 'asking'],
-  loading: ['ready', 'answered'],
-  answered: [],
+  ready: ['completed', 'ready', 'loading', 'readIndexQueued'],
+  loading: ['ready', 'completed'],
+  completed: [],
 };
 
 export type PendingRequest<R> = PendingWrite<R> | PendingRead<R>;
@@ -80,13 +80,13 @@ abstract class BasePendingRequest<R> {
 
   complete(outcome: Outcome<R>): void {
     const { state, request } = this;
-    if (outcome.kind === (state === 'logged' ? 'refused' : 'unknown'))
+    if (outcome.kind === (state === 'logged' ? 'rejected' : 'unknown'))
       invariant(false, 'request outcome is inconsistent with whether it was logged', {
         state,
         outcome,
         session: request.session,
       });
-    this.transitionTo('answered');
+    this.transitionTo('completed');
     request.done(outcome);
   }
 }
@@ -169,7 +169,7 @@ export class SessionOrder<R> {
   /** Drops completed reads from the front and returns the rest, which may still include completed reads. */
   pendingReads(): readonly PendingRead<R>[] {
     const { reads } = this;
-    while (reads[0]?.state === 'answered') reads.shift();
+    while (reads[0]?.state === 'completed') reads.shift();
     return reads;
   }
 
@@ -178,7 +178,7 @@ export class SessionOrder<R> {
     const pending: PendingRead<R>[] = [];
     for (const read of this.pendingReads()) {
       if (read.writesBefore > write.writesBefore) break;
-      if (read.state !== 'answered') pending.push(read);
+      if (read.state !== 'completed') pending.push(read);
     }
     return pending;
   }
@@ -224,7 +224,7 @@ export class SessionOrders<R> {
   /** Returns the pending reads of all sessions. */
   pendingReads(): PendingRead<R>[] {
     const reads = [...this.bySession.values()].flatMap((sessionOrder) => sessionOrder.pendingReads());
-    return reads.filter(({ state }) => state !== 'answered');
+    return reads.filter(({ state }) => state !== 'completed');
   }
 
   /** Drops all sessions and returns their held requests, grouped by session. */

@@ -188,7 +188,7 @@ export class Proposals<R> implements ClockEntryProposer {
     const hasWatchExpired = ({ watchExpiresAtMs }: PendingWrite<R>): boolean =>
       watchExpiresAtMs !== undefined && watchExpiresAtMs <= timeMs;
     if (!writes.some(hasWatchExpired)) return writes;
-    this.requests.rejectWrites(writes.filter(hasWatchExpired), 'touched');
+    this.requests.rejectWrites(writes.filter(hasWatchExpired), 'watchConflict');
     return writes.filter((write) => !hasWatchExpired(write));
   }
 }

@@ -158,7 +158,7 @@ export class Reads<R> {
     const isFresh = isCommitted || this.leaseHolds();
     this.requests.settleRead(
       read,
-      isFresh ? { kind: 'done', replies } : { kind: 'refused', reason: 'notLeader' },
+      isFresh ? { kind: 'done', replies } : { kind: 'rejected', reason: 'notLeader' },
     );
   }
 
@@ -200,7 +200,7 @@ export class Reads<R> {
           nowMs,
           at,
           body.users?.[at],
-          body.kind === 'lone',
+          body.kind === 'pipelined',
         );
         replies.push(this.slot.stateMachine.read(view, argv, context));
       }
@@ -212,7 +212,7 @@ export class Reads<R> {
 
   /** Rejects the read with `notLeader`, so that it is routed again from the start. */
   private rejectForRetry(read: PendingRead<R>): void {
-    this.requests.settleRead(read, { kind: 'refused', reason: 'notLeader' });
+    this.requests.settleRead(read, { kind: 'rejected', reason: 'notLeader' });
   }
 
   private confirmLeadership(read: PendingRead<R>, replies: readonly R[]): void {
@@ -225,7 +225,7 @@ export class Reads<R> {
     for (const need of needs) {
       if (need.kind !== 'clock') continue;
       if (!this.slot.serving.activeExpiry.requestClockEntry())
-        return this.requests.settleRead(read, { kind: 'refused', reason: 'notLeader' });
+        return this.requests.settleRead(read, { kind: 'rejected', reason: 'notLeader' });
       read.untilStampMs = need.untilMs;
       // A key count may already have the timestamp that it needs, but must not run again until another entry
       // has removed more expired keys.
@@ -238,7 +238,7 @@ export class Reads<R> {
     void this.slot.loader.loadThrottled(needs, read.progress, read).then(() => {
       // The read completed while it was waiting for the load, so only this call can unpin the data that was
       // loaded for it.
-      if (read.state === 'answered') return this.slot.loader.release(read);
+      if (read.state === 'completed') return this.slot.loader.release(read);
       // A completed load counts as progress and postpones timeouts, even though no request has completed yet.
       this.requests.recordProgress();
       if (this.slot.loader.bytesLoadedFor(read) > this.slot.settings.readBytesMax) this.rejectTooLarge(read);
@@ -250,7 +250,7 @@ export class Reads<R> {
   /** Rejects a read whose reply would be too large to send and expensive to hold in memory. */
   private rejectTooLarge(read: PendingRead<R>): void {
     this.slot.shared.stats.readsRejected++;
-    this.requests.settleRead(read, { kind: 'refused', reason: 'replyTooLarge' });
+    this.requests.settleRead(read, { kind: 'rejected', reason: 'replyTooLarge' });
   }
 }
 

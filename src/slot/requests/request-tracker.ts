@@ -79,7 +79,7 @@ export class RequestTracker<R> {
 
   /** Completes a tracked request. */
   complete(pending: PendingRequest<R>, outcome: Outcome<R>): void {
-    if (pending.state === 'answered') return;
+    if (pending.state === 'completed') return;
     if (this.outstanding === 0)
       invariant(false, 'completed a request that was not tracked', { state: pending.state });
     this.outstanding--;
@@ -115,7 +115,7 @@ export class RequestTracker<R> {
   }
 
   rejectWrites(writes: readonly PendingWrite<R>[], reason: RejectionReason): void {
-    for (const write of writes) this.settleWrite(write, { kind: 'refused', reason });
+    for (const write of writes) this.settleWrite(write, { kind: 'rejected', reason });
   }
 
   onAppended(index: number, term: number, writes: readonly PendingWrite<R>[]): void {
@@ -222,7 +222,7 @@ export class RequestTracker<R> {
       context,
     });
     const reads = this.needsReadIndex.filter(isPending);
-    for (const read of reads) read.transitionTo('asked');
+    for (const read of reads) read.transitionTo('readIndexPending');
     this.awaitingReadIndex.set(context, reads);
     this.needsReadIndex = [];
   }
@@ -307,7 +307,7 @@ export class RequestTracker<R> {
   }
 
   private queueForReadIndex(read: PendingRead<R>): void {
-    read.transitionTo('asking');
+    read.transitionTo('readIndexQueued');
     this.needsReadIndex.push(read);
   }
 
@@ -370,7 +370,7 @@ export class RequestTracker<R> {
     for (const { writes } of this.logged)
       for (const write of writes) if (isTimedOut(write)) this.complete(write, { kind: 'unknown' });
     const timedOutReads = this.waitingReads().filter(isTimedOut);
-    for (const read of timedOutReads) this.settleRead(read, { kind: 'refused', reason: 'timeout' });
+    for (const read of timedOutReads) this.settleRead(read, { kind: 'rejected', reason: 'timeout' });
   }
 
   /**
@@ -390,7 +390,7 @@ export class RequestTracker<R> {
     this.needsReadIndex = [];
     this.awaitingReadIndex.clear();
     this.ready = [];
-    const rejection: Outcome<R> = { kind: 'refused', reason };
+    const rejection: Outcome<R> = { kind: 'rejected', reason };
     for (const write of queued) this.complete(write, rejection);
     for (const read of reads) this.settleRead(read, rejection);
     for (const pending of held) this.complete(pending, rejection);
@@ -410,8 +410,8 @@ export class RequestTracker<R> {
   }
 }
 
-const NOT_LEADER = { kind: 'refused', reason: 'notLeader' } as const;
+const NOT_LEADER = { kind: 'rejected', reason: 'notLeader' } as const;
 
 function isPending<R>({ state }: PendingRead<R>): boolean {
-  return state !== 'answered';
+  return state !== 'completed';
 }

@@ -7,7 +7,7 @@ export type Outcome<R> =
   /** For a write, `logPosition` identifies its log entry. */
   | { readonly kind: 'done'; readonly replies: readonly R[]; readonly logPosition?: LogPosition }
   /** A definite failure: the request had no effect and never will. */
-  | { readonly kind: 'refused'; readonly reason: RejectionReason }
+  | { readonly kind: 'rejected'; readonly reason: RejectionReason }
   /** The request may have taken effect, may still take effect, or may never do so. */
   | { readonly kind: 'unknown' };
 
@@ -19,7 +19,7 @@ export type RejectionReason =
   | 'timeout'
   | 'replyTooLarge'
   /** A watched key (WATCH) may have changed, or has expired. */
-  | 'touched'
+  | 'watchConflict'
   /** The keys now belong to another slot. */
   | 'moved';
 
@@ -52,7 +52,7 @@ export interface SlotRequest<R, B = RequestBody> {
   readonly expectedRange?: Interval | undefined;
   /**
    * Deadline on the monotonic clock. After it, the outcome is `unknown` if the request was logged and
-   * `refused` otherwise.
+   * `rejected` otherwise.
    */
   readonly deadlineMs: number;
   /**

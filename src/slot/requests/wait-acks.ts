@@ -24,7 +24,7 @@ export type AckReply =
   /** `lost` means that the leader's log does not contain the entry, so the count will never grow. */
   | { readonly kind: 'acks'; readonly count: number; readonly lost: boolean }
   /** This replica is not the leader, has a stale term, or has too many waiting queries. */
-  | { readonly kind: 'refused' };
+  | { readonly kind: 'rejected' };
 
 /** The parts of `Raft` that this file uses. */
 export interface AckSource {
@@ -50,7 +50,7 @@ export class AckWaiters {
   add(query: AckQuery): void {
     const isKnownTerm = query.term <= this.raft.status.term;
     if (isKnownTerm && this.waiting.length < this.queriesMax) this.waiting.push(query);
-    else query.reply({ kind: 'refused' });
+    else query.reply({ kind: 'rejected' });
   }
 
   /** Replies to the queries whose entry now has enough acknowledgments, or is lost. */
@@ -71,7 +71,7 @@ export class AckWaiters {
   }
 
   rejectAll(): void {
-    for (const query of this.waiting.splice(0)) query.reply({ kind: 'refused' });
+    for (const query of this.waiting.splice(0)) query.reply({ kind: 'rejected' });
   }
 
   /**

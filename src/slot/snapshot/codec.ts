@@ -58,7 +58,7 @@ export type SnapshotMessage =
 export type SnapshotAck =
   | { readonly kind: 'written'; readonly transferId: string; readonly sequence: number }
   | { readonly kind: 'busy'; readonly transferId: string }
-  | { readonly kind: 'refused'; readonly transferId: string; readonly reason: string }
+  | { readonly kind: 'rejected'; readonly transferId: string; readonly reason: string }
   | { readonly kind: 'installed'; readonly transferId: string };
 
 /** Larger chunks are rejected, because they would delay other traffic on the same connection. */
@@ -69,7 +69,7 @@ const REASON_BYTES_MAX = 1024;
 
 /** The index of each kind is its wire code, so these lists are append-only. */
 const MESSAGE_KINDS: readonly SnapshotMessage['kind'][] = ['begin', 'chunk', 'end', 'cancel'];
-const ACK_KINDS: readonly SnapshotAck['kind'][] = ['written', 'refused', 'installed', 'busy'];
+const ACK_KINDS: readonly SnapshotAck['kind'][] = ['written', 'rejected', 'installed', 'busy'];
 
 export function encodeSnapshotMessage(message: SnapshotMessage): Buffer {
   const out = new ByteWriter(128 + (message.kind === 'chunk' ? message.bytes.length : 0));
@@ -123,7 +123,7 @@ export function encodeSnapshotAck(ack: SnapshotAck): Buffer {
   const out = new ByteWriter(64);
   out.u8(VERSION).u8(ACK_KINDS.indexOf(ack.kind)).text(ack.transferId);
   if (ack.kind === 'written') out.varint(ack.sequence);
-  if (ack.kind === 'refused') out.text(ack.reason.slice(0, REASON_BYTES_MAX / 4));
+  if (ack.kind === 'rejected') out.text(ack.reason.slice(0, REASON_BYTES_MAX / 4));
   return out.finish();
 }
 
@@ -138,7 +138,7 @@ function readAck(input: ByteReader, kind: SnapshotAck['kind'], transferId: strin
   switch (kind) {
     case 'written':
       return { kind, transferId, sequence: input.varint() };
-    case 'refused': {
+    case 'rejected': {
       const reason = input.text();
       if (reason.length > REASON_BYTES_MAX)
         throw new FormatError(`snapshot rejection reason is too long (${reason.length} characters)`);

@@ -61,10 +61,10 @@ export interface InstallerDeps {
 }
 
 /**
- * `left` means that the slot closed after the snapshot record was written. The state then belongs to the
+ * `deferred` means that the slot closed after the snapshot record was written. The state then belongs to the
  * replica and is installed at the next startup, so it must not be garbage collected.
  */
-export type InstallOutcome = 'installed' | 'unwanted' | 'left';
+export type InstallOutcome = 'installed' | 'unwanted' | 'deferred';
 
 /** Installs the snapshots of one slot, one at a time. */
 export class SnapshotInstaller {
@@ -108,7 +108,7 @@ export class SnapshotInstaller {
     this.deps.wake();
     const outcome = await installation.done;
     // If the next startup has to complete the installation, the replica stays blocked until then.
-    if (outcome !== 'left') {
+    if (outcome !== 'deferred') {
       this.current = undefined;
       this.isPending = false;
     }
@@ -164,7 +164,7 @@ class Installation {
    * engine batch that is in flight still finishes.
    */
   cancel(): void {
-    if (!this.isSwitching) this.end(this.isRecordWritten ? 'left' : 'unwanted');
+    if (!this.isSwitching) this.end(this.isRecordWritten ? 'deferred' : 'unwanted');
   }
 
   private async switchRoot(): Promise<void> {

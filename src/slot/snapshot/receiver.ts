@@ -111,7 +111,7 @@ export class SnapshotReceiver {
   cancel(reason: string): void {
     if (this.reason !== '' || this.installing) return;
     this.reason = reason;
-    this.deps.sendAck({ kind: 'refused', transferId: this.transferId, reason });
+    this.deps.sendAck({ kind: 'rejected', transferId: this.transferId, reason });
     this.finish(false);
   }
 
@@ -174,7 +174,7 @@ export class SnapshotReceiver {
     this.installing = true;
     const outcome = await this.deps.checkpointer.exclusive(() => this.deps.install(snapshot));
     this.installing = false;
-    this.isDeferredToRestart = outcome === 'left';
+    this.isDeferredToRestart = outcome === 'deferred';
     if (outcome !== 'installed')
       return this.cancel(
         this.isDeferredToRestart ? 'installation deferred until the next startup' : 'no longer needed',

@@ -73,7 +73,9 @@ const ROWS_PER_READ = 1000;
 const STREAM_FULL_RETRY_MS = 10;
 
 /** Aborts the transfer with a reason. It does not indicate a bug. */
-class TransferAborted extends Error {}
+class TransferAborted extends Error {
+  override readonly name = 'TransferAborted';
+}
 
 export class SnapshotSender {
   bytes = 0;
@@ -117,7 +119,7 @@ export class SnapshotSender {
   }
 
   onAck(ack: SnapshotAck): void {
-    if (ack.kind === 'refused') return this.cancel(`rejected by the receiver: ${ack.reason}`);
+    if (ack.kind === 'rejected') return this.cancel(`rejected by the receiver: ${ack.reason}`);
     if (ack.kind === 'busy') {
       this.busy = true;
       return this.cancel('busy');

@@ -96,7 +96,7 @@ export class SplitKeyCounter {
   }
 
   private isMisplaced(isMoving: boolean, record: CompactRecord | undefined): boolean {
-    const originPosition = generationOf(record)?.home;
+    const originPosition = generationOf(record)?.originPosition;
     return originPosition !== undefined && this.movesRight(originPosition) !== isMoving;
   }
 }

@@ -251,7 +251,7 @@ export abstract class BaseView implements View, PageReader {
     this.entriesRead += entries;
     const { announcedEntries = Number.POSITIVE_INFINITY } = this.progress;
     if (this.entriesRead >= LONG_READ_ENTRIES && this.entriesRead > announcedEntries)
-      throw new PageFault([{ kind: 'silence', entries: this.entriesRead }]);
+      throw new PageFault([{ kind: 'announceStall', entries: this.entriesRead }]);
   }
 
   /**

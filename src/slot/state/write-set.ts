@@ -1,7 +1,7 @@
 /**
- * The participant's data path for cross-slot transactions (docs/internals/transactions.md). The transaction executes at its
- * coordinator. This slot sends it records and pages in their storage encoding, and receives the changes back
- * as a *write set*.
+ * The participant's data path for cross-slot transactions (docs/internals/transactions.md). The transaction
+ * executes at its coordinator. This slot sends it records and pages in their storage encoding, and receives
+ * the changes back as a *write set*.
  *
  *   write set  = varint keys | per key: bytes key | u8 exists | [record]
  *              | varint generations | per generation: generation
@@ -86,7 +86,7 @@ export function encodeWriteSet({ records, generations }: WriteSet): Buffer {
   out.varint(generations.length);
   for (const { generation, newFrom, pages } of generations) {
     out.varint(generation.index).varint(generation.ordinal);
-    encodePosition(out, generation.home);
+    encodePosition(out, generation.originPosition);
     out.varint(newFrom).varint(pages.size);
     for (const [page, content] of pages) {
       out.varint(page).u8(content === undefined ? 0 : 1);

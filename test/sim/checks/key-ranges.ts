@@ -46,7 +46,7 @@ export class KeyRanges {
   /** Called when a replica runs a read. A follower may lag behind a split, so reads are checked against the range that it has applied. */
   read(groupId: number, range: Interval, group: RequestBody): void {
     // A waiting BLMOVE reads only its source.
-    const argv = group.kind === 'lone' ? group.commands[0] : undefined;
+    const argv = group.kind === 'pipelined' ? group.commands[0] : undefined;
     const awaited = argv && lookupCommand(argv)?.blocking?.keys?.(argv);
     this.check(groupId, range, awaited ?? keysOfBody(group, stateMachine), 'read');
   }

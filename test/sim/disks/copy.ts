@@ -173,7 +173,7 @@ function changeMembers(
     aliveMs: 1,
   });
   if (next.kind === 'change') change(next.change);
-  if (next.kind !== 'handOver') return;
+  if (next.kind !== 'transferLeader') return;
   leader.isLeader = false;
   const successor = copies.find(({ member }) => member === next.to)!;
   successor.isLeader = successor.isAtLeastAsFresh(leader);

@@ -70,7 +70,7 @@ test('slots that stay as they are add nothing to what a change of the topology c
 test('to plan a rebalance takes steps by the copies that move, not by their square', () => {
   const planned = (slots: number): number => {
     const nodes = Array.from({ length: 6 }, (_, at): MoveNode => {
-      return { nodeId: at + 1, role: 'takes', host: `host-${at}`, zone: `zone-${at % 3}` };
+      return { nodeId: at + 1, role: 'accepting', host: `host-${at}`, zone: `zone-${at % 3}` };
     });
     const groups = Array.from({ length: slots }, (_, at) => ({
       groupId: at + 1,

@@ -25,7 +25,7 @@ export function withProtectedMode(session: RequestHandler, deps: SessionDeps): R
       isAdmitted ||= deps.topology().tableById(DEFAULT_TABLE_ID)?.passwordHash !== undefined;
       if (isAdmitted) return session.execute(argv, respond);
       respond(PROTECTED);
-      return 'go';
+      return 'resume';
     },
     inputEnded: () => session.inputEnded?.(),
     closed: () => session.closed(),

@@ -207,7 +207,7 @@ export class BlockedCall implements BlockedCallHandle {
     this.deps.queue.execute(groupId, {
       kind: next === 'probe' ? 'read' : this.options.kind,
       allowFollowerRead: false,
-      body: { kind: 'lone', commands: [argv] },
+      body: { kind: 'pipelined', commands: [argv] },
       waits: part.number,
       done: (outcome, leader) => this.handleOutcome(part, next!, outcome, leader),
     });
@@ -228,8 +228,8 @@ export class BlockedCall implements BlockedCallHandle {
       part: part.number,
     });
     this.inFlight = undefined;
-    if (outcome.kind === 'refused' && outcome.reason === 'moved') return this.handleMoved(outcome);
-    if (outcome.kind === 'refused' && TRANSIENT_REJECTIONS.has(outcome.reason))
+    if (outcome.kind === 'rejected' && outcome.reason === 'moved') return this.handleMoved(outcome);
+    if (outcome.kind === 'rejected' && TRANSIENT_REJECTIONS.has(outcome.reason))
       return this.handleRejection(part, sent, outcome);
     if (outcome.kind === 'unknown') return this.end(CLOSE);
     if (outcome.kind !== 'done') return this.end(outcomeToReply(outcome));

@@ -78,7 +78,7 @@ export class BlockedClient {
     buildQuery: (key: Buffer) => Args,
   ): Promise<readonly RouteOutcome[]> {
     const { context, queue } = this.session;
-    if (context.currentTable === undefined) return [{ kind: 'refused', reason: 'noLeader' }];
+    if (context.currentTable === undefined) return [{ kind: 'rejected', reason: 'noLeader' }];
     const results = await sendToSlots(queue, context.currentTable, 'read', (table) =>
       keys.map((key) => ({ groupId: groupIdOfKey(table, key), argv: buildQuery(key) })),
     );

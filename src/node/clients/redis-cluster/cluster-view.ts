@@ -171,6 +171,6 @@ const [SCAN, COUNT, SCAN_BATCH_SIZE, END_CURSOR] = ['scan', 'count', '10000', '0
 /** Runs a command on the slot of its first key. */
 function runOnKeySlot(argv: Args, table: TableSlots, run: RunOnSlot): Promise<Reply> {
   const request = resolveCommand(argv);
-  if (request.kind === 'refused') return Promise.resolve(request.reply);
+  if (request.kind === 'rejected') return Promise.resolve(request.reply);
   return run(slotOfKey(table, request.keys[0]!), request.spec, argv);
 }

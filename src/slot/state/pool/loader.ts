@@ -107,7 +107,7 @@ export class Loader {
       }
       this.oversizedOwner = owner;
     }
-    if (!needs.some(({ kind }) => kind === 'silence')) return this.load(needs, progress, owner);
+    if (!needs.some(({ kind }) => kind === 'announceStall')) return this.load(needs, progress, owner);
     // Announce long reads one at a time. Otherwise they would all run back to back, with no other work in
     // between.
     this.longRead = this.longRead.then(() => this.load(needs, progress, owner));
@@ -181,7 +181,7 @@ export class Loader {
     for (const need of needs) {
       if (need.kind === 'expiries') await state.loadExpiries();
       if (need.kind === 'range') await loadScanRange(engine, state, need.scanRange, progress);
-      if (need.kind !== 'silence') continue;
+      if (need.kind !== 'announceStall') continue;
       await announceLongRead(this.deps, need.entries);
       // Allow twice as many entries, because each further announcement restarts the command.
       progress.announcedEntries = 2 * need.entries;

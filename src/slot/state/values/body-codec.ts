@@ -156,7 +156,7 @@ export function decodeLongString(input: ByteReader): LongString {
   return { form: 'chunks', generation, bytes, chunkBytes };
 }
 
-function encodeGeneration(out: ByteWriter, { index, ordinal, home: originPosition }: Generation): void {
+function encodeGeneration(out: ByteWriter, { index, ordinal, originPosition }: Generation): void {
   out.varint(index).varint(ordinal);
   encodePosition(out, originPosition);
 }
