@@ -9,7 +9,7 @@
  *   cancel    = no fields; the sender has aborted the transfer
  *   written   = varint sequence; all chunks up to it are on disk (0 requests the first chunk)
  *   busy      = no fields; the receiver has too many incoming snapshots
- *   refused   = text reason; the receiver has aborted the transfer
+ *   rejected  = text reason; the receiver has aborted the transfer
  *   installed = no fields; the transfer has succeeded
  *
  * See `slot/state/record-codec.ts` for the meta encoding and `slot/snapshot/row-stream.ts` for the row
