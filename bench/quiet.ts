@@ -6,9 +6,10 @@
  * event loops stood still says how near they came.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { TALUS } from '../testkit/admin.js';
+import { run } from '../testkit/child.js';
 import { settledLeaders } from '../testkit/leaders.js';
-import { run } from '../testkit/programs.js';
-import { TALUS, TalusCluster } from '../testkit/talus-cluster.js';
+import { TalusCluster } from '../testkit/talus-cluster.js';
 import { parseArgs } from './arguments.js';
 import { type Load, requestsPerSecond } from './redis-benchmark.js';
 import { quantile, Report, type Verdict } from './report.js';

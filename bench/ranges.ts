@@ -6,8 +6,9 @@
  */
 import { randomBytes } from 'node:crypto';
 import type { AdminSlot, AdminTable } from '../src/rpc/admin/admin-wire.js';
-import { run } from '../testkit/programs.js';
-import { SEVERAL_SLOTS, TALUS, TalusCluster } from '../testkit/talus-cluster.js';
+import { TALUS } from '../testkit/admin.js';
+import { run } from '../testkit/child.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../testkit/talus-cluster.js';
 import { parseArgs } from './arguments.js';
 import { command, errorsOf, PipelinedClient } from './pipeline.js';
 import { Report, type Verdict } from './report.js';

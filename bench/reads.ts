@@ -4,8 +4,9 @@
  * Two clusters alike but for the setting `reads`, side by side, one loaded at a time and in turn: what the machine does meanwhile
  * then falls on both. What counts is the ratio of the medians.
  */
-import { run } from '../testkit/programs.js';
-import { SEVERAL_SLOTS, TALUS, TalusCluster } from '../testkit/talus-cluster.js';
+import { TALUS } from '../testkit/admin.js';
+import { run } from '../testkit/child.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../testkit/talus-cluster.js';
 import { parseArgs } from './arguments.js';
 import { type Load, requestsPerSecond } from './redis-benchmark.js';
 import { quantile, Report, type Verdict } from './report.js';

@@ -6,21 +6,13 @@
  * Invariant: `expected` holds exactly the processes that should be running; one of them that is gone without
  * the harness having ended it is a crash, and is reported.
  */
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
-import { createWriteStream, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
-import { freePorts } from '../testkit/ports.js';
-import {
-  isAlive,
-  mayBeOurs,
-  packageRoot,
-  signal,
-  spawnLogged,
-  waitForExit,
-  waitUntil,
-} from '../testkit/processes.js';
+import { TALUS } from '../testkit/admin.js';
+import { run } from '../testkit/child.js';
+import { isAlive, mayBeOurs, signal, waitForExit, waitUntil } from '../testkit/processes.js';
 import { type Address, RespClient } from '../testkit/resp-client.js';
+import { PORT_OFFSETS, TalusCluster } from '../testkit/talus-cluster.js';
 import { Disks } from './disks.js';
 import { PeerProxies } from './peer-proxies.js';
 import { ownerOf } from './socket-owners.js';
@@ -50,83 +42,51 @@ const READY_MS_MAX = 120_000;
 const REPLY_MS_MAX = 90_000;
 const STOP_MS_MAX = 20_000;
 const WATCH_MS = 250;
-const READY_LINE = /(?<!not )ready\s*$/m;
-const OUTPUT_KEPT_MAX = 65_536;
-/** Where a node's ports lie from `--port`: RESP, cluster, peers, HTTP. */
-const PORT_OFFSETS = [0, 100, 200, 400];
-const PEER_PORT_OFFSET = 200;
-const PEER_PROXY_PORT_OFFSET = 300;
-const PM_PORT_OFFSETS = [600, 601];
+/** Enough for a node's data at the default limits. The images are sparse. */
+const DISK_MIB = 4096;
 /** A blocked node answers late, at the earliest when it wakes. */
 const WAKE_MS_MAX = 10_000;
 
 export class Cluster {
   readonly nodes: readonly Address[];
   private readonly expected = new Map<string, number>();
-  private readonly restarted = new Set<ChildProcess>();
   private readonly crashed: string[] = [];
   /** Under load: faults are for its leaders. */
   private table = 'default';
   private watch: NodeJS.Timeout | undefined;
 
-  /** Starts the processes; the cluster can be stopped from now on, and used after `untilReady`. */
-  static async launch(options: ClusterOptions): Promise<Cluster> {
-    const offsets = [...PORT_OFFSETS, PEER_PROXY_PORT_OFFSET].flatMap((base) =>
-      Array.from({ length: options.nodes }, (_, node) => base + node),
-    );
-    const port = await freePorts([...offsets, ...PM_PORT_OFFSETS]);
-    mkdirSync(join(options.directory, 'logs'), { recursive: true });
-    const args = ['start', '--nodes', `${options.nodes}`, '--slots', `${SLOTS}`, '--port', `${port}`];
-    args.push('--pm-port', `${port + PM_PORT_OFFSETS[0]!}`, '--data-dir', join(options.directory, 'data'));
-    if (options.metadata) args.push('--metadata', options.metadata);
-    if (options.slots !== undefined) args.push('--slots', `${options.slots}`);
-    const disks = options.withDisks ? makeDisks(options) : undefined;
-    prepareNodes(options, port);
-    const proxies = options.withPeerProxies ? await startProxies(options.nodes, port) : undefined;
-    const program = options.program ?? join(packageRoot(), 'bin', 'talus.js');
-    const launcher = spawn(process.execPath, [program, ...args], { stdio: ['ignore', 'pipe', 'pipe'] });
-    return new Cluster(options, port, launcher, program, proxies, disks);
+  /** Prepares the ports, disks and proxies. The cluster can be stopped from now on, and used after `start`. */
+  static async prepare(options: ClusterOptions): Promise<Cluster> {
+    const { directory, nodes, slots = SLOTS, metadata, program = TALUS } = options;
+    const logDirectory = join(directory, 'logs');
+    mkdirSync(logDirectory, { recursive: true });
+    const args = ['--slots', `${slots}`, ...(metadata ? ['--metadata', metadata] : [])];
+    const base = await TalusCluster.prepare({
+      ...{ directory, logDirectory, nodes, args, program },
+      ...{ useDefaultSettings: true, readyMsMax: READY_MS_MAX },
+    });
+    const directories = base.numbers.map((node) => base.nodeDirectory(node));
+    const disks = options.withDisks ? Disks.make(join(directory, 'disks'), directories, DISK_MIB) : undefined;
+    prepareNodes(options, base);
+    const proxies = options.withPeerProxies ? await startProxies(base) : undefined;
+    return new Cluster(base, directories, proxies, disks);
   }
 
   private constructor(
-    private readonly options: ClusterOptions,
-    private readonly port: number,
-    private readonly launcher: ChildProcess,
-    private readonly program: string,
+    private readonly base: TalusCluster,
+    private readonly nodeDirectories: readonly string[],
     private readonly proxies: PeerProxies | undefined,
     private readonly disks: Disks | undefined,
   ) {
-    this.nodes = Array.from({ length: options.nodes }, (_, node) => ({
-      host: '127.0.0.1',
-      port: port + node,
-    }));
+    this.nodes = base.addresses;
   }
 
-  /** Resolves when the launcher says so and every process has left its pid; rejects with its last words. */
-  async untilReady(): Promise<void> {
-    const log = createWriteStream(join(this.options.directory, 'logs', 'launcher.log'));
-    let output = '';
-    let isReady = false;
-    this.launcher.stdout?.on('data', (chunk: Buffer) => {
-      output = (output + chunk.toString()).slice(-OUTPUT_KEPT_MAX);
-      isReady ||= READY_LINE.test(output);
-    });
-    this.launcher.stdout?.pipe(log, { end: false });
-    this.launcher.stderr?.pipe(log, { end: false });
-    let ended: string | undefined;
-    this.launcher.once('exit', (code, name) => {
-      ended = `it ended with ${code ?? name}`;
-    });
-    this.launcher.once('error', (error) => {
-      ended = error.message;
-    });
-    await waitUntil(() => isReady || ended !== undefined, READY_MS_MAX, 50);
-    if (!isReady) {
-      throw new Error(`the cluster is not ready: ${ended ?? 'time is over'}\n${this.lastWords('launcher')}`);
-    }
-    for (const name of this.names()) {
+  /** Resolves when the launcher is ready and every process has written its pid file. */
+  async start(): Promise<void> {
+    await this.base.launch();
+    for (const name of this.base.names) {
       const pid = this.readPid(name);
-      if (pid === undefined) throw new Error(`no pid in ${join(this.directoryOf(name), 'pid')}`);
+      if (pid === undefined) throw new Error(`no pid in ${join(this.base.dataDir, name, 'pid')}`);
       this.expected.set(name, pid);
     }
     this.disks?.settle();
@@ -150,11 +110,11 @@ export class Cluster {
 
   /** The output of an admin command; undefined if it failed. */
   async talusOutput(...words: readonly string[]): Promise<string | undefined> {
-    const pm = ['--pm', `127.0.0.1:${this.port + PM_PORT_OFFSETS[0]!}`];
-    return promisify(execFile)(process.execPath, [this.program, ...words, ...pm]).then(
-      ({ stdout }) => stdout,
-      () => undefined,
-    );
+    const { program, pmAddress } = this.base;
+    const { code, stdout } = await run(process.execPath, [program, ...words, '--pm', pmAddress], {
+      cwd: '.',
+    });
+    return code === 0 ? stdout : undefined;
   }
 
   /** Processes that ended although nobody ended them. */
@@ -182,34 +142,19 @@ export class Cluster {
     const counts = new Map<number, number>();
     for (const [port, count] of slots) {
       // Cluster ports are advertised; a RESP port would do as well.
-      const node = port >= this.port + 100 ? port - this.port - 99 : port - this.port + 1;
+      const node = ((port - this.base.port) % PORT_OFFSETS.cluster) + 1;
       if (node >= 1 && node <= this.nodes.length) counts.set(node, count);
     }
     return counts;
   }
 
   async kill(name: string): Promise<void> {
-    const pid = this.expected.get(name);
-    if (pid === undefined) throw new Error(`${name} is not running`);
-    this.expected.delete(name);
-    this.mustBeOurs(name, pid);
-    signal(pid, 'SIGKILL');
-    if (!(await waitForExit(pid, STOP_MS_MAX))) throw new Error(`${name}, pid ${pid}, survives SIGKILL`);
+    await this.killAll([name]);
   }
 
   /** The power of these nodes and of their disks goes, at once and for all of them. */
   async cutPower(nodes: readonly number[]): Promise<void> {
-    const pids = nodes.map((node) => {
-      const pid = this.expected.get(nodeName(node));
-      if (pid === undefined) throw new Error(`${nodeName(node)} is not running`);
-      this.mustBeOurs(nodeName(node), pid);
-      return pid;
-    });
-    for (const node of nodes) this.expected.delete(nodeName(node));
-    this.disks!.cut(nodes);
-    for (const pid of pids) signal(pid, 'SIGKILL');
-    for (const pid of pids)
-      if (!(await waitForExit(pid, STOP_MS_MAX))) throw new Error(`pid ${pid} survives SIGKILL`);
+    await this.killAll(nodes.map(nodeName), () => this.disks!.cut(nodes));
   }
 
   /** The disks are what the cut has left, and the nodes start on them. */
@@ -219,11 +164,11 @@ export class Cluster {
   }
 
   pause(name: string): void {
-    this.signalRunning(name, 'SIGSTOP');
+    signal(this.pidOf(name), 'SIGSTOP');
   }
 
   resume(name: string): void {
-    this.signalRunning(name, 'SIGCONT');
+    signal(this.pidOf(name), 'SIGCONT');
   }
 
   /** Blocks the node's event loop; resolves when it answers again. */
@@ -259,13 +204,7 @@ export class Cluster {
 
   /** Starts a killed process again, as an operator would. */
   restart(name: string): void {
-    const role = name.startsWith('pm') ? 'pm' : 'node';
-    const config = join(this.directoryOf(name), `${role}.yaml`);
-    const child = spawnLogged(process.execPath, [this.program, role, '--config', config], this.logFile(name));
-    child.on('error', () => {});
-    if (child.pid === undefined) throw new Error(`${name} did not start`);
-    this.restarted.add(child);
-    this.expected.set(name, child.pid);
+    this.expected.set(name, this.base.startAgain(name).pid);
   }
 
   /** Waits until every running node serves; the numbers of those that never did. */
@@ -286,13 +225,12 @@ export class Cluster {
   async halt(): Promise<readonly number[]> {
     clearInterval(this.watch);
     const pids = new Set(this.expected.values());
-    for (const child of [this.launcher, ...this.restarted]) {
-      if (child.pid === undefined || !isAlive(child.pid)) continue;
-      child.kill('SIGCONT');
-      child.kill('SIGTERM');
+    for (const child of this.base.children.filter(({ pid }) => isAlive(pid))) {
+      child.signal('SIGCONT');
+      child.signal('SIGTERM');
       pids.add(child.pid);
     }
-    for (const name of this.names()) {
+    for (const name of this.base.names) {
       const pid = this.readPid(name);
       if (pid !== undefined) pids.add(pid);
     }
@@ -308,10 +246,6 @@ export class Cluster {
     return this.nodeDirectories.map((directory) => join(directory, 'engine'));
   }
 
-  private get nodeDirectories(): readonly string[] {
-    return this.nodes.map((_, index) => this.directoryOf(nodeName(index + 1)));
-  }
-
   private noticeCrashes(): void {
     for (const [name, pid] of this.expected) {
       if (isAlive(pid)) continue;
@@ -325,38 +259,36 @@ export class Cluster {
     return existsSync(file) ? readFileSync(file, 'utf8').slice(-2000) : '(none)';
   }
 
-  private signalRunning(name: string, signalName: NodeJS.Signals): void {
-    const pid = this.expected.get(name);
-    if (pid === undefined) throw new Error(`${name} is not running`);
-    this.mustBeOurs(name, pid);
-    signal(pid, signalName);
+  private async killAll(names: readonly string[], beforeSignal = (): void => {}): Promise<void> {
+    const pids = names.map((name) => this.pidOf(name));
+    for (const name of names) this.expected.delete(name);
+    beforeSignal();
+    for (const pid of pids) signal(pid, 'SIGKILL');
+    for (const pid of pids)
+      if (!(await waitForExit(pid, STOP_MS_MAX))) throw new Error(`pid ${pid} survived SIGKILL`);
   }
 
-  private mustBeOurs(name: string, pid: number): void {
-    if (!this.isOurs(pid)) throw new Error(`pid ${pid} of ${name} belongs to somebody else`);
+  /** Returns the pid of a running process, after checking that it has not been reused. */
+  private pidOf(name: string): number {
+    const pid = this.expected.get(name);
+    if (pid === undefined) throw new Error(`${name} is not running`);
+    if (!this.isOurs(pid)) throw new Error(`pid ${pid} of ${name} belongs to another program`);
+    return pid;
   }
 
   /** Its title or its configuration file names it. */
   private isOurs(pid: number): boolean {
-    return mayBeOurs(pid, ['talus', this.options.directory]);
+    return mayBeOurs(pid, ['talus', this.base.directory]);
   }
 
   private readPid(name: string): number | undefined {
-    const file = join(this.directoryOf(name), 'pid');
+    const file = join(this.base.dataDir, name, 'pid');
     const pid = existsSync(file) ? Number.parseInt(readFileSync(file, 'utf8'), 10) : Number.NaN;
     return Number.isInteger(pid) && pid > 1 ? pid : undefined;
   }
 
-  private names(): string[] {
-    return [...this.nodes.map((_, index) => nodeName(index + 1)), PM_NAME];
-  }
-
-  private directoryOf(name: string): string {
-    return join(this.options.directory, 'data', name);
-  }
-
   private logFile(name: string): string {
-    return join(this.options.directory, 'logs', `${name}.log`);
+    return join(this.base.directory, 'logs', `${name}.log`);
   }
 }
 
@@ -364,34 +296,17 @@ export const PM_NAME = 'pm-1';
 export const nodeName = (node: number): string => `node-${node}`;
 
 /** The launcher keeps what it finds in a configuration file beside its own keys. */
-function prepareNodes(
-  { directory, nodes, nodeSettings = [], withPeerProxies }: ClusterOptions,
-  port: number,
-): void {
-  for (let node = 1; node <= nodes; node++) {
+function prepareNodes({ nodeSettings = [], withPeerProxies }: ClusterOptions, base: TalusCluster): void {
+  for (const node of base.numbers) {
     const lines = [...nodeSettings];
-    if (withPeerProxies) lines.push(`advertise-peer-port: ${port + PEER_PROXY_PORT_OFFSET + node - 1}`);
+    if (withPeerProxies) lines.push(`advertise-peer-port: ${base.respPort(node) + PORT_OFFSETS.proxy}`);
     if (lines.length === 0) continue;
-    const own = join(directory, 'data', nodeName(node));
-    mkdirSync(own, { recursive: true });
-    writeFileSync(join(own, 'node.yaml'), `${lines.join('\n')}\n`);
+    mkdirSync(base.nodeDirectory(node), { recursive: true });
+    writeFileSync(join(base.nodeDirectory(node), 'node.yaml'), `${lines.join('\n')}\n`);
   }
 }
 
-/** Room for what a node keeps with its default bounds, and for its mark. Images are sparse. */
-const DISK_MIB = 4096;
-
-function makeDisks({ directory, nodes }: ClusterOptions): Disks {
-  const directories = Array.from({ length: nodes }, (_, index) =>
-    join(directory, 'data', nodeName(index + 1)),
-  );
-  return Disks.make(join(directory, 'disks'), directories, DISK_MIB);
-}
-
-function startProxies(nodes: number, port: number): Promise<PeerProxies> {
-  const links = Array.from({ length: nodes }, (_, index) => ({
-    port: port + PEER_PROXY_PORT_OFFSET + index,
-    target: port + PEER_PORT_OFFSET + index,
-  }));
-  return PeerProxies.start(links);
+function startProxies({ addresses }: TalusCluster): Promise<PeerProxies> {
+  const { proxy, peer } = PORT_OFFSETS;
+  return PeerProxies.start(addresses.map(({ port }) => ({ port: port + proxy, target: port + peer })));
 }

@@ -7,10 +7,11 @@
  * Needs root. Whatever happens, `remove` leaves no mount behind.
  */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { findProgram, runSync } from '../testkit/child.js';
+import { temporaryDirectory } from '../testkit/directories.js';
 
 const PROGRAMS = ['mkfs.ext4', 'mount', 'umount', 'perl', 'truncate', 'sync'];
 /** 2 is EXT4_GOING_FLAGS_NOLOGFLUSH. All disks in one process: their power goes within a millisecond. */
@@ -29,10 +30,9 @@ export function reasonNoDisks(): string | undefined {
   if (process.platform !== 'linux') return 'not Linux';
   if (process.getuid?.() !== 0) return 'not root';
   for (const program of PROGRAMS) {
-    if (spawnSync('sh', ['-c', 'command -v "$0"', program]).status !== 0)
-      return `${program} is not installed`;
+    if (findProgram(program) === undefined) return `${program} is not installed`;
   }
-  const directory = mkdtempSync(join(tmpdir(), 'talus-disk-'));
+  const directory = temporaryDirectory();
   const trial = new Disk(join(directory, 'image'), join(directory, 'mount'));
   try {
     trial.make(TRIAL_MIB);
@@ -55,8 +55,8 @@ export class Disk {
   /** A new and empty one, mounted. The image takes no more room than what is written to it. */
   make(mib: number): void {
     mkdirSync(this.directory, { recursive: true });
-    must('truncate', '-s', `${mib}M`, this.image);
-    must('mkfs.ext4', '-q', '-F', '-m', '0', this.image);
+    runSync('truncate', ['-s', `${mib}M`, this.image]);
+    runSync('mkfs.ext4', ['-q', '-F', '-m', '0', this.image]);
     this.mount();
   }
 
@@ -81,13 +81,13 @@ export class Disk {
   }
 
   private mount(): void {
-    must('mount', '-o', 'loop', this.image, this.directory);
+    runSync('mount', ['-o', 'loop', this.image, this.directory]);
   }
 }
 
 /** Nothing that is not on these disks by now ever will be. */
 export function cutAll(disks: readonly Disk[]): void {
-  must('perl', '-e', CUT, ...disks.map(({ directory }) => directory));
+  runSync('perl', ['-e', CUT, ...disks.map(({ directory }) => directory)]);
 }
 
 /** The disks of a cluster's nodes, node 1 first. */
@@ -112,7 +112,7 @@ export class Disks {
 
   /** All that was written so far is on them: what an operator has set up is not what a cut is to take. */
   settle(): void {
-    for (const { directory } of this.disks) must('sync', '-f', directory);
+    for (const { directory } of this.disks) runSync('sync', ['-f', directory]);
   }
 
   cut(nodes: readonly number[]): void {
@@ -130,9 +130,4 @@ export class Disks {
   private of(nodes: readonly number[]): Disk[] {
     return nodes.map((node) => this.disks[node - 1]!);
   }
-}
-
-function must(program: string, ...args: readonly string[]): void {
-  const { status, stderr, error } = spawnSync(program, args, { encoding: 'utf8' });
-  if (status !== 0) throw new Error(`${program} ${args.at(-1)}: ${error?.message ?? stderr.trim()}`);
 }

@@ -9,10 +9,11 @@ import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { seededRandom } from '../src/runtime/random.js';
+import { Etcd } from '../testkit/etcd.js';
+import { freePorts } from '../testkit/ports.js';
 import { BETWEEN_FAULTS_MIN, checkValidity, DRIVEN, OPERATIONS_MIN } from './checkers/validity.js';
 import { Cluster, PM_NAME } from './cluster.js';
 import { runCuts } from './cuts.js';
-import { Etcd } from './etcd.js';
 import { readHistory } from './history.js';
 import { formatStrike, Nemesis, planStrikes, type Strike } from './nemesis.js';
 import type { Options, WorkloadName } from './options.js';
@@ -86,7 +87,7 @@ export class Run {
     const { proxy, cluster, etcd } = this.held;
     proxy?.close();
     await cluster?.stop();
-    await etcd?.stop();
+    await etcd?.kill('SIGTERM');
   }
 
   private async execute(): Promise<CheckResult[]> {
@@ -209,10 +210,11 @@ export class Run {
     const { program } = this.options;
     let { metadata } = this.options;
     if (metadata === 'etcd') {
-      this.held.etcd = await Etcd.start(this.directory);
-      metadata = this.held.etcd.metadata;
+      this.held.etcd = new Etcd('/usr/bin/etcd', this.directory, await freePorts([0, 1]));
+      await this.held.etcd.start();
+      metadata = `etcd://${this.held.etcd.address}`;
     }
-    const cluster = await Cluster.launch({
+    const cluster = await Cluster.prepare({
       directory: this.directory,
       nodes: this.options.nodes,
       slots: this.options.slots,
@@ -223,7 +225,7 @@ export class Run {
       withDisks: this.options.nemesis === 'power',
     });
     this.held.cluster = cluster;
-    await cluster.untilReady();
+    await cluster.start();
     this.print(`cluster ready: ${cluster.nodes.map(({ host, port }) => `${host}:${port}`).join(' ')}`);
     const { table } = this.workload;
     if (table !== undefined) await cluster.createTable(table.name, table.slots);
@@ -247,7 +249,7 @@ export class Run {
       await sleep(this.options.timeMs / 2);
       this.print('etcd stops for good');
       recorder.fault('stop-etcd', null);
-      await etcd.stop();
+      await etcd.kill('SIGTERM');
     };
     const random = seededRandom(this.options.seed, 2);
     const nemesis = new Nemesis(cluster, recorder, this.print, random);

@@ -6,6 +6,7 @@
  * and only a GET that is sent after that is answered falsely. Values are unique, so nobody wrote it again.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
+import { listen } from '../testkit/ports.js';
 import { type Address, encodeCommand } from '../testkit/resp-client.js';
 import { RespParser, type RespReply } from '../testkit/resp-parser.js';
 
@@ -32,7 +33,7 @@ export class StaleReadProxy {
 
   static async start(target: Address, liesMax = 1): Promise<StaleReadProxy> {
     const proxy = new StaleReadProxy(target, liesMax);
-    await new Promise<void>((resolve) => proxy.server.listen(0, '127.0.0.1', resolve));
+    await listen(proxy.server);
     return proxy;
   }
 

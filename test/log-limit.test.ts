@@ -1,18 +1,17 @@
 /** A process's log takes a bounded amount of disk space, and keeps its newest lines. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { destination } from 'pino';
 import { limitLog } from '../src/runtime/log-rotation.js';
+import { temporaryDirectory } from '../testkit/directories.js';
 
 const BYTES_MAX = 1000;
 
 test('a full log replaces the previous one, and no line is lost in between', async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'talus-log-'));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   const path = join(directory, 'log');
   const lines = destination({ dest: path, sync: true, append: true });
   limitLog(lines, path, BYTES_MAX);

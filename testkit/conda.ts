@@ -1,25 +1,39 @@
 /** Programs from conda-forge for long tests. They are kept in `.out/`, so only the first run downloads them. */
-import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { packageRoot } from '../src/rpc/grpc/package-root.js';
+import { findProgram, runSync } from './child.js';
+import { removeDirectory } from './directories.js';
+import { packageRoot } from './processes.js';
 
-const INSTALL_MS_MAX = 300_000;
+const INSTALL_TIMEOUT_MS = 300_000;
 
-/** Why conda-forge cannot be used here; undefined if it can. */
+export type FoundProgram = { readonly program: string } | { readonly reasonMissing: string };
+
+/** Returns the reason why conda-forge cannot be used here, or undefined if it can. */
 export function reasonNoConda(): string | undefined {
-  return spawnSync('micromamba', ['--version']).status === 0 ? undefined : 'micromamba is not installed';
+  return findProgram('micromamba') === undefined ? 'micromamba is not installed' : undefined;
 }
 
-/** Installs the package that `spec` selects, and returns the path of one of its programs. Throws if that fails. */
-export function condaProgram(spec: string, program: string): string {
-  const prefix = join(packageRoot(), '.out', 'conda', spec.replace(/[^\w.]+/g, '-'));
+/** Installs the packages in `specs`, separated by spaces, and returns the path of one of their programs. */
+export function condaProgram(specs: string, program: string): string {
+  const prefix = join(packageRoot(), '.out', 'conda', specs.replace(/[^\w.]+/g, '-'));
   const path = join(prefix, 'bin', program);
-  if (existsSync(path)) return path;
-  rmSync(prefix, { recursive: true, force: true });
+  // An interrupted installation leaves no marker, and is repeated.
+  const marker = join(prefix, 'installed');
+  if (existsSync(marker)) return path;
+  removeDirectory(prefix);
   mkdirSync(dirname(prefix), { recursive: true });
-  const args = ['create', '-y', '-q', '-p', prefix, '-c', 'conda-forge', spec];
-  const { status, stderr } = spawnSync('micromamba', args, { encoding: 'utf8', timeout: INSTALL_MS_MAX });
-  if (status !== 0) throw new Error(`micromamba could not install ${spec}: ${stderr}`);
+  const args = ['create', '-y', '-q', '-p', prefix, '-c', 'conda-forge', ...specs.split(' ')];
+  runSync('micromamba', args, { timeout: INSTALL_TIMEOUT_MS });
+  writeFileSync(marker, '');
   return path;
+}
+
+/** Like `condaProgram`, but returns a failure as a reason to skip the test. */
+export function findCondaProgram(specs: string, program: string): FoundProgram {
+  try {
+    return { program: condaProgram(specs, program) };
+  } catch (error) {
+    return { reasonMissing: reasonNoConda() ?? (error as Error).message };
+  }
 }

@@ -4,6 +4,7 @@
  * A comparison that can't run fails and says what is missing; it never passes by not running.
  */
 import { spawnSync } from 'node:child_process';
+import { findProgram } from './child.js';
 
 export type DebianPackage = 'redis-server' | 'redis-tools' | 'etcd-server' | 'chromium';
 
@@ -95,11 +96,6 @@ export function requireDebian(name: DebianPackage): string {
   const installed = findProgram(program);
   if (installed !== undefined) return installed;
   throw new Error(`${program} is needed and missing (${problem}): apt-get install ${name}`);
-}
-
-function findProgram(program: string): string | undefined {
-  const { status, stdout } = spawnSync('sh', ['-c', 'command -v "$0"', program], { encoding: 'utf8' });
-  return status === 0 ? stdout.trim() : undefined;
 }
 
 /** Answers why it could not. RUNLEVEL=1 keeps the package from starting a service of its own. */

@@ -6,6 +6,7 @@
  * everything. Needs root and iproute2, and nftables to drop packets.
  */
 import { spawnSync } from 'node:child_process';
+import { findProgram, runSync } from './child.js';
 
 const BRIDGE = 'talus-bridge';
 const CLIENTS_HOST = 254;
@@ -15,8 +16,7 @@ const TABLE = 'talus_cut';
 export function reasonNoNamespaces(isCut = true): string | undefined {
   if (process.getuid?.() !== 0) return 'not root';
   for (const program of ['ip', 'unshare', ...(isCut ? ['nft'] : [])]) {
-    if (spawnSync('sh', ['-c', 'command -v "$0"', program]).status !== 0)
-      return `${program} is not installed`;
+    if (findProgram(program) === undefined) return `${program} is not installed`;
   }
   const trials = [
     'ip link add trial0 type bridge',
@@ -71,7 +71,7 @@ export class Namespaces {
 
   /** The node's cable is pulled, for good: nothing reaches it, and nothing comes from it. */
   unplug(node: number): void {
-    must('ip', 'link', 'set', `talus-leg-${node}`, 'down');
+    runSync('ip', ['link', 'set', `talus-leg-${node}`, 'down']);
   }
 
   heal(): void {
@@ -86,19 +86,19 @@ export class Namespaces {
   }
 
   private build(): void {
-    must('ip', 'link', 'set', 'lo', 'up');
-    must('ip', 'link', 'add', BRIDGE, 'type', 'bridge');
-    must('ip', 'address', 'add', `${this.host}/24`, 'dev', BRIDGE);
-    must('ip', 'link', 'set', BRIDGE, 'up');
+    runSync('ip', ['link', 'set', 'lo', 'up']);
+    runSync('ip', ['link', 'add', BRIDGE, 'type', 'bridge']);
+    runSync('ip', ['address', 'add', `${this.host}/24`, 'dev', BRIDGE]);
+    runSync('ip', ['link', 'set', BRIDGE, 'up']);
     for (let node = 1; node <= this.nodes; node++) this.addNode(node);
   }
 
   private addNode(node: number): void {
     const name = this.nameOf(node);
     const leg = `talus-leg-${node}`;
-    must('ip', 'netns', 'add', name);
-    must('ip', 'link', 'add', leg, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', name);
-    must('ip', 'link', 'set', leg, 'master', BRIDGE, 'up');
+    runSync('ip', ['netns', 'add', name]);
+    runSync('ip', ['link', 'add', leg, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', name]);
+    runSync('ip', ['link', 'set', leg, 'master', BRIDGE, 'up']);
     this.inside(node, 'ip', 'address', 'add', `${this.hostOf(node)}/24`, 'dev', 'eth0');
     this.inside(node, 'ip', 'link', 'set', 'eth0', 'up');
     this.inside(node, 'ip', 'link', 'set', 'lo', 'up');
@@ -120,16 +120,11 @@ export class Namespaces {
   }
 
   private inside(node: number, ...command: readonly string[]): void {
-    must(...(this.prefix(node) as [string, ...string[]]), ...command);
+    runSync('ip', [...this.prefix(node).slice(1), ...command]);
   }
 
   /** Names are the machine's, not the namespace's. */
   private nameOf(node: number): string {
     return `talus-${process.pid}-${node}`;
   }
-}
-
-function must(program: string, ...args: readonly string[]): void {
-  const { status, stderr, error } = spawnSync(program, args, { encoding: 'utf8' });
-  if (status !== 0) throw new Error(`${program} ${args.join(' ')}: ${error?.message ?? stderr.trim()}`);
 }

@@ -4,8 +4,7 @@
  * A signal goes only to a process that the harness started or that a process of its own wrote a pid file for,
  * and, where /proc can tell, only while that pid still belongs to such a process: pids are used again.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -20,16 +19,6 @@ export function packageRoot(): string {
       return directory;
     }
     if (directory === dirname(directory)) throw new Error('no package.json of talus above this file');
-  }
-}
-
-/** Starts a program whose output is appended to `logFile`. */
-export function spawnLogged(program: string, args: readonly string[], logFile: string): ChildProcess {
-  const log = openSync(logFile, 'a');
-  try {
-    return spawn(program, args, { cwd: packageRoot(), stdio: ['ignore', log, log] });
-  } finally {
-    closeSync(log);
   }
 }
 

@@ -1,39 +1,8 @@
-/**
- * Programs that tests run to their end, and processes as /proc shows them: who names a folder, who holds how much memory.
- */
-import { execFile } from 'node:child_process';
+/** Reads information about processes from /proc. */
 import { readdirSync, readFileSync } from 'node:fs';
-import { isAlive, packageRoot } from './processes.js';
+import { isAlive } from './processes.js';
 
-export interface Outcome {
-  readonly code: number;
-  readonly stdout: string;
-  readonly stderr: string;
-}
-
-export interface RunOptions {
-  /** Written to the program's standard input, which then ends. */
-  readonly input?: string;
-  readonly environment?: Readonly<Record<string, string>>;
-  readonly timeoutMs?: number;
-}
-
-/** Long beyond any good run: it is there to end a broken one. */
-const RUN_MS_MAX = 120_000;
-
-/** Runs a program in the package's folder to its end; never rejects. */
-export function run(program: string, args: readonly string[], options: RunOptions = {}): Promise<Outcome> {
-  return new Promise((resolve) => {
-    const env = { ...process.env, ...options.environment };
-    const limits = { timeout: options.timeoutMs ?? RUN_MS_MAX, maxBuffer: 1 << 26, cwd: packageRoot() };
-    const child = execFile(program, [...args], { ...limits, env }, (error, stdout, stderr) => {
-      const code = error === null ? 0 : typeof error.code === 'number' ? error.code : -1;
-      resolve({ code, stdout, stderr: code === -1 ? `${stderr}${error?.message}` : stderr });
-    });
-    child.stdin?.on('error', () => {});
-    child.stdin?.end(options.input ?? '');
-  });
-}
+export { type Outcome, run } from './child.js';
 
 /** Live processes with `text` in their command line, this one excluded. */
 export function processesNaming(text: string): readonly number[] {

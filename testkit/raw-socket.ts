@@ -1,66 +1,48 @@
-/**
- * A socket that says what it is told to and keeps what it hears: for clients that do not keep to the protocol.
- */
+/** A socket that sends arbitrary bytes and records what it receives, for tests at the level of the protocol. */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { waitUntil } from './processes.js';
+import { encodeRequest } from './resp-client.js';
+import { eventually } from './wait.js';
 
-const WAIT_MS_MAX = 30_000;
+const TIMEOUT_MS = 30_000;
+const POLL_MS = 2;
 
 export class RawSocket {
-  private heard: Buffer[] = [];
-  private heardBytes = 0;
-  private readonly socket: Socket;
-  /** The other side has said goodbye, or the connection is broken. */
+  /** Everything received so far, as Latin-1. */
+  text = '';
+  /** The other side has closed the connection, or the connection has failed. */
   isOver = false;
 
-  static async connect(port: number): Promise<RawSocket> {
-    const raw = new RawSocket(port);
+  static async connect(port: number, allowHalfOpen = true): Promise<RawSocket> {
+    const raw = new RawSocket(connect({ port, host: '127.0.0.1', allowHalfOpen, noDelay: true }));
     await once(raw.socket, 'connect');
     return raw;
   }
 
-  private constructor(port: number) {
-    this.socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true, noDelay: true });
-    this.socket.on('data', (chunk) => {
-      this.heard.push(chunk);
-      this.heardBytes += chunk.length;
+  constructor(readonly socket: Socket) {
+    socket.setEncoding('latin1').on('data', (text: string) => {
+      this.text += text;
     });
-    const over = (): void => {
-      this.isOver = true;
-    };
-    // A reset is an end like another; `close` follows.
-    this.socket.on('error', over).on('end', over).on('close', over);
-  }
-
-  get text(): string {
-    if (this.heard.length > 1) this.heard = [Buffer.concat(this.heard)];
-    return this.heard[0]?.toString('latin1') ?? '';
+    for (const event of ['error', 'end', 'close'])
+      socket.on(event, () => {
+        this.isOver = true;
+      });
   }
 
   get bytes(): number {
-    return this.heardBytes;
+    return this.text.length;
   }
 
   write(data: string | Buffer): void {
     if (!this.socket.destroyed) this.socket.write(data, () => {});
   }
 
-  /** Stops reading: the kernel's buffers fill, and then the server's. */
-  stopReading(): void {
-    this.socket.pause();
-  }
-
-  readOn(): void {
-    this.socket.resume();
-  }
-
-  /** Resolves when the kernel has taken all of it. */
+  /** Resolves when the kernel has accepted all the data. */
   async written(data: Buffer): Promise<void> {
-    await new Promise<void>((resolve) => this.socket.write(data, () => resolve()));
+    await new Promise((resolve) => this.socket.write(data, resolve));
   }
 
-  /** Says goodbye, and still listens. */
+  /** Closes the sending side only. */
   end(): void {
     this.socket.end();
   }
@@ -69,31 +51,31 @@ export class RawSocket {
     this.socket.destroy();
   }
 
-  /** Resolves when this much was heard. */
-  async untilText(pattern: RegExp): Promise<void> {
-    const what = (): string => `${pattern}, heard ${JSON.stringify(this.text.slice(-200))}`;
-    await this.until(what, () => pattern.test(this.text));
+  /** Waits until the condition holds or the connection is over, and returns the text received. */
+  async until(condition: (socket: RawSocket) => boolean): Promise<string> {
+    await this.wait(`${condition}`, () => condition(this) || this.isOver);
+    return this.text;
   }
 
-  async untilOver(): Promise<void> {
-    await this.until(
-      () => 'the end of the connection',
-      () => this.isOver,
+  untilText(pattern: RegExp): Promise<void> {
+    return this.wait(`${pattern}`, () => pattern.test(this.text));
+  }
+
+  async untilOver(): Promise<string> {
+    await this.wait('the end of the connection', () => this.isOver);
+    return this.text;
+  }
+
+  private async wait(what: string, condition: () => boolean): Promise<void> {
+    await eventually(
+      () => `${what}; received ${JSON.stringify(this.text.slice(-200))}`,
+      condition,
+      TIMEOUT_MS,
+      POLL_MS,
     );
-  }
-
-  /** `what` is asked at the end: it says what has come until then. */
-  private async until(what: () => string, condition: () => boolean): Promise<void> {
-    if (!(await waitUntil(condition, WAIT_MS_MAX, 5))) throw new Error(`never came: ${what()}`);
   }
 }
 
-/** A request as clients send it. */
-export function request(...words: readonly (string | Buffer)[]): Buffer {
-  const parts: Buffer[] = [Buffer.from(`*${words.length}\r\n`)];
-  for (const word of words) {
-    const bytes = Buffer.from(word);
-    parts.push(Buffer.from(`$${bytes.length}\r\n`), bytes, Buffer.from('\r\n'));
-  }
-  return Buffer.concat(parts);
+export function request(...args: readonly (string | Buffer)[]): Buffer {
+  return encodeRequest(args);
 }

@@ -22,6 +22,8 @@ export interface Address {
   readonly port: number;
 }
 
+export type PlainValue = string | number | null | readonly PlainValue[];
+
 interface Pending {
   readonly settle: (outcome: Outcome) => void;
   readonly deadlineMs: number;
@@ -78,6 +80,19 @@ export class RespClient {
       this.pending.push({ settle, deadlineMs: performance.now() + this.timeoutMs, isSent: false });
       this.timer ??= setTimeout(() => this.checkDeadline(), this.timeoutMs);
     });
+  }
+
+  /** Returns the reply as a plain value. Rejects if the command fails or its outcome is unknown. */
+  async query(...args: readonly string[]): Promise<PlainValue> {
+    const outcome = await this.call(...args);
+    if (outcome.kind !== 'ok') throw new Error(`${args.join(' ').slice(0, 100)}: ${outcome.error}`);
+    return plainValue(outcome.reply);
+  }
+
+  /** Returns the reply as a plain value, or else the error message. */
+  async valueOrError(...args: readonly string[]): Promise<PlainValue> {
+    const outcome = await this.call(...args);
+    return outcome.kind === 'ok' ? plainValue(outcome.reply) : outcome.error;
   }
 
   close(): void {
@@ -147,4 +162,16 @@ export function encodeCommand(args: readonly string[]): string {
   let text = `*${args.length}\r\n`;
   for (const arg of args) text += `$${Buffer.byteLength(arg)}\r\n${arg}\r\n`;
   return text;
+}
+
+/** Like `encodeCommand`, for arguments that may be binary. */
+export function encodeRequest(args: readonly (string | Buffer)[]): Buffer {
+  const parts = args.flatMap((arg) => [`$${Buffer.byteLength(arg)}\r\n`, arg, '\r\n']);
+  return Buffer.concat([`*${args.length}\r\n`, ...parts].map((part) => Buffer.from(part)));
+}
+
+function plainValue(reply: RespReply): PlainValue {
+  if (reply.kind === 'null') return null;
+  if (reply.kind === 'array') return reply.items.map(plainValue);
+  return reply.kind === 'integer' ? reply.value : reply.text;
 }

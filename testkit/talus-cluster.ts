@@ -1,29 +1,36 @@
 /**
- * A cluster as a user starts it: `talus start` as a process, in a folder and on ports of its own.
+ * A cluster that runs under `talus start`, in its own directory and on its own ports.
  *
- * Whatever happens to the test, nothing stays behind: the launcher ends with this process's end of its standard input (and takes
- * its children along), and `stop` looks for processes that name the folder, kills what is left and says so.
+ * No process outlives the test. The launcher stops, with its children, when its standard input closes. `stop`
+ * also kills any remaining process whose command line contains the directory, and reports it as an error.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
+import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePorts } from './ports.js';
-import { isAlive, packageRoot, signal, waitUntil } from './processes.js';
+import { runTalus, TALUS } from './admin.js';
+import { Child, type Outcome } from './child.js';
+import { removeDirectory, temporaryDirectory } from './directories.js';
+import { freePorts, isHttpOk } from './ports.js';
+import { isAlive, signal, waitForExit, waitUntil } from './processes.js';
 import { processesNaming } from './programs.js';
 import { type Address, RespClient } from './resp-client.js';
 
+export { TALUS };
+
 export interface ClusterOptions {
   readonly nodes?: number;
-  /** More words for `talus start`. */
+  /** Additional arguments for `talus start`. */
   readonly args?: readonly string[];
-  /** Settings for the processes: their environment beats their files. */
+  /** Settings for all processes. Environment variables take precedence over configuration files. */
   readonly environment?: Readonly<Record<string, string>>;
+  /** Turns off `TEST_SETTINGS`. */
+  readonly useDefaultSettings?: boolean;
   readonly readyMsMax?: number;
-  /** One that the caller made, and keeps: what an earlier cluster left in it goes on. */
+  /** A directory that the caller owns. The cluster resumes from any data in it and does not remove it. */
   readonly directory?: string;
-  /** `bin/talus.js` of another build. */
+  /** If set, the output of each process that is started from here is appended to a file in this directory. */
+  readonly logDirectory?: string;
+  /** The `bin/talus.js` of another build. */
   readonly program?: string;
 }
 
@@ -32,56 +39,54 @@ export interface Exit {
   readonly signal: NodeJS.Signals | null;
 }
 
-export const TALUS = join(packageRoot(), 'bin', 'talus.js');
-/** For tests that are about a table that has outgrown one slot: its leaders lie on all nodes, and keys apart. */
+/** Arguments for a default table whose keys and leaders are spread over all nodes. */
 export const SEVERAL_SLOTS = ['--slots', '16'] as const;
-const READY_MS_MAX = 300_000;
-const STOP_MS_MAX = 30_000;
-const OUTPUT_KEPT_MAX = 65_536;
+/** The distance of each of a node's ports from its RESP port. `proxy` is left free for a peer proxy. */
+export const PORT_OFFSETS = { resp: 0, cluster: 100, peer: 200, proxy: 300, http: 400 } as const;
+const PM_PORT_OFFSET = 600;
+const READY_TIMEOUT_MS = 300_000;
+const STOP_TIMEOUT_MS = 30_000;
+const OUTPUT_LENGTH_MAX = 65_536;
 
-/**
- * No balancer is here that would have to notice that a node stops, and no slot is split because the machine is busy; whose test is about that,
- * says so.
- */
-const CALM = { TALUS_DRAIN_NOTICE_MS: '0', TALUS_SPLIT_BUSY: '0' };
+/** Most tests have no load balancer to notify before a shutdown, and a busy machine must not split their slots. */
+const TEST_SETTINGS = { TALUS_DRAIN_NOTICE_MS: '0', TALUS_SPLIT_BUSY: '0' };
 
 export class TalusCluster {
-  /** What the launcher has said since it was last started. */
+  /** The most recent output of all processes since the launcher was last started. */
   output = '';
-  private launcher: ChildProcess | undefined;
-  private exited: Promise<Exit> | undefined;
-  private readonly single: ChildProcess[] = [];
+  /** Every launcher and restarted process, including those that have exited. */
+  readonly children: Child[] = [];
+  private launcher: Child | undefined;
 
-  /** Resolves when the launcher says `ready`. */
+  /** Resolves when the launcher prints `ready`. */
   static async start(options: ClusterOptions = {}): Promise<TalusCluster> {
     const cluster = await TalusCluster.prepare(options);
-    try {
-      await cluster.launch();
-    } catch (error) {
+    await cluster.launch().catch(async (error) => {
       await cluster.stop();
       throw error;
-    }
+    });
     return cluster;
   }
 
-  /** A folder and ports, nothing started. */
+  /** Chooses a directory and ports, but starts nothing. */
   static async prepare(options: ClusterOptions = {}): Promise<TalusCluster> {
     const nodes = options.nodes ?? 3;
-    const offsets = [0, 100, 200, 400].flatMap((base) => Array.from({ length: nodes }, (_, i) => base + i));
-    const port = await freePorts([...offsets, 600, 601]);
-    const directory = options.directory ?? (await mkdtemp(join(tmpdir(), 'talus-cluster-')));
-    return new TalusCluster(directory, port, nodes, options);
+    const offsets = Object.values(PORT_OFFSETS).flatMap((base) =>
+      Array.from({ length: nodes }, (_, i) => base + i),
+    );
+    const port = await freePorts([...offsets, PM_PORT_OFFSET, PM_PORT_OFFSET + 1]);
+    return new TalusCluster(options.directory ?? temporaryDirectory(), port, nodes, options);
   }
 
   private constructor(
     readonly directory: string,
-    /** RESP port of node 1. */
+    /** The RESP port of node 1. */
     readonly port: number,
     readonly nodes: number,
     private readonly options: ClusterOptions,
   ) {}
 
-  private get program(): string {
+  get program(): string {
     return this.options.program ?? TALUS;
   }
 
@@ -90,11 +95,24 @@ export class TalusCluster {
   }
 
   get pmPort(): number {
-    return this.port + 600;
+    return this.port + PM_PORT_OFFSET;
   }
 
   get pmAddress(): string {
     return `127.0.0.1:${this.pmPort}`;
+  }
+
+  /** The node numbers, from 1. */
+  get numbers(): readonly number[] {
+    return Array.from({ length: this.nodes }, (_, i) => i + 1);
+  }
+
+  get names(): readonly string[] {
+    return ['pm-1', ...this.numbers.map((node) => `node-${node}`)];
+  }
+
+  nodeDirectory(node: number): string {
+    return join(this.dataDir, `node-${node}`);
   }
 
   respPort(node: number): number {
@@ -102,159 +120,160 @@ export class TalusCluster {
   }
 
   httpPort(node: number): number {
-    return this.port + 400 + node - 1;
+    return this.respPort(node) + PORT_OFFSETS.http;
   }
 
-  /** The RESP ports' addresses, node 1 first. */
   get addresses(): readonly Address[] {
-    return Array.from({ length: this.nodes }, (_, i) => ({ host: '127.0.0.1', port: this.port + i }));
+    return this.numbers.map((node) => ({ host: '127.0.0.1', port: this.respPort(node) }));
   }
 
-  /** As nodes tell cluster clients where to go. */
+  /** The addresses that the nodes advertise to Redis Cluster clients. */
   get clusterAddresses(): readonly string[] {
-    return this.addresses.map(({ host, port }) => `${host}:${port + 100}`);
+    return this.addresses.map(({ host, port }) => `${host}:${port + PORT_OFFSETS.cluster}`);
   }
 
-  /** Ready for clients, by its own word. */
-  async isReady(node: number): Promise<boolean> {
-    const signal = AbortSignal.timeout(1000);
-    return fetch(`http://127.0.0.1:${this.httpPort(node)}/readyz`, { signal }).then(
-      async (response) => {
-        await response.arrayBuffer();
-        return response.ok;
-      },
-      () => false,
-    );
+  isReady(node: number): Promise<boolean> {
+    return isHttpOk(`http://127.0.0.1:${this.httpPort(node)}/readyz`);
   }
 
   get launcherPid(): number {
-    return this.launcher!.pid!;
+    return this.launcher!.pid;
   }
 
-  /** Starts the launcher and waits for its `ready`; its last words when it ends instead. */
+  /** Starts the launcher and waits until it is ready. Rejects with its output if it exits first. */
   async launch(): Promise<void> {
-    this.spawnLauncher();
-    let ended: Exit | undefined;
-    void this.exited!.then((exit) => {
-      ended = exit;
-    });
-    const isReady = (): boolean => /ready$/m.test(this.output);
-    await waitUntil(() => isReady() || ended !== undefined, this.options.readyMsMax ?? READY_MS_MAX);
-    if (!isReady()) throw new Error(`the cluster is not ready (${JSON.stringify(ended)}): ${this.output}`);
+    await this.spawnLauncher().waitFor(/(?<!not )ready$/m, this.options.readyMsMax ?? READY_TIMEOUT_MS);
   }
 
-  /** The launcher's end, for starts that must fail. */
-  async launchToItsEnd(): Promise<Exit> {
+  /** Starts a launcher that is expected to fail, and waits for its exit. */
+  launchToItsEnd(): Promise<Exit> {
     this.spawnLauncher();
-    return this.exited!;
+    return this.launcherExit();
   }
 
-  /** Starts one process again with the file that the launcher wrote for it. */
-  startAgain(name: string, program = this.program): void {
+  async launcherExit(): Promise<Exit> {
+    const { done, process } = this.launcher!;
+    await done;
+    return { code: process.exitCode, signal: process.signalCode };
+  }
+
+  /** Restarts one process with the configuration file that the launcher wrote for it. */
+  startAgain(name: string, program = this.program): Child {
     const kind = name.startsWith('pm') ? 'pm' : 'node';
-    const args = [kind, '--config', join(this.dataDir, name, `${kind}.yaml`)];
-    this.single.push(this.spawnScript(program, args, []));
+    return this.spawn(name, [program, kind, '--config', join(this.dataDir, name, `${kind}.yaml`)]);
   }
 
-  /** Starts a node as `startAgain` does, by another program, which its parent can send messages to. */
-  startOther(script: string, name: string, ...words: readonly string[]): ChildProcess {
-    const child = this.spawnScript(script, [join(this.dataDir, name, 'node.yaml'), ...words], ['ipc']);
-    this.single.push(child);
-    return child;
+  /** Restarts a node under another script, which gets the configuration file and an IPC channel. */
+  startOther(script: string, name: string, ...args: readonly string[]): Child {
+    return this.spawn(name, [script, join(this.dataDir, name, 'node.yaml'), ...args], true);
   }
 
-  /** The pid in a process's pid file, of a process that lives. */
+  /** Reads a pid file. Throws if that process is not running. */
   pidOf(name: string): number {
     const pid = Number(readFileSync(join(this.dataDir, name, 'pid'), 'utf8'));
     if (!isAlive(pid)) throw new Error(`${name}, pid ${pid}, is not running`);
     return pid;
   }
 
-  get names(): readonly string[] {
-    return ['pm-1', ...Array.from({ length: this.nodes }, (_, i) => `node-${i + 1}`)];
-  }
-
-  /** By name. */
   pids(): Readonly<Record<string, number>> {
     return Object.fromEntries(this.names.map((name) => [name, this.pidOf(name)]));
   }
 
-  /** Names of the pid files that are there. */
+  /** Returns the names of the processes that have a pid file. */
   pidFiles(): readonly string[] {
     return this.names.filter((name) => existsSync(join(this.dataDir, name, 'pid')));
   }
 
-  /** Every process that names this cluster's folder in its command line, the launcher too. A folder that was given is named by who gave it as well. */
+  /** Returns the pids of all processes, including the launcher. A caller's directory may be in its own command line. */
   processes(): readonly number[] {
     return processesNaming(this.options.directory === undefined ? this.directory : this.dataDir);
   }
 
-  /** A number that a node tells of itself on /metrics. */
-  async metric(node: number, name: string): Promise<number> {
-    const text = await (await fetch(`http://127.0.0.1:${this.httpPort(node)}/metrics`)).text();
-    const value = new RegExp(`^${name} (\\S+)$`, 'm').exec(text)?.[1];
-    if (value === undefined) throw new Error(`node-${node} tells no ${name}`);
-    return Number(value);
+  /** Signals one process and waits until it has exited. */
+  async kill(name: string, signalName: NodeJS.Signals = 'SIGKILL', timeoutMs = 90_000): Promise<void> {
+    const pid = this.pidOf(name);
+    signal(pid, signalName);
+    assert.ok(await waitForExit(pid, timeoutMs), `${name} did not exit after ${signalName}`);
   }
 
-  async connect(node = 1, timeoutMs = 10_000): Promise<RespClient> {
-    return RespClient.connect({ host: '127.0.0.1', port: this.respPort(node) }, timeoutMs);
-  }
-
-  /** Ctrl-C: a terminal tells all that it started. */
+  /** Sends SIGINT to all processes, as Ctrl-C in a terminal does. */
   interrupt(): void {
     for (const pid of this.processes()) signal(pid, 'SIGINT');
   }
 
-  /** How the launcher ended. */
-  async launcherExit(): Promise<Exit> {
-    return this.exited!;
+  /** Reads one value from the node's /metrics. */
+  async metric(node: number, name: string): Promise<number> {
+    const text = await (await fetch(`http://127.0.0.1:${this.httpPort(node)}/metrics`)).text();
+    const value = new RegExp(`^${name} (\\S+)$`, 'm').exec(text)?.[1];
+    if (value === undefined) throw new Error(`node-${node} does not export ${name}`);
+    return Number(value);
   }
 
-  /** Stops everything and removes the folder, if it made it; rejects when something had to be killed. */
+  /** Reads one value from every node. */
+  metrics(name: string): Promise<number[]> {
+    return Promise.all(this.numbers.map((node) => this.metric(node, name)));
+  }
+
+  connect(node = 1, timeoutMs = 10_000): Promise<RespClient> {
+    return RespClient.connect({ host: '127.0.0.1', port: this.respPort(node) }, timeoutMs);
+  }
+
+  /** Runs an admin command of the current build against this cluster. */
+  talus(...args: readonly string[]): Promise<Outcome> {
+    return runTalus(...args, '--pm', this.pmAddress);
+  }
+
+  /** Asserts that an admin command succeeds without warnings, and returns its output. */
+  async talusOutput(...args: readonly string[]): Promise<string> {
+    const { code, stdout, stderr } = await this.talus(...args);
+    assert.deepEqual([code, stderr], [0, '']);
+    return stdout;
+  }
+
+  /** Stops all processes and removes the temporary directory. Rejects if a process had to be killed. */
   async stop(): Promise<void> {
     const killed = await this.halt();
-    if (this.options.directory === undefined) await rm(this.directory, { recursive: true, force: true });
-    if (killed.length > 0)
-      throw new Error(`had to be killed: ${killed.join(', ')}; the launcher said: ${this.output}`);
+    if (this.options.directory === undefined) removeDirectory(this.directory);
+    if (killed.length > 0) throw new Error(`had to kill ${killed.join(', ')}; output: ${this.output}`);
   }
 
-  /** Stops every process, also those that were started again by themselves. Answers who had to be killed. */
+  /** Stops all processes and keeps their data. Returns the pids of those that had to be killed. */
   async halt(): Promise<readonly number[]> {
-    this.launcher?.kill('SIGTERM');
-    for (const child of this.single) child.kill('SIGTERM');
-    await waitUntil(() => this.processes().length === 0, STOP_MS_MAX);
+    for (const child of this.children) child.signal('SIGTERM');
+    await waitUntil(() => this.processes().length === 0, STOP_TIMEOUT_MS);
     const left = this.processes();
     for (const pid of left) signal(pid, 'SIGKILL');
-    await waitUntil(() => this.processes().length === 0, STOP_MS_MAX);
+    await waitUntil(() => this.processes().length === 0, STOP_TIMEOUT_MS);
     return left;
   }
 
-  private spawnLauncher(): void {
+  private spawnLauncher(): Child {
     const { port, pmPort, dataDir, nodes, options } = this;
     const args = ['start', '--port', `${port}`, '--pm-port', `${pmPort}`, '--data-dir', dataDir];
     this.output = '';
-    const launcher = this.spawnTalus([...args, '--nodes', `${nodes}`, ...(options.args ?? [])]);
-    this.launcher = launcher;
-    this.exited = new Promise((resolve) =>
-      launcher.once('close', (code, signalName) => resolve({ code, signal: signalName })),
-    );
+    this.launcher = this.spawn('launcher', [
+      this.program,
+      ...args,
+      '--nodes',
+      `${nodes}`,
+      ...(options.args ?? []),
+    ]);
+    return this.launcher;
   }
 
-  private spawnTalus(args: readonly string[]): ChildProcess {
-    return this.spawnScript(this.program, args, []);
-  }
-
-  private spawnScript(script: string, args: readonly string[], more: readonly 'ipc'[]): ChildProcess {
-    const child = spawn(process.execPath, [script, ...args], {
-      stdio: ['pipe', 'pipe', 'pipe', ...more],
-      env: { ...CALM, ...process.env, ...this.options.environment, TALUS_STOP_WITH_STDIN: '1' },
+  private spawn(name: string, args: readonly string[], ipc = false): Child {
+    const { environment, useDefaultSettings, logDirectory } = this.options;
+    const child = new Child([process.execPath, ...args], {
+      env: { ...(useDefaultSettings ? {} : TEST_SETTINGS), ...process.env },
+      environment: { ...environment, TALUS_STOP_WITH_STDIN: '1' },
+      keepStdinOpen: true,
+      ipc,
+      logFile: logDirectory && join(logDirectory, `${name}.log`),
+      onOutput: (text) => {
+        this.output = (this.output + text).slice(-OUTPUT_LENGTH_MAX);
+      },
     });
-    const listen = (chunk: Buffer): void => {
-      this.output = (this.output + chunk.toString()).slice(-OUTPUT_KEPT_MAX);
-    };
-    child.stdout!.on('data', listen);
-    child.stderr!.on('data', listen);
+    this.children.push(child);
     return child;
   }
 }

@@ -2,12 +2,12 @@
  * Talus as a user starts it: `talus start`, three nodes, in a folder of its own. `talus` is its default table, `talus-async` a table
  * in async mode beside it.
  */
-
 import { hashRangeOfSlot } from '../../src/slot/model/hash-slot.js';
+import { TALUS } from '../../testkit/admin.js';
+import { run } from '../../testkit/child.js';
 import { leadersBySlot, settledLeaders } from '../../testkit/leaders.js';
 import { waitUntil } from '../../testkit/processes.js';
-import { run } from '../../testkit/programs.js';
-import { type ClusterOptions, TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { type ClusterOptions, TalusCluster } from '../../testkit/talus-cluster.js';
 import type { Target } from '../load/plan.js';
 import { NotHere, type Peer, type Servers, type Via } from './peer.js';
 

@@ -6,7 +6,7 @@ import { after, before, test } from 'node:test';
 import { missing } from '../../testkit/debian.js';
 import { signal, waitUntil } from '../../testkit/processes.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
-import { within } from '../cluster/within.js';
+import { within } from '../../testkit/wait.js';
 import { WEB_FRAMEWORKS } from './frameworks.js';
 import { JOB_QUEUES } from './job-queues.js';
 

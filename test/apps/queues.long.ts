@@ -7,7 +7,7 @@ import { after, before, test } from 'node:test';
 import { Queue, type QueueOptions, Worker } from 'bullmq';
 import { signal } from '../../testkit/processes.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
-import { within } from '../cluster/within.js';
+import { within } from '../../testkit/wait.js';
 
 const JOBS = 60;
 /** Jobs at work at a time, of two workers. */

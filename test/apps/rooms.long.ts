@@ -1,14 +1,13 @@
 /** socket.io with its streams adapter, as people install it: its servers wait for each other's messages by XREAD, each at a node of its own. */
-import { once } from 'node:events';
 import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { after, before, test } from 'node:test';
 import { createAdapter } from '@socket.io/redis-streams-adapter';
 import { Redis } from 'ioredis-5';
 import { Server } from 'socket.io';
 import { io } from 'socket.io-client';
+import { listen, portOf } from '../../testkit/ports.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
-import { within } from '../cluster/within.js';
+import { within } from '../../testkit/wait.js';
 
 let cluster: TalusCluster;
 const closing: (() => unknown)[] = [];
@@ -32,9 +31,8 @@ test('what one server says to a room is heard by clients of the others', async (
       void socket.join('room');
       socket.on('say', (words: string) => server.to('room').emit('said', words));
     });
-    http.listen(0, '127.0.0.1');
-    await once(http, 'listening');
-    ports.push((http.address() as AddressInfo).port);
+    await listen(http);
+    ports.push(portOf(http));
     closing.push(
       () => redis.disconnect(),
       () => server.close(),

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { after, before, test } from 'node:test';
 import { createAdapter, createShardedAdapter } from '@socket.io/redis-adapter';
 import * as ioredis6 from 'ioredis';
@@ -14,9 +13,10 @@ import * as redis5 from 'redis-5';
 import * as redis6 from 'redis-6';
 import { Server } from 'socket.io';
 import { io } from 'socket.io-client';
+import { run } from '../../testkit/child.js';
 import { requireDebian } from '../../testkit/debian.js';
+import { listen, portOf } from '../../testkit/ports.js';
 import { waitUntil } from '../../testkit/processes.js';
-import { run } from '../../testkit/programs.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 
 const MESSAGES = 200;
@@ -124,7 +124,7 @@ for (const [name, make] of [
         const [mouth, ear] = [1, 2].map(() => redis4.createClient({ url: urlOf(node) }));
         await Promise.all([mouth!.connect(), ear!.connect()]);
         const http = createServer();
-        await new Promise<void>((listening) => void http.listen(0, '127.0.0.1', listening));
+        await listen(http);
         const server = new Server(http, { adapter: make(mouth, ear) });
         server.on('connection', (socket) => void socket.join('room'));
         open.push(
@@ -132,7 +132,7 @@ for (const [name, make] of [
           () => mouth!.quit(),
           () => ear!.quit(),
         );
-        return { server, port: (http.address() as AddressInfo).port };
+        return { server, port: portOf(http) };
       }),
     );
     const heard: string[][] = [[], []];

@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import type { TestContext } from 'node:test';
+import { listen, portOf } from '../../testkit/ports.js';
 
 const ROLE = 'backup-role';
 const TOKEN = 'a-token';
@@ -60,12 +60,12 @@ export class AwsMock {
   static async start(context: TestContext): Promise<AwsMock> {
     const mock = new AwsMock();
     const server = createServer((request, response) => void mock.reply(request, response));
-    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    await listen(server);
     context.after(() => {
       server.close();
       server.closeAllConnections();
     });
-    mock.url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    mock.url = `http://127.0.0.1:${portOf(server)}`;
     return mock;
   }
 

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import test from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { spawnTalus } from '../../testkit/admin.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { signal } from '../../testkit/processes.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
-import { temporaryDirectory } from '../pm/real.js';
-import { runTalus } from '../transfer/servers.js';
 import { Bank, checkBank, restored } from './bank.js';
 import { startS3 } from './s3-server.js';
 
@@ -17,7 +17,7 @@ const WHERE = 's3://kept/cluster';
 
 test('any moment of a minute under load can be restored after all nodes are lost', async (context) => {
   Object.assign(process.env, await startS3(context));
-  const directory = await temporaryDirectory(context);
+  const directory = temporaryDirectory(context);
   const cluster = await TalusCluster.start({ args: SEVERAL_SLOTS });
   const token = join(cluster.dataDir, 'cluster-token');
   const bank = await Bank.open(
@@ -25,7 +25,7 @@ test('any moment of a minute under load can be restored after all nodes are lost
     1.25 * WRITES_PER_SECOND,
   );
   const words = ['--pm', cluster.pmAddress, '--cluster-token-file', token, '--every', '3'];
-  const backups = runTalus('backup', WHERE, ...words);
+  const backups = spawnTalus('backup', WHERE, ...words);
   const startedMs = performance.now();
   const moments: { readonly atMs: number; readonly acknowledged: readonly number[] }[] = [];
   for (let at = 0; at < MOMENTS; at++) {
@@ -37,8 +37,8 @@ test('any moment of a minute under load can be restored after all nodes are lost
   await sleep(LOAD_MS / (MOMENTS + 1));
   const perSecond = (bank.writes * 1000) / (performance.now() - startedMs);
   context.diagnostic(`${Math.round(perSecond)} writes/s`);
-  backups.interrupt();
-  await backups.end;
+  backups.signal('SIGINT');
+  await backups.done;
   for (const pid of cluster.processes()) signal(pid, 'SIGKILL');
   await bank.close().catch(() => {});
   await cluster.stop();

@@ -4,9 +4,11 @@ import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'node:test';
 import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
+import { runTalus } from '../../testkit/admin.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
+import { realEnv } from '../../testkit/real-env.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
-import { realEnv, temporaryDirectory } from '../pm/real.js';
-import { clientOf, runTalus } from '../transfer/servers.js';
+import { clientOf } from '../transfer/servers.js';
 import { Bank, checkBank, restored } from './bank.js';
 
 const WRITES_PER_SECOND = 500;
@@ -14,13 +16,13 @@ const WRITES_PER_SECOND = 500;
 const LARGE = Array.from({ length: 1000 }, (_, at) => `member-${at}`);
 
 test('what was backed up under load is restored whole, with the money of every transaction', async (context) => {
-  const directory = await temporaryDirectory(context);
+  const directory = temporaryDirectory(context);
   const where = join(directory, 'backup');
   const cluster = await TalusCluster.start({ args: SEVERAL_SLOTS });
   const token = join(cluster.dataDir, 'cluster-token');
   const backUp = async (): Promise<void> => {
     const words = ['--pm', cluster.pmAddress, '--cluster-token-file', token];
-    const { code, stderr } = await runTalus('backup', where, ...words).end;
+    const { code, stderr } = await runTalus('backup', where, ...words);
     assert.equal(code, 0, stderr);
   };
   let first: readonly number[] = [];
@@ -54,7 +56,7 @@ test('what was backed up under load is restored whole, with the money of every t
         cluster.pmAddress,
         '--cluster-token-file',
         token,
-      ).end;
+      );
       assert.equal(code, 0, stderr);
     };
     await talus('table', 'create', 'events', '--by', 'range');
@@ -121,12 +123,11 @@ test('what was backed up under load is restored whole, with the money of every t
     bytes[bytes.length >> 1]! ^= 1;
     await writeFile(join(where, 'packs', pack), bytes);
   }
-  const corrupt = await runTalus('restore', where, '--data-dir', join(directory, 'damaged')).end;
+  const corrupt = await runTalus('restore', where, '--data-dir', join(directory, 'damaged'));
   assert.match(corrupt.stderr, /backup object .* is corrupt/);
   assert.deepEqual(await readdir(join(directory, 'damaged')).catch(() => []), []);
-  const again = await runTalus('restore', where, '--data-dir', directory).end;
+  const again = await runTalus('restore', where, '--data-dir', directory);
   assert.match(again.stderr, /is not empty/);
-  const early = await runTalus('restore', where, '--data-dir', join(directory, 'no'), '--to', '2020-01-01')
-    .end;
+  const early = await runTalus('restore', where, '--data-dir', join(directory, 'no'), '--to', '2020-01-01');
   assert.match(early.stderr, /the earliest restorable time is/);
 });

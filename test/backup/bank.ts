@@ -9,9 +9,10 @@ import type { Argv } from '../../src/import-export/client/command-encoding.js';
 import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
 import type { ReconnectingClient } from '../../src/import-export/client/reconnecting-client.js';
 import type { Reply } from '../../src/resp/reply.js';
+import { runTalus } from '../../testkit/admin.js';
+import { realEnv } from '../../testkit/real-env.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
-import { realEnv } from '../pm/real.js';
-import { clientOf, runTalus } from '../transfer/servers.js';
+import { clientOf } from '../transfer/servers.js';
 
 const ACCOUNTS = 12;
 const WRITERS = 8;
@@ -79,8 +80,7 @@ export async function restored<Result>(
   words: readonly string[],
   look: (client: ReconnectingClient) => Promise<Result>,
 ): Promise<Result> {
-  const { code, stderr } = await runTalus('restore', where, '--data-dir', join(directory, 'data'), ...words)
-    .end;
+  const { code, stderr } = await runTalus('restore', where, '--data-dir', join(directory, 'data'), ...words);
   assert.equal(code, 0, stderr);
   const cluster = await TalusCluster.start({ args: SEVERAL_SLOTS, nodes: 1, directory });
   const client = await clientOf(cluster.port);

@@ -6,7 +6,7 @@ import { ClusterSource } from '../../src/backup/cluster-source.js';
 import { loadSecurity } from '../../src/rpc/security/credentials.js';
 import { RemoteSlotReader } from '../../src/rpc/services/backup-service.js';
 import { topologyHandlers, topologyService } from '../../src/rpc/services/topology-service.js';
-import { realEnv } from '../pm/real.js';
+import { realEnv } from '../../testkit/real-env.js';
 
 test('a missing token and a node without backups are named', async (context) => {
   const guarded = loadSecurity({ clusterToken: 'sesame' });

@@ -11,13 +11,14 @@ import {
 } from '../../src/backup/manifest.js';
 import { PackWriter, removeAbandoned } from '../../src/backup/packs.js';
 import type { Topology } from '../../src/cluster/topology.js';
-import { realEnv, temporaryDirectory } from '../pm/real.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
+import { realEnv } from '../../testkit/real-env.js';
 
 const fail = (text: string): never => assert.fail(text);
 const START_MS = Date.parse('2026-12-21T10:20:30.400Z');
 
 test('old runs go with the packs that only they name, and each moment is found in the first run that knows it', async (context) => {
-  const store = new DirectoryStore(await temporaryDirectory(context));
+  const store = new DirectoryStore(temporaryDirectory(context));
   const runs = [['packs/a'], ['packs/a', 'packs/b'], ['packs/b', 'packs/c']];
   for (const [at, packs] of runs.entries()) {
     for (const pack of packs) await store.put(pack, Buffer.from(pack));
@@ -46,7 +47,7 @@ test('old runs go with the packs that only they name, and each moment is found i
 });
 
 test('a manifest that was cut off, as by a copy of the backup that broke off, is named, and the one before it counts', async (context) => {
-  const store = new DirectoryStore(await temporaryDirectory(context));
+  const store = new DirectoryStore(temporaryDirectory(context));
   const manifest: Manifest = { format: 1, throughMs: START_MS, topology: {} as Topology, slots: [] };
   await writeManifest(store, manifest);
   await store.put('runs/2026-12-22T10-00-00.000Z.json', Buffer.from('{"format":1,"thr'));
@@ -60,7 +61,7 @@ test('a manifest that was cut off, as by a copy of the backup that broke off, is
 });
 
 test('packs of a run that failed go at once, those of a killed one a day later, and no others', async (context) => {
-  const store = new DirectoryStore(await temporaryDirectory(context));
+  const store = new DirectoryStore(temporaryDirectory(context));
   let nowMs = START_MS;
   const env = { random: realEnv.random, wallMs: () => nowMs };
   const packs = async (): Promise<number> =>
@@ -87,7 +88,7 @@ test('packs of a run that failed go at once, those of a killed one a day later, 
 });
 
 test('the last run is the newest, even if the clock was set back before it', async (context) => {
-  const store = new DirectoryStore(await temporaryDirectory(context));
+  const store = new DirectoryStore(temporaryDirectory(context));
   for (const throughMs of [START_MS + 7_200_000, START_MS, START_MS + 1000]) {
     await writeManifest(store, { format: 1, throughMs, topology: {} as Topology, slots: [] });
     assert.equal((await readLatestManifest(store, fail))?.throughMs, throughMs);

@@ -9,7 +9,8 @@ import test, { type TestContext } from 'node:test';
 import { openBackupStore } from '../../src/backup/open-store.js';
 import { bucketUrl } from '../../src/backup/s3-store.js';
 import type { BackupStore } from '../../src/backup/store.js';
-import { realEnv, temporaryDirectory } from '../pm/real.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
+import { realEnv } from '../../testkit/real-env.js';
 import { AwsMock, s3Error, setAwsVariables } from './aws-mock.js';
 
 const BYTES = Buffer.from('kept');
@@ -24,7 +25,7 @@ function open(variables: Readonly<Record<string, string>>): BackupStore {
 }
 
 async function fileWith(context: TestContext, content: string | Buffer): Promise<string> {
-  const path = join(await temporaryDirectory(context), 'file');
+  const path = join(temporaryDirectory(context), 'file');
   await writeFile(path, content);
   return path;
 }
@@ -61,7 +62,7 @@ test('without any keys the message says what to set', async (context) => {
 
 test('a container and a web identity have keys of their own', async (context) => {
   const aws = await AwsMock.start(context);
-  const token = join(await temporaryDirectory(context), 'token');
+  const token = join(temporaryDirectory(context), 'token');
   await writeFile(token, 'a-token\n');
   await keep({
     ...aws.variables,
@@ -79,7 +80,7 @@ test('keys are read again before they expire, and when S3 takes them no longer',
   await store.put('a', BYTES);
   aws.pair = 2;
   await store.put('b', BYTES);
-  const file = join(await temporaryDirectory(context), 'credentials');
+  const file = join(temporaryDirectory(context), 'credentials');
   const write = (pair: number): Promise<void> =>
     writeFile(file, `\uFEFF[default]\r\naws_access_key_id = KEY${pair}\r\naws_secret_access_key=secret\r\n`);
   await write(2);

@@ -7,7 +7,8 @@ import { openBackupStore } from '../../src/backup/open-store.js';
 import { signRequest } from '../../src/backup/s3-signature.js';
 import type { BackupStore } from '../../src/backup/store.js';
 import { syncDirectory } from '../../src/util/sync-directory.js';
-import { realEnv, temporaryDirectory } from '../pm/real.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
+import { realEnv } from '../../testkit/real-env.js';
 import { setAwsVariables } from './aws-mock.js';
 import { startS3 } from './s3-server.js';
 
@@ -20,8 +21,7 @@ async function s3(context: TestContext, more: Readonly<Record<string, string>> =
 }
 
 const PLACES: Readonly<Record<string, (context: TestContext) => Promise<BackupStore>>> = {
-  'a folder': async (context) =>
-    openBackupStore(join(await temporaryDirectory(context), 'some', 'where'), realEnv),
+  'a folder': async (context) => openBackupStore(join(temporaryDirectory(context), 'some', 'where'), realEnv),
   S3: (context) => s3(context),
 };
 
@@ -86,7 +86,7 @@ test('a folder that can not be synced, as on network shares, is as good as one t
 });
 
 test('a file that finds no room leaves nothing behind, and the message names it', async (context) => {
-  const directory = await temporaryDirectory(context);
+  const directory = temporaryDirectory(context);
   const store = openBackupStore(directory, realEnv);
   // A folder stands where the file is to be.
   await mkdir(join(directory, 'packs', 'a', 'b'), { recursive: true });

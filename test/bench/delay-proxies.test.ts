@@ -5,7 +5,7 @@ import { buffer } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { Child } from '../../bench/peers/child.js';
-import { freePorts } from '../../testkit/ports.js';
+import { freePorts, listen } from '../../testkit/ports.js';
 
 const PROXIES = fileURLToPath(new URL('../../bench/delay-proxies.js', import.meta.url));
 const DELAY_MS = 40;
@@ -13,8 +13,8 @@ const DELAY_MS = 40;
 /** A server that echoes, and the port of a proxy before it. */
 async function delayedEcho(context: TestContext, delayMs: number): Promise<number> {
   const server = createServer({ allowHalfOpen: true }, (socket) => socket.pipe(socket));
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const { port: target } = server.address() as { port: number };
+  const target = await listen(server);
+
   const port = await freePorts([0]);
   const args = [PROXIES, JSON.stringify([{ port, target, delayMs }])];
   const proxies = await Child.start(process.execPath, args, (said) => said.includes('ready'));

@@ -12,6 +12,7 @@ import { ReplyScanner } from '../../bench/load/reply-scanner.js';
 import { runLoad } from '../../bench/load/run.js';
 import { RequestParser } from '../../src/resp/parser.js';
 import { hash14 } from '../../src/slot/model/hash-slot.js';
+import { listen, portOf } from '../../testkit/ports.js';
 
 const TARGET = { host: '127.0.0.1', port: 1 };
 const PLAN: LoadPlan = {
@@ -152,7 +153,7 @@ class Answerer {
   }
 
   get port(): number {
-    return (this.server.address() as { port: number }).port;
+    return portOf(this.server);
   }
 
   /** When `requests` more have come. */
@@ -179,7 +180,7 @@ let answerer: Answerer;
 
 before(async () => {
   answerer = new Answerer();
-  await new Promise<void>((resolve) => answerer.server.listen(0, '127.0.0.1', resolve));
+  await listen(answerer.server);
 });
 
 after(() => answerer?.close());

@@ -7,8 +7,9 @@ import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import type { Overview, SessionView } from '../../src/pm/dashboard/wire.js';
 import { freePorts } from '../../testkit/ports.js';
+import { realEnv } from '../../testkit/real-env.js';
+import { eventually } from '../../testkit/wait.js';
 import { type RunningPm, startTestNodes, startTestPm } from '../pm/cluster.js';
-import { eventually, realEnv } from '../pm/real.js';
 import { SimMetadata } from '../sim/sim-metadata-store.js';
 
 interface Reply {

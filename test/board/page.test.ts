@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { after, before, test } from 'node:test';
 import type { Browser } from 'playwright-core';
 import { packageVersion } from '../../src/rpc/grpc/package-root.js';
+import { portOf } from '../../testkit/ports.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { missingBrowser, openBoard, PHONE, startBrowser } from './browser.js';
 import { BYTES_KEY, SCRIPT_KEY, SHOWN, writeStrangeKeys } from './strange-keys.js';
@@ -103,7 +103,7 @@ test("another site's page can neither read the board nor press its buttons", { s
     '127.0.0.1',
   );
   const page = await browser.newPage();
-  await page.goto(`http://127.0.0.1:${(site.address() as AddressInfo).port}/`);
+  await page.goto(`http://127.0.0.1:${portOf(site)}/`);
   const outcomes = await page.evaluate(async (board) => {
     const outcome = (request: Promise<Response>): Promise<string> =>
       request.then(

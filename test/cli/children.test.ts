@@ -1,14 +1,14 @@
 /** How a machine's cores are shared by the processes of `talus start`. */
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { diskWorkers, v8Flags, v8Workers } from '../../src/cli/start/child-processes.js';
+import { TALUS } from '../../testkit/admin.js';
+import { Child } from '../../testkit/child.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { freePorts } from '../../testkit/ports.js';
-import { packageRoot } from '../../testkit/processes.js';
-import { eventually, temporaryDirectory } from '../pm/real.js';
+import { eventually } from '../../testkit/wait.js';
 
 test("V8's helpers are a process's share of the cores, one at least and no more than Node has", () => {
   assert.equal(v8Workers(2, 3), 1);
@@ -35,22 +35,17 @@ test('processes that share a machine share the threads that work for its disk, f
 });
 
 test('a node has 16 threads for its disk, and not the 4 that libuv takes when it is told too late', async (context) => {
-  const dataDir = await temporaryDirectory(context);
+  const dataDir = temporaryDirectory(context);
   const port = await freePorts([0, 100, 200, 400]);
   const args = ['node', '--data-dir', dataDir, '--port', `${port}`, '--pm', '127.0.0.1:1'];
   const { UV_THREADPOOL_SIZE: _, ...env } = process.env;
-  const node = spawn(process.execPath, [join(packageRoot(), 'bin', 'talus.js'), ...args], {
-    stdio: 'ignore',
-    env,
-  });
-  const ended = once(node, 'close');
+  const node = new Child([process.execPath, TALUS, ...args], { env });
   const threads = (): number => readdirSync(`/proc/${node.pid}/task`).length;
   try {
     // Node itself has a handful.
     await eventually('its threads', () => existsSync(join(dataDir, 'boot.json')) && threads() > 16);
   } finally {
     // Before its folder goes, into which it writes.
-    node.kill('SIGKILL');
-    await ended;
+    await node.stop('SIGKILL');
   }
 });

@@ -2,7 +2,7 @@
  * The commands as users type them, in processes of their own, against a PM process with simulated nodes.
  */
 import assert from 'node:assert/strict';
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
@@ -10,47 +10,23 @@ import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import type { Outcome } from '../../testkit/child.js';
+import { Child, run } from '../../testkit/child.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
+import { freePort } from '../../testkit/ports.js';
+import { eventually } from '../../testkit/wait.js';
 import { startTestNodes } from '../pm/cluster.js';
-import { freePort } from '../pm/etcd-process.js';
-import { eventually, temporaryDirectory } from '../pm/real.js';
 
 const MAIN = join(dirname(fileURLToPath(import.meta.url)), '../../src/cli/main.js');
 
-interface Outcome {
-  readonly code: number;
-  readonly stdout: string;
-  readonly stderr: string;
-}
+const talus = (...args: readonly string[]): Promise<Outcome> => run(process.execPath, [MAIN, ...args]);
 
-function talus(...args: readonly string[]): Promise<Outcome> {
-  return new Promise((resolve) => {
-    execFile(process.execPath, [MAIN, ...args], (error, stdout, stderr) => {
-      resolve({ code: error === null ? 0 : Number(error.code ?? 1), stdout, stderr });
-    });
-  });
-}
-
-interface PmProcess {
-  readonly child: ChildProcess;
-  readonly address: string;
-  readonly directory: string;
-}
-
-async function startPmProcess(context: TestContext): Promise<PmProcess> {
-  const directory = join(await temporaryDirectory(context), 'pm-1');
+async function startPmProcess(context: TestContext) {
+  const directory = join(temporaryDirectory(context), 'pm-1');
   const port = await freePort();
-  const args = [
-    MAIN,
-    'pm',
-    '--port',
-    String(port),
-    '--http-port',
-    String(await freePort()),
-    '--data-dir',
-    directory,
-  ];
-  const child = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'inherit'] });
-  context.after(() => child.kill('SIGKILL'));
+  const ports = ['--port', `${port}`, '--http-port', `${await freePort()}`];
+  const child = new Child([process.execPath, MAIN, 'pm', ...ports, '--data-dir', directory]);
+  context.after(() => child.stop('SIGKILL'));
   const address = `127.0.0.1:${port}`;
   await eventually('PM answers', async () => (await talus('status', '--pm', address)).code === 0);
   return { child, address, directory };
@@ -145,14 +121,12 @@ test('a PM process, tables and status from start to stop', async (context) => {
 
   const second = ['pm', '--port', address.split(':')[1]!, '--data-dir', `${directory}-2`];
   assertOneLine(await talus(...second), /in use by another process/);
-  const ended = new Promise((resolve) => child.once('exit', (code) => resolve(code)));
-  child.kill('SIGTERM');
-  assert.equal(await ended, 0);
+  assert.equal((await child.stop()).code, 0);
   assert.equal(existsSync(join(directory, 'pid')), false);
 });
 
 test('mistakes on the command line end in one line and exit code 1', async (context) => {
-  const directory = await temporaryDirectory(context);
+  const directory = temporaryDirectory(context);
   const nobody = `127.0.0.1:${await freePort()}`;
   assertOneLine(await talus('status', '--pm', nobody), /cannot reach a PM at 127\.0\.0\.1:\d+$/m);
   assertOneLine(

@@ -11,7 +11,7 @@ import { nodeConfigSchema } from '../../src/node/config/config.js';
 import { pmConfigSchema } from '../../src/pm/config.js';
 import { addConfigOptions, ConfigError, loadConfig, toKebabCase } from '../../src/runtime/config.js';
 import { readSecretFile } from '../../src/runtime/config-parsing.js';
-import { temporaryDirectory } from '../pm/real.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 
 const schema = z.object({
   port: z.int().min(1).max(65535).default(9300).describe('where to listen'),
@@ -35,7 +35,7 @@ function complaint(run: () => unknown): string {
 }
 
 test('a flag beats the environment, that beats the file, that beats the default', async (context) => {
-  const file = `${await temporaryDirectory(context)}/c.yaml`;
+  const file = `${temporaryDirectory(context)}/c.yaml`;
   await writeFile(file, 'port: 1\nlog-level: warn\ndata-dir: /from-file\n');
   assert.equal(loadConfig(schema, { env: base }).port, 9300);
   assert.deepEqual(loadConfig(schema, { file }), {
@@ -56,7 +56,7 @@ test('text from flags and the environment is read as the type of its key', () =>
 });
 
 test('a complaint names the key, where the value came from, the value, and what was expected', async (context) => {
-  const file = `${await temporaryDirectory(context)}/c.yaml`;
+  const file = `${temporaryDirectory(context)}/c.yaml`;
   await writeFile(file, 'port: many\n');
   assert.equal(
     complaint(() => loadConfig(schema, { file, env: base })),
@@ -77,7 +77,7 @@ test('a complaint names the key, where the value came from, the value, and what 
 });
 
 test('an unknown key is refused with the nearest one, and what is no mapping or no YAML as such', async (context) => {
-  const directory = await temporaryDirectory(context);
+  const directory = temporaryDirectory(context);
   const withText = async (text: string): Promise<string> => {
     await writeFile(`${directory}/c.yaml`, text);
     return complaint(() => loadConfig(schema, { file: `${directory}/c.yaml`, env: base }));
@@ -93,7 +93,7 @@ test('an unknown key is refused with the nearest one, and what is no mapping or 
 });
 
 test('a secret comes from the environment or a file of its own, never from a flag, the YAML, or a message', async (context) => {
-  const directory = await temporaryDirectory(context);
+  const directory = temporaryDirectory(context);
   await writeFile(`${directory}/token`, 'sesame\n');
   await writeFile(`${directory}/c.yaml`, `data-dir: /d\ncluster-token-file: ${directory}/token\n`);
   await writeFile(`${directory}/inline.yaml`, 'data-dir: /d\ncluster-token: sesame\n');
@@ -113,7 +113,7 @@ test('a secret comes from the environment or a file of its own, never from a fla
 });
 
 test('a file as Windows, old editors and web pages leave it is read as meant', async (context) => {
-  const directory = await temporaryDirectory(context);
+  const directory = temporaryDirectory(context);
   const text = '# Münster\nport: 77\ndata-dir: /d/ä\npeers:\n  - a:1\n  - b:2\n';
   const utf16 = Buffer.from(`\ufeff${text}`, 'utf16le');
   const forms: Readonly<Record<string, string | Buffer>> = {
@@ -145,7 +145,7 @@ test('a file as Windows, old editors and web pages leave it is read as meant', a
 });
 
 test('names may look like numbers, sizes have units, and switches are said in any way', async (context) => {
-  const file = `${await temporaryDirectory(context)}/node.yaml`;
+  const file = `${temporaryDirectory(context)}/node.yaml`;
   const text = [
     'name: 007 # the seventh',
     'machine: 2',
@@ -172,7 +172,7 @@ test('names may look like numbers, sizes have units, and switches are said in an
 });
 
 test('a password is the one that was typed, however its file was saved, or is refused', async (context) => {
-  const path = `${await temporaryDirectory(context)}/password`;
+  const path = `${temporaryDirectory(context)}/password`;
   const word = 'pässword 1';
   const wide = Buffer.from(`${word}\r\n`, 'utf16le');
   for (const form of [word, `\ufeff${word}`, wide, Buffer.from(wide).swap16()]) {
@@ -184,7 +184,7 @@ test('a password is the one that was typed, however its file was saved, or is re
 });
 
 test('a secret is what stands in its line; blanks at its ends are told', async (context) => {
-  const path = `${await temporaryDirectory(context)}/secret`;
+  const path = `${temporaryDirectory(context)}/secret`;
   const env = { ...base, TALUS_CLUSTER_TOKEN_FILE: path };
   for (const form of ['sesame', 'sesame\r\n', '\ufeffsesame\n\n', 'sesame\n  \n']) {
     await writeFile(path, form);
@@ -216,13 +216,13 @@ test('home is filled in as a shell would, other variables are refused, and a fol
       complaint(() => dirOf(form)),
       /^data-dir \(from --data-dir\): ".*expected a path without variables/,
     );
-  const directory = `${await temporaryDirectory(context)}/$CLUSTER`;
+  const directory = `${temporaryDirectory(context)}/$CLUSTER`;
   await mkdir(directory);
   assert.equal(dirOf(directory), directory, 'an earlier version made it, and its data is in there');
 });
 
 test("what Kubernetes sets for a Service named talus is nobody's setting", async (context) => {
-  const file = `${await temporaryDirectory(context)}/c.yaml`;
+  const file = `${temporaryDirectory(context)}/c.yaml`;
   await writeFile(file, 'port: 77\n');
   const notes: string[] = [];
   const load = (port: string): number =>
@@ -256,7 +256,7 @@ test('addresses of PM are host:port, in any kind of list', () => {
 });
 
 test('a schema that wants to know is told which file a secret came from', async (context) => {
-  const directory = await temporaryDirectory(context);
+  const directory = temporaryDirectory(context);
   await writeFile(`${directory}/token`, 'first\nsecond\n');
   const given = loadConfig(pmConfigSchema, { flags: { clusterTokenFile: `${directory}/token` } });
   assert.deepEqual([given.clusterToken, given.clusterTokenFile], ['first\nsecond', `${directory}/token`]);

@@ -3,7 +3,7 @@
  * than it is given shows up here. A new command or option fails this test until a line uses it.
  */
 import assert from 'node:assert/strict';
-import { fork, spawn } from 'node:child_process';
+import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
@@ -14,7 +14,8 @@ import type { Command } from 'commander';
 import { createProgram } from '../../src/cli/program.js';
 import { startCluster } from '../../src/cli/start/local-cluster.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
-import { temporaryDirectory } from '../pm/real.js';
+import { Child } from '../../testkit/child.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import type { LineOutcome } from './lines-process.js';
 
 /** Between a node's RESP port and that of its peers. */
@@ -96,7 +97,7 @@ const RUN_PROCESSES = ['start', 'node', 'pm', 'init', 'join', 'ticket'];
 const COMMON = ['pm', 'cluster-token-file', 'tls-cert-file', 'tls-key-file', 'tls-ca-file'];
 
 test('every command runs with each of its options', async (context) => {
-  const directory = await temporaryDirectory(context);
+  const directory = temporaryDirectory(context);
   const password = join(directory, 'password');
   await writeFile(password, 'sesame\n');
   await writeFile(join(directory, 'pm.yaml'), `data-dir: ${join(directory, 'moved')}\n`);
@@ -169,12 +170,6 @@ async function outcomesOf(lines: readonly (readonly string[])[]): Promise<readon
 }
 
 async function saysSoon(words: readonly string[], expected: RegExp): Promise<void> {
-  const child = spawn(process.execPath, [MAIN, ...words], { stdio: ['ignore', 'pipe', 'ignore'] });
-  let said = '';
-  for await (const chunk of child.stdout) {
-    said += String(chunk);
-    if (expected.test(said)) break;
-  }
-  child.kill();
-  assert.match(said, expected);
+  const child = new Child([process.execPath, MAIN, ...words]);
+  await child.waitFor(() => expected.test(child.stdout)).finally(() => child.signal('SIGTERM'));
 }

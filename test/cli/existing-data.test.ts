@@ -13,7 +13,7 @@ import { MANAGER_TABLE } from '../../src/cluster/manager-table.js';
 import type { Topology } from '../../src/cluster/topology.js';
 import { toStoredIdentity } from '../../src/node/identity/data-directory.js';
 import { lockDirectory } from '../../src/runtime/directory-lock.js';
-import { temporaryDirectory } from '../pm/real.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { address } from '../pm/world.js';
 
 const TOPOLOGY: Topology = {
@@ -38,7 +38,7 @@ const RESTORED = {
 };
 
 async function directoryWith(context: TestContext, files: Readonly<Record<string, string>>): Promise<string> {
-  const directory = await temporaryDirectory(context);
+  const directory = temporaryDirectory(context);
   for (const [name, text] of Object.entries(files)) {
     mkdirSync(dirname(join(directory, name)), { recursive: true });
     writeFileSync(join(directory, name), text);

@@ -7,10 +7,10 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { lockDirectory, rejectIfDirectoryLocked } from '../../src/runtime/directory-lock.js';
 import { openProcessDirectory } from '../../src/runtime/process.js';
-import { temporaryDirectory } from '../pm/real.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 
 test('a folder is held until it is given back, by any of its names', async (context) => {
-  const directory = await temporaryDirectory(context);
+  const directory = temporaryDirectory(context);
   const unlock = await lockDirectory(directory);
   await assert.rejects(
     rejectIfDirectoryLocked(directory),
@@ -25,7 +25,7 @@ test('a folder is held until it is given back, by any of its names', async (cont
 });
 
 test('a holder that was killed holds nothing', async (context) => {
-  const directory = await temporaryDirectory(context);
+  const directory = temporaryDirectory(context);
   const lock = new URL('../../src/runtime/directory-lock.js', import.meta.url).href;
   const script = `const { lockFolder } = await import(${JSON.stringify(lock)});
     await lockFolder(${JSON.stringify(directory)}); console.log('held'); setInterval(() => {}, 1000);`;
@@ -41,7 +41,7 @@ test('a holder that was killed holds nothing', async (context) => {
 });
 
 test('the pid of a process that has nothing to do with the folder holds nobody up', async (context) => {
-  const dataDir = await temporaryDirectory(context);
+  const dataDir = temporaryDirectory(context);
   // As a container finds it after an unclean stop: this number is now a Talus process of another folder, or one of its threads.
   const other = spawn(process.execPath, ['-e', 'setInterval(() => {}, 1000)', 'talus'], { stdio: 'ignore' });
   context.after(() => other.kill('SIGKILL'));

@@ -12,14 +12,14 @@ import {
   planLaunch,
   writePlan,
 } from '../../src/cli/start/launch-plan.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { freePorts } from '../../testkit/ports.js';
-import { temporaryDirectory } from '../pm/real.js';
 
 const OFFSETS = [0, 1, 2, 100, 101, 102, 200, 201, 202, 400, 401, 402, 600, 601, 700];
 
 async function settingsOf(context: TestContext): Promise<LaunchSettings & { readonly port: number }> {
   const port = await freePorts(OFFSETS);
-  const directory = join(await temporaryDirectory(context), 'data');
+  const directory = join(temporaryDirectory(context), 'data');
   const nodes = ['node-1', 'node-2', 'node-3'].map((name, i) => ({ name, port: port + i }));
   return { directory, port, pm: { port: port + 600 }, nodes };
 }

@@ -1,12 +1,10 @@
 /** `talus init` and `talus join` with all that may be chosen, several on one machine; and what they say where something is in the way. */
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { existsSync, readFileSync, renameSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
-import { type NetworkInterfaceInfo, tmpdir } from 'node:os';
+import type { NetworkInterfaceInfo } from 'node:os';
 import { join } from 'node:path';
 import { json, text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
@@ -16,67 +14,47 @@ import { renderUnit } from '../../src/cli/setup/systemd-unit.js';
 import type { Overview, SessionView } from '../../src/pm/dashboard/wire.js';
 import { packageRoot, packageVersion } from '../../src/rpc/grpc/package-root.js';
 import { MEMBER_NAME } from '../../src/rpc/security/credentials.js';
+import { NodeGroup } from '../../testkit/node-group.js';
 import { freePorts } from '../../testkit/ports.js';
-import { type Outcome, run } from '../../testkit/programs.js';
-import { TALUS } from '../../testkit/talus-cluster.js';
+import { eventually } from '../../testkit/wait.js';
 import { startTestPm } from '../pm/cluster.js';
-import { eventually } from '../pm/real.js';
 
 /** RESP, its cluster, peer and HTTP ports; from the last one on those of managers. */
 const PORTS = [0, 100, 200, 400, 500];
-const running: ChildProcess[] = [];
-let directory: string;
+const group = new NodeGroup();
 let port: number;
 let joinToken: string;
 
-const directoryOf = (name: string): string => join(directory, name);
+const directoryOf = (name: string): string => group.dataDir(name);
 const optionsOf = (name: string, at: number): readonly string[] => [
   ...['--name', name, '--machine', `machine-${at}`, '--zone', `zone-${at}`, '--host', '127.0.0.1'],
   ...['--port', `${port + at}`, '--manager-port', `${port + 500 + at * 2}`, '--data-dir', directoryOf(name)],
 ];
 
 /** Until it serves clients; answers what it has shown. */
-function start(...words: readonly string[]): Promise<string> {
-  const child = spawn(process.execPath, [TALUS, ...words], { stdio: ['ignore', 'pipe', 'pipe'] });
-  running.push(child);
-  return new Promise((resolve, reject) => {
-    let said = '';
-    for (const stream of [child.stdout, child.stderr])
-      stream.on('data', (chunk) => {
-        said += chunk;
-        if (/redis-cli[\s\S]*\n$/.test(said)) resolve(said);
-      });
-    child.once('close', (code) => reject(new Error(`${words.join(' ')} ended with ${code}: ${said}`)));
-  });
+function start(name: string, at: number, ...words: readonly string[]): Promise<string> {
+  return group
+    .start(name, [...words, ...optionsOf(name, at)], { showStderr: false })
+    .waitFor(/redis-cli[\s\S]*\n$/);
 }
 
-const talus = (name: string, ...words: readonly string[]): Promise<Outcome> =>
-  run(process.execPath, [TALUS, ...words], { environment: { TALUS_DATA_DIR: directoryOf(name) } });
-
 before(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'talus-machines-'));
   port = await freePorts([0, 1, 2].flatMap((at) => PORTS.map((offset) => offset + at)).concat(503, 504, 505));
 });
 
-after(async () => {
-  for (const child of running) {
-    if (child.exitCode !== null || child.signalCode !== null) continue;
-    const closed = new Promise((resolve) => child.once('close', resolve));
-    child.kill('SIGTERM');
-    await closed;
-  }
-  await rm(directory, { recursive: true, force: true });
-});
+after(() => group.stop('SIGTERM'));
 
 test('two machines with all that may be chosen; commands there need no options', async () => {
-  const shown = await start('init', ...optionsOf('first', 0));
+  const shown = await start('first', 0, 'init');
   [joinToken = ''] = /\bt1_[\w-]+/.exec(shown) ?? [];
-  await start('join', `127.0.0.1:${port + 500}`, joinToken, ...optionsOf('second', 1));
+  await start('second', 1, 'join', `127.0.0.1:${port + 500}`, joinToken);
   await eventually('both have all data', async () => {
-    const { stdout } = await talus('second', 'status');
+    const { stdout } = await group.talus('second', 'status');
     return /first[\s\S]*second[\s\S]*1 slot x 2 of 3 replicas/.test(stdout);
   });
-  const nodes = JSON.parse((await talus('first', 'node', 'list', '--json')).stdout) as readonly object[];
+  const nodes = JSON.parse(
+    (await group.talus('first', 'node', 'list', '--json')).stdout,
+  ) as readonly object[];
   const places = nodes.map((node) => Object.fromEntries(Object.entries(node)));
   assert.deepEqual(
     places.map(({ name, machine, zone, host, respPort }) => [name, machine, zone, host, respPort]),
@@ -89,10 +67,13 @@ test('two machines with all that may be chosen; commands there need no options',
 
 test('commands use the keys of this machine for any member of its cluster, and for no other cluster', async (context) => {
   // The node knows its peers as 127.0.0.1, so this address is recognized by its certificate.
-  assert.match((await talus('first', 'node', 'list', '--pm', `localhost:${port + 502}`)).stdout, /second/);
+  assert.match(
+    (await group.talus('first', 'node', 'list', '--pm', `localhost:${port + 502}`)).stdout,
+    /second/,
+  );
   const other = await startTestPm(context);
   assert.deepEqual(
-    await talus('first', 'node', 'list', '--json', '--pm', other.address).then(({ stdout }) => stdout),
+    await group.talus('first', 'node', 'list', '--json', '--pm', other.address).then(({ stdout }) => stdout),
     '[]\n',
   );
 });
@@ -100,7 +81,7 @@ test('commands use the keys of this machine for any member of its cluster, and f
 test('SIGHUP makes a node reopen its log, and does not stop it', async () => {
   const log = join(directoryOf('first'), 'log');
   renameSync(log, `${log}.old`);
-  running[0]!.kill('SIGHUP');
+  group.child('first').signal('SIGHUP');
   await eventually(
     'the log is reopened',
     () => existsSync(log) && /reopened/.test(readFileSync(log, 'utf8')),
@@ -134,7 +115,7 @@ test('status and the board of each machine, over TLS too, show versions, the end
   const endOf = (name: string): number =>
     Date.parse(new X509Certificate(readFileSync(nodePaths(directoryOf(name)).nodePem)).validTo);
   const version = packageVersion();
-  const { stdout } = await talus('second', 'status');
+  const { stdout } = await group.talus('second', 'status');
   assert.match(stdout, /2 of 3 copies: add machines[\s\S]*VERSION +CERT EXPIRES/);
   assert.match(
     stdout,
@@ -164,7 +145,7 @@ test('status and the board of each machine, over TLS too, show versions, the end
 
 test('what is in the way is said at once, and nothing is written', async () => {
   const says = async (pattern: RegExp, ...words: readonly string[]): Promise<void> => {
-    const { code, stderr } = await talus('third', ...words);
+    const { code, stderr } = await group.talus('third', ...words);
     assert.equal(code, 1);
     assert.match(stderr, pattern);
     assert.equal(existsSync(directoryOf('third')), false);
@@ -201,9 +182,9 @@ test('what is in the way is said at once, and nothing is written', async () => {
     'first',
     ...free,
   );
-  assert.match((await talus('first', 'init')).stderr, /in use by process \d+/);
+  assert.match((await group.talus('first', 'init')).stderr, /in use by process \d+/);
   assert.match(
-    (await talus('second', 'ticket', '--hours', '1')).stdout,
+    (await group.talus('second', 'ticket', '--hours', '1')).stdout,
     /^npx talus join 127\.0\.0\.1:\d+ t1_/,
   );
 });

@@ -1,12 +1,13 @@
 /** Which address a machine announces after its network has changed. */
 import assert from 'node:assert/strict';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { type NetworkInterfaceInfo, tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
+import type { NetworkInterfaceInfo } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { currentAddress } from '../../src/cli/config/local-address.js';
 import { nodePaths, prependSeed, withCurrentAddress } from '../../src/cli/config/node-directory.js';
 import { nodeConfigSchema } from '../../src/node/config/config.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 
 function on(address: string): NetworkInterfaceInfo[] {
   return [
@@ -30,8 +31,7 @@ test("an address is kept while the machine has it, and else replaced, preferably
 });
 
 test('only an address that once belonged to the machine is replaced', async (t) => {
-  const dataDir = await mkdtemp(join(tmpdir(), 'talus-address-'));
-  t.after(() => rm(dataDir, { recursive: true, force: true }));
+  const dataDir = temporaryDirectory(t);
   const old = '192.0.2.1';
   const announced = (settings: object): readonly unknown[] => {
     const given = { dataDir, host: '192.0.2.7', advertiseHost: old, machine: old, pm: ['192.0.2.9:9300'] };

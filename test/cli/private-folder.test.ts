@@ -4,7 +4,7 @@ import { chmod, mkdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { openProcessDirectory } from '../../src/runtime/process.js';
-import { temporaryDirectory } from '../pm/real.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 
 const permissionsOf = async (path: string): Promise<string> => ((await stat(path)).mode & 0o777).toString(8);
 
@@ -15,7 +15,7 @@ async function opened(dataDir: string): Promise<void> {
 }
 
 test('a new data folder, and one that was open to everybody, are closed at the start', async (context) => {
-  const directory = await temporaryDirectory(context);
+  const directory = temporaryDirectory(context);
   await opened(join(directory, 'new'));
   assert.deepEqual(
     [await permissionsOf(join(directory, 'new')), await permissionsOf(join(directory, 'new', 'log'))],
@@ -36,7 +36,7 @@ test('a new data folder, and one that was open to everybody, are closed at the s
 });
 
 test('a folder that holds files of others keeps its rights, and so do these', async (context) => {
-  const directory = join(await temporaryDirectory(context), 'shared');
+  const directory = join(temporaryDirectory(context), 'shared');
   await mkdir(directory);
   await writeFile(join(directory, 'page.html'), '');
   await chmod(directory, 0o755);

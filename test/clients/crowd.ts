@@ -6,7 +6,7 @@ import type { TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { signal } from '../../testkit/processes.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
-import { within } from '../cluster/within.js';
+import { within } from '../../testkit/wait.js';
 import { NODE_CLIENTS, startNodeClient } from './node-clients.js';
 import { type Mode, PROGRAMS, startProgram } from './programs.js';
 import { STOP_KEY, type Worker } from './worker.js';

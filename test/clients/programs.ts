@@ -1,9 +1,10 @@
 /**
  * Clients in other languages, from Debian's packages: each a small program that says a line for whatever happens (worker.ts).
  */
-import { spawn, spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { runSync } from '../../testkit/child.js';
 import { type DebianLibrary, requireLibrary } from '../../testkit/debian.js';
 import { packageRoot } from '../../testkit/processes.js';
 import { Worker } from './worker.js';
@@ -34,8 +35,7 @@ export const PROGRAMS: readonly Program[] = [
 
 function builtHiredis(directory: string): readonly string[] {
   const program = join(directory, 'hiredis');
-  const built = spawnSync('cc', ['-o', program, file('hiredis.c'), '-lhiredis'], { encoding: 'utf8' });
-  if (built.status !== 0) throw new Error(`hiredis.c: ${built.stderr}`);
+  runSync('cc', ['-o', program, file('hiredis.c'), '-lhiredis']);
   return [program];
 }
 

@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { run } from '../../testkit/child.js';
 import { packageRoot } from '../../testkit/processes.js';
-import { run } from '../../testkit/programs.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 
 const BUF = join(packageRoot(), 'node_modules', '.bin', 'buf');

@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { Redis } from 'ioredis';
+import { type Outcome, run } from '../../testkit/child.js';
 import { packageRoot, waitUntil } from '../../testkit/processes.js';
-import { type Outcome, run } from '../../testkit/programs.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
-import { within } from './within.js';
+import { within } from '../../testkit/wait.js';
 
 const BUF = join(packageRoot(), 'node_modules', '.bin', 'buf');
 const ADMIN = 'talus.admin.v1.AdminService';

@@ -5,9 +5,9 @@ import { ReplyDecoder } from '../../src/resp/decoder.js';
 import { signal } from '../../testkit/processes.js';
 import { RawSocket, request } from '../../testkit/raw-socket.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
+import { within } from '../../testkit/wait.js';
 import { everyQuestion, type Question } from '../commands/every-call.js';
 import { encodeCommand } from '../sim/workload.js';
-import { within } from './within.js';
 
 /** These send a whole table instead of a reply, and close. */
 const COPIES = ['sync', 'psync'];

@@ -3,29 +3,15 @@
  * loses by that, it says when it is back. And `WAIT`, which tells who has what, through any node.
  */
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import { test } from 'node:test';
-import { promisify } from 'node:util';
+import { talusOutput } from '../../testkit/admin.js';
 import { signal } from '../../testkit/processes.js';
 import type { RespClient } from '../../testkit/resp-client.js';
-import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
-import { within } from './within.js';
-
-async function talus(...words: readonly string[]): Promise<string> {
-  return (await promisify(execFile)(process.execPath, [TALUS, ...words])).stdout;
-}
-
-async function reply(client: RespClient, ...words: readonly string[]): Promise<unknown> {
-  const outcome = await client.call(...words);
-  assert.equal(outcome.kind, 'ok', `${words.join(' ')}: ${JSON.stringify(outcome)}`);
-  if (outcome.kind !== 'ok') return undefined;
-  const { reply: found } = outcome;
-  if (found.kind === 'integer') return found.value;
-  return 'text' in found ? found.text : found;
-}
+import { TalusCluster } from '../../testkit/talus-cluster.js';
+import { within } from '../../testkit/wait.js';
 
 async function asyncInfo(client: RespClient, field: string): Promise<string | undefined> {
-  const text = String(await reply(client, 'INFO', 'async'));
+  const text = String(await client.query('INFO', 'async'));
   return new RegExp(`^${field}:(.*)\r$`, 'm').exec(text)?.[1];
 }
 
@@ -33,8 +19,8 @@ test('an async table answers without the others, and its former leader rolls bac
   const cluster = await TalusCluster.start({ args: ['--slots', '1'] });
   context.after(() => cluster.stop());
   const { pmAddress } = cluster;
-  await talus('table', 'create', 'quick', '--mode', 'async', '--slots', '1', '--pm', pmAddress);
-  assert.match(await talus('status', '--pm', pmAddress), /table quick {2}1 slot x 3 replicas {2}async/);
+  await talusOutput('table', 'create', 'quick', '--mode', 'async', '--slots', '1', '--pm', pmAddress);
+  assert.match(await talusOutput('status', '--pm', pmAddress), /table quick {2}1 slot x 3 replicas {2}async/);
   const clients = await Promise.all([1, 2, 3].map((node) => cluster.connect(node)));
   await within('every node to know the table', async () =>
     (await Promise.all(clients.map((client) => client.call('SELECT', 'quick')))).every(
@@ -44,10 +30,10 @@ test('an async table answers without the others, and its former leader rolls bac
   await within('a first write', async () => (await clients[0]!.call('SET', 'base', '1')).kind === 'ok');
   // Through nodes that lead nothing as well.
   for (const client of clients) {
-    await reply(client, 'SET', 'seen', 'by all');
-    assert.equal(await reply(client, 'WAIT', '2', '10000'), 2);
+    await client.query('SET', 'seen', 'by all');
+    assert.equal(await client.query('WAIT', '2', '10000'), 2);
   }
-  const status = JSON.parse(await talus('status', '--json', '--pm', pmAddress)) as {
+  const status = JSON.parse(await talusOutput('status', '--json', '--pm', pmAddress)) as {
     tables: { name: string; slots: { leaderNodeId: number }[] }[];
     nodes: { nodeId: number; name: string }[];
   };
@@ -59,9 +45,9 @@ test('an async table answers without the others, and its former leader rolls bac
   const pids = others.map((other) => cluster.pidOf(other));
   // Dead and not stopped: nothing may wait for them in a socket.
   for (const pid of pids) signal(pid, 'SIGKILL');
-  await reply(leader, 'SET', 'base', 'lost');
-  await reply(leader, 'RPUSH', 'list', 'lost', 'too');
-  assert.equal(await reply(leader, 'WAIT', '1', '50'), 0);
+  await leader.query('SET', 'base', 'lost');
+  await leader.query('RPUSH', 'list', 'lost', 'too');
+  assert.equal(await leader.query('WAIT', '1', '50'), 0);
   signal(cluster.pidOf(name), 'SIGSTOP');
   await within('the others to be gone', async () => pids.every((pid) => !cluster.processes().includes(pid)));
   for (const other of others) cluster.startAgain(other);
@@ -69,9 +55,10 @@ test('an async table answers without the others, and its former leader rolls bac
     const survivor = await cluster.connect(1 + (number % 3));
     // One after the other, and not at all where the first failed: what follows would go to the default table.
     // And this write must not be lost as well, should the new leader stumble over its start: the other one has it.
-    const replicas = await reply(survivor, 'SELECT', 'quick')
-      .then(() => reply(survivor, 'SET', 'base', 'kept'))
-      .then(() => reply(survivor, 'WAIT', '1', '5000'))
+    const replicas = await survivor
+      .query('SELECT', 'quick')
+      .then(() => survivor.query('SET', 'base', 'kept'))
+      .then(() => survivor.query('WAIT', '1', '5000'))
       .finally(() => survivor.close());
     return Number(replicas) >= 1;
   });
@@ -86,9 +73,9 @@ test('an async table answers without the others, and its former leader rolls bac
     await within(`the same on node ${node}`, async () => {
       const client = await cluster.connect(node);
       try {
-        for (const words of [['SELECT', 'quick'], ['READONLY']]) await reply(client, ...words);
-        assert.equal(await reply(client, 'GET', 'base'), 'kept');
-        assert.equal(await reply(client, 'LLEN', 'list'), 0);
+        for (const words of [['SELECT', 'quick'], ['READONLY']]) await client.query(...words);
+        assert.equal(await client.query('GET', 'base'), 'kept');
+        assert.equal(await client.query('LLEN', 'list'), 0);
         return true;
       } finally {
         client.close();

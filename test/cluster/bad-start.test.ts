@@ -7,10 +7,9 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { type Outcome, run } from '../../testkit/programs.js';
-import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
-
-const talus = (...args: readonly string[]): Promise<Outcome> => run(process.execPath, [TALUS, ...args]);
+import { runTalus, TALUS } from '../../testkit/admin.js';
+import { type Outcome, run } from '../../testkit/child.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 
 function assertOneLine(outcome: Outcome, message: RegExp): void {
   assert.match(outcome.stderr, /^talus: [^\n]*\n$/, 'one line');
@@ -28,7 +27,7 @@ async function prepared(context: TestContext): Promise<TalusCluster> {
 async function start(cluster: TalusCluster, ...more: readonly string[]): Promise<Outcome> {
   const { port, pmPort, dataDir } = cluster;
   const places = ['--port', `${port}`, '--pm-port', `${pmPort}`, '--data-dir', dataDir];
-  const outcome = await talus('start', ...places, ...more);
+  const outcome = await runTalus('start', ...places, ...more);
   assert.deepEqual(cluster.processes(), [], 'nothing half-started is left');
   assert.doesNotMatch(outcome.stdout, /ready/);
   return outcome;
@@ -93,13 +92,13 @@ test('the folder belongs to a cluster that runs', async (context) => {
   const before = running.pids();
   const other = await prepared(context);
   const places = ['--port', `${other.port}`, '--pm-port', `${other.pmPort}`, '--nodes', '1'];
-  const outcome = await talus('start', ...places, '--data-dir', running.dataDir);
+  const outcome = await runTalus('start', ...places, '--data-dir', running.dataDir);
   assertOneLine(outcome, /data-dir .* is in use by process \d+/);
   assert.deepEqual(running.pids(), before);
   const client = await running.connect();
   assert.deepEqual(await client.call('SET', 'a', '1'), { kind: 'ok', reply: { kind: 'simple', text: 'OK' } });
   client.close();
-  assert.match((await talus('status', '--pm', running.pmAddress)).stdout, /every slot has a leader/);
+  assert.match((await runTalus('status', '--pm', running.pmAddress)).stdout, /every slot has a leader/);
 });
 
 test('options', async (context) => {
@@ -120,7 +119,7 @@ test('options', async (context) => {
     await start(cluster, '--nodes', '4', '--hosts', '2', '--replicas', '3'),
     /replicas: 3 replicas require 3 hosts, but --hosts is 2/,
   );
-  assertOneLine(await talus('stat'), /unknown command 'stat'/);
+  assertOneLine(await runTalus('stat'), /unknown command 'stat'/);
   const abroad = { environment: { TALUS_PM: '127.0.0.1:1' } };
   const outcome = await run(process.execPath, [TALUS, 'start', '--data-dir', cluster.dataDir], abroad);
   assertOneLine(outcome, /unset TALUS_PM/);
@@ -132,13 +131,13 @@ test('a configuration file', async (context) => {
   const file = join(cluster.dataDir, 'node.yaml');
   const node = async (text: string): Promise<Outcome> => {
     await writeFile(file, text);
-    return talus('node', '--config', file);
+    return runTalus('node', '--config', file);
   };
   assertOneLine(await node('prot: 1\n'), /node\.yaml: unknown key prot, did you mean port\?/);
   assertOneLine(await node('port: many\n'), /port \(from .*node\.yaml, line \d+\): "many".*0 to 65535/);
   assertOneLine(await node('port: [\n'), /node\.yaml: not YAML/);
   assertOneLine(await node('cluster-token: abc\n'), /cluster-token is a secret/);
   assertOneLine(await node(`data-dir: ${cluster.dataDir}/n\nhost: 0.0.0.0\n`), /0\.0\.0\.0.*(token|TLS)/i);
-  assertOneLine(await talus('node', '--config', `${file}.missing`), /cannot read .*missing/);
+  assertOneLine(await runTalus('node', '--config', `${file}.missing`), /cannot read .*missing/);
   assert.deepEqual(cluster.processes(), []);
 });

@@ -1,13 +1,11 @@
 /**
  * A cluster behind a balancer, and what is done to its nodes while clients work.
  */
-import assert from 'node:assert/strict';
-import { signal, waitForExit, waitUntil } from '../../testkit/processes.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { eventually } from '../../testkit/wait.js';
 import { Balancer } from './balancer.js';
 import { type Habits, Load } from './load.js';
 
-const READY_MS_MAX = 60_000;
 const EXIT_MS_MAX = 30_000;
 
 export class BalancedCluster {
@@ -16,16 +14,12 @@ export class BalancedCluster {
       args: SEVERAL_SLOTS,
       environment: { TALUS_DRAIN_NOTICE_MS: '1000' },
     });
-    const backends = [1, 2, 3].map((node) => ({
-      port: cluster.respPort(node),
-      httpPort: cluster.httpPort(node),
-    }));
-    const balanced = new BalancedCluster(cluster, await Balancer.start(backends));
+    const balanced = new BalancedCluster(cluster, await Balancer.start(cluster));
     await balanced.untilAllReady();
     return balanced;
   }
 
-  private constructor(
+  protected constructor(
     readonly cluster: TalusCluster,
     private readonly balancer: Balancer,
   ) {}
@@ -40,13 +34,17 @@ export class BalancedCluster {
   }
 
   async untilAllReady(): Promise<void> {
-    const isSo = await waitUntil(() => this.balancer.readyPorts.length === 3, READY_MS_MAX);
-    assert.ok(isSo, `ready: ${this.balancer.readyPorts}`);
+    const { balancer, cluster } = this;
+    await eventually(
+      () => `all nodes, not ${balancer.readyPorts}`,
+      () => balancer.readyPorts.length === cluster.nodes,
+      60_000,
+    );
   }
 
   /** The node that leads the most slots: it has the most to hand over. */
   async busiest(): Promise<string> {
-    const led = await Promise.all([1, 2, 3].map((node) => this.cluster.metric(node, 'talus_slots_led')));
+    const led = await this.cluster.metrics('talus_slots_led');
     return `node-${1 + led.indexOf(Math.max(...led))}`;
   }
 
@@ -54,10 +52,8 @@ export class BalancedCluster {
   async drainOne(load: Load, step: number): Promise<void> {
     const name = await this.busiest();
     await load.progress(step);
-    const pid = this.cluster.pidOf(name);
     load.mark();
-    signal(pid, 'SIGTERM');
-    assert.ok(await waitForExit(pid, EXIT_MS_MAX), `${name} does not end`);
+    await this.cluster.kill(name, 'SIGTERM', EXIT_MS_MAX);
     await load.progress(step);
     this.cluster.startAgain(name);
     await this.untilAllReady();

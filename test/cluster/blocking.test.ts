@@ -6,7 +6,7 @@ import { Cluster, Redis } from 'ioredis';
 import { signal } from '../../testkit/processes.js';
 import { RawSocket, request } from '../../testkit/raw-socket.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
-import { within } from './within.js';
+import { within } from '../../testkit/wait.js';
 
 let cluster: TalusCluster;
 const clients: { disconnect(): void }[] = [];

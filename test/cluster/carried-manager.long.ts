@@ -7,10 +7,9 @@ import { rm } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
 import { MANAGER_TABLE } from '../../src/cluster/manager-table.js';
 import { initCluster } from '../../src/node/disk/init-cluster.js';
-import { run } from '../../testkit/programs.js';
-import { TALUS } from '../../testkit/talus-cluster.js';
+import { runTalus } from '../../testkit/admin.js';
+import { within } from '../../testkit/wait.js';
 import { CarriedCluster } from './carried-cluster.js';
-import { within } from './within.js';
 
 let cluster: CarriedCluster;
 
@@ -36,22 +35,22 @@ async function call(node: number, ...words: readonly [string, ...string[]]): Pro
 }
 
 test('one node is a cluster, with a table and its own manager', async () => {
-  await cluster.found();
-  cluster.start(1);
+  await initCluster(cluster.configure(1, 1));
+  cluster.join(1, 1);
   await within('table default is there', async () => {
     const { tables } = await cluster.admin(1, (admin) => admin.getCluster());
     return tables.map(({ name }) => name).join() === 'default';
   });
   await within('it serves', async () => JSON.stringify(await call(1, 'SET', 'key', 'value')).includes('OK'));
-  const config = await cluster.configure(1, cluster.managerAddress(1));
-  await cluster.end(1, 'SIGTERM');
+  const config = cluster.configure(1, 1);
+  await cluster.kill([1], 'SIGTERM');
   await assert.rejects(initCluster(config), /belongs to node 1 of cluster/, 'a cluster is founded once');
-  cluster.start(1);
+  cluster.join(1, 1);
 });
 
 test('two join by its address: data and metadata get their copies there', async () => {
-  await cluster.join(2, 1);
-  await cluster.join(3, 1);
+  cluster.join(2, 1);
+  cluster.join(3, 1);
   await within('three copies of the metadata', async () => (await copies(3)) === 3);
   await within('three copies of the data', async () => {
     const { tables, risks } = await cluster.admin(2, (admin) => admin.getCluster());
@@ -66,13 +65,13 @@ test('no client reaches the metadata, and no operator takes it away', async () =
 });
 
 test('the first machine is lost for good: a table is made at another, and a node joins there', async () => {
-  await cluster.end(1, 'SIGKILL');
+  await cluster.kill([1], 'SIGKILL');
   await rm(cluster.dataDir(1), { recursive: true });
   await within(
     'a table is made',
     async () => (await cluster.talus(2, 'table', 'create', 'orders')).code === 0,
   );
-  await cluster.join(4, 3);
+  cluster.join(4, 3);
   await within('the newcomer is known', async () => {
     const nodes = await cluster.admin(4, (admin) => admin.listNodes());
     return nodes.some(({ name, alive }) => name === 'node-4' && alive);
@@ -85,11 +84,8 @@ test('the first machine is lost for good: a table is made at another, and a node
 });
 
 test('all stop and start again, though the address that they were given is gone', async () => {
-  for (const node of [2, 3, 4]) await cluster.end(node, 'SIGTERM');
-  for (const node of [2, 3, 4]) {
-    await cluster.configure(node, cluster.managerAddress(1));
-    cluster.start(node);
-  }
+  await cluster.kill([2, 3, 4], 'SIGTERM');
+  for (const node of [2, 3, 4]) cluster.join(node, 1);
   await within('the tables are known', async () => {
     const { tables } = await cluster.admin(4, (admin) => admin.getCluster());
     return tables.length === 2;
@@ -102,13 +98,13 @@ test('all stop and start again, though the address that they were given is gone'
 test('most machines are lost for good: the manager begins anew on the one that is left, and what that has goes on', async () => {
   const peer = `127.0.0.1:${cluster.respPort(3) + 2}`;
   const recover = ['pm', 'recover', '--in-nodes', '--from-nodes', peer, '--without', 'node-2,node-4'];
-  const early = await run(process.execPath, [TALUS, ...recover]);
+  const early = await runTalus(...recover);
   assert.match(early.stderr, /the placement manager has a leader, so its metadata does not need recovery/);
-  for (const node of [2, 4]) await cluster.end(node, 'SIGKILL');
+  await cluster.kill([2, 4]);
   await within('status says that nothing can be changed', async () =>
     (await cluster.talus(3, 'status')).stdout.includes('no leader: data flows, but nothing can be changed'),
   );
-  const done = await run(process.execPath, [TALUS, ...recover]);
+  const done = await runTalus(...recover);
   assert.equal(done.code, 0, done.stderr);
   await within('it manages', async () => (await copies(3)) === 1);
   const slots = await cluster.talus(3, 'slot', 'recover', 'default', '--unsafe', '--yes');

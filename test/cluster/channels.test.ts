@@ -35,12 +35,9 @@ function heardBy(socket: RawSocket): readonly string[] {
   );
 }
 
-async function publish(node: number, channel: string, payload: string): Promise<number> {
+async function publish(node: number, channel: string, payload: string): Promise<unknown> {
   const client = await cluster.connect(node);
-  const outcome = await client.call('PUBLISH', channel, payload);
-  client.close();
-  assert.ok(outcome.kind === 'ok' && outcome.reply.kind === 'integer', JSON.stringify(outcome));
-  return Number(outcome.reply.value);
+  return client.query('PUBLISH', channel, payload).finally(() => client.close());
 }
 
 test('every subscriber hears every message, those of a publisher in its order, and the publisher hears of all', async () => {
@@ -67,7 +64,7 @@ test('every subscriber hears every message, those of a publisher in its order, a
 
 test('a subscriber that stops reading is cut off, the log says so, and the others hear on', async () => {
   const [slow, quick] = await Promise.all([subscribe(1, 'flood'), subscribe(1, 'flood')]);
-  slow.stopReading();
+  slow.socket.pause();
   const payload = 'x'.repeat(65_536);
   const speaker = await RawSocket.connect(cluster.respPort(2));
   for (let sent = 0; sent < FLOOD_BYTES; ) {

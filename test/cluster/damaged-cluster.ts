@@ -7,10 +7,9 @@ import { existsSync, readFileSync, statSync } from 'node:fs';
 import { readdir, readFile, truncate, unlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { signal, waitUntil } from '../../testkit/processes.js';
-import { run } from '../../testkit/programs.js';
+import { waitUntil } from '../../testkit/processes.js';
 import type { RespClient } from '../../testkit/resp-client.js';
-import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 
 const SLOTS = 4;
 const KEYS_A_ROUND = 150;
@@ -98,7 +97,7 @@ export class CorruptCluster {
       await sleep(CHECKPOINT_MS * 2);
     }
     if (harm.directory === 'binlog' && harm.which === 'last') await this.lengthenNewest(node);
-    await this.kill(node);
+    await this.cluster.kill(`node-${node}`);
     await harm.how(await this.fileOf(node, harm));
     await this.write(node);
     const from = this.logSize(node);
@@ -112,7 +111,7 @@ export class CorruptCluster {
 
   /** LevelDB makes tables of its log when it opens. */
   private async makeTables(node: number): Promise<void> {
-    await this.kill(node);
+    await this.cluster.kill(`node-${node}`);
     this.cluster.startAgain(`node-${node}`);
     await this.untilHealed(node);
   }
@@ -130,14 +129,8 @@ export class CorruptCluster {
   }
 
   private async newestSegment(node: number): Promise<string> {
-    const names = await readdir(join(this.directoryOf(node), 'binlog'));
+    const names = await readdir(join(this.cluster.nodeDirectory(node), 'binlog'));
     return names.sort().at(-1)!;
-  }
-
-  async kill(node: number): Promise<void> {
-    const pid = this.cluster.pidOf(`node-${node}`);
-    signal(pid, 'SIGKILL');
-    await waitUntil(() => !this.cluster.processes().includes(pid), WAIT_MS_MAX);
   }
 
   /** Members as wished, nobody damaged, everybody with all keys. */
@@ -145,7 +138,7 @@ export class CorruptCluster {
     let last = '';
     const isHealed = async (): Promise<boolean> => {
       const slots = await this.slots();
-      const keys = await Promise.all([1, 2, 3].map((each) => this.cluster.metric(each, 'talus_keys')));
+      const keys = await this.cluster.metrics('talus_keys');
       last = JSON.stringify({ slots, keys, acknowledged: this.acknowledged.size });
       return (
         slots.every(
@@ -197,22 +190,12 @@ export class CorruptCluster {
   }
 
   async slots(): Promise<readonly StatusSlot[]> {
-    const outcome = await this.talus('status', '--json', '--pm', this.cluster.pmAddress);
+    const outcome = await this.cluster.talusOutput('status', '--json');
     return JSON.parse(outcome).tables[0].slots as readonly StatusSlot[];
   }
 
-  async talus(...words: readonly string[]): Promise<string> {
-    const outcome = await run(process.execPath, [TALUS, ...words]);
-    assert.deepEqual([outcome.code, outcome.stderr], [0, '']);
-    return outcome.stdout;
-  }
-
-  directoryOf(node: number): string {
-    return join(this.cluster.dataDir, `node-${node}`);
-  }
-
   private async fileOf(node: number, { directory, file, which = 'last' }: Harm): Promise<string> {
-    const path = join(this.directoryOf(node), directory);
+    const path = join(this.cluster.nodeDirectory(node), directory);
     const names = (await readdir(path)).filter((name) => file.test(name)).sort();
     assert.ok(names.length > (which === 'middle' ? 2 : 0), `${file} in ${path}: ${names}`);
     const at = which === 'first' ? 0 : which === 'last' ? names.length - 1 : Math.floor(names.length / 2);
@@ -220,7 +203,7 @@ export class CorruptCluster {
   }
 
   private logFile(node: number): string {
-    return join(this.directoryOf(node), 'log');
+    return join(this.cluster.nodeDirectory(node), 'log');
   }
 
   private logSize(node: number): number {

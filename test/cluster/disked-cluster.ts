@@ -3,10 +3,10 @@
  *
  * Needs root (jepsen-style/disks.ts says why not). `stop` leaves no mount and no folder behind.
  */
-import { spawnSync } from 'node:child_process';
 import { rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Disks } from '../../jepsen-style/disks.js';
+import { runSync } from '../../testkit/child.js';
 import { type ClusterOptions, TalusCluster } from '../../testkit/talus-cluster.js';
 
 export { reasonNoDisks } from '../../jepsen-style/disks.js';
@@ -17,9 +17,7 @@ const CHUNK_BYTES = 4096;
 export class DiskedCluster {
   static async start(options: ClusterOptions & { readonly mib: number }): Promise<DiskedCluster> {
     const cluster = await TalusCluster.prepare(options);
-    const directories = cluster.names
-      .filter((name) => name.startsWith('node'))
-      .map((name) => join(cluster.dataDir, name));
+    const directories = cluster.numbers.map((node) => cluster.nodeDirectory(node));
     const disks = Disks.make(join(cluster.directory, 'disks'), directories, options.mib);
     const made = new DiskedCluster(cluster, disks, directories);
     try {
@@ -49,8 +47,7 @@ export class DiskedCluster {
     this.empty(node);
     const bytes = this.freeBytes(node) - leftBytes;
     const step = leftBytes === 0 ? bytes - 64 * CHUNK_BYTES : bytes;
-    const { status, stderr } = spawnSync('fallocate', ['-l', `${step}`, path], { encoding: 'utf8' });
-    if (status !== 0) throw new Error(`fallocate: ${stderr}`);
+    runSync('fallocate', ['-l', `${step}`, path]);
     if (leftBytes === 0) this.fillUp(path);
   }
 

@@ -8,11 +8,10 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { signal, waitUntil } from '../../testkit/processes.js';
-import { run } from '../../testkit/programs.js';
-import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
+import { within } from '../../testkit/wait.js';
 import { Balancer } from './balancer.js';
 import { type Habits, Load } from './load.js';
-import { within } from './within.js';
 
 const FIFTY: Habits = { clients: 50, commands: 20, pauseMs: 0 };
 const PM_KILLED_EVERY_MS = 10_000;
@@ -33,11 +32,7 @@ before(async () => {
     environment: { TALUS_REPLACE_AFTER_SECONDS: '4', TALUS_DRAIN_NOTICE_MS: '1000' },
   });
   await cluster.launch();
-  const nodes = [1, 2, 3, 4, 5].map((node) => ({
-    port: cluster.respPort(node),
-    httpPort: cluster.httpPort(node),
-  }));
-  balancer = await Balancer.start(nodes);
+  balancer = await Balancer.start(cluster);
   load = new Load(balancer.port, 'elastic', FIFTY);
   killing = killPlacementManager();
 });
@@ -64,12 +59,7 @@ async function killPlacementManager(): Promise<void> {
 async function talus(...words: readonly string[]): Promise<void> {
   let said = '';
   const isDone = await waitUntil(async () => {
-    const { code, stdout, stderr } = await run(process.execPath, [
-      TALUS,
-      ...words,
-      '--pm',
-      cluster.pmAddress,
-    ]);
+    const { code, stdout, stderr } = await cluster.talus(...words);
     said = stdout + stderr;
     return code === 0 || /has already been removed/.test(said);
   }, OPERATION_MS_MAX);
@@ -90,18 +80,12 @@ async function startFresh(node: number): Promise<void> {
   await within(`node ${node} is ready`, () => cluster.isReady(node));
 }
 
-async function stopNode(name: string, how: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-  const pid = cluster.pidOf(name);
-  signal(pid, how);
-  await within(`${name} has stopped`, () => !cluster.processes().includes(pid));
-}
-
 test('two machines come, and take their share', async () => {
   await load.progress(500);
   await startFresh(4);
   await startFresh(5);
   await talus('rebalance', '--wait');
-  const held = await Promise.all([1, 2, 3, 4, 5].map((node) => cluster.metric(node, 'talus_replicas')));
+  const held = await cluster.metrics('talus_replicas');
   assert.ok(Math.min(...held) >= 30, `64 slots on three nodes each, held by ${held}`);
   assert.deepEqual(load.errors, []);
 });
@@ -109,7 +93,7 @@ test('two machines come, and take their share', async () => {
 test('two of the first three are emptied, stopped and removed', async () => {
   for (const name of ['node-1', 'node-2']) {
     await talus('node', 'drain', name, '--wait');
-    await stopNode(name, 'SIGTERM');
+    await cluster.kill(name, 'SIGTERM');
     await talus('node', 'remove', name);
   }
   await load.progress(500);
@@ -118,10 +102,10 @@ test('two of the first three are emptied, stopped and removed', async () => {
 
 test('one dies for good: what it held is made anew on a fresh one, by itself', async () => {
   load.mark();
-  await stopNode('node-3', 'SIGKILL');
+  await cluster.kill('node-3', 'SIGKILL');
   await startFresh(1);
   await within('all copies are there', async () => {
-    const status = await run(process.execPath, [TALUS, 'status', '--pm', cluster.pmAddress]);
+    const status = await cluster.talus('status');
     return status.code === 0 && !status.stdout.startsWith('AT RISK');
   });
   await load.progress(500);

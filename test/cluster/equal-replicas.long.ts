@@ -11,11 +11,11 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { digestsAt } from '../../jepsen-style/engine-digests.js';
-import { isAlive, signal, waitUntil } from '../../testkit/processes.js';
+import { runTalus } from '../../testkit/admin.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import type { RespClient } from '../../testkit/resp-client.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
-import { temporaryDirectory } from '../pm/real.js';
-import { runTalus } from '../transfer/servers.js';
+import { within } from '../../testkit/wait.js';
 
 const SECONDS = Number(process.env.SOAK_SECONDS ?? 120);
 const MIB = 1024 * 1024;
@@ -102,19 +102,11 @@ class Workload {
   }
 }
 
-async function eventually(what: string, holds: () => Promise<boolean>): Promise<void> {
-  const deadlineMs = performance.now() + WAIT_MS_MAX;
-  while (!(await holds().catch(() => false))) {
-    assert.ok(performance.now() < deadlineMs, `timed out waiting for ${what}`);
-    await sleep(250);
-  }
-}
+const eventually = (what: string, holds: () => Promise<boolean>) => within(what, holds, WAIT_MS_MAX, 250);
 
 /** Keeps a node down until the others have discarded the log that it needs, and restarts it. Returns the snapshots that it then installed. */
 async function forceSnapshots(cluster: TalusCluster, workload: Workload, node: number): Promise<number> {
-  const pid = cluster.pidOf(`node-${node}`);
-  signal(pid, 'SIGKILL');
-  await waitUntil(() => !isAlive(pid), WAIT_MS_MAX);
+  await cluster.kill(`node-${node}`);
   const enoughWrites = workload.writes + 6000;
   await eventually(
     'writes without the node',
@@ -128,21 +120,17 @@ async function forceSnapshots(cluster: TalusCluster, workload: Workload, node: n
   return cluster.metric(node, 'talus_snapshots_received_total');
 }
 
-async function metricOfAll(cluster: TalusCluster, name: string): Promise<number[]> {
-  return Promise.all(NODES.map((node) => cluster.metric(node, name)));
-}
-
 /** Whether the metric is 0 on all nodes, and still is after the delay with which a failed snapshot is retried. */
 async function isIdle(cluster: TalusCluster, name: string): Promise<boolean> {
   for (let sample = 0; sample < 8; sample++) {
-    if ((await metricOfAll(cluster, name)).some((value) => value !== 0)) return false;
+    if ((await cluster.metrics(name)).some((value) => value !== 0)) return false;
     await sleep(250);
   }
   return true;
 }
 
 async function checkBackup(backup: string, directory: string, workload: Workload): Promise<void> {
-  const { code, stderr } = await runTalus('restore', backup, '--data-dir', join(directory, 'data')).end;
+  const { code, stderr } = await runTalus('restore', backup, '--data-dir', join(directory, 'data'));
   assert.equal(code, 0, stderr);
   const cluster = await TalusCluster.start({ args: SLOTS, nodes: 1, directory });
   const client = await cluster.connect(1, 60_000);
@@ -157,7 +145,7 @@ async function checkBackup(backup: string, directory: string, workload: Workload
 test('replicas stay equal under overwrites and deletes during throttled backups and snapshots', {
   timeout: SECONDS * 1000 + 4 * WAIT_MS_MAX,
 }, async (t) => {
-  const directory = await temporaryDirectory(t);
+  const directory = temporaryDirectory(t);
   const environment = {
     TALUS_POOL_BYTES: `${4 * MIB}`,
     TALUS_LOG_TAIL_BYTES: `${2 * MIB}`,
@@ -177,7 +165,7 @@ test('replicas stay equal under overwrites and deletes during throttled backups 
       cluster.pmAddress,
       '--cluster-token-file',
       token,
-    ).end;
+    );
     if (code !== 0) t.diagnostic(`a backup failed: ${stderr.trim().split('\n').at(-1)}`);
     return code === 0;
   };
@@ -211,7 +199,7 @@ test('replicas stay equal under overwrites and deletes during throttled backups 
   await eventually('the replicas to settle', async () => {
     const isSettled =
       (await isIdle(cluster, 'talus_snapshots_active')) && (await isIdle(cluster, 'talus_dirty_bytes'));
-    return isSettled && new Set(await metricOfAll(cluster, 'talus_keys')).size === 1;
+    return isSettled && new Set(await cluster.metrics('talus_keys')).size === 1;
   });
   assert.deepEqual(await cluster.halt(), []);
   const digests: string[][] = [];

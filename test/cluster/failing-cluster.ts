@@ -6,17 +6,15 @@
  * acknowledged is there, and what the disks hold of a slot is equal on all nodes.
  */
 import assert from 'node:assert/strict';
-import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { digestsAt } from '../../jepsen-style/engine-digests.js';
-import { AdminClient } from '../../src/rpc/admin/admin-client.js';
+import type { AdminClient } from '../../src/rpc/admin/admin-client.js';
 import type { AdminSlot } from '../../src/rpc/admin/admin-wire.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
-import { loadSecurity } from '../../src/rpc/security/credentials.js';
-import { silentLog } from '../../src/runtime/env.js';
-import { systemEnv } from '../../src/runtime/system-env.js';
-import { signal, waitForExit, waitUntil } from '../../testkit/processes.js';
+import { adminClient } from '../../testkit/admin.js';
+import type { Child } from '../../testkit/child.js';
+import { waitUntil } from '../../testkit/processes.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { type Failpoint, SNAPSHOT_FAILPOINTS } from '../storage/failpoints.js';
 import type { Trap } from './failing-node.js';
@@ -39,7 +37,7 @@ const FLUSHED_MS = 3000;
 const IDLE_MS = 3000;
 
 export class FailingCluster {
-  private node: ChildProcess | undefined;
+  private node: Child | undefined;
   private readonly admin: AdminClient;
   private writers: KeyWriters | undefined;
 
@@ -61,11 +59,7 @@ export class FailingCluster {
   }
 
   private constructor(readonly cluster: TalusCluster) {
-    this.admin = new AdminClient({
-      addresses: [cluster.pmAddress],
-      security: loadSecurity({}),
-      env: systemEnv(silentLog),
-    });
+    this.admin = adminClient(cluster.pmAddress);
   }
 
   async stop(): Promise<void> {
@@ -87,7 +81,7 @@ export class FailingCluster {
   async dieAt(trap: Trap): Promise<void> {
     const how = `${trap.moment} ${trap.point}, hit ${trap.hits}`;
     if (isSnapshotPoint(trap.point)) await this.lagBehind(trap);
-    else this.node!.send(trap);
+    else this.node!.process.send(trap);
     const flushed = FLUSHED.has(trap.point) ? this.flushUntilDead(this.node!) : undefined;
     await this.untilDead(how);
     this.startNode(undefined);
@@ -101,7 +95,7 @@ export class FailingCluster {
     const { cluster } = this;
     await this.writers!.progress(100, WAIT_MS_MAX);
     await this.writers!.stop();
-    await this.killNode();
+    await this.node!.stop('SIGKILL');
     cluster.startAgain(NAME);
     await this.caughtUp('the end');
     let keys = 0;
@@ -121,7 +115,7 @@ export class FailingCluster {
 
   /** The launcher's node-1 goes, ours comes. */
   private async replace(): Promise<void> {
-    await this.kill(this.cluster.pidOf(NAME));
+    await this.cluster.kill(NAME);
     this.startNode(undefined);
     await this.caughtUp('the beginning');
   }
@@ -136,7 +130,7 @@ export class FailingCluster {
 
   /** Away until it needs snapshots; then it starts with the trap laid. */
   private async lagBehind(trap: Trap): Promise<void> {
-    await this.killNode();
+    await this.node!.stop('SIGKILL');
     await this.writers!.progress(AWAY_COMMANDS, WAIT_MS_MAX);
     await sleep(3 * CHECKPOINT_MS);
     this.startNode(trap);
@@ -146,25 +140,16 @@ export class FailingCluster {
    * Again and again: what reaches a node by a snapshot, the node does not pass itself. It may die before it has answered: then this
    * goes on until another life of it is back.
    */
-  private async flushUntilDead(node: ChildProcess): Promise<void> {
+  private async flushUntilDead(node: Child): Promise<void> {
     const deadlineMs = performance.now() + WAIT_MS_MAX;
     do await this.writers!.flush(this.cluster.addresses.at(-1)!);
-    while (!(await waitUntil(() => isDead(node), FLUSHED_MS)) && performance.now() < deadlineMs);
+    while (!(await waitUntil(() => !node.isRunning, FLUSHED_MS)) && performance.now() < deadlineMs);
   }
 
   private async untilDead(how: string): Promise<void> {
     const node = this.node!;
-    assert.ok(await waitUntil(() => isDead(node), WAIT_MS_MAX), `never passed: ${how}`);
-    assert.equal(node.signalCode, 'SIGKILL', `${how}: ${this.cluster.output}`);
-  }
-
-  private async killNode(): Promise<void> {
-    await this.kill(this.node!.pid!);
-  }
-
-  private async kill(pid: number): Promise<void> {
-    signal(pid, 'SIGKILL');
-    assert.ok(await waitForExit(pid, WAIT_MS_MAX));
+    assert.ok(await waitUntil(() => !node.isRunning, WAIT_MS_MAX), `never passed: ${how}`);
+    assert.equal(node.process.signalCode, 'SIGKILL', `${how}: ${this.cluster.output}`);
   }
 
   /** Its replicas have applied what was committed when it was seen ready. Alone it leads then, and has nobody to learn from. */
@@ -185,10 +170,6 @@ export class FailingCluster {
     const { tables } = await this.admin.getCluster();
     return tables.find(({ name }) => name === 'default')!.slotList;
   }
-}
-
-function isDead(node: ChildProcess): boolean {
-  return node.exitCode !== null || node.signalCode !== null;
 }
 
 export function isSnapshotPoint(point: Failpoint): boolean {

@@ -2,12 +2,11 @@
  * The fault harness as a test runs it: as a process, in a folder that goes with the test, and it must pass.
  */
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
+import { run } from '../../testkit/child.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { packageRoot } from '../../testkit/processes.js';
-import { run } from '../../testkit/programs.js';
 
 const JEPSEN = join(packageRoot(), 'dist', 'jepsen-style', 'main.js');
 /** Beyond the time of the faults: starting, healing, reading back, judging. */
@@ -19,8 +18,7 @@ export async function faultRun(
   seconds: number,
   ...words: readonly string[]
 ): Promise<string> {
-  const directory = await mkdtemp(join(tmpdir(), 'talus-faults-'));
-  context.after(() => rm(directory, { recursive: true, force: true }));
+  const directory = temporaryDirectory(context);
   const options = ['--time', `${seconds}`, '--operations-min', '500', '--dir', directory];
   const limits = { timeoutMs: (seconds + AROUND_SECONDS) * 1000 };
   const outcome = await run(process.execPath, [JEPSEN, ...options, ...words], limits);

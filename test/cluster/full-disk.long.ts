@@ -7,11 +7,11 @@ import { randomBytes } from 'node:crypto';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { differences } from '../../jepsen-style/replicas.js';
-import { isAlive, signal } from '../../testkit/processes.js';
+import { isAlive } from '../../testkit/processes.js';
 import type { RespClient } from '../../testkit/resp-client.js';
+import { within } from '../../testkit/wait.js';
 import { DiskedCluster, reasonNoDisks } from './disked-cluster.js';
 import { Load } from './load.js';
-import { within } from './within.js';
 
 const skip = reasonNoDisks() ?? false;
 const SLOTS = 4;
@@ -115,9 +115,7 @@ test('disks fill and are emptied under load: leaders move, reads go on, nothing 
 test('a snapshot that does not fit is given up, and taken when there is room', { skip }, async (context) => {
   const disked = await started(context, { TALUS_SNAPSHOT_BYTES_PER_SECOND: `${8 * MIB}` });
   const { cluster } = disked;
-  const pid = cluster.pidOf('node-3');
-  signal(pid, 'SIGKILL');
-  await within('node-3 is dead', async () => !isAlive(pid));
+  await cluster.kill('node-3');
   await within('the others lead all', async () => {
     const led = await Promise.all([1, 2].map((node) => cluster.metric(node, 'talus_slots_led')));
     return led[0]! + led[1]! === SLOTS;

@@ -3,18 +3,16 @@
  * and every slot whose leader was struck must take writes again.
  */
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { run } from '../../testkit/child.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { packageRoot } from '../../testkit/processes.js';
-import { run } from '../../testkit/programs.js';
 
 const BENCH = join(packageRoot(), 'dist', 'bench', 'main.js');
 
 async function measured(context: TestContext, ...words: readonly string[]): Promise<string> {
-  const directory = await mkdtemp(join(tmpdir(), 'talus-gaps-'));
-  context.after(() => rm(directory, { recursive: true, force: true }));
+  const directory = temporaryDirectory(context);
   const outcome = await run(process.execPath, [BENCH, ...words], { environment: { BENCH_OUT: directory } });
   assert.ok([0, 1, 2].includes(outcome.code), outcome.stdout + outcome.stderr);
   assert.equal(outcome.stderr, '');

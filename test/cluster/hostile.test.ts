@@ -232,7 +232,7 @@ test('a client that asks and never reads', async (context) => {
   writer.destroy();
   const sockets = await Promise.all([1, 2, 3].map((node) => member(node)));
   for (const socket of sockets) {
-    socket.stopReading();
+    socket.socket.pause();
     socket.write(Buffer.concat(Array.from({ length: 3000 }, () => request('GET', 'big'))));
   }
   let most = 0;

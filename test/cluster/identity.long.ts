@@ -3,24 +3,18 @@
  * After each event every node serves every acknowledged write. `TALUS_TEST_SEED` repeats a run.
  */
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
-import { AdminClient } from '../../src/rpc/admin/admin-client.js';
 import type { AdminCluster } from '../../src/rpc/admin/admin-wire.js';
-import { loadSecurity } from '../../src/rpc/security/credentials.js';
-import { silentLog } from '../../src/runtime/env.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
-import { systemEnv } from '../../src/runtime/system-env.js';
+import { runTalus, talusOutput, withAdmin } from '../../testkit/admin.js';
+import { run } from '../../testkit/child.js';
+import { NodeGroup } from '../../testkit/node-group.js';
 import { freePorts } from '../../testkit/ports.js';
 import { waitUntil } from '../../testkit/processes.js';
-import { run } from '../../testkit/programs.js';
 import { type Outcome, RespClient } from '../../testkit/resp-client.js';
-import { TALUS } from '../../testkit/talus-cluster.js';
 
 const WAIT_MS = 180_000;
 const NODES = [1, 2, 3];
@@ -33,32 +27,23 @@ interface Place {
   readonly port: number;
 }
 
-class Machines {
+class Machines extends NodeGroup {
   private readonly places = new Map<number, Place>();
-  private readonly children = new Map<number, ChildProcess>();
   private readonly keys: string[] = [];
   private placesUsed = 0;
 
   static async start(t: TestContext): Promise<Machines> {
     const port = await freePorts(Array.from({ length: PLACES * PORTS }, (_, at) => at));
-    const machines = new Machines(await mkdtemp(join(tmpdir(), 'talus-identity-')), port);
-    t.after(async () => {
-      await machines.kill(NODES);
-      await rm(machines.directory, { recursive: true, force: true });
-    });
+    const machines = new Machines(port);
+    t.after(() => machines.stop());
     for (const node of NODES) machines.move(node);
-    for (const node of NODES) machines.start(node, NODES, '--bootstrap');
+    for (const node of NODES) machines.startNode(node, NODES, '--bootstrap');
     await machines.assertWhole();
     return machines;
   }
 
-  private constructor(
-    readonly directory: string,
-    private readonly firstPort: number,
-  ) {}
-
-  dataDir(node: number): string {
-    return join(this.directory, `node-${node}`);
+  private constructor(private readonly firstPort: number) {
+    super();
   }
 
   newPlace(): Place {
@@ -78,32 +63,23 @@ class Machines {
   args(node: number, dataDir: string, { host, port }: Place, seeds: readonly number[]): readonly string[] {
     const ports = ['port', 'cluster-port', 'peer-port', 'http-port', 'manager-port'];
     return [
-      ...[TALUS, 'node', '--name', `node-${node}`, '--data-dir', dataDir, '--host', host, '--manager'],
+      ...['node', '--name', `node-${node}`, '--data-dir', dataDir, '--host', host, '--manager'],
       ...ports.flatMap((name, at) => [`--${name}`, `${port + at}`]),
       ...['--pm', seeds.map((seed) => this.managerAddress(seed)).join(','), '--default-table-slots', '2'],
     ];
   }
 
   /** The node is told the addresses of `seeds` only. */
-  start(node: number, seeds: readonly number[], ...more: readonly string[]): void {
-    const args = [...this.args(node, this.dataDir(node), this.places.get(node)!, seeds), ...more];
-    const env = { ...process.env, TALUS_STOP_WITH_STDIN: '1' };
-    this.children.set(node, spawn(process.execPath, args, { stdio: ['pipe', 'ignore', 'inherit'], env }));
-  }
-
-  async kill(nodes: readonly number[]): Promise<void> {
-    const running = nodes
-      .flatMap((node) => this.children.get(node) ?? [])
-      .filter((child) => child.kill('SIGKILL'));
-    await Promise.all(running.map((child) => once(child, 'exit')));
+  startNode(node: number, seeds: readonly number[], ...more: readonly string[]): void {
+    this.start(node, [...this.args(node, this.dataDir(node), this.places.get(node)!, seeds), ...more]);
   }
 
   /** Copies a running node's directory at one point in time. With `isBlockLevel` the copy can't be told from the original by its files. */
   async snapshot(node: number, isBlockLevel: boolean): Promise<string> {
     const copy = `${this.dataDir(node)}-snapshot`;
-    this.children.get(node)!.kill('SIGSTOP');
+    this.child(node).signal('SIGSTOP');
     const { code, stderr } = await run('cp', ['-a', this.dataDir(node), copy]);
-    this.children.get(node)!.kill('SIGCONT');
+    this.child(node).signal('SIGCONT');
     assert.equal(code, 0, stderr);
     const runs = await runsIn(copy);
     if (isBlockLevel)
@@ -153,19 +129,12 @@ class Machines {
     this.keys.push(key);
   }
 
-  async cluster(node: number): Promise<AdminCluster | undefined> {
-    const addresses = [this.managerAddress(node)];
-    const client = new AdminClient({ addresses, security: loadSecurity({}), env: systemEnv(silentLog) });
-    return client
-      .getCluster()
-      .catch(() => undefined)
-      .finally(() => client.close());
-  }
-
   async until(node: number, holds: (cluster: AdminCluster) => boolean): Promise<void> {
     let cluster: AdminCluster | undefined;
     const check = async (): Promise<boolean> => {
-      cluster = await this.cluster(node);
+      cluster = await withAdmin(this.managerAddress(node), (admin) => admin.getCluster()).catch(
+        () => undefined,
+      );
       return cluster !== undefined && holds(cluster);
     };
     assert.ok(await waitUntil(check, WAIT_MS, 500), JSON.stringify([cluster?.risks, cluster?.nodes]));
@@ -176,7 +145,7 @@ class Machines {
     const isListed = ({ nodes }: AdminCluster, node: number): boolean =>
       nodes.some(
         ({ alive, pid, host }) =>
-          alive && pid === this.children.get(node)!.pid && host === this.places.get(node)!.host,
+          alive && pid === this.child(node).pid && host === this.places.get(node)!.host,
       );
     await this.until(
       1,
@@ -216,7 +185,7 @@ const move: Event = async (machines, order, count) => {
   const moving = order.slice(0, count);
   await machines.kill(moving);
   for (const node of moving) machines.move(node);
-  for (const node of moving) machines.start(node, [order[2]!]);
+  for (const node of moving) machines.startNode(node, [order[2]!]);
 };
 
 const clone: Event = async (machines, order, count, random) => {
@@ -226,10 +195,7 @@ const clone: Event = async (machines, order, count, random) => {
     if (random.float() < 0.5)
       for (const name of ['topology.json', 'topology-changes'])
         await rm(join(copy, name), { recursive: true, force: true });
-    const { code, stderr } = await run(
-      process.execPath,
-      machines.args(node, copy, machines.newPlace(), order),
-    );
+    const { code, stderr } = await runTalus(...machines.args(node, copy, machines.newPlace(), order));
     assert.match(stderr, /is already running at .* clone/);
     assert.notEqual(code, 0);
     await rm(copy, { recursive: true });
@@ -249,10 +215,10 @@ const rollBack: Event = async (machines, order, count, random) => {
   await machines.write(order[2]!, victims.length);
   await machines.kill(NODES);
   for (const [at, node] of victims.entries()) await machines.restore(node, snapshots[at]!);
-  for (const node of order.slice(0, 2)) machines.start(node, order);
+  for (const node of order.slice(0, 2)) machines.startNode(node, order);
   await machines.until(order[0]!, ({ risks }) => risks?.some(({ kind }) => kind === 'rolled-back') === true);
   await setTimeout(5000);
-  machines.start(order[2]!, order);
+  machines.startNode(order[2]!, order);
 };
 
 /** Only a minority may lose its disk. */
@@ -261,26 +227,16 @@ const reinstall: Event = async (machines, [node, other], _count, random) => {
   await machines.kill([node!]);
   await rm(machines.dataDir(node!), { recursive: true });
   if (random.float() < 0.5) machines.move(node!);
-  machines.start(node!, [other!]);
+  machines.startNode(node!, [other!]);
   await machines.until(
     other!,
     ({ nodes }) =>
       nodes.filter((one) => one.name === name).length === 2 &&
       nodes.filter(({ alive }) => alive).length === 3,
   );
-  for (const words of [
-    ['replace', name, name, '--wait'],
-    ['remove', name],
-  ]) {
-    const { code, stderr } = await run(process.execPath, [
-      TALUS,
-      'node',
-      ...words,
-      '--pm',
-      machines.managerAddress(other!),
-    ]);
-    assert.equal(code, 0, stderr);
-  }
+  const pm = ['--pm', machines.managerAddress(other!)];
+  await talusOutput('node', 'replace', name, name, '--wait', ...pm);
+  await talusOutput('node', 'remove', name, ...pm);
 };
 
 test('nodes move, are cloned, rolled back and reinstalled, and no write is lost', async (t) => {
@@ -316,12 +272,12 @@ test('a rollback that nobody could detect in time is reported, and the lost writ
   for (let count = 0; count < 20; count++) assert.ok(await waitUntil(precious, WAIT_MS, 500));
   await machines.kill(NODES);
   await machines.restore(3, snapshot);
-  for (const node of [2, 3]) machines.start(node, NODES);
+  for (const node of [2, 3]) machines.startNode(node, NODES);
   const isLost = async () => (await machines.call(2, ['SET', 'precious', 'other', 'NX']))?.kind === 'ok';
   assert.ok(await waitUntil(isLost, WAIT_MS, 500));
   // The first election may reuse a term of node 1. After another one, the logs differ in their terms.
   await machines.kill([2, 3]);
-  for (const node of [2, 3]) machines.start(node, NODES);
+  for (const node of [2, 3]) machines.startNode(node, NODES);
   assert.ok(await waitUntil(isLost, WAIT_MS, 500));
   const reports = ({ risks = [] }: AdminCluster): boolean =>
     risks.some(({ kind, text }) => kind === 'lost-writes' && /^table default: .* node-1 /.test(text)) &&
@@ -330,9 +286,9 @@ test('a rollback that nobody could detect in time is reported, and the lost writ
     );
   for (let starts = 0; starts < 2; starts++) {
     await machines.kill([1]);
-    machines.start(1, NODES);
+    machines.startNode(1, NODES);
     await machines.until(2, (cluster) => cluster.nodes.every(({ alive }) => alive) && reports(cluster));
   }
-  const dump = await run(process.execPath, [TALUS, 'binlog', 'dump', machines.dataDir(1)]);
+  const dump = await runTalus('binlog', 'dump', machines.dataDir(1));
   assert.match(dump.stdout, /SET "?precious"? "?42/);
 });

@@ -2,7 +2,6 @@
  * What one writer does to its key, a kind each: the next command, the plain model's state after it, and the reply that follows from the
  * model. States are never changed, only replaced. Collections grow past what may be inline, so that they lie in pages.
  */
-
 import type { Random } from '../../src/runtime/random.js';
 import type { RespReply } from '../../testkit/resp-parser.js';
 

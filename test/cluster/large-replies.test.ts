@@ -19,9 +19,9 @@ after(() => cluster?.stop());
 /** What one client hears to these bytes; it begins to read when all of them are written. */
 async function replies(node: number, asked: Buffer, bytes: number): Promise<string> {
   const client = await RawSocket.connect(cluster.respPort(node));
-  client.stopReading();
+  client.socket.pause();
   await client.written(asked);
-  client.readOn();
+  client.socket.resume();
   await waitUntil(() => client.bytes >= bytes || client.isOver, WAIT_MS_MAX, 5);
   client.destroy();
   return client.text;

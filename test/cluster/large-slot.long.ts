@@ -3,9 +3,11 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
 import { seededRandom } from '../../src/runtime/random.js';
+import { runTalus, spawnTalus } from '../../testkit/admin.js';
+import { realEnv } from '../../testkit/real-env.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
-import { eventually, realEnv } from '../pm/real.js';
-import { clientOf, runTalus } from '../transfer/servers.js';
+import { eventually } from '../../testkit/wait.js';
+import { clientOf } from '../transfer/servers.js';
 
 const GIB = Number(process.env.TALUS_SLOT_GIB ?? 1);
 const VALUE_BYTES = 1 << 20;
@@ -32,12 +34,12 @@ test(`a slot of ${GIB} GiB moves under writes`, async (context) => {
     );
   }
   const pm = ['--pm', cluster.pmAddress, '--cluster-token-file', `${cluster.dataDir}/cluster-token`];
-  const status = JSON.parse((await runTalus('status', '--json', ...pm).end).stdout) as Status;
+  const status = JSON.parse((await runTalus('status', '--json', ...pm)).stdout) as Status;
   const [slot] = status.tables.find(({ name }) => name === 'default')!.slots;
   const holders = slot!.replicas.map(({ nodeId }) => nodeId);
   const empty = [1, 2, 3, 4].find((nodeId) => !holders.includes(nodeId))!;
   const startedMs = performance.now();
-  const move = runTalus(
+  const move = spawnTalus(
     'slot',
     'move',
     'default',
@@ -50,7 +52,7 @@ test(`a slot of ${GIB} GiB moves under writes`, async (context) => {
     ...pm,
   );
   let isOver = false;
-  void move.end.then(() => {
+  void move.done.then(() => {
     isOver = true;
   });
   let writes = 0;
@@ -62,7 +64,7 @@ test(`a slot of ${GIB} GiB moves under writes`, async (context) => {
     longestMs = Math.max(longestMs, performance.now() - askedMs);
     writes++;
   }
-  const { code, stderr } = await move.end;
+  const { code, stderr } = await move.done;
   assert.equal(code, 0, stderr);
   const seconds = (performance.now() - startedMs) / 1000;
   context.diagnostic(

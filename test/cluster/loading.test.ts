@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { TOPOLOGY_FILE } from '../../src/node/identity/data-directory.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
-import { within } from './within.js';
+import { within } from '../../testkit/wait.js';
 
 test('without topology and placement manager, a node is loading; with both again, it has its keys', async (context) => {
   const cluster = await TalusCluster.start({ nodes: 1, args: ['--slots', '1'] });

@@ -6,14 +6,11 @@ import assert from 'node:assert/strict';
 import { cp, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { AdminClient } from '../../src/rpc/admin/admin-client.js';
-import { loadSecurity } from '../../src/rpc/security/credentials.js';
-import { silentLog } from '../../src/runtime/env.js';
-import { systemEnv } from '../../src/runtime/system-env.js';
+import type { AdminClient } from '../../src/rpc/admin/admin-client.js';
+import { adminClient, runTalus } from '../../testkit/admin.js';
 import { signal } from '../../testkit/processes.js';
-import { run } from '../../testkit/programs.js';
-import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
-import { within } from './within.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
+import { within } from '../../testkit/wait.js';
 
 const KEYS = 50;
 let cluster: TalusCluster;
@@ -21,8 +18,7 @@ let admin: AdminClient;
 
 before(async () => {
   cluster = await TalusCluster.start({ args: ['--slots', '4'] });
-  const addresses = [cluster.pmAddress];
-  admin = new AdminClient({ addresses, security: loadSecurity({}), env: systemEnv(silentLog) });
+  admin = adminClient(cluster.pmAddress);
 });
 
 after(async () => {
@@ -32,7 +28,7 @@ after(async () => {
 
 /** Answers what it said, and to whom it was said: a refusal is one line on standard error. */
 async function talus(code: 0 | 1, ...words: readonly string[]): Promise<string> {
-  const done = await run(process.execPath, [TALUS, ...words]);
+  const done = await runTalus(...words);
   assert.equal(done.code, code, done.stderr);
   return code === 0 ? done.stdout : done.stderr;
 }

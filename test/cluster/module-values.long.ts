@@ -14,11 +14,14 @@ import {
 import { listKeys, readValue } from '../../src/pm/dashboard/key-browser.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { MODULE_KINDS, type ModuleKind } from '../../src/util/module-kinds.js';
+import { runTalus } from '../../testkit/admin.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { RawSocket } from '../../testkit/raw-socket.js';
+import { realEnv } from '../../testkit/real-env.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
+import { eventually } from '../../testkit/wait.js';
 import { restored } from '../backup/bank.js';
-import { eventually, realEnv, temporaryDirectory } from '../pm/real.js';
-import { clientOf, runTalus } from '../transfer/servers.js';
+import { clientOf } from '../transfer/servers.js';
 
 /** Commands are words between blanks; `K` is the key and `N` a size. */
 interface Kind {
@@ -138,8 +141,7 @@ async function listener(
 
 async function talus(...words: readonly string[]): Promise<void> {
   const token = join(cluster.dataDir, 'cluster-token');
-  const { code, stderr } = await runTalus(...words, '--pm', cluster.pmAddress, '--cluster-token-file', token)
-    .end;
+  const { code, stderr } = await runTalus(...words, '--pm', cluster.pmAddress, '--cluster-token-file', token);
   assert.equal(code, 0, stderr);
 }
 
@@ -252,7 +254,7 @@ test('all kinds come through splits and a backup unchanged', async (context) => 
   const dumps = await all(...questions);
   await talus('table', 'slots', 'default', '8', '--wait');
   assert.deepEqual(await all(...questions), dumps);
-  const directory = await temporaryDirectory(context);
+  const directory = temporaryDirectory(context);
   await talus('backup', join(directory, 'backup'));
   const fromBackup = await restored(join(directory, 'backup'), join(directory, 'restored'), [], (other) =>
     sendWithRetries(other, realEnv, questions),

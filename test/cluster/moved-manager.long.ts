@@ -8,13 +8,14 @@ import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { runTalus, TALUS } from '../../testkit/admin.js';
+import type { Outcome } from '../../testkit/child.js';
+import { startEtcd } from '../../testkit/etcd.js';
 import { freePorts } from '../../testkit/ports.js';
-import { isAlive, packageRoot, signal } from '../../testkit/processes.js';
-import { type Outcome, run } from '../../testkit/programs.js';
+import { isAlive, packageRoot } from '../../testkit/processes.js';
 import { buildReleased, SECOND_RELEASE } from '../../testkit/released-build.js';
-import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
-import { startEtcd } from '../pm/etcd-process.js';
-import { within } from './within.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
+import { within } from '../../testkit/wait.js';
 
 const NODES = [1, 2, 3];
 const PAGE = readFileSync(join(packageRoot(), 'docs/guides/operations.md'), 'utf8');
@@ -52,7 +53,7 @@ class Scenario {
   }
 
   talus(pm: string, ...words: readonly string[]): Promise<Outcome> {
-    return run(process.execPath, [TALUS, ...words, '--pm', pm, '--cluster-token-file', this.tokenFile]);
+    return runTalus(...words, '--pm', pm, '--cluster-token-file', this.tokenFile);
   }
 
   async must(pm: string, ...words: readonly string[]): Promise<string> {
@@ -61,16 +62,10 @@ class Scenario {
     return stdout;
   }
 
-  async end(name: string): Promise<void> {
-    const pid = this.cluster.pidOf(name);
-    signal(pid, 'SIGTERM');
-    await within(`${name} ends`, () => !this.cluster.processes().includes(pid));
-  }
-
   async restart(nodes: readonly number[]): Promise<void> {
     this.isRestarting = true;
     this.restarts++;
-    await Promise.all(nodes.map((node) => this.end(`node-${node}`)));
+    await Promise.all(nodes.map((node) => this.cluster.kill(`node-${node}`, 'SIGTERM')));
     for (const node of nodes) this.cluster.startAgain(`node-${node}`, TALUS);
     for (const node of nodes) await within(`node-${node} is ready`, () => this.cluster.isReady(node));
     await this.progress();
@@ -125,7 +120,7 @@ async function upgrade(scenario: Scenario): Promise<void> {
   const rejection = async (): Promise<string> =>
     (await scenario.talus(cluster.pmAddress, ...TO_NODES)).stderr;
   assert.match(await rejection(), /PM is of an earlier version/);
-  await scenario.end('pm-1');
+  await scenario.cluster.kill('pm-1', 'SIGTERM');
   cluster.startAgain('pm-1', TALUS);
   await within('the older nodes are named', async () => {
     assert.match(await rejection(), /older release \(node-\d, node-\d, node-\d\)/);
@@ -148,7 +143,7 @@ async function intoNodes(scenario: Scenario, releasedProgram: string): Promise<v
   const byNode = await scenario.talus(scenario.managerAt(1), ...TO_NODES);
   assert.match(byNode.stderr, new RegExp(`must be named itself: --pm ${cluster.pmAddress}`));
   assert.match(await scenario.must(cluster.pmAddress, ...TO_NODES), /has moved to the nodes/);
-  await scenario.end('pm-1');
+  await scenario.cluster.kill('pm-1', 'SIGTERM');
   await scenario.manages(scenario.managerAt(2), ['before', 'carried']);
   assert.match(await scenario.must(scenario.managerAt(3), ...TO_NODES), /already/);
   // The released PM can't read the marked metadata: it either stops, or logs that and runs on without any.
@@ -157,7 +152,8 @@ async function intoNodes(scenario: Scenario, releasedProgram: string): Promise<v
   const said = (): string => cluster.output + readFileSync(join(directory, 'log'), 'utf8');
   await within('the released PM refuses the metadata', () => said().includes('metadata of another version'));
   assert.notEqual((await scenario.talus(cluster.pmAddress, 'table', 'create', 'never')).code, 0);
-  if (isAlive(Number(readFileSync(join(directory, 'pid'), 'utf8')))) await scenario.end('pm-1');
+  if (isAlive(Number(readFileSync(join(directory, 'pid'), 'utf8'))))
+    await scenario.cluster.kill('pm-1', 'SIGTERM');
   cluster.startAgain('pm-1', TALUS);
   await within('the old PM says where the metadata went', async () => {
     const { stderr } = await scenario.talus(cluster.pmAddress, 'table', 'create', 'never');
@@ -165,7 +161,7 @@ async function intoNodes(scenario: Scenario, releasedProgram: string): Promise<v
   });
   // The nodes' files name the old PM, which runs.
   await scenario.restart([1]);
-  await scenario.end('pm-1');
+  await scenario.cluster.kill('pm-1', 'SIGTERM');
 }
 
 async function toEtcd(scenario: Scenario, etcd: string): Promise<string> {
@@ -208,7 +204,7 @@ test('a released cluster is upgraded, and its manager moved into the nodes, to e
   await intoNodes(scenario, released.program);
   const pm = await toEtcd(scenario, etcd.address);
   await scenario.must(pm, ...TO_NODES);
-  await scenario.end('pm-2');
+  await scenario.cluster.kill('pm-2', 'SIGTERM');
   await scenario.manages(scenario.managerAt(1), ['before', 'carried', 'etcd', 'restarted', 'last']);
   await scenario.stopWriting();
   assert.deepEqual(scenario.errors, []);

@@ -1,8 +1,7 @@
 /** The program that network-health.long.ts runs in namespaces of its own. Its argument is the path of Prometheus, if there is one. */
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { nodePaths } from '../../src/cli/config/node-directory.js';
@@ -10,8 +9,9 @@ import { type AdminCluster, adminService } from '../../src/rpc/admin/admin-wire.
 import { GrpcClient } from '../../src/rpc/grpc/grpc-client.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { loadSecurityFromSettings } from '../../src/rpc/security/credentials.js';
+import { removeDirectory } from '../../testkit/directories.js';
 import { Namespaces } from '../../testkit/namespaces.js';
-import { type Outcome, run } from '../../testkit/programs.js';
+import { NodeGroup } from '../../testkit/node-group.js';
 import { RespClient } from '../../testkit/resp-client.js';
 import {
   assertTruthful,
@@ -39,26 +39,12 @@ const SETTINGS = {
 };
 
 const prometheus = process.argv[2];
-const directory = mkdtempSync(join(tmpdir(), 'talus-health-'));
-process.on('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 10 }));
+const group = new NodeGroup({ prefix: (nodeId) => network.prefix(nodeId) });
+const { directory } = group;
+process.on('exit', () => removeDirectory(directory));
 // The names of network namespaces are files. A private directory keeps them apart from those of other tests.
 execFileSync('sh', ['-c', 'mkdir -p /run/netns && mount -t tmpfs netns /run/netns']);
 const network = Namespaces.create(NODE_IDS.length, '10.0.0');
-
-function commandOn(nodeId: number, words: readonly string[]) {
-  const [program, ...args] = [
-    ...network.prefix(nodeId),
-    process.execPath,
-    join(packageRoot(), 'bin', 'talus.js'),
-    ...words,
-  ];
-  return { program: program!, args, environment: { TALUS_DATA_DIR: join(directory, `${nodeId}`) } };
-}
-
-function talus(nodeId: number, ...words: string[]): Promise<Outcome> {
-  const { program, args, environment } = commandOn(nodeId, words);
-  return run(program, args, { environment });
-}
 
 /** Repeats the assertions until they hold. */
 async function eventually<T>(check: () => Promise<T>): Promise<T> {
@@ -81,9 +67,7 @@ async function scrape(nodeId: number, port: number): Promise<Metrics> {
 }
 
 async function startNode(nodeId: number, ...words: string[]): Promise<void> {
-  const { program, args, environment } = commandOn(nodeId, [...words, '--name', `db${nodeId}`]);
-  const env = { ...process.env, ...environment, ...SETTINGS };
-  spawn(program, args, { env, stdio: ['ignore', 'ignore', 'inherit'] });
+  group.start(nodeId, [...words, '--name', `db${nodeId}`], { environment: SETTINGS });
   await eventually(async () => assert.ok((await get(nodeId, PORTS.http, '/readyz')).ok));
 }
 
@@ -178,7 +162,7 @@ function drop(nodeId: number, match: string): void {
 
 /** The commands may fail on a node that cannot reach the manager, but they never claim that all is well, or that a running node is down. */
 async function assertCommandsReportRisks(nodeId: number, { manager }: Signals): Promise<void> {
-  const [status, doctor] = await Promise.all([talus(nodeId, 'status'), talus(nodeId, 'doctor')]);
+  const [status, doctor] = await Promise.all([group.talus(nodeId, 'status'), group.talus(nodeId, 'doctor')]);
   console.log(`db${nodeId}$ talus status\n${status.stdout.split('\n\n')[0]}${status.stderr}`);
   assert.ok(status.code !== 0 || status.stdout.startsWith('AT RISK'), status.stdout);
   assert.equal(doctor.code, 1, doctor.stdout);
@@ -206,7 +190,7 @@ async function assertNoFalseAlarmUnderLoad(): Promise<void> {
 }
 
 await startNode(1, 'init');
-const [joinToken] = /\bt1_[\w-]+/.exec((await talus(1, 'ticket')).stdout)!;
+const [joinToken] = /\bt1_[\w-]+/.exec((await group.talus(1, 'ticket')).stdout)!;
 for (const nodeId of [2, 3])
   await startNode(nodeId, 'join', `${network.hostOf(1)}:${PORTS.manager}`, joinToken);
 if (prometheus !== undefined) startPrometheus(prometheus);
@@ -229,7 +213,7 @@ for (const [number, fault] of NETWORK_FAULTS.entries()) {
 for (const port of [PORTS.resp, PORTS.cluster]) {
   console.log(`--- port ${port} of db3 is blocked`);
   drop(3, `tcp dport ${port}`);
-  const { code, stdout } = await talus(1, 'doctor');
+  const { code, stdout } = await group.talus(1, 'doctor');
   assert.equal(code, 1);
   assert.match(stdout, new RegExp(`BAD +db3 \\(3\\): 10.0.0.3:${port} is unreachable`));
   await untilTruthful([]);
@@ -239,5 +223,5 @@ drop(3, `tcp dport ${PORTS.http}`);
 await eventually(() => assertAlerts(['TalusTargetDown']));
 network.heal();
 await untilTruthful([]);
-assert.equal((await talus(1, 'doctor')).code, 0);
+assert.equal((await group.talus(1, 'doctor')).code, 0);
 process.exit(0);

@@ -5,7 +5,7 @@
 import { test } from 'node:test';
 import { condaProgram, reasonNoConda } from '../../testkit/conda.js';
 import { reasonNoNamespaces } from '../../testkit/namespaces.js';
-import { runApart } from '../deploy/apart.js';
+import { runApart } from '../deploy/machines.js';
 
 test('health signals match every network failure and recovery', {
   skip: reasonNoNamespaces(),

@@ -3,40 +3,31 @@
  * runs itself again in new network and mount namespaces, so it touches neither the host's network nor its resolver.
  */
 import assert from 'node:assert/strict';
-import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { AdminCluster } from '../../src/rpc/admin/admin-wire.js';
+import { runSync } from '../../testkit/child.js';
 import { Namespaces, reasonNoNamespaces } from '../../testkit/namespaces.js';
+import { NodeGroup } from '../../testkit/node-group.js';
 import { waitUntil } from '../../testkit/processes.js';
-import { run } from '../../testkit/programs.js';
-import { TALUS } from '../../testkit/talus-cluster.js';
 
 const WAIT_MS = 180_000;
 
-class Site {
-  private readonly children = new Map<number, ChildProcess>();
-
-  static async create(t: TestContext, machines: number): Promise<Site> {
-    const site = new Site(Namespaces.create(machines), await mkdtemp(join(tmpdir(), 'talus-networks-')));
-    t.after(async () => {
-      await site.kill();
-      site.namespaces.remove();
-      await rm(site.directory, { recursive: true, force: true });
-    });
-    return site;
+class Site extends NodeGroup {
+  constructor(
+    t: TestContext,
+    machines: number,
+    readonly namespaces = Namespaces.create(machines),
+  ) {
+    super({ prefix: (machine) => namespaces.prefix(machine) });
+    t.after(() => this.stop().then(() => namespaces.remove()));
   }
-
-  private constructor(
-    readonly namespaces: Namespaces,
-    readonly directory: string,
-  ) {}
 
   /** Replaces the machine's address; without one it has no network. */
   setAddress(machine: number, address?: string): void {
@@ -45,31 +36,15 @@ class Site {
     if (address !== undefined) execFileSync('ip', [...ip, 'add', `${address}/24`, 'dev', 'eth0']);
   }
 
-  start(machine: number, ...words: readonly string[]): void {
-    const env = { ...process.env, ...this.environment(machine), TALUS_STOP_WITH_STDIN: '1' };
-    this.children.set(
-      machine,
-      spawn('ip', this.args(machine, words), { env, stdio: ['pipe', 'ignore', 'inherit'] }),
-    );
-  }
-
-  async talus(machine: number, ...words: readonly string[]): Promise<string> {
-    return (await run('ip', this.args(machine, words), { environment: this.environment(machine) })).stdout;
-  }
-
-  async kill(): Promise<void> {
-    await Promise.all(
-      [...this.children.values()]
-        .filter((child) => child.kill('SIGKILL'))
-        .map((child) => once(child, 'exit')),
-    );
+  async output(machine: number, ...words: readonly string[]): Promise<string> {
+    return (await this.talus(machine, ...words)).stdout;
   }
 
   /** Waits until `talus status` on machine 1 shows these hosts alive and every slot with a leader. */
   async untilServing(hosts: readonly string[], ...flags: readonly string[]): Promise<void> {
     let status = '';
     const isServing = async (): Promise<boolean> => {
-      status = await this.talus(1, 'status', '--json', ...flags);
+      status = await this.output(1, 'status', '--json', ...flags);
       const { nodes = [], risks = [], tables = [] }: Partial<AdminCluster> = JSON.parse(status || '{}');
       const alive = nodes.filter((node) => node.alive).map(({ host }) => host);
       const isWhole = risks.every(({ kind }) => kind === 'few-machines' && hosts.length < 3);
@@ -81,19 +56,11 @@ class Site {
   async untilDown(name: string, ...flags: readonly string[]): Promise<void> {
     const isDown = async (): Promise<boolean> => {
       const { nodes = [] }: Partial<AdminCluster> = JSON.parse(
-        (await this.talus(1, 'status', '--json', ...flags)) || '{}',
+        (await this.output(1, 'status', '--json', ...flags)) || '{}',
       );
       return nodes.some((node) => node.name === name && !node.alive);
     };
     assert.ok(await waitUntil(isDown, WAIT_MS, 1000));
-  }
-
-  private args(machine: number, words: readonly string[]): readonly string[] {
-    return [...this.namespaces.prefix(machine).slice(1), process.execPath, TALUS, ...words];
-  }
-
-  private environment(machine: number): Record<string, string> {
-    return { TALUS_DATA_DIR: join(this.directory, `${machine}`) };
   }
 }
 
@@ -121,39 +88,39 @@ async function dnsServer(t: TestContext, address: string, isDead: () => boolean)
 }
 
 async function laptop(t: TestContext): Promise<void> {
-  const site = await Site.create(t, 1);
-  site.start(1, 'init');
+  const site = new Site(t, 1);
+  site.start(1, ['init']);
   await site.untilServing(['10.77.0.1']);
   site.setAddress(1, '10.88.0.5');
-  assert.match(await site.talus(1, 'table', 'create', 'while-running'), /while-running/);
+  assert.match(await site.output(1, 'table', 'create', 'while-running'), /while-running/);
   for (const address of ['10.99.0.7', undefined]) {
     await site.kill();
     site.setAddress(1, address);
-    site.start(1, 'node', '--config', join(site.directory, '1', 'node.yaml'));
+    site.start(1, ['node', '--config', join(site.dataDir(1), 'node.yaml')]);
     await site.untilServing([address ?? '127.0.0.1']);
   }
 }
 
 async function renumbering(t: TestContext): Promise<void> {
-  const site = await Site.create(t, 3);
+  const site = new Site(t, 3);
   const machines = [1, 2, 3];
-  site.start(1, 'init', '--name', 'db1');
+  site.start(1, ['init', '--name', 'db1']);
   await site.untilServing(['10.77.0.1']);
-  const joinToken = (await site.talus(1, 'ticket')).trim().split(' ').at(-1)!;
+  const joinToken = (await site.output(1, 'ticket')).trim().split(' ').at(-1)!;
   for (const machine of [2, 3])
-    site.start(machine, 'join', '10.77.0.1:9300', joinToken, '--name', `db${machine}`);
+    site.start(machine, ['join', '10.77.0.1:9300', joinToken, '--name', `db${machine}`]);
   await site.untilServing(machines.map((machine) => `10.77.0.${machine}`));
   await site.kill();
   for (const machine of machines) site.setAddress(machine, `10.88.0.${machine}`);
-  site.start(1, 'init');
-  site.start(2, 'join', '10.88.0.1:9300', joinToken);
-  site.start(3, 'join', '10.88.0.2:9300', joinToken);
+  site.start(1, ['init']);
+  site.start(2, ['join', '10.88.0.1:9300', joinToken]);
+  site.start(3, ['join', '10.88.0.2:9300', joinToken]);
   await site.untilServing(machines.map((machine) => `10.88.0.${machine}`));
-  assert.match(await site.talus(3, 'ticket'), /join 10\.88\.0\.3:9300 /);
+  assert.match(await site.output(3, 'ticket'), /join 10\.88\.0\.3:9300 /);
 }
 
 async function deadDnsServer(t: TestContext): Promise<void> {
-  const site = await Site.create(t, 3);
+  const site = new Site(t, 3);
   const servers = ['10.77.0.253', site.namespaces.host];
   execFileSync('ip', ['address', 'add', `${servers[0]}/32`, 'dev', 'lo']);
   let areAllDead = false;
@@ -166,18 +133,11 @@ async function deadDnsServer(t: TestContext): Promise<void> {
   await writeFile(token, 'secret\n');
   const names = ['db1.test', 'db2.test', 'db3.test'];
   const start = (machine: number): void =>
-    site.start(
-      machine,
+    void site.start(machine, [
       ...['node', '--name', `db${machine}`, '--host', '0.0.0.0', '--advertise-host', names[machine - 1]!],
-      ...[
-        '--manager',
-        '--bootstrap',
-        '--cluster-token-file',
-        token,
-        '--pm',
-        names.map((name) => `${name}:9300`).join(),
-      ],
-    );
+      ...['--manager', '--bootstrap', '--cluster-token-file', token],
+      ...['--pm', names.map((name) => `${name}:9300`).join()],
+    ]);
   const flags = ['--pm', '127.0.0.1:9300', '--cluster-token-file', token];
   for (const machine of [1, 2, 3]) start(machine);
   await site.untilServing(names, ...flags);
@@ -207,8 +167,6 @@ for (const [title, scenario] of SCENARIOS) {
   test(title, { skip: reasonNoNamespaces(false) ?? false }, () => {
     const args = ['--net', '--mount', process.execPath, fileURLToPath(import.meta.url), scenario.name];
     const env = { ...process.env, NODE_TEST_CONTEXT: undefined };
-    const { status, stdout, stderr } = spawnSync('unshare', args, { encoding: 'utf8', env });
-    assert.equal(status, 0, stdout + stderr);
-    assert.match(stdout, /pass 1/);
+    assert.match(runSync('unshare', args, { env }), /pass 1/);
   });
 }

@@ -3,20 +3,18 @@
  * LTS release and on the newest one. The versions come from conda-forge.
  */
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { test } from 'node:test';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
+import { TALUS } from '../../testkit/admin.js';
+import { run } from '../../testkit/child.js';
 import { condaProgram, reasonNoConda } from '../../testkit/conda.js';
+import { NodeGroup } from '../../testkit/node-group.js';
 import { freePorts } from '../../testkit/ports.js';
-import { run } from '../../testkit/programs.js';
 import { RespClient } from '../../testkit/resp-client.js';
-import { temporaryDirectory } from '../pm/real.js';
+import { eventually } from '../../testkit/wait.js';
 
-const TALUS = join(packageRoot(), 'bin', 'talus.js');
 const { engines } = JSON.parse(readFileSync(join(packageRoot(), 'package.json'), 'utf8'));
 const OLDEST = /^>=(\d+\.\d+)\.\d+$/.exec(engines.node)![1]!;
 const VERSIONS = { oldest: `nodejs=${OLDEST}`, 'current LTS': 'nodejs=24', newest: 'nodejs' };
@@ -28,53 +26,35 @@ const PATIENT = {
   TALUS_REQUEST_TIMEOUT_MS: '60000',
 };
 
-async function waitFor(what: () => string, holds: () => Promise<boolean> | boolean): Promise<void> {
-  for (const endMs = Date.now() + WAIT_MS_MAX; !(await holds()); await sleep(500))
-    assert.ok(Date.now() < endMs, what());
-}
-
 /** Runs `talus init` or `talus join` until the test ends, and resolves when it has printed how clients connect. */
-async function startNode(context: TestContext, node: string, name: string, words: readonly string[]) {
+async function startNode(group: NodeGroup, name: string, words: readonly string[]) {
   const port = await freePorts([0, 100, 200, 300, 301, 400]);
   const options = ['--name', name, '--machine', name, '--host', '127.0.0.1'];
   const ports = ['--port', `${port}`, '--manager-port', `${port + 300}`];
-  let stop = async (): Promise<unknown> => undefined;
-  context.after(() => stop());
-  const environment = { ...PATIENT, TALUS_DATA_DIR: await temporaryDirectory(context) };
-  const child = spawn(node, [TALUS, ...words, ...options, ...ports], {
-    env: { ...process.env, ...environment },
-  });
-  const closed = once(child, 'close');
-  stop = () => (child.kill('SIGKILL') ? closed : Promise.resolve());
-  let output = '';
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk));
-  await waitFor(
-    () => output,
-    () => {
-      assert.equal(child.exitCode, null, output);
-      return output.includes('redis-cli');
-    },
-  );
-  const talus = (...command: string[]) => run(node, [TALUS, ...command], { environment });
-  return { port, talus };
+  await group.start(name, [...words, ...options, ...ports], { environment: PATIENT }).waitFor(/redis-cli/);
+  return { port, talus: (...command: string[]) => group.talus(name, ...command) };
 }
 
 for (const [name, spec] of Object.entries(VERSIONS))
   test(`three nodes form a cluster on the ${name} Node.js`, { skip: reasonNoConda() }, async (context) => {
     const node = condaProgram(spec, 'node');
     context.diagnostic((await run(node, ['--version'])).stdout.trim());
-    const first = await startNode(context, node, 'db1', ['init']);
+    const group = new NodeGroup({ runtime: node });
+    context.after(() => group.stop());
+    const first = await startNode(group, 'db1', ['init']);
     const [joinToken] = /\bt1_[\w-]+/.exec((await first.talus('ticket')).stdout)!;
     const joining = ['join', `127.0.0.1:${first.port + 300}`, joinToken];
-    await startNode(context, node, 'db2', joining);
-    const third = await startNode(context, node, 'db3', joining);
+    await startNode(group, 'db2', joining);
+    const third = await startNode(group, 'db3', joining);
     let doctor = { code: 1, stdout: '' };
-    await waitFor(
+    await eventually(
       () => doctor.stdout,
       async () => {
         doctor = await third.talus('doctor');
         return doctor.code === 0 && doctor.stdout.includes('every slot has all its replicas');
       },
+      WAIT_MS_MAX,
+      500,
     );
     const client = await RespClient.connect({ host: '127.0.0.1', port: third.port }, WAIT_MS_MAX);
     const commands = [

@@ -3,45 +3,32 @@
  * whichever signal that gets: the signal itself reaches no more than npm's shell. The README's own lines run in test/deploy/first-screen.long.ts.
  */
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { usesBuiltInPm } from '../../src/cli/config/start-directory.js';
+import { Child } from '../../testkit/child.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { freePorts } from '../../testkit/ports.js';
 import { processesNaming } from '../../testkit/programs.js';
-import { eventually, temporaryDirectory } from '../pm/real.js';
+import { eventually } from '../../testkit/wait.js';
 import { writePackage } from './npm-package.js';
 
 /** Runs the command for one node, until it says `ready`. */
 async function started(
   context: TestContext,
   command: string,
-): Promise<{ npm: ChildProcess; directory: string }> {
-  const directory = await writePackage(await temporaryDirectory(context));
+  wrap = (words: string[]) => words,
+): Promise<{ npm: Child; directory: string }> {
+  const directory = await writePackage(temporaryDirectory(context));
   const port = await freePorts([0, 100, 200, 400, 600, 601]);
-  const options = [
-    '--nodes',
-    '1',
-    '--port',
-    port,
-    '--pm-port',
-    port + 600,
-    '--data-dir',
-    join(directory, 'data'),
-  ];
-  const [program = '', ...words] = [...command.split(' '), ...options.map(String)];
-  const npm = spawn(program, words, { cwd: directory, stdio: ['ignore', 'pipe', 'inherit'] });
+  const options = `--nodes 1 --port ${port} --pm-port ${port + 600} --data-dir ${join(directory, 'data')}`;
+  const npm = new Child(wrap(`${command} ${options}`.split(' ')), { cwd: directory, keepStdinOpen: true });
   context.after(() => {
     for (const pid of processesNaming(directory)) process.kill(pid, 'SIGKILL');
   });
-  let said = '';
-  for await (const chunk of npm.stdout) {
-    said += String(chunk);
-    if (/: ready$/m.test(said)) break;
-  }
-  assert.match(said, /: ready$/m);
+  await npm.waitFor(/: ready$/m);
   return { npm, directory };
 }
 
@@ -56,7 +43,7 @@ for (const [signal, command, hasPm] of [
     assert.equal(existsSync(join(data, 'pm-1', 'pid')), hasPm);
     assert.equal(processesNaming(join(data, 'pm-1')).length, hasPm ? 1 : 0);
     assert.equal(processesNaming(join(data, 'node-1')).length, 1);
-    npm.kill(signal);
+    npm.signal(signal);
     await eventually('all processes have ended', () => processesNaming(directory).length === 0);
     for (const manager of [true, false])
       assert.equal(usesBuiltInPm(data, { manager }), !hasPm, 'the next start keeps the way');
@@ -65,26 +52,16 @@ for (const [signal, command, hasPm] of [
   });
 
 test('npm start ends its nodes when its terminal closes', async (context) => {
-  const directory = await writePackage(await temporaryDirectory(context));
-  const port = await freePorts([0, 100, 200, 400, 600, 601]);
-  const command = `npm start -- --nodes 1 --port ${port} --pm-port ${port + 600} --data-dir ${join(directory, 'data')}`;
   // `script` owns the terminal, so killing it hangs the terminal up.
-  const terminal = spawn('script', ['--quiet', '--command', command, '/dev/null'], { cwd: directory });
-  context.after(() => {
-    for (const pid of processesNaming(directory)) process.kill(pid, 'SIGKILL');
-  });
-  let output = '';
-  terminal.stdout.on('data', (chunk) => {
-    output += chunk;
-  });
-  await eventually('the cluster is ready', () => /: ready/.test(output));
-  terminal.kill('SIGKILL');
+  const inTerminal = (words: string[]) => ['script', '--quiet', '--command', words.join(' '), '/dev/null'];
+  const { npm: terminal, directory } = await started(context, 'npm start --', inTerminal);
+  terminal.signal('SIGKILL');
   await eventually('all processes have ended', () => processesNaming(directory).length === 0);
 });
 
 test('a folder keeps its way after a start that was cut short, and when its PM has lost its own', async (context) => {
   const directoryWith = async (file: string, text: string): Promise<string> => {
-    const directory = await temporaryDirectory(context);
+    const directory = temporaryDirectory(context);
     await mkdir(join(directory, 'node-2'));
     await writeFile(join(directory, 'node-2', file), text);
     return directory;

@@ -3,9 +3,8 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { signal, waitForExit, waitUntil } from '../../testkit/processes.js';
-import { run } from '../../testkit/programs.js';
-import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { waitUntil } from '../../testkit/processes.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 
 const NODES = 6;
 const HOSTS = 3;
@@ -33,11 +32,7 @@ before(async () => {
 
 after(() => cluster?.stop());
 
-async function status(): Promise<Status> {
-  const outcome = await run(process.execPath, [TALUS, 'status', '--json', '--pm', cluster.pmAddress]);
-  assert.equal(outcome.code, 0, outcome.stderr);
-  return JSON.parse(outcome.stdout) as Status;
-}
+const status = async (): Promise<Status> => JSON.parse(await cluster.talusOutput('status', '--json'));
 
 /** Slots that the named node holds, and how many of them it leads. */
 function heldAndLed({ nodes, tables }: Status, name: string): { held: number; led: number } {
@@ -72,9 +67,7 @@ test('six nodes as on three hosts: each slot has a copy on every host, and the n
 
 test('the preferred node leads what it holds, others do while it is away, and it gets everything back', async () => {
   await untilItLeadsAll('node-1');
-  const pid = cluster.pidOf('node-1');
-  signal(pid, 'SIGKILL');
-  assert.ok(await waitForExit(pid, 10_000));
+  await cluster.kill('node-1');
   const client = await cluster.connect(2, LED_MS_MAX);
   for (let key = 0; key < 100; key++) {
     // What was on its way to the dead node is unknown, and may be said again: a SET.

@@ -7,11 +7,9 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { Cluster } from 'ioredis';
 import { signal } from '../../testkit/processes.js';
-import { run } from '../../testkit/programs.js';
-import type { RespClient } from '../../testkit/resp-client.js';
-import type { RespReply } from '../../testkit/resp-parser.js';
-import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
-import { within } from './within.js';
+import type { PlainValue, RespClient } from '../../testkit/resp-client.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
+import { within } from '../../testkit/wait.js';
 
 const TABLE = 'events';
 const PASSWORD = 'eleven';
@@ -26,13 +24,13 @@ before(async () => {
   cluster = await TalusCluster.start({ args: ['--slots', '3'] });
   const file = join(cluster.dataDir, 'password');
   await writeFile(file, PASSWORD);
-  await talus('table', 'create', TABLE, '--by', 'range', '--password-file', file);
+  await cluster.talusOutput('table', 'create', TABLE, '--by', 'range', '--password-file', file);
   client = await connect(1);
   for (let at = 0; at < NAMES.length; at += 500)
     await client.call('MSET', ...NAMES.slice(at, at + 500).flatMap((name) => [name, `of ${name}`]));
   await client.call('SADD', 'event:00001:set', ...NAMES);
   for (const [slot, at] of CUTS.entries())
-    await talus('slot', 'split', TABLE, `${slot}`, '--at', at, '--wait', '--timeout', '60');
+    await cluster.talusOutput('slot', 'split', TABLE, `${slot}`, '--at', at, '--wait', '--timeout', '60');
 });
 
 after(async () => {
@@ -40,29 +38,10 @@ after(async () => {
   await cluster?.stop();
 });
 
-async function talus(...words: readonly string[]): Promise<string> {
-  const { code, stdout, stderr } = await run(process.execPath, [TALUS, ...words, '--pm', cluster.pmAddress]);
-  assert.equal(code, 0, stdout + stderr);
-  return stdout;
-}
-
 async function connect(node: number): Promise<RespClient> {
   const made = await cluster.connect(node, 20_000);
-  assert.equal(await said(made, 'AUTH', TABLE, PASSWORD), 'OK');
+  assert.equal(await made.valueOrError('AUTH', TABLE, PASSWORD), 'OK');
   return made;
-}
-
-type Said = string | number | null | readonly Said[];
-
-async function said(on: RespClient, ...words: readonly string[]): Promise<Said> {
-  const outcome = await on.call(...words);
-  return outcome.kind === 'ok' ? plain(outcome.reply) : outcome.error;
-}
-
-function plain(reply: RespReply): Said {
-  if (reply.kind === 'null') return null;
-  if (reply.kind === 'array') return reply.items.map(plain);
-  return 'text' in reply ? reply.text : Number(reply.value);
 }
 
 /** Each call at another node, as behind a balancer. */
@@ -73,7 +52,13 @@ async function scanned(
   const found: string[] = [];
   let cursor = '0';
   for (let call = 0; call === 0 || cursor !== '0'; call++) {
-    const reply = await said(clients[call % clients.length]!, 'SCAN', cursor, 'COUNT', '100', ...options);
+    const reply = await clients[call % clients.length]!.valueOrError(
+      'SCAN',
+      cursor,
+      'COUNT',
+      '100',
+      ...options,
+    );
     const [next, keys] = reply as readonly [string, readonly string[]];
     assert.match(next, /^\d{1,16}$/);
     found.push(...keys);
@@ -86,16 +71,16 @@ test('SCAN and KEYS show names in their order, through all slots and from whatev
   const clients = [client, await connect(2), await connect(3)];
   const all = [...NAMES, 'event:00001:set'].sort();
   assert.deepEqual(await scanned(clients), all);
-  assert.deepEqual(await said(client, 'KEYS', '*'), all);
+  assert.deepEqual(await client.valueOrError('KEYS', '*'), all);
   const few = NAMES.slice(690, 710);
   assert.deepEqual(await scanned(clients, 'MATCH', 'event:0069*'), few.slice(0, 10));
   assert.deepEqual(
-    await said(client, 'KEYS', 'event:007?[0-4]'),
+    await client.valueOrError('KEYS', 'event:007?[0-4]'),
     await scanned(clients, 'MATCH', 'event:007?[0-4]'),
   );
   assert.deepEqual(await scanned(clients, 'TYPE', 'set'), ['event:00001:set']);
-  assert.equal(await said(client, 'DBSIZE'), all.length);
-  assert.ok(all.includes((await said(client, 'RANDOMKEY')) as string));
+  assert.equal(await client.valueOrError('DBSIZE'), all.length);
+  assert.ok(all.includes((await client.valueOrError('RANDOMKEY')) as string));
   for (const one of clients.slice(1)) one.close();
 });
 
@@ -104,13 +89,13 @@ test('TALUS.RANGE reads a range with its values, forwards and backwards, a page 
     low: string,
     high: string,
     ...options: readonly string[]
-  ): Promise<readonly Said[]> => {
+  ): Promise<readonly PlainValue[]> => {
     const isBackwards = options.includes('REV');
-    const found: Said[] = [];
+    const found: PlainValue[] = [];
     let [from, to]: readonly (string | null)[] = [low, high];
     while (from !== null && to !== null) {
-      const reply = await said(client, 'TALUS.RANGE', from!, to!, ...options);
-      const [next, some] = reply as readonly [string | null, readonly Said[]];
+      const reply = await client.valueOrError('TALUS.RANGE', from!, to!, ...options);
+      const [next, some] = reply as readonly [string | null, readonly PlainValue[]];
       found.push(...some);
       if (isBackwards) to = next;
       else from = next;
@@ -123,9 +108,12 @@ test('TALUS.RANGE reads a range with its values, forwards and backwards, a page 
   assert.deepEqual(await pages(low, high, 'REV', 'COUNT', '77'), wanted.toReversed());
   assert.deepEqual(await pages('[nothing', '+'), []);
   assert.deepEqual(await pages('+', '-'), []);
-  assert.match((await said(client, 'TALUS.RANGE', 'event', '+')) as string, /not valid string range item/);
+  assert.match(
+    (await client.valueOrError('TALUS.RANGE', 'event', '+')) as string,
+    /not valid string range item/,
+  );
   const other = await cluster.connect(1, 20_000);
-  assert.match((await said(other, 'TALUS.RANGE', '-', '+')) as string, /order of their hashes/);
+  assert.match((await other.valueOrError('TALUS.RANGE', '-', '+')) as string, /order of their hashes/);
   other.close();
 });
 
@@ -135,9 +123,9 @@ test('what a range shows of a key is what reads all of its type', async () => {
   await client.call('ZADD', 'type:zset', '1.5', 'm');
   await client.call('XADD', 'type:stream', '1-1', 'f', 'v');
   await client.call('SET', 'type:text', 'x'.repeat(100_000));
-  const [, pairs] = (await said(client, 'TALUS.RANGE', '[type:', '(type;')) as readonly [
+  const [, pairs] = (await client.valueOrError('TALUS.RANGE', '[type:', '(type;')) as readonly [
     null,
-    readonly Said[],
+    readonly PlainValue[],
   ];
   assert.deepEqual(pairs, [
     ['type:hash', ['f', '1']],
@@ -150,12 +138,12 @@ test('what a range shows of a key is what reads all of its type', async () => {
 });
 
 test('commands, transactions, scripts and expiry do what they do in a table by hash', async () => {
-  assert.equal(await said(client, 'SCARD', 'event:00001:set'), NAMES.length);
-  assert.equal(await said(client, 'RENAME', 'event:00001:set', 'zebras'), 'OK', 'to another slot');
-  assert.equal(await said(client, 'SREM', 'zebras', 'event:00000'), 1);
-  assert.equal(await said(client, 'SCARD', 'zebras'), NAMES.length - 1);
-  assert.equal(await said(client, 'RENAME', 'zebras', 'event:00001:set'), 'OK');
-  assert.deepEqual(await said(client, 'MGET', 'event:00000', 'event:02999', 'zebras'), [
+  assert.equal(await client.valueOrError('SCARD', 'event:00001:set'), NAMES.length);
+  assert.equal(await client.valueOrError('RENAME', 'event:00001:set', 'zebras'), 'OK', 'to another slot');
+  assert.equal(await client.valueOrError('SREM', 'zebras', 'event:00000'), 1);
+  assert.equal(await client.valueOrError('SCARD', 'zebras'), NAMES.length - 1);
+  assert.equal(await client.valueOrError('RENAME', 'zebras', 'event:00001:set'), 'OK');
+  assert.deepEqual(await client.valueOrError('MGET', 'event:00000', 'event:02999', 'zebras'), [
     'of event:00000',
     'of event:02999',
     null,
@@ -163,12 +151,12 @@ test('commands, transactions, scripts and expiry do what they do in a table by h
   await client.call('MULTI');
   await client.call('SET', 'a', '1');
   await client.call('INCR', 'event:counter');
-  assert.deepEqual(await said(client, 'EXEC'), ['OK', 1]);
+  assert.deepEqual(await client.valueOrError('EXEC'), ['OK', 1]);
   const script =
     "redis.call('SET', 'b', redis.call('GET', KEYS[1])) return redis.call('DEL', 'event:counter')";
-  assert.equal(await said(client, 'EVAL', script, '1', 'a'), 1);
-  assert.equal(await said(client, 'PEXPIRE', 'a', '50'), 1);
-  await within('the key is gone', async () => (await said(client, 'EXISTS', 'a', 'b')) === 1);
+  assert.equal(await client.valueOrError('EVAL', script, '1', 'a'), 1);
+  assert.equal(await client.valueOrError('PEXPIRE', 'a', '50'), 1);
+  await within('the key is gone', async () => (await client.valueOrError('EXISTS', 'a', 'b')) === 1);
   await client.call('DEL', 'b');
 });
 
@@ -193,8 +181,8 @@ test('a scan finds all also where a leader dies that knew its cursor, and slots 
   for (let call = 0; call === 0 || cursor !== '0'; call++) {
     if (call === 5) signal(cluster.pidOf('node-3'), 'SIGKILL');
     if (call === 8) cluster.startAgain('node-3');
-    if (call === 12) await talus('slot', 'merge', TABLE, '1', '--wait', '--timeout', '60');
-    const reply = await said(client, 'SCAN', cursor, 'COUNT', '100');
+    if (call === 12) await cluster.talusOutput('slot', 'merge', TABLE, '1', '--wait', '--timeout', '60');
+    const reply = await client.valueOrError('SCAN', cursor, 'COUNT', '100');
     if (typeof reply === 'string') continue;
     const [next, keys] = reply as readonly [string, readonly string[]];
     for (const key of keys) found.add(key);

@@ -6,13 +6,12 @@
  */
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { run } from '../../testkit/child.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { packageRoot } from '../../testkit/processes.js';
-import { run } from '../../testkit/programs.js';
-import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 
 const RELEASED = join(packageRoot(), '..', 'shared', 'testdata', 'released');
 const ARCHIVE = /\.tar\.gz$/;
@@ -33,8 +32,7 @@ test('released folders are there', { skip: archives.length === 0 && `none in ${R
 
 for (const { directory, archive } of archives) {
   test(`${join(directory, archive).slice(RELEASED.length + 1)} opens whole`, async (t) => {
-    const home = await mkdtemp(join(tmpdir(), 'talus-released-'));
-    t.after(() => rm(home, { recursive: true, force: true }));
+    const home = temporaryDirectory(t);
     const unpacked = await run('tar', ['-xzf', join(directory, archive), '-C', home]);
     assert.equal(unpacked.code, 0, unpacked.stderr);
     const cluster = await TalusCluster.start({ directory: home });
@@ -54,7 +52,7 @@ for (const { directory, archive } of archives) {
     // Nor does it lack anything when its tables get other slots.
     for (const slots of ['24', '5']) {
       const words = ['table', 'slots', 'default', slots, '--wait', '--timeout', '300'];
-      const changed = await run(process.execPath, [TALUS, ...words, '--pm', cluster.pmAddress]);
+      const changed = await cluster.talus(...words);
       assert.equal(changed.code, 0, changed.stdout + changed.stderr);
       await readsAsStored();
     }

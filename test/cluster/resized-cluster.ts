@@ -5,10 +5,9 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { digestsAt } from '../../jepsen-style/engine-digests.js';
 import { waitUntil } from '../../testkit/processes.js';
-import { run } from '../../testkit/programs.js';
-import { SEVERAL_SLOTS, TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { BalancedCluster } from './balanced-cluster.js';
 import { Balancer } from './balancer.js';
-import { type Habits, Load } from './load.js';
 
 export const NODES = [1, 2, 3, 4, 5];
 export const SLOTS = 16;
@@ -16,48 +15,30 @@ const WAIT_SECONDS = 180;
 /** Replicas go, and what they held is cleared, some time after the members are as wished. */
 const GONE_MS_MAX = 60_000;
 
-export class ResizedCluster {
-  static async start(): Promise<ResizedCluster> {
+export class ResizedCluster extends BalancedCluster {
+  static override async start(): Promise<ResizedCluster> {
     const cluster = await TalusCluster.start({
       nodes: NODES.length,
       args: [...SEVERAL_SLOTS, '--replicas', '3'],
     });
-    const backends = NODES.map((node) => ({
-      port: cluster.respPort(node),
-      httpPort: cluster.httpPort(node),
-    }));
-    return new ResizedCluster(cluster, await Balancer.start(backends));
-  }
-
-  private constructor(
-    readonly cluster: TalusCluster,
-    private readonly balancer: Balancer,
-  ) {}
-
-  async stop(): Promise<void> {
-    this.balancer.close();
-    await this.cluster.stop();
-  }
-
-  load(prefix: string, habits: Habits): Load {
-    return new Load(this.balancer.port, prefix, habits);
+    return new ResizedCluster(cluster, await Balancer.start(cluster));
   }
 
   /** The wish alone. */
   async desired(replicas: number): Promise<void> {
-    const said = await this.talus('table', 'replicas', 'default', `${replicas}`);
+    const said = await this.cluster.talusOutput('table', 'replicas', 'default', `${replicas}`);
     assert.match(said, new RegExp(`${replicas} replicas desired, slots are being updated in the background`));
   }
 
   async changeTo(replicas: number): Promise<void> {
     const wait = ['--wait', '--timeout', `${WAIT_SECONDS}`];
-    const said = await this.talus('table', 'replicas', 'default', `${replicas}`, ...wait);
+    const said = await this.cluster.talusOutput('table', 'replicas', 'default', `${replicas}`, ...wait);
     assert.match(said, new RegExp(`${replicas} replicas desired, all slots have been updated`));
   }
 
   /** How many each node holds. */
   async replicas(): Promise<readonly number[]> {
-    return Promise.all(NODES.map((node) => this.cluster.metric(node, 'talus_replicas')));
+    return this.cluster.metrics('talus_replicas');
   }
 
   async untilRemovedAreGone(replicas: number): Promise<void> {
@@ -73,7 +54,7 @@ export class ResizedCluster {
     assert.deepEqual(await this.cluster.halt(), []);
     const copies = new Map<string, number>();
     for (const node of NODES) {
-      const digests = await digestsAt(join(this.cluster.dataDir, `node-${node}`, 'engine'));
+      const digests = await digestsAt(join(this.cluster.nodeDirectory(node), 'engine'));
       assert.equal(digests.length, held[node - 1], 'a state for each replica');
       for (const digest of digests) copies.set(digest, (copies.get(digest) ?? 0) + 1);
     }
@@ -82,12 +63,6 @@ export class ResizedCluster {
       [...copies.values()].every((count) => count % replicas === 0),
       `${[...copies.values()]}`,
     );
-  }
-
-  private async talus(...words: readonly string[]): Promise<string> {
-    const outcome = await run(process.execPath, [TALUS, ...words, '--pm', this.cluster.pmAddress]);
-    assert.deepEqual([outcome.code, outcome.stderr], [0, '']);
-    return outcome.stdout;
   }
 }
 

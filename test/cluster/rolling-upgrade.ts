@@ -1,6 +1,6 @@
 /** What the tests of rolling upgrades share: clients that write through every node, and the replacement of one process. */
 import assert from 'node:assert/strict';
-import { signal, waitUntil } from '../../testkit/processes.js';
+import { waitUntil } from '../../testkit/processes.js';
 import type { RespClient } from '../../testkit/resp-client.js';
 import type { TalusCluster } from '../../testkit/talus-cluster.js';
 
@@ -42,9 +42,7 @@ export class Writer {
 }
 
 export async function replace(cluster: TalusCluster, name: string, program: string): Promise<void> {
-  const pid = cluster.pidOf(name);
-  signal(pid, 'SIGTERM');
-  await waitUntil(() => !cluster.processes().includes(pid), WAIT_MS);
+  await cluster.kill(name, 'SIGTERM');
   cluster.startAgain(name, program);
   if (!name.startsWith('node')) return;
   const node = Number(name.slice('node-'.length));

@@ -8,11 +8,11 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { Redis } from 'ioredis';
+import { TALUS } from '../../testkit/admin.js';
+import { run } from '../../testkit/child.js';
 import { requireDebian } from '../../testkit/debian.js';
-import { signal, waitForExit } from '../../testkit/processes.js';
-import { run } from '../../testkit/programs.js';
-import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
-import { within } from './within.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
+import { within } from '../../testkit/wait.js';
 
 let cluster: TalusCluster;
 let redisCli: string;
@@ -141,18 +141,14 @@ test('the cluster token is changed by the steps of docs/guides/operations.md, an
   writing = false;
   await written;
   // Who comes anew shows the new one, and is let in by all.
-  const pid = cluster.pidOf('node-3');
-  signal(pid, 'SIGKILL');
-  await waitForExit(pid, 10_000);
+  await cluster.kill('node-3');
   cluster.startAgain('node-3');
   await within('node-3 is back', () => cluster.isReady(3));
   assert.equal(await client(3, 'default:second/5').get('count'), '12');
 });
 
 test('without the placement manager databases and passwords go on; a new one fails, and nothing is flushed for it', async () => {
-  const pid = cluster.pidOf('pm-1');
-  signal(pid, 'SIGKILL');
-  await waitForExit(pid, 10_000);
+  await cluster.kill('pm-1');
   const said = await cli(1, 'auth second\nselect 9\nflushdb\nflushall\nselect 5\nget count\n');
   assert.match(said, /^OK\nERR database 9 [^\n]*\n(ERR no database is selected[^\n]*\n){2}OK\n12$/);
 });

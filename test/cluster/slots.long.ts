@@ -6,8 +6,6 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { signal } from '../../testkit/processes.js';
-import { run } from '../../testkit/programs.js';
-import { TALUS } from '../../testkit/talus-cluster.js';
 import { BalancedCluster } from './balanced-cluster.js';
 import type { Habits } from './load.js';
 import { ScannedKeys } from './scanned-keys.js';
@@ -28,7 +26,7 @@ after(() => balanced?.stop());
 async function haveSlots(count: number): Promise<void> {
   const { cluster } = balanced;
   const words = ['table', 'slots', 'default', `${count}`, '--wait', '--timeout', '300'];
-  const { code, stdout, stderr } = await run(process.execPath, [TALUS, ...words, '--pm', cluster.pmAddress]);
+  const { code, stdout, stderr } = await cluster.talus(...words);
   assert.equal(code, 0, stdout + stderr);
 }
 

@@ -4,14 +4,12 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { signal, waitUntil } from '../../testkit/processes.js';
 import type { Outcome, RespClient } from '../../testkit/resp-client.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
-import { within } from './within.js';
+import { within } from '../../testkit/wait.js';
 
 const SLOTS = 4;
 const KEYS = 1500;
-const WAIT_MS_MAX = 60_000;
 const DOUBTS_MAX = 5;
 /** Spread over many chunks. */
 const LARGE = 'large'.repeat(300_000);
@@ -46,12 +44,7 @@ test('a node that lags beyond the kept log is brought up by snapshots, and holds
   context.after(() => cluster.stop());
   const client = await cluster.connect(1);
   await write(client, 'before', 50);
-  const kill = async (node: string): Promise<void> => {
-    const pid = cluster.pidOf(node);
-    signal(pid, 'SIGKILL');
-    await waitUntil(() => !cluster.processes().includes(pid), WAIT_MS_MAX);
-  };
-  await kill('node-3');
+  await cluster.kill('node-3');
   await write(client, 'while', KEYS);
   assert.equal((await client.call('SET', 'large', LARGE)).kind, 'ok');
   await within('everything to be checkpointed', async () => {
@@ -66,7 +59,7 @@ test('a node that lags beyond the kept log is brought up by snapshots, and holds
     'a transfer to be under way',
     async () => (await cluster.metric(3, 'talus_snapshots_active')) > 0,
   );
-  await kill('node-3');
+  await cluster.kill('node-3');
   await write(client, 'after', 50);
   cluster.startAgain('node-3');
   // What was installed before the kill needs no second one: it is by its keys that it is known to be back.
@@ -77,7 +70,7 @@ test('a node that lags beyond the kept log is brought up by snapshots, and holds
   const installed = await cluster.metric(3, 'talus_snapshots_received_total');
   assert.ok(installed > 0, `${installed} snapshots installed`);
   client.close();
-  await kill('node-1');
+  await cluster.kill('node-1');
   const survivor = await cluster.connect(3);
   context.after(() => survivor.close());
   await within('node-3 to serve', async () => (await survivor.call('GET', 'large')).kind === 'ok');

@@ -7,10 +7,11 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { Cluster, Redis } from 'ioredis';
+import { runTalus } from '../../testkit/admin.js';
+import { run } from '../../testkit/child.js';
 import { requireDebian } from '../../testkit/debian.js';
 import { signal, waitForExit, waitUntil } from '../../testkit/processes.js';
-import { run } from '../../testkit/programs.js';
-import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 
 /** ioredis gives it a second, which a busy machine may take. */
 const SLOTS_ASKED_MS_MAX = 30_000;
@@ -126,7 +127,7 @@ test('a cluster client sees one master with two replicas, and may read from thes
 
 test('it gets as many slots as it is told to', async () => {
   const words = ['table', 'slots', 'default', '4', '--wait', '--pm', cluster.pmAddress];
-  const { code, stdout, stderr } = await run(process.execPath, [TALUS, ...words]);
+  const { code, stdout, stderr } = await runTalus(...words);
   assert.equal(code, 0, stdout + stderr);
   const isSpread = async (): Promise<boolean> => {
     const led = await Promise.all([1, 2, 3].map((node) => cluster.metric(node, 'talus_slots_led')));

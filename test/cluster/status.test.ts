@@ -7,10 +7,10 @@ import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { run } from '../../testkit/child.js';
 import { waitUntil } from '../../testkit/processes.js';
-import { type Outcome, run } from '../../testkit/programs.js';
 import type { Outcome as Reply, RespClient } from '../../testkit/resp-client.js';
-import { SEVERAL_SLOTS, TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 
 interface Status {
   readonly clusterId: string;
@@ -50,17 +50,8 @@ before(async () => {
 
 after(() => cluster?.stop());
 
-const talus = (...words: readonly string[]): Promise<Outcome> =>
-  run(process.execPath, [TALUS, ...words, '--pm', cluster.pmAddress]);
-
-async function good(...words: readonly string[]): Promise<string> {
-  const { code, stdout, stderr } = await talus(...words);
-  assert.equal(stderr, '');
-  assert.equal(code, 0);
-  return stdout;
-}
-
-const status = async (): Promise<Status> => JSON.parse(await good('status', '--json')) as Status;
+const status = async (): Promise<Status> =>
+  JSON.parse(await cluster.talusOutput('status', '--json')) as Status;
 
 /** A reply as redis-cli would show it. */
 function shown(outcome: Reply): string {
@@ -107,7 +98,7 @@ test('npx finds the program of this checkout, without a registry', async () => {
 });
 
 test('status shows nodes, slots and where their leaders are', async () => {
-  const text = await good('status');
+  const text = await cluster.talusOutput('status');
   const seen = await status();
   assert.match(text, new RegExp(`^cluster ${seen.clusterId} {2}epoch \\d+ {2}PM \\S+$`, 'm'));
   const pids = cluster.pids();
@@ -154,7 +145,7 @@ test('leaders come to be spread over the nodes', async () => {
 });
 
 test('doctor finds nothing to do in a whole cluster', async () => {
-  const lines = (await good('doctor')).trimEnd().split('\n');
+  const lines = (await cluster.talusOutput('doctor')).trimEnd().split('\n');
   assert.equal(lines.length, 4);
   assert.ok(
     lines.every((line) => line.startsWith('ok ')),
@@ -165,10 +156,28 @@ test('doctor finds nothing to do in a whole cluster', async () => {
 test('tables are made and listed', async () => {
   const orders = await passwordFile('orders', 'secret of orders');
   const drafts = await passwordFile('drafts', 'secret of drafts');
-  const made = await good('table', 'create', 'orders', '--slots', '4', '--password-file', orders);
+  const made = await cluster.talusOutput(
+    'table',
+    'create',
+    'orders',
+    '--slots',
+    '4',
+    '--password-file',
+    orders,
+  );
   assert.equal(made, 'table orders created: 4 slots x 3 replicas\n');
-  await good('table', 'create', 'drafts', '--slots', '1', '--replicas', '1', '--password-file', drafts);
-  const listed = JSON.parse(await good('table', 'list', '--json')) as readonly StatusTable[];
+  await cluster.talusOutput(
+    'table',
+    'create',
+    'drafts',
+    '--slots',
+    '1',
+    '--replicas',
+    '1',
+    '--password-file',
+    drafts,
+  );
+  const listed = JSON.parse(await cluster.talusOutput('table', 'list', '--json')) as readonly StatusTable[];
   assert.deepEqual(
     listed.map(({ name, slotCount, replicas, passwordProtected }) => [
       name,
@@ -183,11 +192,11 @@ test('tables are made and listed', async () => {
     ],
   );
   assert.deepEqual(new Set(listed.map(({ tableId }) => tableId)).size, 3);
-  assert.match(await good('table', 'list'), /^ *orders\b|\borders\b/m);
-  const twice = await talus('table', 'create', 'orders');
+  assert.match(await cluster.talusOutput('table', 'list'), /^ *orders\b|\borders\b/m);
+  const twice = await cluster.talus('table', 'create', 'orders');
   assert.equal(twice.code, 1);
   assert.match(twice.stderr, /^talus: .*orders.*\n$/);
-  const badName = await talus('table', 'create', 'No Such');
+  const badName = await cluster.talus('table', 'create', 'No Such');
   assert.match(badName.stderr, /^talus: name: "No Such" is not valid, expected [^\n]*\n$/);
 });
 
@@ -263,10 +272,10 @@ test('a dropped table is gone, and a new one of its name is empty', async () => 
   const client = await cluster.connect(1);
   await ask(client, 'AUTH', 'orders', 'secret of orders');
   assert.equal(await ask(client, 'SET', 'who', 'orders'), 'OK');
-  const asked = await talus('table', 'drop', 'orders');
+  const asked = await cluster.talus('table', 'drop', 'orders');
   assert.match(asked.stderr, /--yes/);
   assert.equal(asked.code, 1);
-  assert.equal(await good('table', 'drop', 'orders', '--yes'), 'table orders dropped\n');
+  assert.equal(await cluster.talusOutput('table', 'drop', 'orders', '--yes'), 'table orders dropped\n');
   assert.deepEqual(
     (await status()).tables.map(({ name }) => name),
     ['default', 'drafts'],
@@ -280,7 +289,7 @@ test('a dropped table is gone, and a new one of its name is empty', async () => 
       (sum, count) => sum + count,
     ) === 49;
   assert.ok(await waitUntil(isCleared, 30_000), 'the replicas of the dropped table go');
-  await good('table', 'create', 'orders', '--slots', '2');
+  await cluster.talusOutput('table', 'create', 'orders', '--slots', '2');
   const again = await cluster.connect(2);
   await becomes(/^OK$/, () => ask(again, 'SELECT', 'orders'));
   await becomes(/^\(nil\)$/, () => ask(again, 'GET', 'who'));

@@ -7,9 +7,10 @@ import { createHash } from 'node:crypto';
 import { cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { signal, waitUntil } from '../../testkit/processes.js';
-import { type Outcome, run } from '../../testkit/programs.js';
-import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { runTalus } from '../../testkit/admin.js';
+import type { Outcome } from '../../testkit/child.js';
+import { waitUntil } from '../../testkit/processes.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 
 const WAIT_MS_MAX = 60_000;
 
@@ -29,9 +30,7 @@ after(async () => {
 const directoryOf = (node: number, of = cluster): string => join(of.dataDir, `node-${node}`);
 
 async function kill(node: number, of = cluster): Promise<void> {
-  const pid = of.pidOf(`node-${node}`);
-  signal(pid, 'SIGKILL');
-  await waitUntil(() => !of.processes().includes(pid), WAIT_MS_MAX);
+  await of.kill(`node-${node}`);
 }
 
 async function untilReady(node: number, of = cluster): Promise<void> {
@@ -40,7 +39,7 @@ async function untilReady(node: number, of = cluster): Promise<void> {
 
 /** A node on that file of settings, with these in its place, to its end. */
 function start(node: number, ...changes: readonly string[]): Promise<Outcome> {
-  return run(process.execPath, [TALUS, 'node', '--config', join(directoryOf(node), 'node.yaml'), ...changes]);
+  return runTalus('node', '--config', join(directoryOf(node), 'node.yaml'), ...changes);
 }
 
 /** Every file below the folder, with its content. */
@@ -155,7 +154,7 @@ test('the only copy of a slot is damaged: the node does not start, says which an
   const rotten = Buffer.from(whole);
   rotten[60]! ^= 1;
   await writeFile(segment, rotten);
-  const outcome = await run(process.execPath, [TALUS, ...config]);
+  const outcome = await runTalus(...config);
   assert.match(outcome.stderr, /only replica of slot 0 of table 0|no other replica; slot 0 of table 0/);
   assert.match(outcome.stderr, /binlog\/00000001\.seg at \d+/);
   assert.equal(outcome.code, 1);
@@ -163,7 +162,7 @@ test('the only copy of a slot is damaged: the node does not start, says which an
   const current = join(directory, 'engine', 'CURRENT');
   const text = await readFile(current);
   await rm(current);
-  const engine = await run(process.execPath, [TALUS, ...config]);
+  const engine = await runTalus(...config);
   assert.match(
     engine.stderr,
     /engine is corrupt \(.*CURRENT is missing.*contains the only replica of 1 slot, including slot 0 of table default/,
@@ -179,8 +178,7 @@ test('the only copy of a slot is damaged: the node does not start, says which an
 
 test('talus binlog: reads a running node, and a stopped one that is damaged', async () => {
   const directory = directoryOf(1);
-  const talus = (...words: readonly string[]): Promise<Outcome> =>
-    run(process.execPath, [TALUS, 'binlog', ...words]);
+  const talus = (...words: readonly string[]): Promise<Outcome> => runTalus('binlog', ...words);
   const verified = await talus('verify', directory);
   assert.equal(verified.code, 0, verified.stderr);
   assert.match(verified.stdout, /\d+ segments, \d+ bytes, \d+ frames, 2 replicas: whole/);

@@ -7,7 +7,7 @@ import { after, before, test } from 'node:test';
 import { signal } from '../../testkit/processes.js';
 import type { Outcome, RespClient } from '../../testkit/resp-client.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
-import { within } from './within.js';
+import { within } from '../../testkit/wait.js';
 
 const ACCOUNTS = 12;
 const FORTUNE = 100;

@@ -6,9 +6,10 @@ import { after, test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { readTopology } from '../../src/node/topology/topology-file.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
+import { TALUS } from '../../testkit/admin.js';
 import { waitUntil } from '../../testkit/processes.js';
 import { buildReleased, THIRD_RELEASE } from '../../testkit/released-build.js';
-import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { assertNothingLost, replace, WAIT_MS, Writer } from './rolling-upgrade.js';
 
 const released = buildReleased(THIRD_RELEASE);

@@ -4,10 +4,11 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { TALUS } from '../../testkit/admin.js';
 import { waitUntil } from '../../testkit/processes.js';
 import { buildReleased } from '../../testkit/released-build.js';
 import type { RespClient } from '../../testkit/resp-client.js';
-import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { assertNothingLost, replace, WAIT_MS, Writer } from './rolling-upgrade.js';
 
 async function replies(client: RespClient, ...words: string[]): Promise<string> {

@@ -8,9 +8,8 @@ import { keyHashesOf, recordKey } from '../../src/slot/model/key-encoding.js';
 import { encodeRecord } from '../../src/slot/state/record-codec.js';
 import { withChecksums } from '../../src/storage/engine/checksum-engine.js';
 import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
-import { signal, waitUntil } from '../../testkit/processes.js';
-import { type Outcome, run } from '../../testkit/programs.js';
-import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
+import { within } from '../../testkit/wait.js';
 import { KeyWriters } from './key-writers.js';
 
 const NODES = [1, 2, 3];
@@ -46,20 +45,11 @@ async function call(node: number, ...commands: readonly (readonly string[])[]): 
   return text;
 }
 
-function talus(...words: readonly string[]): Promise<Outcome> {
-  return run(process.execPath, [TALUS, ...words, '--pm', cluster.pmAddress]);
-}
-
 function valueOn(node: number): Promise<string | undefined> {
   return call(node, ['READONLY'], ['GET', VICTIM]);
 }
 
-async function until(what: string, condition: () => Promise<boolean>): Promise<void> {
-  assert.ok(
-    await waitUntil(() => condition().catch(() => false), WAIT_MS_MAX, POLL_MS),
-    `waited for ${what}`,
-  );
-}
+const until = (what: string, holds: () => Promise<boolean>) => within(what, holds, WAIT_MS_MAX, POLL_MS);
 
 async function sumOf(metric: string): Promise<number> {
   const values = await Promise.all(NODES.map((node) => cluster.metric(node, metric)));
@@ -69,9 +59,7 @@ async function sumOf(metric: string): Promise<number> {
 /** Stops the node, changes the value in its engine, and starts it again. Node 1 is the preferred leader. */
 async function corrupt(node: number): Promise<void> {
   const name = `node-${node}`;
-  const pid = cluster.pidOf(name);
-  signal(pid, 'SIGTERM');
-  await until('the stop', async () => !cluster.processes().includes(pid));
+  await cluster.kill(name, 'SIGTERM');
   const engine = withChecksums(await openLevelEngine(join(cluster.dataDir, name, 'engine')));
   const [stored] = (await readStoredStates(engine)).byReplica.values();
   const key = recordKey(stored!.stateId, keyHashesOf(Buffer.from(VICTIM)), Buffer.from(VICTIM));
@@ -98,29 +86,29 @@ async function withWriters(work: () => Promise<void>): Promise<void> {
 }
 
 test('verify succeeds on equal replicas, and rejects an unknown table', async () => {
-  const { code, stdout, stderr } = await talus('verify');
+  const { code, stdout, stderr } = await cluster.talus('verify');
   assert.equal(code, 0, stderr);
   assert.match(stdout, /^checked 1 slot, 3066 rows \(1\.\d MiB\): all replicas are consistent\n$/);
-  const unknown = await talus('verify', 'nothing');
+  const unknown = await cluster.talus('verify', 'nothing');
   assert.deepEqual([unknown.code, unknown.stderr], [1, 'talus: there is no table "nothing"\n']);
 });
 
 test('verify finds a changed row on a follower, and status shows it until the repair is confirmed', async () => {
   await corrupt(3);
   await withWriters(async () => {
-    const { code, stdout } = await talus('verify', 'default');
+    const { code, stdout } = await cluster.talus('verify', 'default');
     assert.equal(code, 2, stdout);
     assert.match(
       stdout,
       /table default, slot 0: the data on node-3 \(\d\) differed from the majority of replicas/,
     );
     await until('the risk', async () =>
-      /AT RISK[\s\S]*the data on node-3/.test((await talus('status')).stdout),
+      /AT RISK[\s\S]*the data on node-3/.test((await cluster.talus('status')).stdout),
     );
     assert.equal(await sumOf('talus_verify_mismatches_total'), 1);
     assert.match(readFileSync(join(cluster.dataDir, 'node-1', 'log'), 'utf8'), /replicas have diverged/);
-    await until('the repair', async () => (await talus('verify')).code === 0);
-    await until('the risk to end', async () => !/AT RISK/.test((await talus('status')).stdout));
+    await until('the repair', async () => (await cluster.talus('verify')).code === 0);
+    await until('the risk to end', async () => !/AT RISK/.test((await cluster.talus('status')).stdout));
   });
   assert.equal(await valueOn(3), RIGHT);
 });
@@ -134,9 +122,9 @@ test('the background check finds a changed row on the leader, which hands over a
       'the repair',
       async () => (await valueOn(1)) === RIGHT && (await sumOf('talus_replicas')) === 3,
     );
-    await until('a clean pass', async () => !/AT RISK/.test((await talus('status')).stdout));
+    await until('a clean pass', async () => !/AT RISK/.test((await cluster.talus('status')).stdout));
   });
   for (const node of NODES) assert.equal(await valueOn(node), RIGHT);
   assert.equal(await sumOf('talus_replicas_damaged'), 0);
-  assert.equal((await talus('verify')).code, 0);
+  assert.equal((await cluster.talus('verify')).code, 0);
 });

@@ -3,13 +3,12 @@
  * streams break. With reads by index, and by lease where there is that setting. A stale read or a lost write fails.
  */
 import { test } from 'node:test';
-import { run } from '../../testkit/programs.js';
-import { TALUS } from '../../testkit/talus-cluster.js';
+import { runTalus } from '../../testkit/admin.js';
 import { faultRun } from './fault-run.js';
 
 const SECONDS = 100;
 
-const help = (await run(process.execPath, [TALUS, 'node', '--help'])).stdout;
+const help = (await runTalus('node', '--help')).stdout;
 const hasSetting = / --reads /.test(help);
 
 for (const nemesis of ['pause', 'block', 'reset']) {

@@ -7,7 +7,7 @@ import { CommandError } from '../../src/commands/core/command-spec.js';
 import { commandRegistry } from '../../src/commands/core/command-table.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { toArgs } from '../../src/util/bytes.js';
-import { RealRedis } from './real-redis.js';
+import { RealRedis } from '../../testkit/redis-server.js';
 
 const tools = {
   registry: commandRegistry,

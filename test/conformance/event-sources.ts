@@ -13,8 +13,8 @@ import { encodeEntry } from '../../src/slot/model/log-entry.js';
 import type { KeyEvent } from '../../src/slot/model/txn.js';
 import { SlotState } from '../../src/slot/state/slot-state.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
+import type { RealRedis } from '../../testkit/redis-server.js';
 import { type Argv, words } from '../commands/harness.js';
-import type { RealRedis } from './real-redis.js';
 
 /** Every class of events that Talus has. */
 export const ALL_CLASSES = 'g$lshzxtdn';

@@ -1,10 +1,9 @@
 /** The same for as many commands as TALUS_COMMANDS says, in seeds from TALUS_SEED on: some processes side by side, see everything-main.ts. */
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { Child } from '../../testkit/child.js';
 
 const COMMANDS = Number(process.env.TALUS_COMMANDS ?? 200_000);
 const FIRST_SEED = Number(process.env.TALUS_SEED ?? 100);
@@ -15,13 +14,8 @@ const PROGRAM = fileURLToPath(new URL('everything-main.js', import.meta.url));
 /** Fails with what it said. */
 async function compare(seed: number, commands: number): Promise<void> {
   const words = ['--seed', String(seed), '--commands', String(commands)];
-  const child = spawn(process.execPath, [PROGRAM, ...words], { stdio: ['ignore', 'pipe', 'inherit'] });
-  let said = '';
-  child.stdout.on('data', (chunk: Buffer) => {
-    said += chunk.toString();
-  });
-  const [code] = await once(child, 'close');
-  assert.equal(code, 0, said);
+  const child = new Child([process.execPath, PROGRAM, ...words]);
+  assert.equal((await child.done).code, 0, child.output);
 }
 
 test(`${COMMANDS} commands from seed ${FIRST_SEED} on`, async () => {

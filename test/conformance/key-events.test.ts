@@ -2,17 +2,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { commandTable, isWrite, lookupCommand } from '../../src/commands/core/command-table.js';
+import { startRedis } from '../../testkit/redis-server.js';
 import { words } from '../commands/harness.js';
 import { COMMON_LINES, eventScenarios, unverifiedEventScenarios } from './corpus-events.js';
 import { casesOf } from './corpus-redis-8.js';
 import { differingEvents, SlotEvents } from './event-sources.js';
-import { RealRedis } from './real-redis.js';
 
 const scenarios = [...eventScenarios, ...unverifiedEventScenarios];
 
 test('events have the names and the order that they have in Redis', async (context) => {
-  const redis = await RealRedis.start();
-  context.after(() => redis.stop());
+  const redis = await startRedis(context);
   assert.deepEqual(await differingEvents(redis, COMMON_LINES), []);
 });
 

@@ -6,10 +6,10 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { BODY_LIMITS } from '../../src/slot/model/value-body.js';
+import { RealRedis } from '../../testkit/redis-server.js';
 import { show } from '../commands/harness.js';
 import { shownBy } from '../commands/shown.js';
 import { CHECKPOINT, Home } from '../slot/home.js';
-import { RealRedis } from './real-redis.js';
 
 const BOUND = BODY_LIMITS.stringBytesMax;
 const CHUNK = BODY_LIMITS.chunkBytes;

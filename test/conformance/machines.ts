@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import type { Protocol } from '../../src/resp/encoder.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
+import { RealRedis } from '../../testkit/redis-server.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { type Argv, execute, show } from '../commands/harness.js';
 import { overTheWire } from './pair.js';
-import { RealRedis } from './real-redis.js';
 import type { Machine, Step } from './steps.js';
 
 const MULTI = [Buffer.from('multi')];

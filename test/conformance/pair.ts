@@ -11,10 +11,10 @@ import { ReplyDecoder } from '../../src/resp/decoder.js';
 import { encodeReply, type Protocol } from '../../src/resp/encoder.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { ReplyWriter } from '../../src/resp/writer.js';
+import { RealRedis } from '../../testkit/redis-server.js';
 import { FakeSession } from '../commands/fake-node.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { type Argv, execute, show } from '../commands/harness.js';
-import { RealRedis } from './real-redis.js';
 
 /** Between the two calls a second boundary, and a busy machine, may lie. */
 const CLOCK_SLACK: Readonly<Record<string, number>> = {

@@ -3,16 +3,15 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import type { Reply } from '../../src/resp/reply.js';
 import { seededRandom } from '../../src/runtime/random.js';
+import { findServer, RealRedis } from '../../testkit/redis-server.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { execute, show, words } from '../commands/harness.js';
-import { findServer } from './conda-servers.js';
 import { COMMON_LINES, eventScenarios } from './corpus-events.js';
 import { casesOf, replyScenarios } from './corpus-redis-8.js';
 import { ALL_CLASSES, differingEvents, RedisEvents } from './event-sources.js';
 import { overTheWire } from './pair.js';
-import { RealRedis } from './real-redis.js';
 
-const server = await findServer('redis-8');
+const server = findServer('redis-8');
 const skip = 'reasonMissing' in server && server.reasonMissing;
 const redis = ('program' in server ? await RealRedis.start([], server.program) : undefined)!;
 after(() => redis?.stop());

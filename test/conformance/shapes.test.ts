@@ -6,12 +6,12 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { commandTable, lookupCommand } from '../../src/commands/core/command-table.js';
 import type { Reply } from '../../src/resp/reply.js';
+import { RealRedis } from '../../testkit/redis-server.js';
 import { FakeSession, fakeTable } from '../commands/fake-node.js';
 import { words } from '../commands/harness.js';
 import { corpus } from './corpus.js';
 import { rowExceptions } from './exceptions.js';
 import { Pair } from './pair.js';
-import { RealRedis } from './real-redis.js';
 
 /** Asked of a Redis Cluster of one node, in this order. */
 const LINES = [

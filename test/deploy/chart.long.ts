@@ -10,7 +10,7 @@ import { nodeConfigSchema } from '../../src/node/config/config.js';
 import { pmConfigSchema } from '../../src/pm/config.js';
 import { ownManagerAddress } from '../../src/rpc/placement/manager-addresses.js';
 import { loadConfig } from '../../src/runtime/config.js';
-import { temporaryDirectory } from '../pm/real.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { type KubernetesObject, lint, releasedChart, render, renderChart, renderIn } from './helm.js';
 import { serveObjects } from './kubernetes-api.js';
 
@@ -86,7 +86,7 @@ test('more nodes are all asked before a cluster is founded, and restart none tha
 });
 
 test('an upgrade of a release of the released chart changes none of its objects', async (context) => {
-  const chart = releasedChart(await temporaryDirectory(context));
+  const chart = releasedChart(temporaryDirectory(context));
   if (chart === undefined) return context.skip('the history does not reach the release');
   for (const values of [
     [],

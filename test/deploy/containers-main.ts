@@ -1,16 +1,15 @@
 /** What containers.long.ts runs in namespaces of its own: see there. */
 import assert from 'node:assert/strict';
-import type { ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { text } from 'node:stream/consumers';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { TALUS } from '../../testkit/admin.js';
+import type { Child } from '../../testkit/child.js';
 import { Namespaces } from '../../testkit/namespaces.js';
+import { isHttpOk } from '../../testkit/ports.js';
 import { RespClient } from '../../testkit/resp-client.js';
-import { TALUS } from '../../testkit/talus-cluster.js';
+import { eventually } from '../../testkit/wait.js';
 import { charted, composed } from './containers.js';
-import { end, Machine, makeNetwork } from './machines.js';
+import { Machine, makeNetwork } from './machines.js';
 
 const PATIENCE_MS = 90_000;
 const KEYS = 20;
@@ -39,48 +38,36 @@ for (const [path, content] of Object.entries({ ...names, ...files })) {
   writeFileSync(path, content);
 }
 
-const running: ChildProcess[] = [];
-const logs = containers.map(() => '');
+const running: Child[] = [];
 
 /** As the image runs it: in the volume, with the container's variables alone. */
-function talus(at: number, words: readonly string[]): ChildProcess {
+function talus(at: number, words: readonly string[]): Child {
   const command = `cd /var/lib/talus && exec ${process.execPath} ${TALUS} ${words.join(' ')}`;
-  return machines[at]!.start(command, { PATH: process.env.PATH, ...containers[at]!.env }, 'pipe');
+  return machines[at]!.start(command, { PATH: process.env.PATH, ...containers[at]!.env });
 }
 
 function start(at: number): void {
-  logs[at] = '';
   running[at] = talus(at, containers[at]!.args);
-  running[at].stderr!.on('data', (chunk) => {
-    logs[at] += chunk;
-  });
 }
 
 async function loseVolume(at: number): Promise<void> {
-  await end(running[at]!, 'SIGKILL');
+  await running[at]!.stop('SIGKILL');
   const { disk } = machines[at]!;
   for (const name of readdirSync(disk)) rmSync(join(disk, name), { recursive: true });
 }
 
 async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
-  const startedAtMs = Date.now();
-  for (; Date.now() < startedAtMs + PATIENCE_MS; await sleep(250))
-    if (await holds()) return console.log(`${what}: after ${Date.now() - startedAtMs} ms`);
-  assert.fail(`never: ${what}\n${logs.map((log) => log.slice(-1500)).join('\n')}`);
+  const describe = () => [what, ...running.map(({ stderr }) => stderr.slice(-1500))].join('\n');
+  await eventually(describe, holds, PATIENCE_MS, 250);
 }
 
 async function statusIn(at: number): Promise<Status | undefined> {
-  const child = talus(at, [...status, '--json']);
-  const [said, [code]] = await Promise.all([text(child.stdout!), once(child, 'close')]);
+  const { code, stdout: said } = await talus(at, [...status, '--json']).done;
   console.log(said.slice(0, 1500));
   return code === 0 ? JSON.parse(said) : undefined;
 }
 
-const isReady = (at: number): Promise<boolean> =>
-  fetch(`http://${network.hostOf(at + 1)}:9621/readyz`).then(
-    ({ ok }) => ok,
-    () => false,
-  );
+const isReady = (at: number): Promise<boolean> => isHttpOk(`http://${network.hostOf(at + 1)}:9621/readyz`);
 
 const areAllReady = async (): Promise<boolean> => (await Promise.all([0, 1, 2].map(isReady))).every(Boolean);
 
@@ -114,8 +101,8 @@ async function untilWhole(at: number): Promise<void> {
 start(0);
 start(1);
 const third = `no answer from ${containers[2]!.dnsName}:9300"`;
-await until('the first waits for the third', () => logs[0]!.includes(third));
-assert.doesNotMatch(logs[0]!, /initialized a new cluster/);
+await until('the first waits for the third', () => running[0]!.stderr.includes(third));
+assert.doesNotMatch(running[0]!.stderr, /initialized a new cluster/);
 start(2);
 await until('all are ready', areAllReady);
 const { clusterId } = (await statusIn(0))!;
@@ -134,11 +121,11 @@ for (const at of [0, 1, 2]) {
 
 // --- the first loses it while the others are down: their silence founds nothing -----------------------------
 
-await Promise.all([loseVolume(0), end(running[1]!, 'SIGKILL'), end(running[2]!, 'SIGKILL')]);
+await Promise.all([loseVolume(0), running[1]!.stop('SIGKILL'), running[2]!.stop('SIGKILL')]);
 start(0);
-await until('the first waits', () => logs[0]!.includes('no reply from'));
+await until('the first waits', () => running[0]!.stderr.includes('no reply from'));
 start(1);
 start(2);
 await untilWhole(0);
-assert.doesNotMatch(logs[0]!, /initialized a new cluster/);
+assert.doesNotMatch(running[0]!.stderr, /initialized a new cluster/);
 process.exit(0);

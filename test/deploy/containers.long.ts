@@ -4,7 +4,7 @@
  */
 import test from 'node:test';
 import { reasonNoNamespaces } from '../../testkit/namespaces.js';
-import { runApart } from './apart.js';
+import { runApart } from './machines.js';
 
 const PROGRAM = new URL('containers-main.js', import.meta.url);
 
@@ -12,5 +12,5 @@ for (const source of ['compose', 'chart'])
   test(
     `${source}: three nodes found one cluster, and each may lose its volume`,
     { skip: reasonNoNamespaces(false) },
-    () => runApart(PROGRAM, source),
+    () => void runApart(PROGRAM, source),
   );

@@ -1,18 +1,18 @@
 /** What first-screen.long.ts runs in namespaces of its own: see there. Its argument, if any, is the released program. */
 import assert from 'node:assert/strict';
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { execFileSync } from 'node:child_process';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Overview } from '../../src/pm/dashboard/wire.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
+import { Child } from '../../testkit/child.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
+import { eventually } from '../../testkit/wait.js';
 import { writePackage } from '../cluster/npm-package.js';
-import { eventually } from '../pm/real.js';
-import { end } from './machines.js';
 
 execFileSync('ip', ['link', 'set', 'lo', 'up']);
-const directory = await writePackage(mkdtempSync(join(tmpdir(), 'talus-first-screen-')));
+const directory = await writePackage(temporaryDirectory());
 process.on('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }));
 
 function shell(command: string): string {
@@ -21,23 +21,10 @@ function shell(command: string): string {
   return said;
 }
 
-function start(command: string): Promise<ChildProcess> {
-  const startedAtMs = Date.now();
-  const child = spawn('bash', ['-c', command], {
-    cwd: directory,
-    detached: true,
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
-  return new Promise((resolve, reject) => {
-    let said = '';
-    child.stdout.on('data', (chunk) => {
-      said += chunk;
-      if (!said.endsWith(': ready\n')) return;
-      console.log(`$ ${command} (${Date.now() - startedAtMs} ms)\n${said}`);
-      resolve(child);
-    });
-    child.once('close', (code) => reject(new Error(`${command} ended with ${code}: ${said}`)));
-  });
+async function start(command: string): Promise<Child> {
+  const child = new Child(['bash', '-c', command], { cwd: directory, detached: true });
+  console.log(`$ ${command}\n${await child.waitFor(/: ready\n/)}`);
+  return child;
 }
 
 /** Each command of the page, with what it is shown to print. */
@@ -69,7 +56,7 @@ async function firstScreen(): Promise<void> {
     nodes.map(({ state }) => state),
     ['up', 'down', 'up'],
   );
-  await end(cluster);
+  await cluster.stop();
 
   await start('npm start');
   shell('kill -9 $(cat data/node-1/pid)');
@@ -85,7 +72,7 @@ async function releasedDirectory(program: string): Promise<void> {
   shell('redis-cli -p 9221 set greeting hello');
   const clusterId = (): string => JSON.parse(shell('npx talus status --json')).clusterId;
   const before = clusterId();
-  await end(released);
+  await released.stop();
   await start('npm start');
   assert.equal(clusterId(), before);
   assert.match(shell('tr "\\0" " " < /proc/$(cat data/pm-1/pid)/cmdline'), / pm --config /);

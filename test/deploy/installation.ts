@@ -1,21 +1,24 @@
 /**
  * A folder in which an ordinary user installs the package and runs it, as README and docs/guides/install.md say.
  */
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
-import { chownSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { spawnSync } from 'node:child_process';
+import { chownSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
+import { Child, runSync } from '../../testkit/child.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 
 /** Whom root becomes: nobody, who owns nothing and may write nowhere else. Others stay who they are. */
 const NOBODY = 65_534;
+/** A command may have to install and build the package first. */
+const START_TIMEOUT_MS = 900_000;
 const isRoot = process.getuid?.() === 0;
 const identity = isRoot ? { uid: NOBODY, gid: NOBODY } : {};
 
 export class Installation {
-  readonly directory = mkdtempSync(join(tmpdir(), 'talus-install-'));
+  readonly directory = temporaryDirectory();
   private readonly home = this.ownDirectory('home');
-  private readonly running: ChildProcess[] = [];
+  private readonly running: Child[] = [];
 
   constructor() {
     if (isRoot) chownSync(this.directory, NOBODY, NOBODY);
@@ -31,39 +34,19 @@ export class Installation {
 
   /** What it printed; throws with all of it where the command fails. */
   run(directory: string, command: string, ...words: readonly string[]): string {
-    const { status, stdout, stderr } = spawnSync(command, words, {
-      ...this.how(directory),
-      encoding: 'utf8',
-    });
-    if (status !== 0)
-      throw new Error(`${command} ${words.join(' ')} ended with ${status}:\n${stdout}${stderr}`);
-    return stdout;
+    return runSync(command, words, this.how(directory));
   }
 
   /** Resolves once it has printed `word`; `end` stops it. */
-  start(directory: string, word: string, command: string, ...words: readonly string[]): Promise<void> {
-    const child = spawn(command, words, { ...this.how(directory), detached: true });
+  async start(directory: string, word: string, command: string, ...words: readonly string[]): Promise<void> {
+    // In a process group, because npx starts the command through a shell and does not forward signals.
+    const child = new Child([command, ...words], { ...this.how(directory), detached: true });
     this.running.push(child);
-    return new Promise((resolve, reject) => {
-      let said = '';
-      for (const stream of [child.stdout, child.stderr]) {
-        stream.on('data', (chunk: Buffer) => {
-          said += chunk.toString();
-          if (said.includes(word)) resolve();
-        });
-      }
-      child.once('close', () => reject(new Error(`${command} ended before it said ${word}:\n${said}`)));
-    });
+    await child.waitFor(() => child.output.includes(word), START_TIMEOUT_MS);
   }
 
   async end(): Promise<void> {
-    for (const child of this.running) {
-      if (child.exitCode !== null || child.signalCode !== null) continue;
-      const closed = new Promise((resolve) => child.once('close', resolve));
-      // The whole group: npx starts the command by a shell, and passes no signal on.
-      process.kill(-child.pid!, 'SIGTERM');
-      await closed;
-    }
+    for (const child of this.running) await child.stop();
     rmSync(this.directory, { recursive: true, force: true });
   }
 
@@ -76,13 +59,8 @@ export class Installation {
 /** The checkout as it is, changes that are not committed too, as a bare repository that `installation` owns. */
 export function bareClone(installation: Installation): string {
   const bare = join(installation.directory, 'talus.git');
-  const own = { GIT_INDEX_FILE: join(installation.directory, 'index') };
-  const git = (...words: readonly string[]): string => {
-    const env = { ...process.env, ...own };
-    const { status, stdout, stderr } = spawnSync('git', words, { cwd: packageRoot(), env, encoding: 'utf8' });
-    if (status !== 0) throw new Error(`git ${words.join(' ')}: ${stderr}`);
-    return stdout.trim();
-  };
+  const env = { ...process.env, GIT_INDEX_FILE: join(installation.directory, 'index') };
+  const git = (...words: readonly string[]) => runSync('git', words, { cwd: packageRoot(), env }).trim();
   git('read-tree', 'HEAD');
   git('add', '--all');
   const who = ['-c', 'user.name=test', '-c', 'user.email=test@localhost'];
@@ -97,8 +75,7 @@ export function bareClone(installation: Installation): string {
 /** The package as `npm pack` makes it, in a folder of the installation. */
 export function packedInto(directory: string): string {
   const words = ['pack', '--silent', '--pack-destination', directory];
-  const { status, stdout, stderr } = spawnSync('npm', words, { cwd: packageRoot(), encoding: 'utf8' });
-  if (status !== 0) throw new Error(`npm pack: ${stderr}`);
+  const stdout = runSync('npm', words, { cwd: packageRoot() });
   return `./${stdout.trim().split('\n').at(-1)}`;
 }
 

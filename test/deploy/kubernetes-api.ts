@@ -4,10 +4,10 @@
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { temporaryDirectory } from '../pm/real.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
+import { portOf } from '../../testkit/ports.js';
 import type { KubernetesObject } from './helm.js';
 
 const KINDS: Readonly<Record<string, readonly string[]>> = {
@@ -40,12 +40,10 @@ export async function serveObjects(
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   context.after(() => server.close());
-  const path = join(await temporaryDirectory(context), 'kubeconfig');
+  const path = join(temporaryDirectory(context), 'kubeconfig');
   const config = {
     ...{ apiVersion: 'v1', kind: 'Config', 'current-context': 'test' },
-    clusters: [
-      { name: 'test', cluster: { server: `http://127.0.0.1:${(server.address() as AddressInfo).port}` } },
-    ],
+    clusters: [{ name: 'test', cluster: { server: `http://127.0.0.1:${portOf(server)}` } }],
     contexts: [{ name: 'test', context: { cluster: 'test' } }],
   };
   await writeFile(path, JSON.stringify(config), { mode: 0o600 });

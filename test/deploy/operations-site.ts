@@ -3,13 +3,14 @@
  * /var/lib/talus. They share the operator's working directory, /etc/talus and /mnt/backup. Must be created inside `runApart`.
  */
 import assert from 'node:assert/strict';
-import { type ChildProcess, execFileSync } from 'node:child_process';
-import { once } from 'node:events';
+import { execFileSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Child } from '../../testkit/child.js';
 import { Namespaces } from '../../testkit/namespaces.js';
-import { end, Machine, makeNetwork } from './machines.js';
+import { eventually } from '../../testkit/wait.js';
+import { Machine, makeNetwork } from './machines.js';
 
 const MACHINES = 5;
 const TIMEOUT_MS = 120_000;
@@ -26,28 +27,13 @@ export interface Expectation {
   readonly input?: string;
 }
 
-class Run {
-  output = '';
-  exitCode: number | null | undefined;
-
-  constructor(readonly child: ChildProcess) {
-    for (const stream of [child.stdout!, child.stderr!])
-      stream.on('data', (chunk) => {
-        this.output += chunk;
-      });
-    child.once('close', (code) => {
-      this.exitCode = code;
-    });
-  }
-}
-
 export class Site {
   readonly home = makeNetwork([]);
   /** The environment of the operator's shell. */
   readonly env: NodeJS.ProcessEnv = { ...process.env, HOME: this.home };
   readonly network: Namespaces;
   private readonly machines = new Map<number, Machine>();
-  private readonly running = new Map<string, Run>();
+  private readonly running = new Map<string, Child>();
   private joinToken = '';
 
   constructor() {
@@ -70,8 +56,8 @@ export class Site {
   async run(number: number, command: string, { prints, fails, input }: Expectation = {}): Promise<string> {
     this.writeFile('input', input ?? '');
     const run = this.spawn(number, `{ ${command}\n} < input`, command);
-    await this.waitFor(run, command, () => run.exitCode !== undefined);
-    assert.equal(run.exitCode, fails ? 1 : 0, `${command}: ${run.output}`);
+    await this.waitFor(run, command, () => run.code !== undefined);
+    assert.equal(run.code, fails ? 1 : 0, `${command}: ${run.output}`);
     if (!fails) assert.doesNotMatch(run.output, ERROR_REPLY, command);
     if (prints !== undefined) assert.match(run.output, prints, command);
     return run.output;
@@ -81,7 +67,7 @@ export class Site {
   async poll(number: number, command: string, expected: RegExp): Promise<void> {
     for (const deadlineMs = Date.now() + TIMEOUT_MS; ; await sleep(RETRY_MS)) {
       const run = this.spawn(number, command);
-      await once(run.child, 'close');
+      await run.done;
       if (expected.test(run.output)) return console.log(`node-${number}$ ${command}\n${run.output}`);
       assert.ok(Date.now() < deadlineMs, `${command} never printed ${expected}: ${run.output}`);
     }
@@ -92,15 +78,15 @@ export class Site {
     assert.ok(!this.running.has(name), `${name} is running already`);
     const run = this.spawn(number, command, command);
     this.running.set(name, run);
-    await this.waitFor(run, command, () => ready.test(run.output) || run.exitCode !== undefined);
-    assert.equal(run.exitCode, undefined, `${command} exited: ${run.output}`);
+    await this.waitFor(run, command, () => ready.test(run.output) || run.code !== undefined);
+    assert.equal(run.code, undefined, `${command} exited: ${run.output}`);
   }
 
   async stop(name: string, signal: NodeJS.Signals = 'SIGTERM'): Promise<string> {
     const run = this.running.get(name);
-    assert.ok(run !== undefined && run.exitCode === undefined, `${name} is not running: ${run?.output}`);
+    assert.ok(run !== undefined && run.code === undefined, `${name} is not running: ${run?.output}`);
     this.running.delete(name);
-    await end(run.child, signal);
+    await run.stop(signal);
     return run.output;
   }
 
@@ -110,15 +96,14 @@ export class Site {
     for (const number of this.machines.keys()) this.reinstall(number);
   }
 
-  private spawn(number: number, command: string, logged?: string): Run {
+  private spawn(number: number, command: string, logged?: string): Child {
     if (logged !== undefined) console.log(`node-${number}$ ${logged}`);
     const script = command.replace('<ticket>', this.joinToken);
-    return new Run(this.machines.get(number)!.start(script, this.env, 'pipe'));
+    return this.machines.get(number)!.start(script, this.env);
   }
 
-  private async waitFor(run: Run, command: string, isDone: () => boolean): Promise<void> {
-    for (const deadlineMs = Date.now() + TIMEOUT_MS; !isDone(); await sleep(20))
-      assert.ok(Date.now() < deadlineMs, `${command} hangs: ${run.output}`);
+  private async waitFor(run: Child, command: string, isDone: () => boolean): Promise<void> {
+    await eventually(() => `${command}: ${run.output}`, isDone, TIMEOUT_MS);
     this.joinToken = /\bt1_[\w-]+/.exec(run.output)?.[0] ?? this.joinToken;
     console.log(run.output.slice(-LOGGED_CHARACTERS));
   }

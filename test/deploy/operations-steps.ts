@@ -5,10 +5,11 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { type AddressInfo, connect, createServer } from 'node:net';
+import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
 import { requireDebian } from '../../testkit/debian.js';
+import { portOf } from '../../testkit/ports.js';
 import { spawnS3 } from '../backup/s3-server.js';
 import { findYaml, type Quote } from './operations-page.js';
 import type { Expectation, Site } from './operations-site.js';
@@ -208,7 +209,7 @@ async function startS3(site: Site): Promise<void> {
   const port = Number(new URL(variables.AWS_ENDPOINT_URL!).port);
   const proxy = createServer((client) => pipeline(client, connect(port, '127.0.0.1'), client, () => {}));
   await once(proxy.listen(0, site.network.host), 'listening');
-  const endpoint = `http://${site.network.host}:${(proxy.address() as AddressInfo).port}`;
+  const endpoint = `http://${site.network.host}:${portOf(proxy)}`;
   Object.assign(site.env, variables, { AWS_ENDPOINT_URL: endpoint });
 }
 

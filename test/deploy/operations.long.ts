@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import test from 'node:test';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { reasonNoNamespaces } from '../../testkit/namespaces.js';
-import { runInScratch } from './machines.js';
+import { runApart } from './machines.js';
 import { findUntested, PAGE } from './operations-page.js';
 import { SCENARIOS, TESTED_ELSEWHERE } from './operations-steps.js';
 
@@ -30,5 +30,5 @@ test('a new section, a new command and a newly mentioned command are reported as
 
 for (const name of Object.keys(SCENARIOS))
   test(`the operations guide runs as written: ${name}`, { skip: reasonNoNamespaces(false) ?? false }, () => {
-    runInScratch('operations-main.js', name);
+    runApart('operations-main.js', name);
   });

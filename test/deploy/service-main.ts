@@ -3,12 +3,11 @@
  * starts it with the user and the capabilities that it names.
  */
 import assert from 'node:assert/strict';
-import { spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
+import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
-import { end, makeNetwork } from './machines.js';
+import { Child, run } from '../../testkit/child.js';
+import { makeNetwork } from './machines.js';
 
 const UNITS = '/etc/systemd/system';
 const TALUS = '/home/alice/node /home/alice/talus/bin/talus.js';
@@ -29,14 +28,12 @@ function shell(command: string, exitCode = 0): string {
 /** Runs the command until the node serves clients, then runs `redisCommand` and stops the node. */
 async function askNode(command: string, port: number, redisCommand: string): Promise<string> {
   const env = { PATH: process.env.PATH };
-  const child = spawn('sh', ['-c', `exec ${command}`], { cwd: '/', env, detached: true, stdio: 'inherit' });
-  const closed = once(child, 'close');
-  const isServing = (): boolean =>
-    spawnSync('redis-cli', ['-p', `${port}`, 'set', 'up', '1']).stdout.includes('OK');
-  for (const deadlineMs = Date.now() + START_TIMEOUT_MS; !isServing(); await sleep(200))
-    assert.ok(child.exitCode === null && Date.now() < deadlineMs, `${command} does not start`);
+  const child = new Child(['sh', '-c', `exec ${command}`], { cwd: '/', env, detached: true });
+  await child.waitFor(async () =>
+    (await run('redis-cli', ['-p', `${port}`, 'set', 'up', '1'])).stdout.includes('OK'),
+  );
   const reply = shell(`redis-cli -p ${port} ${redisCommand}`).trim();
-  await Promise.all([end(child), closed]);
+  await child.stop();
   return reply;
 }
 

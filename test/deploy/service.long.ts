@@ -1,10 +1,10 @@
 /** `--service` on a machine where Node.js and Talus are installed in a user's private home directory. Needs root. */
 import test from 'node:test';
 import { reasonNoNamespaces } from '../../testkit/namespaces.js';
-import { runInScratch } from './machines.js';
+import { runApart } from './machines.js';
 
 test('a unit from --service starts, or the command says why it could not', {
   skip: reasonNoNamespaces(false) ?? false,
 }, () => {
-  runInScratch('service-main.js');
+  runApart('service-main.js');
 });

@@ -1,6 +1,5 @@
 /** What first-machine-lost.long.ts runs apart from everything else, and three-machines.long.ts with the argument `each`: see there. */
 import assert from 'node:assert/strict';
-import type { ChildProcess } from 'node:child_process';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,9 +10,10 @@ import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { loadSecurityFromSettings } from '../../src/rpc/security/credentials.js';
 import { silentLog } from '../../src/runtime/env.js';
 import { systemEnv } from '../../src/runtime/system-env.js';
+import type { Child } from '../../testkit/child.js';
 import { Namespaces } from '../../testkit/namespaces.js';
 import { RespClient } from '../../testkit/resp-client.js';
-import { end, Machine, makeNetwork } from './machines.js';
+import { Machine, makeNetwork } from './machines.js';
 
 const PASSWORD = 'a-password';
 const PATIENCE_MS = 120_000;
@@ -34,37 +34,24 @@ const network = Namespaces.create(NUMBERS.length, '10.0.0');
 process.on('exit', () => network.remove());
 const machines = NUMBERS.map((number) => new Machine(home, `host-${number}`, network.prefix(number)));
 const machine = (number: number): Machine => machines[number - 1]!;
-const nodes = new Map<number, ChildProcess>();
+const nodes = new Map<number, Child>();
 /** Lost machines are replaced after seconds, not minutes; and elections on a busy test machine may take long. */
 const env = { ...process.env, TALUS_REPLACE_AFTER_SECONDS: '5', TALUS_NO_LEADER_TIMEOUT_MS: '60000' };
 
-/** Until the command has ended, or has said what is `awaited`; it runs on then. */
-function hear(child: ChildProcess, command: string, awaited?: RegExp): Promise<string> {
-  return new Promise((resolve, reject) => {
-    let said = '';
-    for (const stream of [child.stdout!, child.stderr!])
-      stream.on('data', (chunk) => {
-        said += chunk;
-        if (awaited?.test(said)) resolve(said);
-      });
-    child.once('close', (code) => {
-      if (code === 0 && awaited === undefined) resolve(said);
-      else reject(new Error(`${command} ended with ${code}: ${said}`));
-    });
-  });
-}
-
 async function start(number: number, command: string, awaited: RegExp): Promise<string> {
   console.log(`host-${number}$ ${command}`);
-  const child = machine(number).start(command, env, 'pipe');
+  const child = machine(number).start(command, env);
   nodes.set(number, child);
-  const said = await hear(child, command, awaited);
+  const said = await child.waitFor(awaited);
   console.log(said);
   return said;
 }
 
-const run = (number: number, command: string): Promise<string> =>
-  hear(machine(number).start(command, env, 'pipe'), command);
+async function run(number: number, command: string): Promise<string> {
+  const child = machine(number).start(command, env);
+  assert.equal((await child.done).code, 0, `${command}: ${child.output}`);
+  return child.output;
+}
 
 async function until(number: number, command: string, awaited: RegExp): Promise<void> {
   let said = '';
@@ -179,7 +166,7 @@ async function lose(lost: number): Promise<string> {
   // A machine without power resets no connection.
   if (IS_EACH_LOST) network.unplug(lost);
   const lostAtMs = performance.now();
-  await end(nodes.get(lost)!, 'SIGKILL');
+  await nodes.get(lost)!.stop('SIGKILL');
   await eventually('a table is made', () => makeTable(admin, `after-${lost}`));
   const adminSeconds = ((performance.now() - lostAtMs) / 1000).toFixed(1);
   rmSync(machine(lost).disk, { recursive: true });
@@ -211,9 +198,9 @@ if (IS_EACH_LOST) process.exit(0);
 
 await assert.rejects(run(4, 'npx talus join 10.0.0.2 t1_half'), /no whole ticket/);
 await assert.rejects(run(4, again), /in use by process/);
-await end(nodes.get(4)!);
+await nodes.get(4)!.stop();
 await start(4, again, /redis-cli/);
-await end(nodes.get(4)!);
+await nodes.get(4)!.stop();
 assert.match(await run(4, `${again} --service`), /systemctl enable --now talus/);
 const [, service] = /^ExecStart=(.*)$/m.exec(readFileSync('/etc/systemd/system/talus.service', 'utf8')) ?? [];
 nodes.set(4, machine(4).start(service!, env));

@@ -10,9 +10,9 @@ import { after, before, test } from 'node:test';
 import type { Command } from 'commander';
 import { createProgram } from '../../src/cli/program.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
+import { talusOutput } from '../../testkit/admin.js';
 import { waitUntil } from '../../testkit/processes.js';
-import { run } from '../../testkit/programs.js';
-import { TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { listLeaves } from './shape.js';
 
 const readJson = (...path: string[]) => JSON.parse(readFileSync(join(...path), 'utf8'));
@@ -51,7 +51,7 @@ test('every released subcommand, flag and setting still exists', () => {
 test('JSON output keeps every released field and its type', async () => {
   for (const line of ['status', 'table list', 'node list', 'operation list', 'top'])
     assertStillExist(`${line} --json`, listLeaves(JSON.parse(await admin(...line.split(' '), '--json'))));
-  const dump = (await talus('binlog', 'dump', nodeDirectory, '--json')).trimEnd().split('\n');
+  const dump = (await talusOutput('binlog', 'dump', nodeDirectory, '--json')).trimEnd().split('\n');
   assertStillExist('binlog dump --json', listLeaves(dump.map((line) => JSON.parse(line))));
   assertStillExist('/readyz', listLeaves(JSON.parse(await httpGet('/readyz'))));
 });
@@ -97,14 +97,8 @@ function assertHasShape(name: string, document: unknown): void {
   );
 }
 
-async function talus(...args: string[]): Promise<string> {
-  const { code, stdout, stderr } = await run(process.execPath, [TALUS, ...args]);
-  assert.equal(code, 0, stderr);
-  return stdout;
-}
-
 function admin(...args: string[]): Promise<string> {
-  return talus(...args, '--pm', cluster.pmAddress);
+  return talusOutput(...args, '--pm', cluster.pmAddress);
 }
 
 async function httpGet(path: string): Promise<string> {

@@ -1,7 +1,6 @@
 /** Faults reach the processes they are meant for, and nothing that was started stays behind. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
@@ -11,13 +10,14 @@ import { readHistory } from '../../jepsen-style/history.js';
 import { Nemesis } from '../../jepsen-style/nemesis.js';
 import { Recorder } from '../../jepsen-style/recorder.js';
 import { serves } from '../../jepsen-style/topology.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { isAlive, waitUntil } from '../../testkit/processes.js';
 
 const STAND_IN = fileURLToPath(new URL('./stand-in.js', import.meta.url));
 
 async function clusterOf(t: TestContext, program = STAND_IN) {
-  const directory = mkdtempSync(join(tmpdir(), 'jepsen-talus-'));
-  const cluster = await Cluster.launch({ directory, nodes: 3, metadata: undefined, program });
+  const directory = temporaryDirectory();
+  const cluster = await Cluster.prepare({ directory, nodes: 3, metadata: undefined, program });
   t.after(async () => {
     await cluster.stop();
     rmSync(directory, { recursive: true, force: true });
@@ -28,7 +28,7 @@ async function clusterOf(t: TestContext, program = STAND_IN) {
 
 test('strikes kill and restart the processes, and the history names them', async (t) => {
   const { cluster, directory, pidOf } = await clusterOf(t);
-  await cluster.untilReady();
+  await cluster.start();
   const before = ['node-1', 'node-2', 'node-3', 'pm-1'].map(pidOf);
   const recorder = new Recorder(join(directory, 'history.ndjson'));
   await new Nemesis(cluster, recorder, () => {}).run(
@@ -60,7 +60,7 @@ test('strikes kill and restart the processes, and the history names them', async
 
 test('strikes wait for slow clients, so that the run is valid', async (t) => {
   const { cluster, directory } = await clusterOf(t);
-  await cluster.untilReady();
+  await cluster.start();
   const recorder = new Recorder(join(directory, 'history.ndjson'));
   const read = { process: recorder.newProcess(), node: 1, f: 'read', key: 'k' };
   // Three of its operations take longer than the shortest quiet after a strike.
@@ -79,7 +79,7 @@ test('strikes wait for slow clients, so that the run is valid', async (t) => {
 
 test('a process that ends by itself is a crash, one that the harness ends is not', async (t) => {
   const { cluster, pidOf } = await clusterOf(t);
-  await cluster.untilReady();
+  await cluster.start();
   await cluster.kill('node-1');
   process.kill(pidOf('node-2'), 'SIGKILL');
   assert.ok(await waitUntil(() => cluster.crashes.length > 0, 10_000));
@@ -90,7 +90,7 @@ test('a process that ends by itself is a crash, one that the harness ends is not
 
 test('a paused process is silent and comes back as it was', async (t) => {
   const { cluster, pidOf } = await clusterOf(t);
-  await cluster.untilReady();
+  await cluster.start();
   const pid = pidOf('node-3');
   cluster.pause('node-3');
   assert.equal(await serves(cluster.nodes[2]!), false);
@@ -101,5 +101,5 @@ test('a paused process is silent and comes back as it was', async (t) => {
 
 test('a program that never gets ready is told with its last words', async (t) => {
   const { cluster } = await clusterOf(t, '/nowhere/talus.js');
-  await assert.rejects(cluster.untilReady(), /not ready: it ended with 1[\s\S]*Cannot find module/);
+  await assert.rejects(cluster.start(), /not ready: it exited with 1[\s\S]*Cannot find module/);
 });

@@ -1,16 +1,15 @@
 /** What the recorder writes is what the judges read, and a history that breaks its own rules is refused. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { HistoryError, readHistory } from '../../jepsen-style/history.js';
 import { Recorder } from '../../jepsen-style/recorder.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { history } from './events.js';
 
 test('operations survive the file, in the order in which they began', async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'jepsen-history-'));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   const recorder = new Recorder(join(directory, 'history.ndjson'));
   const [a, b] = [recorder.newProcess(), recorder.newProcess()];
   recorder.invoke(a, 1, 'write', 'k', 'v "1"\n');
@@ -39,8 +38,7 @@ test('operations survive the file, in the order in which they began', async (t) 
 });
 
 test('a history larger than a chunk is whole and its times never go back', async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'jepsen-history-'));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   const recorder = new Recorder(join(directory, 'history.ndjson'));
   const process = recorder.newProcess();
   for (let index = 0; index < 5000; index++) {

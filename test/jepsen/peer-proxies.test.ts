@@ -1,11 +1,11 @@
 /** What breaks the way between nodes reaches the connections it is meant for, and no others. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { connect, createServer, type Socket } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { PeerProxies } from '../../jepsen-style/peer-proxies.js';
 import { ownerOf } from '../../jepsen-style/socket-owners.js';
-import { freePorts } from '../../testkit/ports.js';
+import { freePorts, listen, portOf } from '../../testkit/ports.js';
 import { waitUntil } from '../../testkit/processes.js';
 
 /** A server that echoes, and the ends of its connections. */
@@ -15,9 +15,9 @@ async function echo(t: TestContext) {
     socket.on('error', (error: NodeJS.ErrnoException) => errors.push(error.code ?? ''));
     socket.pipe(socket);
   });
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  await listen(server);
   t.after(() => server.close());
-  return { port: (server.address() as AddressInfo).port, errors };
+  return { port: portOf(server), errors };
 }
 
 async function say(socket: Socket, text: string): Promise<string> {

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { type TestContext, test } from 'node:test';
+import { listen } from '../../testkit/ports.js';
 import { encodeCommand, RespClient } from '../../testkit/resp-client.js';
 import { RespParser, RespProtocolError } from '../../testkit/resp-parser.js';
 
@@ -13,9 +14,8 @@ async function clientOf(t: TestContext, onData: (socket: Socket, text: string) =
     socket.on('error', () => {});
     socket.on('data', (chunk) => onData(socket, chunk.toString()));
   });
-  server.listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
+  const port = await listen(server);
+
   const client = await RespClient.connect({ host: '127.0.0.1', port }, timeoutMs);
   t.after(() => {
     client.close();

@@ -1,12 +1,12 @@
 /** Whole runs against a store that lies: the harness must say so, and must believe the same store when honest. */
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { parseOptions, type WorkloadName } from '../../jepsen-style/options.js';
 import { type CheckResult, overallVerdict } from '../../jepsen-style/report.js';
 import { newWorkload, Run } from '../../jepsen-style/run.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { type Fault, FaultyStore } from './faulty-store.js';
 
 interface Judged {
@@ -23,7 +23,7 @@ async function judge(
   more: string[] = [],
 ): Promise<Judged> {
   const store = new FaultyStore(fault);
-  const directory = mkdtempSync(join(tmpdir(), 'jepsen-run-'));
+  const directory = temporaryDirectory();
   t.after(() => {
     store.close();
     rmSync(directory, { recursive: true, force: true });

@@ -1,9 +1,8 @@
 /** A new machine is let in by a ticket, and by nothing else; and it tells nobody its ticket but the cluster that made it. */
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { Server } from '@grpc/grpc-js';
@@ -18,7 +17,9 @@ import { AdminClient } from '../../src/rpc/admin/admin-client.js';
 import { listenGrpc } from '../../src/rpc/grpc/grpc-listener.js';
 import { decodeReport, encodeReport } from '../../src/rpc/placement/placement-wire.js';
 import { loadSecurityFromSettings } from '../../src/rpc/security/credentials.js';
-import { realEnv } from '../pm/real.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
+import { listen } from '../../testkit/ports.js';
+import { realEnv } from '../../testkit/real-env.js';
 import { address as nodeAddress } from '../pm/world.js';
 
 const DAY_MS = 86_400_000;
@@ -62,8 +63,7 @@ async function startCluster(t: TestContext): Promise<Cluster> {
 
 /** Files of a process that shows the certificate `shown` and trusts `ca`. */
 function filesWith(t: TestContext, shown: CertificateAndKey, ca: CertificateAndKey) {
-  const directory = mkdtempSync(join(tmpdir(), 'talus-join-'));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   const file = (name: string, text: string): string => {
     writeFileSync(join(directory, name), text);
     return join(directory, name);
@@ -145,9 +145,8 @@ test('what is no cluster is named, and hears nothing of the ticket', async (t) =
     });
     socket.on('error', () => {});
   });
-  await new Promise<void>((resolve) => plain.listen(0, '127.0.0.1', resolve));
+  const port = await listen(plain);
   t.after(() => plain.close());
-  const { port } = plain.address() as { port: number };
   const read = parseJoinToken(joinToken());
   await assert.rejects(joinCluster(read, [`127.0.0.1:${port}`], ANY, realEnv), /does not use TLS/);
   assert.ok(heard !== '' && !heard.includes(read.secret.toString('latin1')));
@@ -201,8 +200,8 @@ test('a certificate that nobody renews is at risk in its last month', async (t) 
 
 async function closedPort(): Promise<number> {
   const server = createServer();
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const { port } = server.address() as { port: number };
+  const port = await listen(server);
+
   await new Promise((resolve) => server.close(resolve));
   return port;
 }

@@ -3,8 +3,7 @@ import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { connect } from 'node:tls';
@@ -23,7 +22,8 @@ import { listenGrpc } from '../../src/rpc/grpc/grpc-listener.js';
 import { loadSecurityFromSettings } from '../../src/rpc/security/credentials.js';
 import { watchSecretFiles } from '../../src/rpc/security/secret-files.js';
 import { type Env, pause } from '../../src/runtime/env.js';
-import { realEnv } from '../pm/real.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
+import { realEnv } from '../../testkit/real-env.js';
 
 const DAY_MS = 86_400_000;
 const YEAR_MS = 365 * DAY_MS;
@@ -51,8 +51,7 @@ class ManualTime {
 }
 
 function keyFiles(t: TestContext) {
-  const directory = mkdtempSync(join(tmpdir(), 'talus-rotation-'));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   const files = {
     tlsCertFile: join(directory, 'cert'),
     tlsKeyFile: join(directory, 'key'),

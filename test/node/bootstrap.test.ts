@@ -7,9 +7,10 @@ import { runNodeProcess } from '../../src/cli/server/node-process.js';
 import { nodeConfigSchema } from '../../src/node/config/config.js';
 import { bootstrap, bootstrapWarnings, decideBootstrap } from '../../src/node/disk/bootstrap.js';
 import { IDENTITY_FILE, TOPOLOGY_FILE } from '../../src/node/identity/data-directory.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { freePorts } from '../../testkit/ports.js';
+import { eventually } from '../../testkit/wait.js';
 import { startTestPm } from '../pm/cluster.js';
-import { eventually, temporaryDirectory } from '../pm/real.js';
 
 test('only the answers of all others found a cluster, and one member is enough to join', () => {
   const [fresh, member] = [{ state: 'new' }, { state: 'member' }] as const;
@@ -26,7 +27,7 @@ test('a first node founds nothing beside a cluster, nor while another is silent,
   await eventually('leading', () => pm.leadership.isLeading);
   const managerPort = await freePorts([0, 1]);
   const outcomeWith = async (others: readonly string[], stopped = new Promise<void>(() => {})) => {
-    const dataDir = await temporaryDirectory(context);
+    const dataDir = temporaryDirectory(context);
     const settings = { dataDir, manager: true, bootstrap: true, managerPort };
     const config = nodeConfigSchema.parse({ ...settings, pm: [`127.0.0.1:${managerPort}`, ...others] });
     const mayStart = await bootstrap(config, stopped);
@@ -39,7 +40,7 @@ test('a first node founds nothing beside a cluster, nor while another is silent,
 });
 
 test('the log says so where the folder is that of a cluster with a PM process', async (context) => {
-  const dataDir = await temporaryDirectory(context);
+  const dataDir = temporaryDirectory(context);
   const config = nodeConfigSchema.parse({ dataDir, manager: true, bootstrap: true, pm: ['127.0.0.1:9300'] });
   assert.deepEqual(await bootstrapWarnings(config), []);
   await bootstrap(config, new Promise(() => {}));

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { logMemoryBytesLimit } from '../../src/node/config/config.js';
 import { heapShortfallBytes, openTablesMax, writeBufferBytes } from '../../src/node/config/memory-limits.js';
-import { run } from '../../testkit/programs.js';
+import { run } from '../../testkit/child.js';
 
 const MIB = 1024 * 1024;
 const TABLE_MEMORY_MIB = 0.125;

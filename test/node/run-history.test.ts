@@ -1,7 +1,6 @@
 /** When a data directory counts as rolled back, on real files, and how long its replicas stay guarded. */
 import assert from 'node:assert/strict';
-import { cp, mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cp, mkdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
@@ -13,14 +12,14 @@ import { RunHistory, readBootFileId } from '../../src/node/identity/run-history.
 import { silentLog } from '../../src/runtime/env.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { Network } from '../raft/network.js';
 
 const env = { log: silentLog };
 const random = seededRandom(1);
 
 async function directory(t: TestContext): Promise<string> {
-  const parent = await mkdtemp(join(tmpdir(), 'talus-runs-'));
-  t.after(() => rm(parent, { recursive: true, force: true }));
+  const parent = temporaryDirectory(t);
   await mkdir(join(parent, 'node'));
   return join(parent, 'node');
 }

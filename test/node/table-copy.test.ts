@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { temporaryDirectory } from '../pm/real.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { SessionWorld, table } from './session-world.js';
 
 test('a large value passes through the data folder: there may be no other that can be written to', async (context) => {
   const world = new SessionWorld(table(0, 'default', 1));
-  const directory = await temporaryDirectory(context);
+  const directory = temporaryDirectory(context);
   Object.defineProperty(world.view, 'dataDir', { value: directory });
   const { TMPDIR } = process.env;
   process.env.TMPDIR = '/nonexistent';

@@ -19,8 +19,8 @@ import { AdminClient } from '../../src/rpc/admin/admin-client.js';
 import { GrpcPlacementClient } from '../../src/rpc/placement/placement-client.js';
 import { loadSecurity } from '../../src/rpc/security/credentials.js';
 import type { Timer } from '../../src/runtime/env.js';
+import { realEnv } from '../../testkit/real-env.js';
 import { SimMetadata } from '../sim/sim-metadata-store.js';
-import { realEnv } from './real.js';
 import { address, registrationKey } from './world.js';
 
 export interface RunningPm extends Pm {

@@ -5,17 +5,18 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { StoreError } from '../../src/pm/store.js';
 import { EmbeddedStore } from '../../src/pm/stores/embedded.js';
-import { realEnv, temporaryDirectory } from './real.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
+import { realEnv } from '../../testkit/real-env.js';
 import { storeContract } from './store-contract.js';
 
 storeContract('embedded store', async (context) => {
-  const store = await EmbeddedStore.open(`${await temporaryDirectory(context)}/metadata`, realEnv);
+  const store = await EmbeddedStore.open(`${temporaryDirectory(context)}/metadata`, realEnv);
   context.after(() => store.close());
   return [store, store];
 });
 
 test('embedded store: records and revisions survive a reopening, and revisions go on from there', async (context) => {
-  const directory = `${await temporaryDirectory(context)}/metadata`;
+  const directory = `${temporaryDirectory(context)}/metadata`;
   const first = await EmbeddedStore.open(directory, realEnv);
   await first.txn([], [{ kind: 'put', key: 'k', value: '1' }]);
   await first.txn([], [{ kind: 'put', key: 'gone', value: 'x' }]);
@@ -30,7 +31,7 @@ test('embedded store: records and revisions survive a reopening, and revisions g
 });
 
 test('embedded store: a second opening of the same folder says that it is in use', async (context) => {
-  const directory = `${await temporaryDirectory(context)}/metadata`;
+  const directory = `${temporaryDirectory(context)}/metadata`;
   const store = await EmbeddedStore.open(directory, realEnv);
   context.after(() => store.close());
   await assert.rejects(EmbeddedStore.open(directory, realEnv), (error) => {

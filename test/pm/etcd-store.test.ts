@@ -8,9 +8,10 @@ import { Catalog } from '../../src/pm/catalog.js';
 import { LEADER_KEY, type StoreCompare, StoreError } from '../../src/pm/store.js';
 import { EtcdStore } from '../../src/pm/stores/etcd.js';
 import { parseEtcdUrl } from '../../src/pm/stores/open.js';
-import { SilentProxy } from '../rpc/loopback.js';
-import { type EtcdProcess, startEtcd } from './etcd-process.js';
-import { eventually, realEnv } from './real.js';
+import { type Etcd, startEtcd } from '../../testkit/etcd.js';
+import { realEnv } from '../../testkit/real-env.js';
+import { TcpProxy } from '../../testkit/tcp-proxy.js';
+import { eventually } from '../../testkit/wait.js';
 import { storeContract } from './store-contract.js';
 
 // For the web, and not for the way to etcd: everything below would fail if it went there.
@@ -19,7 +20,7 @@ process.env.http_proxy = 'http://127.0.0.1:1';
 const LEASE_SECONDS = 2;
 let prefixes = 0;
 
-function connect(context: TestContext, etcd: EtcdProcess, prefix: string): EtcdStore {
+function connect(context: TestContext, etcd: Pick<Etcd, 'address'>, prefix: string): EtcdStore {
   const options = {
     hosts: [`http://${etcd.address}`],
     prefix,
@@ -99,8 +100,8 @@ test('etcd store', async (outer) => {
     },
   );
   run('one connection reset: who leads goes on leading', async (context) => {
-    const proxy = await SilentProxy.to(Number(etcd.address.split(':')[1]));
-    const store = connect(context, { ...etcd, address: `127.0.0.1:${proxy.port}` }, '/reset/');
+    const proxy = await TcpProxy.to(Number(etcd.address.split(':')[1]));
+    const store = connect(context, { address: `127.0.0.1:${proxy.port}` }, '/reset/');
     context.after(() => proxy.close());
     const events: string[] = [];
     let fence: StoreCompare | undefined;

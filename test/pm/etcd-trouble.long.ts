@@ -3,39 +3,37 @@
  * wakes; one member of etcd is lost, then all of them for two minutes; and etcd comes back from an older backup.
  */
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn } from 'node:child_process';
 import { cp, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { AdminClient, AdminError } from '../../src/rpc/admin/admin-client.js';
-import { loadSecurity } from '../../src/rpc/security/credentials.js';
-import { packageRoot, waitUntil } from '../../testkit/processes.js';
+import { type AdminClient, AdminError } from '../../src/rpc/admin/admin-client.js';
+import { adminClient, spawnTalus } from '../../testkit/admin.js';
+import type { Child } from '../../testkit/child.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
+import { type Etcd, startEtcdCluster } from '../../testkit/etcd.js';
+import { freePort } from '../../testkit/ports.js';
+import { waitUntil } from '../../testkit/processes.js';
 import { startTestNodes } from './cluster.js';
-import { type EtcdProcess, freePort, startEtcdCluster } from './etcd-process.js';
-import { realEnv, temporaryDirectory } from './real.js';
 
-const TALUS = join(packageRoot(), 'bin', 'talus.js');
 const SETTLED_MS_MAX = 60_000;
 const PAUSE_MS = 12_000;
 const OUTAGE_MS = 120_000;
 
 class PmProcess {
   readonly admin: AdminClient;
-  private child: ChildProcess | undefined;
+  private child: Child | undefined;
 
   private constructor(
     private readonly port: number,
     private readonly directory: string,
     private readonly metadata: string,
   ) {
-    this.admin = new AdminClient({
-      ...{ addresses: [this.address], security: loadSecurity({}), env: realEnv },
-    });
+    this.admin = adminClient(this.address);
   }
 
   static async start(context: TestContext, metadata: string): Promise<PmProcess> {
-    const pm = new PmProcess(await freePort(), await temporaryDirectory(context), metadata);
+    const pm = new PmProcess(await freePort(), temporaryDirectory(context), metadata);
     context.after(() => {
       pm.admin.close();
       return pm.end();
@@ -50,20 +48,16 @@ class PmProcess {
 
   start(): void {
     const settings = ['--port', `${this.port}`, '--data-dir', this.directory, '--metadata', this.metadata];
-    this.child = spawn(process.execPath, [TALUS, 'pm', ...settings], { stdio: 'ignore' });
+    this.child = spawnTalus('pm', ...settings);
   }
 
   signal(name: NodeJS.Signals): void {
-    this.child!.kill(name);
+    this.child!.signal(name);
   }
 
   /** At once, whatever state it is in. */
   async end(): Promise<void> {
-    const child = this.child!;
-    if (child.exitCode !== null || child.signalCode !== null) return;
-    const ended = new Promise((resolve) => child.once('exit', resolve));
-    child.kill('SIGKILL');
-    await ended;
+    await this.child!.stop('SIGKILL');
   }
 
   async leads(): Promise<boolean> {
@@ -100,7 +94,7 @@ async function makeTable(pm: PmProcess, name: string): Promise<void> {
   );
 }
 
-async function restart(etcd: readonly EtcdProcess[], between: () => Promise<unknown>): Promise<void> {
+async function restart(etcd: readonly Etcd[], between: () => Promise<unknown>): Promise<void> {
   await Promise.all(etcd.map((member) => member.kill()));
   await between();
   await Promise.all(etcd.map((member) => member.start()));
@@ -147,8 +141,8 @@ test('PMs on etcd outlive the death of each part, and a backup that is too old c
   });
   await makeTable(await leaderOf(pms), 'after-the-outage');
 
-  const backup = (member: EtcdProcess): string => join(member.directory, 'backup');
-  const data = (member: EtcdProcess): string => join(member.directory, 'etcd');
+  const backup = (member: Etcd): string => join(member.directory, 'backup');
+  const data = (member: Etcd): string => join(member.directory, 'etcd');
   await restart(etcd, () =>
     Promise.all(etcd.map((member) => cp(data(member), backup(member), { recursive: true }))),
   );

@@ -9,10 +9,12 @@ import { writeMetadata } from '../../src/pm/recover-metadata.js';
 import { LEADER_KEY } from '../../src/pm/store.js';
 import { EmbeddedStore } from '../../src/pm/stores/embedded.js';
 import { loadSecurity } from '../../src/rpc/security/credentials.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
+import { freePort } from '../../testkit/ports.js';
+import { realEnv } from '../../testkit/real-env.js';
+import { eventually } from '../../testkit/wait.js';
 import { SimMetadata } from '../sim/sim-metadata-store.js';
 import { type RunningPm, startTestNodes, startTestPm, type TestNode } from './cluster.js';
-import { freePort } from './etcd-process.js';
-import { eventually, realEnv, temporaryDirectory } from './real.js';
 
 const SETTINGS = { bootstrapNodes: 1, defaultTableSlots: 1 };
 
@@ -42,7 +44,7 @@ test('the metadata moves into an embedded store, with the token only, and the ol
   const clusterToken = 'the-token-of-this-cluster';
   const old = await startTestPm(context, { ...SETTINGS, clusterToken, splitOps: 500 });
   const node = await withNode(context, old, clusterToken);
-  const config = pmConfigSchema.parse({ dataDir: await temporaryDirectory(context), port: await freePort() });
+  const config = pmConfigSchema.parse({ dataDir: temporaryDirectory(context), port: await freePort() });
   const reach = { addresses: [old.address], env: realEnv, security: loadSecurity({ clusterToken }) };
   await assert.rejects(
     moveToProcess({ ...reach, security: loadSecurity({}) }, config, false),

@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { StoreError } from '../../src/pm/store.js';
+import { realEnv } from '../../testkit/real-env.js';
 import { SimMetadata } from '../sim/sim-metadata-store.js';
-import { realEnv } from './real.js';
 import { storeContract } from './store-contract.js';
 
 storeContract('simulated store', async (context) => {

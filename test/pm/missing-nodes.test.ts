@@ -8,9 +8,10 @@ import { loadSecurity } from '../../src/rpc/security/credentials.js';
 import { startPeerServer } from '../../src/rpc/services/peer-server.js';
 import { announcePmAddress } from '../../src/rpc/services/topology-service.js';
 import { GrpcTransport } from '../../src/rpc/transport/grpc-transport.js';
+import { realEnv } from '../../testkit/real-env.js';
+import { eventually } from '../../testkit/wait.js';
 import { SimMetadata } from '../sim/sim-metadata-store.js';
 import { startTestPm } from './cluster.js';
-import { eventually, realEnv } from './real.js';
 import { address, registrationKey, World } from './world.js';
 
 test('only nodes that stay away are told, again and again, and none while another PM leads', async () => {

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { eventually } from '../../testkit/wait.js';
 import { startTestNodes, startTestPm } from './cluster.js';
-import { eventually } from './real.js';
 
 test('a second PM that a new node was told of takes no nodes', async (context) => {
   const [first, second] = [await startTestPm(context), await startTestPm(context)];

@@ -6,13 +6,14 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import { AdminClient, AdminError } from '../../src/rpc/admin/admin-client.js';
+import { AdminError } from '../../src/rpc/admin/admin-client.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
-import { loadSecurity } from '../../src/rpc/security/credentials.js';
 import { verifyPassword } from '../../src/util/password.js';
+import { adminClient } from '../../testkit/admin.js';
+import { realEnv } from '../../testkit/real-env.js';
+import { eventually } from '../../testkit/wait.js';
 import { SimMetadata } from '../sim/sim-metadata-store.js';
 import { startTestNodes, startTestPm, TestNode } from './cluster.js';
-import { eventually, realEnv } from './real.js';
 
 const NAMES = ['node-1', 'node-2', 'node-3'];
 
@@ -189,14 +190,14 @@ test('a cluster token is asked of nodes always, and of admin calls when the sett
   await eventually('member up', () => member.events.at(-1) === 'up');
   assert.equal((await pm.admin.listNodes()).length, 1);
   assert.deepEqual(stranger.events, []);
-  const open = new AdminClient({ addresses: [pm.address], security: loadSecurity({}), env: realEnv });
+  const open = adminClient(pm.address);
   context.after(() => open.close());
   await assert.rejects(open.listNodes(), rejection('UNAUTHENTICATED', /token/));
 });
 
 test('admin calls need no token on loopback unless asked for', async (context) => {
   const pm = await startTestPm(context, { clusterToken: 'a-long-secret' });
-  const open = new AdminClient({ addresses: [pm.address], security: loadSecurity({}), env: realEnv });
+  const open = adminClient(pm.address);
   context.after(() => open.close());
   await eventually('answers', () => open.listNodes().catch(() => undefined));
 });
@@ -208,7 +209,7 @@ test('without a token PM refuses to listen beyond loopback, and says what to do'
 test('an admin client passes over a PM that is not there', async (context) => {
   const pm = await startTestPm(context);
   const addresses = ['127.0.0.1:1', pm.address];
-  const client = new AdminClient({ addresses, security: loadSecurity({}), env: realEnv });
+  const client = adminClient(...addresses);
   context.after(() => client.close());
   await eventually('answers', () => client.listTables().catch(() => undefined));
 });

@@ -6,11 +6,11 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { LEADER_KEY, type MetadataStore, StoreError } from '../../src/pm/store.js';
 import { SlotStore } from '../../src/pm/stores/slot.js';
+import { eventually } from '../../testkit/wait.js';
 import { calmWorld, metadataGroup } from '../sim/calm-world.js';
 import type { CarriedPlacement } from '../sim/carried-placement.js';
 import type { SimMachine } from '../sim/sim-machine.js';
 import type { World } from '../sim/world.js';
-import { eventually } from './real.js';
 import { storeContract } from './store-contract.js';
 
 const SEED = 1;

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { LEADER_KEY, type MetadataStore, type StoreChange, type StoreCompare } from '../../src/pm/store.js';
-import { eventually } from './real.js';
+import { eventually } from '../../testkit/wait.js';
 
 /** Two stores on the same metadata, empty; the same store twice where only one may be open. */
 export type OpenStores = (context: TestContext) => Promise<readonly [MetadataStore, MetadataStore]>;

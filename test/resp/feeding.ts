@@ -49,12 +49,3 @@ export function parseAll(pieces: readonly Buffer[], parser = new RequestParser()
   // Only now: what was handed out must have stayed valid.
   return { requests: argvs.map((argv) => argv.map((argument) => argument.toString('latin1'))), error };
 }
-
-export function multibulk(...argv: readonly (string | Buffer)[]): Buffer {
-  const parts: Buffer[] = [Buffer.from(`*${argv.length}\r\n`)];
-  for (const argument of argv) {
-    const bytes = Buffer.from(argument as string);
-    parts.push(Buffer.from(`$${bytes.length}\r\n`), bytes, Buffer.from('\r\n'));
-  }
-  return Buffer.concat(parts);
-}

@@ -4,7 +4,8 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { RequestParser } from '../../src/resp/parser.js';
 import { seededRandom } from '../../src/runtime/random.js';
-import { byteByByte, multibulk, parseAll, randomCut } from './feeding.js';
+import { request as multibulk } from '../../testkit/raw-socket.js';
+import { byteByByte, parseAll, randomCut } from './feeding.js';
 
 const argument = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes));
 const request = fc.array(argument, { minLength: 1, maxLength: 6 });

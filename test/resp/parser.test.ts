@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DEFAULT_PARSER_LIMITS } from '../../src/resp/limits.js';
 import { ProtocolError, RequestParser } from '../../src/resp/parser.js';
-import { allCuts, multibulk, parseAll } from './feeding.js';
+import { request as multibulk } from '../../testkit/raw-socket.js';
+import { allCuts, parseAll } from './feeding.js';
 
 interface Row {
   readonly name: string;

@@ -1,12 +1,12 @@
 /** Wrong and odd bytes, sent to a real Redis and to us: the replies must be the same, byte for byte. */
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { bulk, error } from '../../src/resp/reply.js';
 import { RespServer } from '../../src/resp/server.js';
-import { requireDebian } from '../../testkit/debian.js';
-import { Client, freePort, realEnv } from './real-world.js';
+import { RawSocket } from '../../testkit/raw-socket.js';
+import { realEnv } from '../../testkit/real-env.js';
+import { startRedis } from '../../testkit/redis-server.js';
 
 const LONG = 'a'.repeat(140_000);
 
@@ -49,37 +49,6 @@ const STRANGER: readonly string[] = [
   '*x\r\n',
 ];
 
-async function startRedis(t: TestContext, extra: readonly string[]): Promise<number> {
-  const port = await freePort();
-  const child: ChildProcess = spawn(
-    requireDebian('redis-server'),
-    [
-      '--port',
-      String(port),
-      '--bind',
-      '127.0.0.1',
-      '--save',
-      '',
-      '--appendonly',
-      'no',
-      '--dir',
-      '/tmp',
-      ...extra,
-    ],
-    { stdio: 'ignore' },
-  );
-  t.after(() => void child.kill());
-  for (;;) {
-    const client = await Client.connect(port).catch(() => undefined);
-    if (client !== undefined) {
-      client.destroy();
-      return port;
-    }
-    assert.equal(child.exitCode, null, 'redis-server did not start');
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
-}
-
 async function startOurs(t: TestContext, authenticated: boolean): Promise<number> {
   let ids = 0;
   const server = new RespServer({
@@ -109,11 +78,12 @@ async function startOurs(t: TestContext, authenticated: boolean): Promise<number
 }
 
 async function exchange(port: number, input: string): Promise<string> {
-  const client = await Client.connect(port, true);
-  client.send(input);
+  const client = await RawSocket.connect(port);
+  client.write(input);
   // Shut when Redis has had its say; what it still waits for then never comes.
   const patience = setTimeout(() => client.socket.end(), 300);
-  const output = await client.all();
+  const output = await client.untilOver();
+  client.destroy();
   clearTimeout(patience);
   return output;
 }
@@ -126,7 +96,7 @@ async function compare(
 ): Promise<void> {
   const [theirs, ours] = [await startRedis(t, redisArgs), await startOurs(t, authenticated)];
   const check = async (input: string): Promise<void> => {
-    const [expected, actual] = await Promise.all([exchange(theirs, input), exchange(ours, input)]);
+    const [expected, actual] = await Promise.all([exchange(theirs.port, input), exchange(ours, input)]);
     assert.equal(actual, expected, JSON.stringify(input.slice(0, 80)));
   };
   await Promise.all(inputs.map(check));

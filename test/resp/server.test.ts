@@ -1,8 +1,6 @@
 /** The listening end on real loopback sockets. */
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import tls from 'node:tls';
@@ -10,7 +8,11 @@ import type { Connection, RequestHandler } from '../../src/resp/connection.js';
 import { type ConnectionLimits, DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { bulk, OK, type Reply, simple } from '../../src/resp/reply.js';
 import { RespServer, type RespServerOptions } from '../../src/resp/server.js';
-import { Client, eventually, realEnv } from './real-world.js';
+import { runSync } from '../../testkit/child.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
+import { RawSocket } from '../../testkit/raw-socket.js';
+import { realEnv } from '../../testkit/real-env.js';
+import { until } from '../../testkit/wait.js';
 
 interface World {
   readonly server: RespServer;
@@ -60,12 +62,12 @@ async function start(
 
 test('a pipeline over a socket is answered in order, and counted', async (t) => {
   const { server } = await start(t);
-  const client = await Client.connect(server.port);
+  const client = await RawSocket.connect(server.port, false);
   const count = 5_000;
-  client.send(Array.from({ length: count }, (_, at) => `ECHO ${at}\r\n`).join(''));
+  client.write(Array.from({ length: count }, (_, at) => `ECHO ${at}\r\n`).join(''));
   const expected = Array.from({ length: count }, (_, at) => `$${String(at).length}\r\n${at}\r\n`).join('');
-  await client.until((one) => one.received.length >= expected.length);
-  assert.equal(client.received, expected);
+  await client.until((one) => one.text.length >= expected.length);
+  assert.equal(client.text, expected);
   const counters = server.counters();
   assert.equal(counters.requests, count);
   assert.equal(counters.bytesSent, expected.length);
@@ -78,12 +80,12 @@ test('a pipeline over a socket is answered in order, and counted', async (t) => 
 
 test('counters keep what closed connections counted', async (t) => {
   const { server } = await start(t);
-  const client = await Client.connect(server.port);
-  client.send('QUIT\r\n');
-  assert.equal(await client.all(), '+OK\r\n');
-  const other = await Client.connect(server.port);
-  other.send('PING\r\n');
-  await other.until((one) => one.received.length > 0);
+  const client = await RawSocket.connect(server.port, false);
+  client.write('QUIT\r\n');
+  assert.equal(await client.untilOver(), '+OK\r\n');
+  const other = await RawSocket.connect(server.port, false);
+  other.write('PING\r\n');
+  await other.until((one) => one.text.length > 0);
   assert.equal(server.counters().requests, 2);
   assert.equal(server.connectionCount, 1);
   other.destroy();
@@ -91,30 +93,30 @@ test('counters keep what closed connections counted', async (t) => {
 
 test('a client that shuts its sending side is answered, then closed', async (t) => {
   const { server, late } = await start(t);
-  const client = await Client.connect(server.port, true);
+  const client = await RawSocket.connect(server.port);
   client.socket.end(Buffer.from('LATER\r\nPING\r\n'));
-  await eventually(() => late.length > 0);
+  await until(() => late.length > 0);
   late[0]!(simple('after all'));
-  assert.equal(await client.until((one) => one.received.endsWith('PONG\r\n')), '+after all\r\n+PONG\r\n');
-  await client.all();
+  assert.equal(await client.until((one) => one.text.endsWith('PONG\r\n')), '+after all\r\n+PONG\r\n');
+  await client.untilOver();
 });
 
 test('a client too many is told so; a place that is freed can be taken', async (t) => {
   const { server } = await start(t, { maxClients: 2 });
-  const first = await Client.connect(server.port);
-  const second = await Client.connect(server.port);
-  for (const one of [first, second]) one.send('PING\r\n');
-  for (const one of [first, second]) await one.until(() => one.received !== '');
-  const third = await Client.connect(server.port);
-  third.send('PING\r\n');
-  assert.equal(await third.all(), '-ERR max number of clients reached\r\n');
+  const first = await RawSocket.connect(server.port, false);
+  const second = await RawSocket.connect(server.port, false);
+  for (const one of [first, second]) one.write('PING\r\n');
+  for (const one of [first, second]) await one.until(() => one.text !== '');
+  const third = await RawSocket.connect(server.port, false);
+  third.write('PING\r\n');
+  assert.equal(await third.untilOver(), '-ERR max number of clients reached\r\n');
   assert.equal(server.counters().connectionsRejected, 1);
-  first.send('QUIT\r\n');
-  await first.all();
-  await eventually(() => server.connectionCount <= 1);
-  const fourth = await Client.connect(server.port);
-  fourth.send('PING\r\n');
-  assert.equal(await fourth.until((one) => one.received !== ''), '+PONG\r\n');
+  first.write('QUIT\r\n');
+  await first.untilOver();
+  await until(() => server.connectionCount <= 1);
+  const fourth = await RawSocket.connect(server.port, false);
+  fourth.write('PING\r\n');
+  assert.equal(await fourth.until((one) => one.text !== ''), '+PONG\r\n');
   for (const one of [second, fourth]) one.destroy();
 });
 
@@ -130,31 +132,31 @@ test('a port in use, and an address that is not ours, are named in one line', as
 
 test('a protocol error reaches a client that is still sending', async (t) => {
   const { server } = await start(t);
-  const client = await Client.connect(server.port);
-  client.send(`*1\r\n$999999999\r\n${'x'.repeat(2_000_000)}`);
-  assert.equal(await client.all(), '-ERR Protocol error: invalid bulk length\r\n');
+  const client = await RawSocket.connect(server.port, false);
+  client.write(`*1\r\n$999999999\r\n${'x'.repeat(2_000_000)}`);
+  assert.equal(await client.untilOver(), '-ERR Protocol error: invalid bulk length\r\n');
 });
 
 test('large replies go to a slow reader whole', async (t) => {
   const { server } = await start(t, { limits: { ...DEFAULT_CONNECTION_LIMITS, replyBytesSoft: 100_000 } });
-  const client = await Client.connect(server.port);
+  const client = await RawSocket.connect(server.port, false);
   client.socket.pause();
-  client.send('BIG 1000000\r\n'.repeat(30));
-  await eventually(() => server.counters().requests > 0);
+  client.write('BIG 1000000\r\n'.repeat(30));
+  await until(() => server.counters().requests > 0);
   client.socket.resume();
   const expected = 30 * '$1000000\r\n\r\n'.length + 30 * 1_000_000;
-  await client.until((one) => one.received.length >= expected);
-  assert.equal(client.received.length, expected);
+  await client.until((one) => one.text.length >= expected);
+  assert.equal(client.text.length, expected);
   client.destroy();
 });
 
 test('a bound below what the socket itself buffers stalls nothing', async (t) => {
   const { server } = await start(t, { limits: { ...DEFAULT_CONNECTION_LIMITS, replyBytesSoft: 10 } });
-  const client = await Client.connect(server.port);
-  client.send('BIG 1000\r\n'.repeat(500));
+  const client = await RawSocket.connect(server.port, false);
+  client.write('BIG 1000\r\n'.repeat(500));
   const expected = 500 * '$1000\r\n\r\n'.length + 500 * 1_000;
-  await client.until((one) => one.received.length >= expected);
-  assert.equal(client.received.length, expected);
+  await client.until((one) => one.text.length >= expected);
+  assert.equal(client.text.length, expected);
   client.destroy();
 });
 
@@ -162,32 +164,32 @@ test('a client that never reads is cut, the others go on', async (t) => {
   const { server, late, closings } = await start(t, {
     limits: { ...DEFAULT_CONNECTION_LIMITS, replyBytesInitialEstimate: 1, replyBytesMax: 5_000_000 },
   });
-  const isInstalling = await Client.connect(server.port);
-  const other = await Client.connect(server.port);
+  const isInstalling = await RawSocket.connect(server.port, false);
+  const other = await RawSocket.connect(server.port, false);
   isInstalling.socket.pause();
-  isInstalling.send('LATER\r\n'.repeat(100));
-  await eventually(() => late.length === 100);
+  isInstalling.write('LATER\r\n'.repeat(100));
+  await until(() => late.length === 100);
   for (const reply of late) reply(bulk(Buffer.alloc(1_000_000)));
-  other.send('PING\r\n');
-  assert.equal(await other.until((one) => one.received !== ''), '+PONG\r\n');
+  other.write('PING\r\n');
+  assert.equal(await other.until((one) => one.text !== ''), '+PONG\r\n');
   assert.equal(closings.count, 1);
   isInstalling.socket.resume();
-  await isInstalling.all();
+  await isInstalling.untilOver();
   other.destroy();
 });
 
 test('stop answers what was taken up, closes, and accepts nobody new', async (t) => {
   const { server, late, closings } = await start(t);
   const port = server.port;
-  const idle = await Client.connect(port);
-  const busy = await Client.connect(port);
-  busy.send('LATER\r\n');
-  await eventually(() => late.length > 0);
+  const idle = await RawSocket.connect(port, false);
+  const busy = await RawSocket.connect(port, false);
+  busy.write('LATER\r\n');
+  await until(() => late.length > 0);
   const stopped = server.stop(10_000);
-  await assert.rejects(Client.connect(port));
-  assert.equal(await idle.all(), '');
+  await assert.rejects(RawSocket.connect(port, false));
+  assert.equal(await idle.untilOver(), '');
   late[0]!(simple('done'));
-  assert.equal(await busy.all(), '+done\r\n');
+  assert.equal(await busy.untilOver(), '+done\r\n');
   await stopped;
   assert.equal(server.connectionCount, 0);
   assert.equal(closings.count, 2);
@@ -195,51 +197,31 @@ test('stop answers what was taken up, closes, and accepts nobody new', async (t)
 
 test('stop cuts what does not end by itself', async (t) => {
   const { server, late } = await start(t);
-  const client = await Client.connect(server.port);
-  client.send('LATER\r\n');
-  await eventually(() => late.length > 0);
+  const client = await RawSocket.connect(server.port, false);
+  client.write('LATER\r\n');
+  await until(() => late.length > 0);
   await server.stop(20);
-  assert.equal(await client.all(), '');
+  assert.equal(await client.untilOver(), '');
 });
 
 test('five hundred idle connections stay, and cost no work', async (t) => {
   const { server, closings } = await start(t, { maxClients: 1_000 });
-  const clients = await Promise.all(Array.from({ length: 500 }, () => Client.connect(server.port)));
+  const clients = await Promise.all(Array.from({ length: 500 }, () => RawSocket.connect(server.port, false)));
   const last = clients.at(-1)!;
-  last.send('PING\r\n');
-  assert.equal(await last.until((one) => one.received !== ''), '+PONG\r\n');
+  last.write('PING\r\n');
+  assert.equal(await last.until((one) => one.text !== ''), '+PONG\r\n');
   assert.equal(server.connectionCount, 500);
   for (const client of clients) client.destroy();
-  await eventually(() => server.connectionCount === 0);
+  await until(() => server.connectionCount === 0);
   assert.equal(closings.count, 500);
 });
 
 function certificate(t: TestContext): { key: Buffer; cert: Buffer } | undefined {
-  const directory = mkdtempSync(join(tmpdir(), 'talus-resp-'));
-  t.after(() => rmSync(directory, { recursive: true, force: true }));
+  const directory = temporaryDirectory(t);
   const [key, cert] = [join(directory, 'key.pem'), join(directory, 'cert.pem')];
   try {
-    execFileSync(
-      'openssl',
-      [
-        'req',
-        '-x509',
-        '-newkey',
-        'ec',
-        '-pkeyopt',
-        'ec_paramgen_curve:prime256v1',
-        '-nodes',
-        '-days',
-        '2',
-        '-subj',
-        '/CN=localhost',
-        '-keyout',
-        key,
-        '-out',
-        cert,
-      ],
-      { stdio: 'ignore' },
-    );
+    const request = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2';
+    runSync('openssl', [...request.split(' '), '-subj', '/CN=localhost', '-keyout', key, '-out', cert]);
   } catch {
     return undefined;
   }
@@ -251,20 +233,20 @@ test('TLS: served, counted, half-closed, refused when full', async (t) => {
   if (secrets === undefined) return t.skip('openssl is not installed');
   const { server, closings } = await start(t, { tls: secrets, maxClients: 1 });
   const options = { host: '127.0.0.1', port: server.port, rejectUnauthorized: false, allowHalfOpen: true };
-  const connect = (): Client => new Client(tls.connect(options));
+  const connect = (): RawSocket => new RawSocket(tls.connect(options));
   const client = connect();
-  client.send('PING\r\n');
-  assert.equal(await client.until((one) => one.received !== ''), '+PONG\r\n');
+  client.write('PING\r\n');
+  assert.equal(await client.until((one) => one.text !== ''), '+PONG\r\n');
   const rejected = connect();
-  assert.equal(await rejected.all(), '');
+  assert.equal(await rejected.untilOver(), '');
   assert.equal(server.counters().connectionsRejected, 1);
   client.socket.end(Buffer.from('ECHO bye\r\n'));
-  assert.equal(await client.all(), '+PONG\r\n$3\r\nbye\r\n');
-  await eventually(() => server.connectionCount === 0);
+  assert.equal(await client.untilOver(), '+PONG\r\n$3\r\nbye\r\n');
+  await until(() => server.connectionCount === 0);
   assert.equal(closings.count, 1);
   const again = connect();
-  again.send('PING\r\n');
-  assert.equal(await again.until((one) => one.received !== ''), '+PONG\r\n');
+  again.write('PING\r\n');
+  assert.equal(await again.until((one) => one.text !== ''), '+PONG\r\n');
   again.destroy();
 });
 
@@ -272,11 +254,13 @@ test('a plain client on a TLS port harms nobody', async (t) => {
   const secrets = certificate(t);
   if (secrets === undefined) return t.skip('openssl is not installed');
   const { server } = await start(t, { tls: secrets, maxClients: 1 });
-  const lost = await Client.connect(server.port);
-  lost.send('PING\r\n');
-  await lost.all();
-  const client = new Client(tls.connect({ host: '127.0.0.1', port: server.port, rejectUnauthorized: false }));
-  client.send('PING\r\n');
-  assert.equal(await client.until((one) => one.received !== ''), '+PONG\r\n');
+  const lost = await RawSocket.connect(server.port, false);
+  lost.write('PING\r\n');
+  await lost.untilOver();
+  const client = new RawSocket(
+    tls.connect({ host: '127.0.0.1', port: server.port, rejectUnauthorized: false }),
+  );
+  client.write('PING\r\n');
+  assert.equal(await client.until((one) => one.text !== ''), '+PONG\r\n');
   client.destroy();
 });

@@ -11,16 +11,12 @@ import { GrpcTransport, type GrpcTransportOptions } from '../../src/rpc/transpor
 import type { RunMark, RunMarks } from '../../src/rpc/transport/run-marks.js';
 import type { PeerAddress } from '../../src/rpc/transport/transport.js';
 import { seededRandom } from '../../src/runtime/random.js';
-import { waitUntil } from '../../testkit/processes.js';
+import { until } from '../../testkit/wait.js';
 import { loopbackEnv } from './loopback.js';
 
 const limit = { timeout: 300_000 };
 const host = '127.0.0.1';
 const security = loadSecurity({ clusterToken: 'secret' });
-
-async function eventually(holds: () => boolean): Promise<void> {
-  assert.ok(await waitUntil(holds, 90_000, 20), `never true: ${holds}`);
-}
 
 interface NodeOptions extends Pick<GrpcTransportOptions, 'runMarks' | 'hostNames' | 'limits'> {
   readonly seeds?: readonly string[];
@@ -95,7 +91,7 @@ test('a peer that has moved is dialed at the address in its greeting', limit, as
   one.transport.setPeers(topology);
   const moved = await startNode(t, 2, boot(2));
   moved.transport.setPeers(topology);
-  await eventually(() => one.transport.areAllPeersUp);
+  await until(() => one.transport.areAllPeersUp);
   one.transport.setPeers(topology);
   assert.deepEqual([one.transport.areAllPeersUp, one.transport.dialedAddresses], [true, [moved.at]]);
   // A member is dialed even if another node has taken over its address in the topology.
@@ -127,7 +123,7 @@ test('any subset of nodes may move, if each moved node is given one reachable ad
       nodes[id - 1] = node;
       running.push(node);
     }
-    await eventually(() => nodes.every(({ transport }) => transport.areAllPeersUp));
+    await until(() => nodes.every(({ transport }) => transport.areAllPeersUp));
     const others = nodes.slice(1).map(({ at }) => at);
     assert.deepEqual([...nodes[0]!.transport.dialedAddresses].sort(), others.sort());
   }
@@ -178,21 +174,21 @@ test(
     const [one, original] = [await startNode(t, 1, boot(1)), await startNode(t, 2, boot(1))];
     const topology = [one.address, original.address];
     for (const { transport } of [one, original]) transport.setPeers(topology);
-    await eventually(() => one.transport.areAllPeersUp && original.transport.areAllPeersUp);
+    await until(() => one.transport.areAllPeersUp && original.transport.areAllPeersUp);
     const clone = await startNode(t, 2, boot(2));
     clone.transport.setPeers(topology);
-    await eventually(() => clone.warnings.some((text) => /start 2 may be a clone/.test(text)));
+    await until(() => clone.warnings.some((text) => /start 2 may be a clone/.test(text)));
     assert.deepEqual([one.transport.dialedAddresses, clone.transport.areAllPeersUp], [[original.at], false]);
     // The original can still reconnect.
     await clone.close();
     original.transport.setPeers([]);
     original.transport.setPeers(topology);
-    await eventually(() => original.transport.areAllPeersUp || original.outdated.length > 0);
+    await until(() => original.transport.areAllPeersUp || original.outdated.length > 0);
     assert.deepEqual(original.outdated, []);
     const successor = await startNode(t, 2, boot(2));
     successor.transport.setPeers(topology);
     await original.close();
-    await eventually(() => one.transport.areAllPeersUp && one.transport.dialedAddresses[0] === successor.at);
+    await until(() => one.transport.areAllPeersUp && one.transport.dialedAddresses[0] === successor.at);
   },
 );
 
@@ -213,13 +209,13 @@ test("a peer repeats a node's last run mark to that node's next process", limit,
   ofFirst.runMarks.own = { ...boot(1), tick: 0 };
   const [peer, first] = [await startNode(t, 1, boot(1), ofPeer), await startNode(t, 2, boot(1), ofFirst)];
   peer.transport.setPeers([first.address]);
-  await eventually(() => ofPeer.seen.get(2)?.tick === 0);
+  await until(() => ofPeer.seen.get(2)?.tick === 0);
   ofFirst.runMarks.own = { ...boot(1), tick: 7 };
   ofFirst.runMarks.onAdvance();
-  await eventually(() => ofPeer.seen.get(2)?.tick === 7);
+  await until(() => ofPeer.seen.get(2)?.tick === 7);
   await first.close();
   peer.transport.setPeers([(await startNode(t, 2, boot(2), ofSecond)).address]);
-  await eventually(() => peer.transport.areAllPeersUp);
+  await until(() => peer.transport.areAllPeersUp);
   assert.deepEqual(ofSecond.checked[0], { ...boot(1), tick: 7 });
 });
 
@@ -239,7 +235,7 @@ test(
     });
     const two = await startNode(t, 2, boot(1));
     one.transport.setPeers([{ ...two.address, host: 'localhost' }]);
-    await eventually(() => one.transport.areAllPeersUp);
+    await until(() => one.transport.areAllPeersUp);
     assert.match(one.warnings[0]!, /cannot resolve localhost: EAI_AGAIN/);
   },
 );

@@ -11,7 +11,8 @@ import { GrpcTransport } from '../../src/rpc/transport/grpc-transport.js';
 import { writeHello } from '../../src/rpc/transport/handshake.js';
 import { defaultLimits } from '../../src/rpc/transport/limits.js';
 import type { DialedStreamKind } from '../../src/rpc/transport/transport.js';
-import { eventually, loopbackEnv } from './loopback.js';
+import { until } from '../../testkit/wait.js';
+import { loopbackEnv } from './loopback.js';
 
 const limit = { timeout: 20_000 };
 
@@ -79,7 +80,7 @@ async function startPair(
     await transport.close();
     peer.close();
   });
-  await eventually(() => ups === 1);
+  await until(() => ups === 1);
   return { peer, transport, replies, ups: () => ups, downs: () => downs };
 }
 
@@ -112,9 +113,9 @@ test(
     assert.ok(taken >= 15 && taken <= 17, `${taken} chunks taken`);
     assert.ok(transport.send(2, 'control', Buffer.from('vote')));
     assert.ok(transport.send(2, 'request', Buffer.from('question')));
-    await eventually(() => peer.messages.get('Control')!.length + peer.messages.get('Forward')!.length === 2);
+    await until(() => peer.messages.get('Control')!.length + peer.messages.get('Forward')!.length === 2);
     peer.calls.get('Forward')!.write({ frames: [Buffer.from('answer')] });
-    await eventually(() => replies.length > 0);
+    await until(() => replies.length > 0);
     assert.deepEqual(replies, ['reply answer']);
     assert.equal(downs(), 0);
   },
@@ -128,9 +129,9 @@ test('a clogged Snapshot stops nothing else, BinlogSync beside it included', lim
   for (const lane of ['control', 'sync', 'request'] as const) transport.send(2, lane, chunk);
   const arrived = (): number =>
     ['Control', 'BinlogSync', 'Forward'].reduce((sum, name) => sum + peer.messages.get(name)!.length, 0);
-  await eventually(() => arrived() === 3);
+  await until(() => arrived() === 3);
   peer.calls.get('Snapshot')!.write({ frames: [Buffer.from('refused')] });
-  await eventually(() => replies.length > 0);
+  await until(() => replies.length > 0);
   assert.deepEqual(replies, ['snapshotAck refused']);
   assert.equal(downs(), 0);
 });
@@ -141,10 +142,10 @@ test('a lane that was full goes on when its reader does, with everything that it
   const taken = await clog(transport, 'sync');
   peer.read('BinlogSync');
   const arrived = () => peer.messages.get('BinlogSync')!.flatMap(({ frames }) => frames);
-  await eventually(() => arrived().length === taken);
+  await until(() => arrived().length === taken);
   assert.ok(arrived().every((frame) => frame.equals(chunk)));
   assert.ok(transport.send(2, 'sync', Buffer.from('more')));
-  await eventually(() => arrived().at(-1)!.toString() === 'more');
+  await until(() => arrived().at(-1)!.toString() === 'more');
 });
 
 test('a peer that reads no control any more is given up, not fed with gaps', limit, async (t) => {
@@ -152,15 +153,15 @@ test('a peer that reads no control any more is given up, not fed with gaps', lim
   const { transport, ups, downs } = await startPair(t, unsentBytesMax);
   while (transport.send(2, 'control', chunk)) await new Promise((resolve) => setImmediate(resolve));
   assert.equal(transport.send(2, 'control', Buffer.from('would fit, behind a gap')), false);
-  await eventually(() => downs() === 1);
-  await eventually(() => ups() === 2);
+  await until(() => downs() === 1);
+  await until(() => ups() === 2);
 });
 
 test('what is said within one turn travels as one gRPC message', limit, async (t) => {
   const { peer, transport } = await startPair(t);
   peer.read('BinlogSync');
   for (let count = 0; count < 1000; count++) transport.send(2, 'sync', Buffer.from(String(count)));
-  await eventually(() => peer.messages.get('BinlogSync')!.length > 0);
+  await until(() => peer.messages.get('BinlogSync')!.length > 0);
   const [message] = peer.messages.get('BinlogSync')!;
   assert.equal(message!.frames.length, 1000);
   assert.equal(String(message!.frames[999]), '999');
@@ -188,7 +189,7 @@ test(
       onMessage: () => {},
     };
     transport.setPeers([{ nodeId: 2, host: '127.0.0.1', port: peer.port }]);
-    await eventually(() => peer.dials() === 3);
+    await until(() => peer.dials() === 3);
     assert.deepEqual(events, []);
     assert.equal(transport.send(2, 'control', Buffer.from('x')), false);
   },

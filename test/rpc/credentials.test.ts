@@ -1,8 +1,7 @@
 /** Who gets in: the rule for listening, the token, and mutual TLS with real certificates. */
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
-import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Metadata, Server } from '@grpc/grpc-js';
@@ -15,8 +14,10 @@ import {
   type Security,
 } from '../../src/rpc/security/credentials.js';
 import { watchSecretFiles } from '../../src/rpc/security/secret-files.js';
-import { realEnv } from '../pm/real.js';
-import { eventually, joinAll, loopbackEnv, startNode, textsOf, ups } from './loopback.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
+import { realEnv } from '../../testkit/real-env.js';
+import { until } from '../../testkit/wait.js';
+import { joinAll, loopbackEnv, startNode, textsOf, ups } from './loopback.js';
 
 test('loopback is told from the rest', () => {
   for (const host of ['127.0.0.1', '127.1.2.3', 'localhost', '::1', '[::1]', '::ffff:127.0.0.1']) {
@@ -92,7 +93,7 @@ test('mutual TLS: the cluster speaks, and neither a stranger nor a plain connect
   timeout: 30_000,
   skip: openssl ? false : 'needs openssl',
 }, async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'talus-tls-'));
+  const directory = temporaryDirectory();
   const ours = { tls: certificate(directory, 'ours') };
   const theirs = { tls: certificate(directory, 'theirs') };
   const [one, two] = [await startNode(1, { security: ours }), await startNode(2, { security: ours })];
@@ -105,9 +106,9 @@ test('mutual TLS: the cluster speaks, and neither a stranger nor a plain connect
   stranger.transport.setPeers([one.address]);
   plain.transport.setPeers([one.address]);
   one.transport.send(2, 'sync', Buffer.from('hello'));
-  await eventually(() => textsOf(two, 'sync').includes('hello'));
+  await until(() => textsOf(two, 'sync').includes('hello'));
   two.transport.send(1, 'ack', Buffer.from('heard'));
-  await eventually(() => textsOf(one, 'ack').includes('heard'));
+  await until(() => textsOf(one, 'ack').includes('heard'));
   assert.equal(ups(stranger) + ups(plain), 0);
 });
 
@@ -115,7 +116,7 @@ test('certificates of another authority count from when their files hold them, w
   timeout: 30_000,
   skip: openssl ? false : 'needs openssl',
 }, async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'talus-tls-'));
+  const directory = temporaryDirectory();
   const [old, next] = [certificate(directory, 'old'), certificate(directory, 'next')];
   const [one, two] = [
     await startNode(1, { security: { tls: old } }),
@@ -142,7 +143,7 @@ test('certificates of another authority count from when their files hold them, w
 test('a command without TLS at a PM with it, and the other way round, is told what to change', {
   skip: openssl ? false : 'needs openssl',
 }, async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'talus-tls-'));
+  const directory = temporaryDirectory();
   const secure = loadSecurity({ tls: certificate(directory, 'ours') });
   const stranger = loadSecurity({ tls: certificate(directory, 'theirs') });
   const plain = loadSecurity({});

@@ -5,7 +5,9 @@ import { Client, type Metadata, type ServiceError, status } from '@grpc/grpc-js'
 import { loadSecurity } from '../../src/rpc/security/credentials.js';
 import { peerMethods } from '../../src/rpc/transport/frames.js';
 import { PEER_PROTOCOL_VERSION, writeHello } from '../../src/rpc/transport/handshake.js';
-import { downs, eventually, SilentProxy, startNode, type TestNode, textsOf, ups } from './loopback.js';
+import { TcpProxy } from '../../testkit/tcp-proxy.js';
+import { until } from '../../testkit/wait.js';
+import { downs, startNode, type TestNode, textsOf, ups } from './loopback.js';
 
 const limit = { timeout: 20_000 };
 const token = { clusterToken: 'secret' };
@@ -71,9 +73,9 @@ test('nodes with different tokens, or of different clusters, never come up', lim
   const friend = await startNode(4, { security: token });
   t.after(() => Promise.all([node, stranger, foreigner, friend].map((each) => each.close())));
   for (const each of [stranger, foreigner, friend]) each.transport.setPeers([node.address]);
-  await eventually(() => ups(friend) === 1);
+  await until(() => ups(friend) === 1);
   friend.transport.send(1, 'sync', Buffer.from('let in'));
-  await eventually(() => node.received.length > 0);
+  await until(() => node.received.length > 0);
   assert.equal(ups(stranger) + ups(foreigner), 0);
   assert.equal(stranger.transport.send(1, 'sync', Buffer.from('x')), false);
 });
@@ -82,7 +84,7 @@ test('a node that took over another address is not taken for the one that was th
   const [one, three] = [await startNode(1), await startNode(3)];
   t.after(() => Promise.all([one.close(), three.close()]));
   one.transport.setPeers([{ ...three.address, nodeId: 2 }, three.address]);
-  await eventually(() => ups(one) === 1);
+  await until(() => ups(one) === 1);
   assert.deepEqual(one.events, ['up 3']);
 });
 
@@ -91,7 +93,7 @@ test(
   limit,
   async (t) => {
     const [one, two] = [await startNode(1), await startNode(2)];
-    const proxy = await SilentProxy.to(one.address.port);
+    const proxy = await TcpProxy.to(one.address.port);
     t.after(() => Promise.all([one.close(), two.close(), proxy.close()]));
     const hello = (sequence: number) =>
       writeHello(
@@ -107,7 +109,7 @@ test(
     assert.equal((await outcomeOf(one, hello(4))).code, status.ABORTED);
     assert.equal((await outcomeOf(one, hello(5))).code, status.ABORTED, 'the same stream twice');
     standing.write([Buffer.from('still heard')]);
-    await eventually(() => textsOf(one, 'control').includes('still heard'));
+    await until(() => textsOf(one, 'control').includes('still heard'));
     client.close();
   },
 );
@@ -127,7 +129,7 @@ test('a stream that comes after its connection has ended does not revive it', li
   first.on('error', () => {}).on('data', () => {});
   await new Promise((resolve) => first.on('metadata', resolve));
   first.cancel();
-  await eventually(() => !one.transport.send(9, 'ack', Buffer.from('x')));
+  await until(() => !one.transport.send(9, 'ack', Buffer.from('x')));
   const late = await outcomeOf(one, hello());
   assert.deepEqual([late.code, late.details], [status.ABORTED, 'this connection has ended']);
   client.close();
@@ -135,14 +137,14 @@ test('a stream that comes after its connection has ended does not revive it', li
 
 test('one broken stream takes its whole connection down', limit, async (t) => {
   const [one, two] = [await startNode(1), await startNode(2)];
-  const proxy = await SilentProxy.to(two.address.port);
+  const proxy = await TcpProxy.to(two.address.port);
   t.after(() => Promise.all([one.close(), two.close(), proxy.close()]));
   one.transport.setPeers([{ ...two.address, port: proxy.port }]);
-  await eventually(() => ups(one) === 1);
+  await until(() => ups(one) === 1);
   proxy.cutOne();
-  await eventually(() => downs(one) === 1 && ups(one) === 2);
+  await until(() => downs(one) === 1 && ups(one) === 2);
   assert.deepEqual(one.events, ['up 2', 'down 2', 'up 2']);
-  await eventually(() => proxy.connections === 2);
+  await until(() => proxy.connections === 2);
 });
 
 test(
@@ -179,7 +181,7 @@ test('a node that a peer knows a later start of hears of it', limit, async (t) =
   t.after(() => Promise.all([one.close(), two.close()]));
   one.transport.setPeers([{ ...two.address, boot: { number: 9, id: 'cc' } }]);
   two.transport.setPeers([one.address]);
-  await eventually(() => outdated.length > 0);
+  await until(() => outdated.length > 0);
   assert.match(outdated[0]!, /node 2 speaks for an older copy/);
   assert.deepEqual([ups(one), ups(two)], [0, 0]);
 });

@@ -3,7 +3,6 @@
  * proxy that can go silent. Nothing here measures time: tests wait for a condition, and node:test's own limit ends one
  * that never comes true.
  */
-import { createConnection, createServer, type Server, type Socket } from 'node:net';
 import { performance } from 'node:perf_hooks';
 import type { Boot } from '../../src/cluster/topology.js';
 import { loadSecurity, type Security, type SecurityConfig } from '../../src/rpc/security/credentials.js';
@@ -13,6 +12,7 @@ import type { TransportLimits } from '../../src/rpc/transport/limits.js';
 import type { NodeId, PeerAddress, StreamKind } from '../../src/rpc/transport/transport.js';
 import { type Env, silentLog } from '../../src/runtime/env.js';
 import { seededRandom } from '../../src/runtime/random.js';
+import { until } from '../../testkit/wait.js';
 
 let seeds = 0;
 
@@ -105,13 +105,9 @@ export async function startNode(nodeId: NodeId, options: TestNodeOptions = {}): 
 export async function joinAll(...nodes: readonly TestNode[]): Promise<void> {
   for (const node of nodes) node.transport.setPeers(nodes.map(({ address }) => address));
   const others = nodes.length - 1;
-  await eventually(() =>
+  await until(() =>
     nodes.every(({ events }) => events.filter((event) => event.startsWith('up')).length === others),
   );
-}
-
-export async function eventually(holds: () => boolean): Promise<void> {
-  while (!holds()) await new Promise((resolve) => setTimeout(resolve, 2));
 }
 
 export function ups(node: TestNode): number {
@@ -125,68 +121,4 @@ export function downs(node: TestNode): number {
 /** What came on a lane, in order. */
 export function textsOf(node: TestNode, lane: StreamKind): string[] {
   return node.received.filter((message) => message.lane === lane).map(({ text }) => text);
-}
-
-/** A TCP proxy that passes bytes until told to swallow them: to both ends the other looks alive and silent. */
-export class SilentProxy {
-  private readonly server: Server;
-  private readonly sockets = new Set<Socket>();
-
-  private constructor(server: Server) {
-    this.server = server;
-  }
-
-  static async to(port: number): Promise<SilentProxy> {
-    const server = createServer();
-    const proxy = new SilentProxy(server);
-    server.on('connection', (near) => proxy.join(near, createConnection(port, '127.0.0.1')));
-    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-    return proxy;
-  }
-
-  get port(): number {
-    return (this.server.address() as { port: number }).port;
-  }
-
-  get connections(): number {
-    return this.sockets.size / 2;
-  }
-
-  /** Reads nothing more and writes nothing more on what stands now, and keeps the sockets open. */
-  silence(): void {
-    for (const socket of this.sockets) {
-      socket.unpipe();
-      socket.pause();
-    }
-  }
-
-  /** Resets what stands now. */
-  cut(): void {
-    for (const socket of this.sockets) socket.resetAndDestroy();
-  }
-
-  /** Resets the newest connection and leaves the others. */
-  cutOne(): void {
-    [...this.sockets].at(-1)?.resetAndDestroy();
-  }
-
-  async close(): Promise<void> {
-    this.cut();
-    await new Promise<void>((resolve) => this.server.close(() => resolve()));
-  }
-
-  private join(near: Socket, far: Socket): void {
-    for (const [socket, other] of [
-      [near, far],
-      [far, near],
-    ] as const) {
-      this.sockets.add(socket);
-      socket.on('error', () => {});
-      socket.on('close', () => {
-        this.sockets.delete(socket);
-        other.destroy();
-      });
-      socket.pipe(other);
-    }
-  }
 }

@@ -1,11 +1,11 @@
 /** The two engines as disks that lives end on (tree-lives.ts): power cuts and kills of the one in memory, kills of LevelDB. */
-import { cp, mkdtemp, readdir, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cp, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Random } from '../../src/runtime/random.js';
 import type { Engine } from '../../src/storage/engine/engine.js';
 import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import type { GenerationDisk } from './tree-lives.js';
 
 export class MemoryDisk implements GenerationDisk {
@@ -64,7 +64,7 @@ export class LevelDisk implements GenerationDisk {
   }
 
   static async open(): Promise<LevelDisk> {
-    const directory = await mkdtemp(join(tmpdir(), 'talus-lives-'));
+    const directory = temporaryDirectory();
     return new LevelDisk(directory, await openLevelEngine(join(directory, '0')));
   }
 

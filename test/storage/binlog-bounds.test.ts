@@ -1,15 +1,14 @@
 /** The file that says which segments there must be, written by the log that rolls and by the purge beside it. */
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { rm } from 'node:fs/promises';
 import { test } from 'node:test';
 import { BOUNDS_FILE, BoundsWriter, readBounds } from '../../src/storage/binlog/bounds.js';
 import type { Files } from '../../src/storage/files.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 
 async function onDisk(run: (files: Files) => Promise<void>): Promise<void> {
-  const root = await mkdtemp(join(tmpdir(), 'talus-bounds-'));
+  const root = temporaryDirectory();
   try {
     await run(nodeFiles(root));
   } finally {

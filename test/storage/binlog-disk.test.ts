@@ -1,17 +1,17 @@
 /** The same log on a real file system: what a killed process leaves, zeros ahead included, opens as what was acknowledged. */
 import assert from 'node:assert/strict';
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { BINLOG_DIRECTORY } from '../../src/storage/binlog/segment.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { append, descriptor, hardState, open, run } from './log-model.js';
 
 const small = { segmentBytes: 20_000, binlogBytesMax: 60_000 };
 
 test('a log that was never closed opens clean and goes on, over rolls, purges and both ways to sync', async () => {
-  const root = await mkdtemp(join(tmpdir(), 'talus-binlog-'));
+  const root = temporaryDirectory();
   const left: { close(): Promise<void> }[] = [];
   let applied = 0;
   try {
@@ -53,7 +53,7 @@ test('a log that was never closed opens clean and goes on, over rolls, purges an
 });
 
 test('a small file that a crash left half written beside the segments is gone after the next start', async () => {
-  const root = await mkdtemp(join(tmpdir(), 'talus-binlog-'));
+  const root = temporaryDirectory();
   try {
     await mkdir(join(root, BINLOG_DIRECTORY));
     await writeFile(join(root, BINLOG_DIRECTORY, '.00000001.cat.tmp'), 'half');

@@ -1,18 +1,18 @@
 /** Large segments are read beside each other and looked at in parts: what is found may not depend on it. */
 import assert from 'node:assert/strict';
-import { mkdtemp, readFile, rm, truncate, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
 import type { Files } from '../../src/storage/files.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { append, descriptor, entry, open } from './log-model.js';
 
 const MEBIBYTE = 1024 * 1024;
 
 async function withLog(work: (files: Files, root: string) => Promise<void>): Promise<void> {
-  const root = await mkdtemp(join(tmpdir(), 'talus-scan-'));
+  const root = temporaryDirectory();
   try {
     await work(nodeFiles(root), root);
   } finally {

@@ -1,7 +1,6 @@
 /** One exam for every engine, and what a crash may do to the one in memory. */
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
@@ -10,6 +9,7 @@ import type { Engine, EngineIterator, EngineRange, EngineWrite } from '../../src
 import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { readFirstRows, readNextRows } from '../../src/storage/engine/rows.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 
 /** `reopen` closes cleanly and opens again. */
 interface Subject {
@@ -18,7 +18,7 @@ interface Subject {
 }
 
 async function onLevel(run: (subject: Subject) => Promise<void>): Promise<void> {
-  const root = await mkdtemp(join(tmpdir(), 'talus-engine-'));
+  const root = temporaryDirectory();
   let engine = await openLevelEngine(join(root, 'deep', 'engine'));
   const reopen = async (): Promise<Engine> => {
     await engine.close();

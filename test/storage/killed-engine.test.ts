@@ -5,8 +5,6 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
@@ -14,6 +12,7 @@ import { fileURLToPath } from 'node:url';
 import { isCorruption } from '../../src/storage/corruption.js';
 import { openEngineDirectory } from '../../src/storage/engine/engine-directory.js';
 import { checkTableFile, filterTableFiles, listFileNames } from '../../src/storage/engine/level-check.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { rowsOf } from './busy-engine.js';
 
 /** Lives that end with a table half written, and how many are tried for them. */
@@ -21,8 +20,7 @@ const HALF_WRITTEN = 2;
 const LIVES_MAX = 60;
 
 test('an engine killed while a table is written opens with all that was synced', async (context) => {
-  const directory = await mkdtemp(join(tmpdir(), 'talus-killed-engine-'));
-  context.after(() => rm(directory, { recursive: true, force: true }));
+  const directory = temporaryDirectory(context);
   let next = 0;
   let halfWritten = 0;
   for (let life = 0; halfWritten < HALF_WRITTEN; life++) {

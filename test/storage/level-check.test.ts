@@ -3,8 +3,7 @@
  * begin with has two tables, a log of many batches and one of a few, as a process leaves it that was killed.
  */
 import assert from 'node:assert/strict';
-import { cp, mkdtemp, readFile, rm, truncate, unlink, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cp, readFile, rm, truncate, unlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { isCorruption } from '../../src/storage/corruption.js';
@@ -23,13 +22,14 @@ import {
   LOG_BLOCK_BYTES,
   scanLevelLog,
 } from '../../src/storage/engine/level-format.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 
 let root: string;
 let whole: string;
 let copies = 0;
 
 before(async () => {
-  root = await mkdtemp(join(tmpdir(), 'talus-level-'));
+  root = temporaryDirectory();
   whole = join(root, 'whole');
   const directory = join(root, 'running');
   // A small memory table, so that tables come to be; copied while it runs, as a kill would leave it.

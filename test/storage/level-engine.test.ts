@@ -1,16 +1,13 @@
 /** What LevelDB's engine does beyond the contract that all engines keep. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import { openEngineDirectory } from '../../src/storage/engine/engine-directory.js';
 import { MAPPED_BYTES_MAX, openLevelEngine } from '../../src/storage/engine/level-engine.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 
 test('an engine that has large tables writes nothing until they need not be mapped: the one thread makes what uses up the maps', async (t) => {
-  const directory = await mkdtemp(join(tmpdir(), 'talus-level-engine-'));
-  t.after(() => rm(directory, { recursive: true, force: true }));
+  const directory = temporaryDirectory(t);
   let resolve = (): void => {};
   const promise = new Promise<void>((resolved) => {
     resolve = resolved;
@@ -44,8 +41,7 @@ test('an engine that has large tables writes nothing until they need not be mapp
 });
 
 test('of keys alone a step brings as many as it is asked for, however large their values', async (t) => {
-  const directory = await mkdtemp(join(tmpdir(), 'talus-level-engine-'));
-  t.after(() => rm(directory, { recursive: true, force: true }));
+  const directory = temporaryDirectory(t);
   const engine = await openLevelEngine(directory);
   const keys = Array.from({ length: 300 }, (_, at) => Buffer.from(`key:${1000 + at}`));
   const value = Buffer.alloc(2000);
@@ -61,8 +57,7 @@ test('of keys alone a step brings as many as it is asked for, however large thei
 });
 
 test('a folder with large tables is told of before it opens, and once', async (t) => {
-  const directory = await mkdtemp(join(tmpdir(), 'talus-level-engine-'));
-  t.after(() => rm(directory, { recursive: true, force: true }));
+  const directory = temporaryDirectory(t);
   const rowBytes = 1024 * 1024;
   let told = 0;
   const options = { writeBufferBytes: rowBytes, onLargeTables: async () => void told++ };

@@ -25,13 +25,14 @@ import {
 } from '../../src/storage/engine/level-manifest.js';
 import { DeletedRanges } from '../../src/storage/engine/level-reclaim.js';
 import { readAllRows } from '../../src/storage/engine/rows.js';
-import { EVERYTHING, putRow, rowKey, SYNCED, scratchDirectory } from './level-folders.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
+import { EVERYTHING, putRow, rowKey, SYNCED } from './level-folders.js';
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
 test('MANIFEST and LOG stay within their limit, and reads and scans continue across each reopening', async (t) => {
-  const path = await scratchDirectory(t);
+  const path = temporaryDirectory(t);
   const limit = 4 * KIB;
   const rows = 20;
   const { engine } = await openEngineDirectory(path, { writeBufferBytes: 64 * KIB, logFileBytesMax: limit });
@@ -66,7 +67,7 @@ test('MANIFEST and LOG stay within their limit, and reads and scans continue acr
 });
 
 test('an oversized MANIFEST and LOG of an earlier release are replaced at the start', async (t) => {
-  const path = await scratchDirectory(t);
+  const path = temporaryDirectory(t);
   const options = { writeBufferBytes: 64 * KIB };
   let { engine } = await openEngineDirectory(path, options);
   // Long keys make the list of live tables span several blocks.
@@ -88,7 +89,7 @@ test('an oversized MANIFEST and LOG of an earlier release are replaced at the st
 });
 
 test('write-ahead logs are checked in numeric order when their numbers get a seventh digit', async (t) => {
-  const path = await scratchDirectory(t);
+  const path = temporaryDirectory(t);
   const { engine } = await openEngineDirectory(path);
   await engine.close();
   const manifest = await readManifest(path);
@@ -103,7 +104,7 @@ test('write-ahead logs are checked in numeric order when their numbers get a sev
 });
 
 test('the output of a failed compaction is removed, and live tables stay', async (t) => {
-  const path = await scratchDirectory(t);
+  const path = temporaryDirectory(t);
   const { engine } = await openEngineDirectory(path, { writeBufferBytes: 64 * KIB });
   for (let row = 0; row < 4; row++) await engine.write([putRow(row, randomBytes(80 * KIB))], SYNCED);
   await engine.close();
@@ -116,7 +117,7 @@ test('the output of a failed compaction is removed, and live tables stay', async
 
 for (const isRestarted of [false, true]) {
   test(`deleted rows return their disk space${isRestarted ? ' after a restart' : ''}`, async (t) => {
-    const path = await scratchDirectory(t);
+    const path = temporaryDirectory(t);
     const options = { writeBufferBytes: MIB };
     let { engine } = await openEngineDirectory(path, options);
     const rows = Array.from({ length: 60 }, (_, row) => row);
@@ -167,7 +168,7 @@ test('large ranges are compacted in bounded slices without gaps, the most recent
 });
 
 test("the placement manager's store starts a new MANIFEST as it is written to, and keeps its records", async (t) => {
-  const path = await scratchDirectory(t);
+  const path = temporaryDirectory(t);
   const env = systemEnv(silentLog);
   let store = await EmbeddedStore.open(path, env, 100);
   const first = await currentManifestName(path);

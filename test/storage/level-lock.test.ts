@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import { isLevelLocked } from '../../src/storage/engine/level-lock.js';
-import { temporaryDirectory } from '../pm/real.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 
 test('an engine that is open is held, one that was closed is not, and asking makes none', async (context) => {
-  const path = join(await temporaryDirectory(context), 'engine');
+  const path = join(temporaryDirectory(context), 'engine');
   assert.equal(await isLevelLocked(path), false);
   const engine = await openLevelEngine(path);
   assert.equal(await isLevelLocked(path), true);

@@ -7,7 +7,8 @@ import { encodeLevelLog } from '../../src/storage/engine/level-encoder.js';
 import { LOG_BLOCK_BYTES } from '../../src/storage/engine/level-format.js';
 import { readManifest } from '../../src/storage/engine/level-manifest.js';
 import { ByteWriter } from '../../src/util/bytes.js';
-import { putRow, rowKey, SYNCED, scratchDirectory } from './level-folders.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
+import { putRow, rowKey, SYNCED } from './level-folders.js';
 
 const MIB = 1024 * 1024;
 const MANIFEST_BYTES = 2100 * MIB;
@@ -47,7 +48,7 @@ for (const [padding, pad] of [
   ['zeros', (file: string) => truncate(file, MANIFEST_BYTES)],
 ] as const) {
   test(`a MANIFEST with more than 2 GiB of ${padding} opens`, async (t) => {
-    const path = await scratchDirectory(t);
+    const path = temporaryDirectory(t);
     let { engine } = await openEngineDirectory(path, { writeBufferBytes: 64 * 1024 });
     for (let row = 0; row < 10; row++) await engine.write([putRow(row, Buffer.alloc(40_000, row))], SYNCED);
     await engine.close();

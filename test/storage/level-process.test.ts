@@ -4,13 +4,13 @@
  */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { run } from '../../testkit/child.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { packageRoot } from '../../testkit/processes.js';
-import { run } from '../../testkit/programs.js';
 
 const skip = !existsSync('/proc/self/task') && 'no /proc';
 const STORAGE = pathToFileURL(join(packageRoot(), 'dist', 'src', 'storage')).href;
@@ -18,7 +18,7 @@ const STORAGE = pathToFileURL(join(packageRoot(), 'dist', 'src', 'storage')).hre
 let directory = '';
 
 before(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'talus-level-process-'));
+  directory = temporaryDirectory();
 });
 
 after(() => rm(directory, { recursive: true, force: true }));

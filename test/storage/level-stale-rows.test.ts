@@ -11,15 +11,8 @@ import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import { readManifest, rewriteManifest, userKey } from '../../src/storage/engine/level-manifest.js';
 import { findSuspectKeys } from '../../src/storage/engine/level-repair.js';
 import { readAllRows } from '../../src/storage/engine/rows.js';
-import {
-  type Database,
-  databaseOf,
-  EVERYTHING,
-  putRow,
-  rowKey,
-  SYNCED,
-  scratchDirectory,
-} from './level-folders.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
+import { type Database, databaseOf, EVERYTHING, putRow, rowKey, SYNCED } from './level-folders.js';
 
 const ROWS = 8;
 const VERSIONS = 3;
@@ -78,7 +71,7 @@ async function rawVersion(path: string, key: Buffer): Promise<number | undefined
 }
 
 test('an iterator that stays open across overwrites leaves no key split between two tables', async (t) => {
-  const path = await scratchDirectory(t);
+  const path = temporaryDirectory(t);
   const engine = await openLevelEngine(path, { writeBufferBytes: 4 * 1024 * 1024 });
   await engine.write([putRow(0, Buffer.from([0])), putRow(1, Buffer.from([0]))], SYNCED);
   const iterator = engine.iterate(EVERYTHING);
@@ -90,7 +83,7 @@ test('an iterator that stays open across overwrites leaves no key split between 
 });
 
 test('no snapshot is open during two consecutive writes or compactions', async (t) => {
-  const engine = await openLevelEngine(await scratchDirectory(t));
+  const engine = await openLevelEngine(temporaryDirectory(t));
   const database = databaseOf(engine);
   /** The open snapshots, each with the number of operations that had ended when it was taken. */
   const open = new Map<object, number>();
@@ -140,7 +133,7 @@ test('no snapshot is open during two consecutive writes or compactions', async (
 });
 
 test('a key that an earlier release left split stays correct when LevelDB separates its tables', async (t) => {
-  const path = await scratchDirectory(t);
+  const path = temporaryDirectory(t);
   const key = await writeSplitDatabase(path);
   const repaired: number[] = [];
   const onRepaired = (rows: number): void => void repaired.push(rows);
@@ -157,7 +150,7 @@ test('a key that an earlier release left split stays correct when LevelDB separa
 });
 
 test('a key that already reads stale is repaired at the start', async (t) => {
-  const path = await scratchDirectory(t);
+  const path = temporaryDirectory(t);
   const key = await writeSplitDatabase(path);
   await invert(path, key);
   assert.ok((await rawVersion(path, key))! < VERSIONS, 'LevelDB returns an overwritten value');
@@ -171,7 +164,7 @@ test('a key that already reads stale is repaired at the start', async (t) => {
 });
 
 test('a scan fails at once if a table is unreadable, instead of returning the rows that the table had overwritten', async (t) => {
-  const path = await scratchDirectory(t);
+  const path = temporaryDirectory(t);
   for (const value of ['old', 'new']) {
     const database = await openRaw(path);
     for (let row = 0; row < ROWS; row++) await database.put(rowKey(row), Buffer.from(value));

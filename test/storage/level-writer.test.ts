@@ -1,16 +1,15 @@
 /** Databases written without LevelDB are LevelDB's all the same. */
 import assert from 'node:assert/strict';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { ClassicLevel } from 'classic-level';
 import { checkLevelDirectory } from '../../src/storage/engine/level-check.js';
 import { encodeLevelDatabase } from '../../src/storage/engine/level-encoder.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 
 test('a database made of bytes holds its keys, a table each, and every checksum', async (t) => {
-  const directory = await mkdtemp(join(tmpdir(), 'talus-level-writer-'));
-  t.after(() => rm(directory, { recursive: true, force: true }));
+  const directory = temporaryDirectory(t);
   const keys = ['a', 'bc', 'd'.repeat(200), 'e'].map((key) => Buffer.from(key));
   for (const [name, content] of encodeLevelDatabase(keys)) await writeFile(join(directory, name), content);
   assert.equal((await checkLevelDirectory(directory, { tables: true })).length, keys.length);

@@ -4,8 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -16,6 +15,7 @@ import { DISK_FULL } from '../../src/storage/disk-space.js';
 import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import { openReopeningEngine } from '../../src/storage/engine/reopening-engine.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { putRow, rowKey, SYNCED } from './level-folders.js';
 import { append, descriptor, entry, open } from './log-model.js';
 
@@ -24,7 +24,7 @@ const MIB = 1 << 20;
 const BALLAST = 'ballast';
 
 async function onSmallDisk(mib: number, run: (directory: string) => Promise<void>): Promise<void> {
-  const root = mkdtempSync(join(tmpdir(), 'talus-real-disk-'));
+  const root = temporaryDirectory();
   const disk = new Disk(join(root, 'image'), join(root, 'mount'));
   try {
     disk.make(mib);

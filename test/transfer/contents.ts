@@ -3,7 +3,7 @@
 import type { Argv } from '../../src/import-export/client/command-encoding.js';
 import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
 import type { ReconnectingClient } from '../../src/import-export/client/reconnecting-client.js';
-import { realEnv } from '../pm/real.js';
+import { realEnv } from '../../testkit/real-env.js';
 
 const LIBRARY = `#!lua name=greetings
 redis.register_function('greet', function() return 'hello' end)`;

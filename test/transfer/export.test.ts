@@ -14,9 +14,9 @@ import { ReplyDecoder } from '../../src/resp/decoder.js';
 import { encodeReply } from '../../src/resp/encoder.js';
 import { array, EMPTY_ARRAY, NULL_ARRAY, OK, type Reply, simple } from '../../src/resp/reply.js';
 import { ReplyWriter } from '../../src/resp/writer.js';
+import { realEnv } from '../../testkit/real-env.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { execute } from '../commands/harness.js';
-import { realEnv } from '../pm/real.js';
 
 /** The year 2100. */
 const LATER_MS = 4_102_444_800_000;

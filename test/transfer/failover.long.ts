@@ -2,11 +2,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
+import { spawnTalus } from '../../testkit/admin.js';
+import { realEnv } from '../../testkit/real-env.js';
+import { startRedis } from '../../testkit/redis-server.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
-import { RealRedis } from '../conformance/real-redis.js';
-import { eventually, realEnv } from '../pm/real.js';
+import { eventually } from '../../testkit/wait.js';
 import { everyKind, Writers } from './contents.js';
-import { assertSame, clientOf, runTalus } from './servers.js';
+import { assertSame, clientOf } from './servers.js';
 
 const ROUNDS = 500;
 
@@ -14,14 +16,13 @@ test('a copy is exact though its target loses nodes', async (context) => {
   const environment = { TALUS_ENABLE_DEBUG_COMMAND: 'yes' };
   const talus = await TalusCluster.start({ args: SEVERAL_SLOTS, nodes: 3, environment, readyMsMax: 600_000 });
   context.after(() => talus.stop());
-  const source = await RealRedis.start(['--enable-debug-command', 'yes']);
-  context.after(() => source.stop());
+  const source = await startRedis(context, ['--enable-debug-command', 'yes']);
   const client = await clientOf(source.port);
   context.after(() => client.close());
   await sendWithRetries(client, realEnv, everyKind(60, 1000));
   const from = `redis://127.0.0.1:${source.port}`;
-  const copy = runTalus('import', from, '--to', `127.0.0.1:${talus.respPort(1)}`);
-  await eventually('the copy follows', () => /replication lag/.test(copy.stderr()));
+  const copy = spawnTalus('import', from, '--to', `127.0.0.1:${talus.respPort(1)}`);
+  await eventually('the copy follows', () => /replication lag/.test(copy.stderr));
   const writers = new Writers(client);
   await eventually('much is to be done', () => writers.count >= ROUNDS);
   await writers.stop();
@@ -30,8 +31,8 @@ test('a copy is exact though its target loses nodes', async (context) => {
     talus.startAgain(name);
     await eventually(`${name} is back`, () => talus.isReady(Number(name.at(-1))));
   }
-  copy.interrupt();
-  const { code, stderr } = await copy.end;
+  copy.signal('SIGINT');
+  const { code, stderr } = await copy.done;
   assert.equal(code, 0, stderr);
   assert.ok((await assertSame([source.port, '0'], [talus.respPort(1), '0'])) > 500);
 });

@@ -3,10 +3,12 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
-import { RealRedis } from '../conformance/real-redis.js';
-import { realEnv, temporaryDirectory } from '../pm/real.js';
+import { runTalus, spawnTalus } from '../../testkit/admin.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
+import { realEnv } from '../../testkit/real-env.js';
+import { startRedis } from '../../testkit/redis-server.js';
 import { everyKind, Writers } from './contents.js';
-import { assertSame, clientOf, runTalus, startTalus } from './servers.js';
+import { assertSame, clientOf, startTalus } from './servers.js';
 
 const SMALL_ROUNDS = 112_000;
 const ELEMENTS = 100_000;
@@ -16,8 +18,7 @@ test('a million keys under writes', async (context) => {
   const talus = await startTalus();
   context.after(() => talus.stop());
   const limits = ['--client-output-buffer-limit', 'replica 0 0 0', '--proto-max-bulk-len', '512mb'];
-  const source = await RealRedis.start(['--enable-debug-command', 'yes', ...limits]);
-  context.after(() => source.stop());
+  const source = await startRedis(context, ['--enable-debug-command', 'yes', ...limits]);
   const client = await clientOf(source.port);
   context.after(() => client.close());
   const commands = everyKind(SMALL_ROUNDS, ELEMENTS);
@@ -25,23 +26,22 @@ test('a million keys under writes', async (context) => {
     await sendWithRetries(client, realEnv, commands.slice(at, at + BATCH));
   const writers = new Writers(client, 1);
   const to = `127.0.0.1:${talus.port}`;
-  const copy = runTalus('import', `redis://127.0.0.1:${source.port}`, '--to', to);
+  const copy = spawnTalus('import', `redis://127.0.0.1:${source.port}`, '--to', to);
   let ended = false;
-  void copy.end.then(() => {
+  void copy.done.then(() => {
     ended = true;
   });
-  while (!/replication lag/.test(copy.stderr()) && !ended)
+  while (!/replication lag/.test(copy.stderr) && !ended)
     await new Promise((resolve) => setTimeout(resolve, 1000));
   await writers.stop();
-  copy.interrupt();
-  const { code, stderr } = await copy.end;
+  copy.signal('SIGINT');
+  const { code, stderr } = await copy.done;
   assert.equal(code, 0, stderr);
   assert.ok((await assertSame([source.port, '0'], [talus.port, '0'])) > 1_000_000);
-  const directory = await temporaryDirectory(context);
-  const exported = await runTalus('export', '--rdb', join(directory, 'out.rdb'), '--from', to).end;
+  const directory = temporaryDirectory(context);
+  const exported = await runTalus('export', '--rdb', join(directory, 'out.rdb'), '--from', to);
   assert.equal(exported.code, 0, exported.stderr);
   const options = ['--enable-debug-command', 'yes', '--dir', directory, '--dbfilename', 'out.rdb'];
-  const second = await RealRedis.start(options);
-  context.after(() => second.stop());
+  const second = await startRedis(context, options);
   await assertSame([source.port, '0'], [second.port, '0']);
 });

@@ -9,13 +9,17 @@ import type { Argv } from '../../src/import-export/client/command-encoding.js';
 import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
 import type { ReconnectingClient } from '../../src/import-export/client/reconnecting-client.js';
 import { replyItems, replyNumber, replyText } from '../../src/import-export/client/reply-accessors.js';
+import { runTalus, spawnTalus } from '../../testkit/admin.js';
 import { requireDebian } from '../../testkit/debian.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { freePorts } from '../../testkit/ports.js';
+import { realEnv } from '../../testkit/real-env.js';
+import { RealRedis, startRedis } from '../../testkit/redis-server.js';
 import type { TalusCluster } from '../../testkit/talus-cluster.js';
-import { RealRedis } from '../conformance/real-redis.js';
-import { eventually, realEnv, temporaryDirectory } from '../pm/real.js';
+import { TcpProxy } from '../../testkit/tcp-proxy.js';
+import { eventually } from '../../testkit/wait.js';
 import { everyKind, Writers } from './contents.js';
-import { assertSame, clientOf, Road, runTalus, startTalus } from './servers.js';
+import { assertSame, clientOf, startTalus } from './servers.js';
 
 /** The year 2100. */
 const LATER_MS = 4_102_444_800_000;
@@ -51,14 +55,14 @@ const tell = (...commands: readonly Argv[]) => sendWithRetries(client, realEnv, 
 
 test('a copy follows its source through a broken link, and ends when clients have left', async () => {
   await tell(...everyKind(200, 3000));
-  const road = await Road.to(source.port);
+  const road = await TcpProxy.to(source.port);
   const writers = new Writers(client);
-  const copy = runTalus('import', `redis://127.0.0.1:${road.port}`, '--to', to, '--cut-over');
-  await eventually('the copy follows', () => /replication lag/.test(copy.stderr()));
-  road.cut();
-  await eventually('the copy notices', () => /; retrying/.test(copy.stderr()));
+  const copy = spawnTalus('import', `redis://127.0.0.1:${road.port}`, '--to', to, '--cut-over');
+  await eventually('the copy follows', () => /replication lag/.test(copy.stderr));
+  road.disconnect();
+  await eventually('the copy notices', () => /; retrying/.test(copy.stderr));
   await writers.stop();
-  const { code, stdout, stderr } = await copy.end;
+  const { code, stdout, stderr } = await copy.done;
   road.close();
   assert.equal(code, 0, stderr);
   assert.match(stdout, /imported everything up to replication offset \d+$/m);
@@ -68,11 +72,10 @@ test('a copy follows its source through a broken link, and ends when clients hav
 });
 
 test('what is exported is loaded by a Redis', async (context) => {
-  const directory = await temporaryDirectory(context);
-  const written = await runTalus('export', '--rdb', join(directory, 'out.rdb'), '--from', to).end;
+  const directory = temporaryDirectory(context);
+  const written = await runTalus('export', '--rdb', join(directory, 'out.rdb'), '--from', to);
   assert.equal(written.code, 0, written.stderr);
-  const second = await RealRedis.start([...DEBUG, '--dir', directory, '--dbfilename', 'out.rdb']);
-  context.after(() => second.stop());
+  const second = await startRedis(context, [...DEBUG, '--dir', directory, '--dbfilename', 'out.rdb']);
   await assertSame([source.port, '0'], [second.port, '0']);
   const called = await second.send(['FCALL', 'greet', '0'].map((word) => Buffer.from(word)));
   assert.deepEqual(called, { kind: 'bulk', bytes: Buffer.from('hello') });
@@ -85,11 +88,11 @@ test('redis-cli --rdb gets a file, which comes in again as another database', as
     ['HPEXPIREAT', 'expiring', LATER_MS, 'FIELDS', 1, fields[2000]!],
     ['HPEXPIRETIME', 'expiring', 'FIELDS', 2, fields[2000]!, fields[0]!],
   ]);
-  const file = join(await temporaryDirectory(context), 'cli.rdb');
+  const file = join(temporaryDirectory(context), 'cli.rdb');
   const program = requireDebian('redis-tools');
   const port = String(talus.port);
   await promisify(execFile)(program, ['-p', port, '--rdb', file]);
-  const loaded = await runTalus('import', file, '--to', to, '--table', '1').end;
+  const loaded = await runTalus('import', file, '--to', to, '--table', '1');
   assert.equal(loaded.code, 0, loaded.stderr);
   await assertSame([talus.port, '0'], [talus.port, '1']);
   const [, again] = await sendWithRetries(mine, realEnv, [
@@ -111,8 +114,7 @@ test('a Redis Cluster comes with all its masters', async (context) => {
     [0, 8192].map(async (first) => {
       const bus = await freePorts([0]);
       const own = ['--cluster-enabled', 'yes', '--cluster-port', String(bus)];
-      const redis = await RealRedis.start([...DEBUG, ...own]);
-      context.after(() => redis.stop());
+      const redis = await startRedis(context, [...DEBUG, ...own]);
       const one = await clientOf(redis.port);
       context.after(() => one.close());
       await sendWithRetries(one, realEnv, [['CLUSTER', 'ADDSLOTSRANGE', first, first + 8191]]);
@@ -133,8 +135,7 @@ test('a Redis Cluster comes with all its masters', async (context) => {
   }
   assert.equal(copied, 200);
   const into = ['--to', to, '--table', '3'];
-  const copy = await runTalus('import', `redis://127.0.0.1:${one.port}`, '--cluster', '--cut-over', ...into)
-    .end;
+  const copy = await runTalus('import', `redis://127.0.0.1:${one.port}`, '--cluster', '--cut-over', ...into);
   assert.equal(copy.code, 0, copy.stderr);
   const [, size, value] = await sendWithRetries(mine, realEnv, [
     ['SELECT', 3],
@@ -145,8 +146,8 @@ test('a Redis Cluster comes with all its masters', async (context) => {
 });
 
 test('what can not be copied is told in one sentence, and changes nothing', async (context) => {
-  const file = join(await temporaryDirectory(context), 'out.rdb');
-  assert.equal((await runTalus('export', '--rdb', file, '--from', to).end).code, 0);
+  const file = join(temporaryDirectory(context), 'out.rdb');
+  assert.equal((await runTalus('export', '--rdb', file, '--from', to)).code, 0);
   const corrupt = await readFile(file);
   corrupt[corrupt.length - 20]! ^= 1;
   await writeFile(`${file}.damaged`, corrupt);
@@ -168,7 +169,7 @@ test('what can not be copied is told in one sentence, and changes nothing', asyn
     [['redis://127.0.0.1:1', ...into], /127\.0\.0\.1:1 can't be reached: nothing listens there/],
   ];
   for (const [args, message] of cases) {
-    const { code, stderr } = await runTalus('import', ...args).end;
+    const { code, stderr } = await runTalus('import', ...args);
     assert.equal(code, 1, stderr);
     assert.match(stderr, message);
     assert.doesNotMatch(stderr, /secret/);

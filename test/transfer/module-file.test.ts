@@ -14,8 +14,10 @@ import { replyNumber, replyText } from '../../src/import-export/client/reply-acc
 import { Crc64 } from '../../src/rdb/crc64.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { MODULE_KINDS, type ModuleKind } from '../../src/util/module-kinds.js';
-import { realEnv, temporaryDirectory } from '../pm/real.js';
-import { clientOf, runTalus, startTalus } from './servers.js';
+import { runTalus } from '../../testkit/admin.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
+import { realEnv } from '../../testkit/real-env.js';
+import { clientOf, startTalus } from './servers.js';
 
 const OPCODE = { moduleValue: 7, expiry: 0xfc, database: 0xfe, end: 0xff } as const;
 const FIELD = { end: 0, unsigned: 2, double: 4, string: 5 } as const;
@@ -174,7 +176,7 @@ function plain(reply: Reply): string {
 }
 
 test("a file with each type of Redis' modules is imported, exported and equal", async (context) => {
-  const directory = await temporaryDirectory(context);
+  const directory = temporaryDirectory(context);
   const [made, exported] = [join(directory, 'made.rdb'), join(directory, 'exported.rdb')];
   const body = Buffer.concat([
     Buffer.from('REDIS0012'),
@@ -190,7 +192,7 @@ test("a file with each type of Redis' modules is imported, exported and equal", 
     await talus.stop();
   });
   const address = `127.0.0.1:${talus.port}`;
-  const imported = await runTalus('import', made, '--to', address).end;
+  const imported = await runTalus('import', made, '--to', address);
   assert.equal(imported.code, 0, imported.stderr);
   for (const kind of MODULE_KINDS) {
     for (const [line, reply] of Object.entries({
@@ -206,7 +208,7 @@ test("a file with each type of Redis' modules is imported, exported and equal", 
       );
     }
   }
-  const written = await runTalus('export', '--rdb', exported, '--from', address).end;
+  const written = await runTalus('export', '--rdb', exported, '--from', address);
   assert.equal(written.code, 0, written.stderr);
   const file = await readFile(exported);
   for (const kind of MODULE_KINDS)

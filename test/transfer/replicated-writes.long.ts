@@ -11,13 +11,15 @@ import { replyItems, replyText } from '../../src/import-export/client/reply-acce
 import { scanKeys } from '../../src/import-export/client/scan-keys.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { hash14 } from '../../src/slot/model/hash-slot.js';
+import { spawnTalus } from '../../testkit/admin.js';
 import { freePorts } from '../../testkit/ports.js';
+import { realEnv } from '../../testkit/real-env.js';
+import { type CondaServer, startServer } from '../../testkit/redis-server.js';
 import type { TalusCluster } from '../../testkit/talus-cluster.js';
+import { eventually } from '../../testkit/wait.js';
 import { show } from '../commands/harness.js';
-import { type CondaServer, startServer } from '../conformance/conda-servers.js';
-import { eventually, realEnv } from '../pm/real.js';
 import { CASES, FIXTURES, NOT_RUN, SERVER_WIDE } from './replicated-writes.js';
-import { clientOf, runTalus, startTalus } from './servers.js';
+import { clientOf, startTalus } from './servers.js';
 
 const SERVERS: readonly CondaServer[] = ['redis-8', 'valkey-9'];
 const DATABASES = ['0', '1', '2', '3'];
@@ -177,7 +179,7 @@ function differences(imported: Record<string, string>, source: Record<string, st
 async function importDuring(port: number, change: () => Promise<unknown>): Promise<void> {
   for (const database of DATABASES)
     await sendWithRetries(target, realEnv, [['SELECT', database], ['FLUSHDB'], ['FUNCTION', 'FLUSH']]);
-  const running = runTalus(
+  const running = spawnTalus(
     'import',
     `redis://127.0.0.1:${port}`,
     '--to',
@@ -185,12 +187,12 @@ async function importDuring(port: number, change: () => Promise<unknown>): Promi
     '--all-databases',
   );
   try {
-    await eventually('the import follows', () => /replication lag/.test(running.stderr()));
+    await eventually('the import follows', () => /replication lag/.test(running.stderr));
     await change();
   } finally {
-    running.interrupt();
+    running.signal('SIGINT');
   }
-  const { code, stderr } = await running.end;
+  const { code, stderr } = await running.done;
   assert.equal(code, 0, stderr);
 }
 
@@ -319,14 +321,14 @@ test('the import of a cluster fails if a key moves between its primaries', async
     ['CLUSTER', 'MYID'],
   ]);
   const args = ['--to', `127.0.0.1:${talus.port}`, '--cluster', '--table', '4'];
-  const running = runTalus('import', `redis://127.0.0.1:${from.port}`, ...args);
-  context.after(() => running.interrupt());
-  await eventually('the import follows', () => /replication lag/.test(running.stderr()));
+  const running = spawnTalus('import', `redis://127.0.0.1:${from.port}`, ...args);
+  context.after(() => running.signal('SIGINT'));
+  await eventually('the import follows', () => /replication lag/.test(running.stderr));
   await sendWithRetries(to.client, realEnv, [
     ['CLUSTER', 'SETSLOT', hash14(Buffer.from('b')), 'IMPORTING', replyText(fromId)!],
   ]);
   await sendWithRetries(from.client, realEnv, [['MIGRATE', '127.0.0.1', to.port, 'b', 0, 60_000]]);
-  const { code, stderr } = await running.end;
+  const { code, stderr } = await running.done;
   assert.equal(code, 1);
   assert.match(stderr, /after its resharding has finished; partial data remains in table 4: empty it/);
 });

@@ -1,10 +1,10 @@
 /**
  * A master that says what a test tells it to: for what no Redis on this machine does, such as commands of modules and of later versions.
  */
-import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
 import { type Argv, encodeCommands } from '../../src/import-export/client/command-encoding.js';
 import { RequestParser } from '../../src/resp/parser.js';
+import { listen, portOf } from '../../testkit/ports.js';
 
 const HISTORY = 'a'.repeat(40);
 
@@ -22,8 +22,7 @@ export class ScriptedSource {
   /** `data`: an RDB file. */
   static async start(data: Buffer): Promise<ScriptedSource> {
     const source = new ScriptedSource(data);
-    source.server.listen(0, '127.0.0.1');
-    await once(source.server, 'listening');
+    await listen(source.server);
     return source;
   }
 
@@ -40,7 +39,7 @@ export class ScriptedSource {
   }
 
   get port(): number {
-    return (this.server.address() as { port: number }).port;
+    return portOf(this.server);
   }
 
   /** To the replica, which must be following. */

@@ -2,91 +2,19 @@
  * What tests of copies need: a Talus of one node, `talus` as users type it, a road to a Redis that can be broken, and whether two servers hold the same.
  */
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { connect, createServer, type Server, type Socket } from 'node:net';
 import type { Argv } from '../../src/import-export/client/command-encoding.js';
 import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
 import { ReconnectingClient } from '../../src/import-export/client/reconnecting-client.js';
 import { scanKeys } from '../../src/import-export/client/scan-keys.js';
 import { parseAddress } from '../../src/import-export/client/server-address.js';
 import type { Reply } from '../../src/resp/reply.js';
-import { SEVERAL_SLOTS, TALUS, TalusCluster } from '../../testkit/talus-cluster.js';
-import { realEnv } from '../pm/real.js';
+import { realEnv } from '../../testkit/real-env.js';
+import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 
 /** Its nodes find no folder for temporary files, as in a container whose root can't be written to. */
 export function startTalus(): Promise<TalusCluster> {
   const environment = { TALUS_ENABLE_DEBUG_COMMAND: 'yes', TMPDIR: '/nonexistent' };
   return TalusCluster.start({ args: SEVERAL_SLOTS, nodes: 1, environment, readyMsMax: 600_000 });
-}
-
-export interface Outcome {
-  readonly code: number | null;
-  readonly stdout: string;
-  readonly stderr: string;
-}
-
-/** A command that is running; `stderr` grows. */
-export interface Running {
-  readonly end: Promise<Outcome>;
-  readonly stderr: () => string;
-  interrupt(): void;
-}
-
-export function runTalus(...args: readonly string[]): Running {
-  const child = spawn(process.execPath, [TALUS, ...args], { stdio: ['ignore', 'pipe', 'pipe'] });
-  let stdout = '';
-  let stderr = '';
-  child.stdout.on('data', (chunk) => {
-    stdout += chunk;
-  });
-  child.stderr.on('data', (chunk) => {
-    stderr += chunk;
-  });
-  const end = once(child, 'close').then(([code]) => ({ code: code as number | null, stdout, stderr }));
-  return { end, stderr: () => stderr, interrupt: () => void child.kill('SIGINT') };
-}
-
-/** Carries bytes to a port, until it is cut: then all connections break, and new ones are carried again. */
-export class Road {
-  private readonly sockets = new Set<Socket>();
-  private readonly server: Server;
-
-  static async to(port: number): Promise<Road> {
-    const road = new Road(port);
-    road.server.listen(0, '127.0.0.1');
-    await once(road.server, 'listening');
-    return road;
-  }
-
-  private constructor(to: number) {
-    this.server = createServer((socket) => {
-      const onward = connect(to, '127.0.0.1');
-      for (const [one, other] of [
-        [socket, onward],
-        [onward, socket],
-      ] as const) {
-        this.sockets.add(one);
-        one.on('error', () => {});
-        one.on('close', () => other.destroy());
-        one.pipe(other);
-      }
-    });
-  }
-
-  get port(): number {
-    return (this.server.address() as { port: number }).port;
-  }
-
-  cut(): void {
-    for (const socket of this.sockets) socket.destroy();
-    this.sockets.clear();
-  }
-
-  close(): void {
-    this.server.close();
-    this.cut();
-  }
 }
 
 export function clientOf(port: number): Promise<ReconnectingClient> {

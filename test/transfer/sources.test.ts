@@ -15,13 +15,17 @@ import {
   withRdbTrailer,
 } from '../../src/rdb/file-writer.js';
 import { writeValue } from '../../src/rdb/write-value.js';
+import { runTalus, spawnTalus } from '../../testkit/admin.js';
+import type { Outcome } from '../../testkit/child.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
 import { freePorts } from '../../testkit/ports.js';
+import { realEnv } from '../../testkit/real-env.js';
+import { startRedis } from '../../testkit/redis-server.js';
 import type { TalusCluster } from '../../testkit/talus-cluster.js';
-import { RealRedis } from '../conformance/real-redis.js';
-import { eventually, realEnv, temporaryDirectory } from '../pm/real.js';
+import { eventually } from '../../testkit/wait.js';
 import { MODULE_VALUE } from '../rdb/corpus.js';
 import { ScriptedSource } from './scripted-source.js';
-import { assertSame, clientOf, type Outcome, runTalus, startTalus } from './servers.js';
+import { assertSame, clientOf, startTalus } from './servers.js';
 
 let talus: TalusCluster;
 let mine: ReconnectingClient;
@@ -42,11 +46,11 @@ async function copied(
   args: readonly string[],
   change: () => Promise<unknown>,
 ): Promise<Outcome> {
-  const copy = runTalus('import', `redis://127.0.0.1:${port}`, '--to', `127.0.0.1:${talus.port}`, ...args);
-  await eventually('the copy follows', () => /replication lag/.test(copy.stderr()));
+  const copy = spawnTalus('import', `redis://127.0.0.1:${port}`, '--to', `127.0.0.1:${talus.port}`, ...args);
+  await eventually('the copy follows', () => /replication lag/.test(copy.stderr));
   await change();
-  copy.interrupt();
-  return copy.end;
+  copy.signal('SIGINT');
+  return copy.done;
 }
 
 /** What Talus answers in one of its databases. */
@@ -59,10 +63,8 @@ async function replies(
 }
 
 test('a replica goes on in the database in which its master was: its own word for that is heard', async (context) => {
-  const master = await RealRedis.start();
-  context.after(() => master.stop());
-  const replica = await RealRedis.start(['--replicaof', '127.0.0.1', String(master.port)]);
-  context.after(() => replica.stop());
+  const master = await startRedis(context);
+  const replica = await startRedis(context, ['--replicaof', '127.0.0.1', String(master.port)]);
   const client = await clientOf(master.port);
   context.after(() => client.close());
   const told = async (word: RegExp): Promise<boolean> =>
@@ -82,8 +84,7 @@ test('a replica goes on in the database in which its master was: its own word fo
 });
 
 test("functions are a server's: all databases of the copy have them, whenever they were loaded", async (context) => {
-  const source = await RealRedis.start(['--enable-debug-command', 'yes']);
-  context.after(() => source.stop());
+  const source = await startRedis(context, ['--enable-debug-command', 'yes']);
   const client = await clientOf(source.port);
   context.after(() => client.close());
   const library = (name: string): string =>
@@ -131,10 +132,10 @@ test('a command that Talus has not ends a copy at once, and is named; or it is l
   const source = await ScriptedSource.start(await dataOf());
   context.after(() => source.stop());
   const from = [`redis://127.0.0.1:${source.port}`, '--to', `127.0.0.1:${talus.port}`, '--table'];
-  const stopped = runTalus('import', ...from, '8');
-  await eventually('the copy follows', () => /replication lag/.test(stopped.stderr()));
+  const stopped = spawnTalus('import', ...from, '8');
+  await eventually('the copy follows', () => /replication lag/.test(stopped.stderr));
   source.send(['SET', 'before', 1], ['TS.ADD', 'series:1', '*', '1']);
-  const { code, stderr } = await stopped.end;
+  const { code, stderr } = await stopped.done;
   assert.equal(code, 1);
   assert.match(
     stderr,
@@ -142,15 +143,15 @@ test('a command that Talus has not ends a copy at once, and is named; or it is l
   );
   assert.deepEqual(await replies(8, ['GET', 'before']), ['1']);
 
-  const copy = runTalus('import', ...from, '9', '--skip-modules', '--cut-over');
-  await eventually('the copy follows', () => /replication lag/.test(copy.stderr()));
+  const copy = spawnTalus('import', ...from, '9', '--skip-modules', '--cut-over');
+  await eventually('the copy follows', () => /replication lag/.test(copy.stderr));
   source.send(
     ['TS.ADD', 'series:1', '*', '1'],
     ['RESTORE', 'series:2', 0, encodeDumpPayload([MODULE_VALUE])],
     ['RENAME', 'series:1', 'series:3'],
     ['SET', 'after', 1],
   );
-  const whole = await copy.end;
+  const whole = await copy.done;
   assert.equal(whole.code, 0, whole.stderr);
   assert.match(whole.stderr, /left out: TS\.ADD "series:1"/);
   assert.match(whole.stderr, /left out: RESTORE "series:2"/);
@@ -181,7 +182,7 @@ test('a field whose life the source prolongs does not die in the copy, whose clo
 });
 
 test('a Redis with TLS as it comes wants a certificate of its clients, and says so where there is none', async (context) => {
-  const directory = await temporaryDirectory(context);
+  const directory = temporaryDirectory(context);
   const [key, certificate] = [join(directory, 'key.pem'), join(directory, 'certificate.pem')];
   const kind = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes', '-days', '2'];
   const names = ['-subj', '/CN=source', '-addext', 'subjectAltName=IP:127.0.0.1'];
@@ -190,8 +191,7 @@ test('a Redis with TLS as it comes wants a certificate of its clients, and says 
   });
   const port = await freePorts([0]);
   const files = ['--tls-cert-file', certificate, '--tls-key-file', key, '--tls-ca-cert-file', certificate];
-  const source = await RealRedis.start(['--tls-port', String(port), ...files]);
-  context.after(() => source.stop());
+  const source = await startRedis(context, ['--tls-port', String(port), ...files]);
   await source.send(['SET', 'over', 'TLS'].map((word) => Buffer.from(word)));
   const args = [
     `rediss://127.0.0.1:${port}`,
@@ -212,19 +212,18 @@ test('a Redis with TLS as it comes wants a certificate of its clients, and says 
     ],
   ];
   for (const [more, message] of cases) {
-    const { code, stderr } = await runTalus('import', ...args, ...more).end;
+    const { code, stderr } = await runTalus('import', ...args, ...more);
     assert.equal(code, 1);
     assert.match(stderr, message);
   }
   const own = ['--tls-cert-file', certificate, '--tls-key-file', key];
-  const { code, stderr } = await runTalus('import', ...args, ...known, ...own).end;
+  const { code, stderr } = await runTalus('import', ...args, ...known, ...own);
   assert.equal(code, 0, stderr);
   assert.deepEqual(await replies(11, ['GET', 'over']), ['TLS']);
 });
 
 test('no table is written to where another one of the same copy is in use', async (context) => {
-  const source = await RealRedis.start();
-  context.after(() => source.stop());
+  const source = await startRedis(context);
   const client = await clientOf(source.port);
   context.after(() => client.close());
   for (const database of [12, 13])
@@ -234,7 +233,7 @@ test('no table is written to where another one of the same copy is in use', asyn
     ]);
   await replies(13, ['SET', 'mine', 1]);
   const args = [`redis://127.0.0.1:${source.port}`, '--to', `127.0.0.1:${talus.port}`, '--all-databases'];
-  const { code, stderr } = await runTalus('import', ...args).end;
+  const { code, stderr } = await runTalus('import', ...args);
   assert.equal(code, 1);
   assert.match(stderr, /table 13 already contains 1 key.*; no keys were imported/);
   assert.deepEqual(await replies(12, ['GET', 'a']), [undefined]);
@@ -264,7 +263,7 @@ test('a source that aborts every full sync is given up on, and the error says wh
         '--table',
         String(table),
       ];
-      const { code, stderr } = await runTalus('import', ...args, ...more).end;
+      const { code, stderr } = await runTalus('import', ...args, ...more);
       assert.equal(code, 1);
       assert.match(stderr, /giving up after 3 full syncs without progress/);
       assert.match(stderr, left);

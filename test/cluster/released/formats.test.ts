@@ -1,16 +1,16 @@
 /** The data directory of each released format opens on new ports, and returns what the released version returned. */
 import assert from 'node:assert/strict';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { run } from '../../../testkit/programs.js';
+import { run } from '../../../testkit/child.js';
+import { temporaryDirectory } from '../../../testkit/directories.js';
 import { TalusCluster } from '../../../testkit/talus-cluster.js';
 import { FIXTURES, RELEASES, readContents } from './contents.js';
 
 for (const [at, release] of RELEASES.entries()) {
   test(`the data directory of release ${at + 1} opens on new ports with all its data`, async (t) => {
-    const directory = await mkdtemp(join(tmpdir(), 'talus-released-'));
+    const directory = temporaryDirectory();
     const cluster = await TalusCluster.prepare({ directory, nodes: 1 });
     t.after(async () => {
       await cluster.stop();

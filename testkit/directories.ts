@@ -1,0 +1,16 @@
+/** Temporary directories. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { TestContext } from 'node:test';
+
+/** Creates a directory that is removed when the test ends. Without a context, the caller must remove it. */
+export function temporaryDirectory(context?: TestContext): string {
+  const directory = mkdtempSync(join(tmpdir(), 'talus-test-'));
+  context?.after(() => removeDirectory(directory));
+  return directory;
+}
+
+export function removeDirectory(directory: string): void {
+  rmSync(directory, { recursive: true, force: true, maxRetries: 10 });
+}
