@@ -4,9 +4,9 @@
  * A node answers such a read only when its replica has applied all that was committed when it was asked, so with nobody
  * writing there is one right answer, and it is every node's. What nobody asks for is seen on the disks, when the nodes are stopped.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, RespClient } from '../testkit/resp-client.js';
 import type { RespReply } from '../testkit/resp-parser.js';
+import { retry } from '../testkit/wait.js';
 import { digestsAt } from './engine-digests.js';
 import { type CheckResult, fail, pass } from './report.js';
 
@@ -45,16 +45,8 @@ export async function compareDisks(engines: readonly string[]): Promise<CheckRes
 }
 
 /** What the node's own replicas hold, one text a key. */
-async function readOwn(node: Address, keys: readonly string[]): Promise<string[]> {
-  const deadlineMs = performance.now() + REPLY_MS_MAX;
-  for (;;) {
-    try {
-      return await readAll(node, keys);
-    } catch (error) {
-      if (performance.now() > deadlineMs) throw error;
-      await sleep(PAUSE_MS);
-    }
-  }
+function readOwn(node: Address, keys: readonly string[]): Promise<string[]> {
+  return retry(() => readAll(node, keys), REPLY_MS_MAX, PAUSE_MS);
 }
 
 async function readAll(node: Address, keys: readonly string[]): Promise<string[]> {

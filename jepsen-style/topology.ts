@@ -1,7 +1,7 @@
 /**
  * Who leads and who serves, asked of the nodes themselves in Redis Cluster's words: that works with the placement manager dead.
  */
-import { type Address, RespClient } from '../testkit/resp-client.js';
+import { type Address, callOnce } from '../testkit/resp-client.js';
 import type { RespReply } from '../testkit/resp-parser.js';
 
 const TIMEOUT_MS = 2000;
@@ -26,15 +26,8 @@ export async function knowsTable(node: Address, name: string): Promise<boolean> 
 
 /** The last command's reply; undefined unless all were done. */
 async function ask(node: Address, ...commands: (readonly string[])[]): Promise<RespReply | undefined> {
-  try {
-    const client = await RespClient.connect(node, TIMEOUT_MS);
-    const outcomes = await Promise.all(commands.map((words) => client.call(...words)));
-    client.close();
-    const last = outcomes.at(-1);
-    return last?.kind === 'ok' && outcomes.every(({ kind }) => kind === 'ok') ? last.reply : undefined;
-  } catch {
-    return undefined;
-  }
+  const outcome = await callOnce(node, TIMEOUT_MS, ...commands);
+  return outcome.kind === 'ok' ? outcome.reply : undefined;
 }
 
 /** Each item: first slot, last slot, then [host, port, ...] of the leader and of the replicas. */

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { AdminClient } from '../src/rpc/admin/admin-client.js';
+import { packageRoot } from '../src/rpc/grpc/package-root.js';
 import { loadSecurity } from '../src/rpc/security/credentials.js';
 import { Child, type Outcome, run } from './child.js';
-import { packageRoot } from './processes.js';
 import { realEnv } from './real-env.js';
 
 export const TALUS = join(packageRoot(), 'bin', 'talus.js');

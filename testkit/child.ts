@@ -1,7 +1,8 @@
 /** Runs child processes and collects their output. */
 import { type ChildProcess, type SpawnSyncOptions, spawn, spawnSync } from 'node:child_process';
 import { appendFileSync } from 'node:fs';
-import { packageRoot, signal, waitUntil } from './processes.js';
+import { packageRoot } from '../src/rpc/grpc/package-root.js';
+import { signal, waitUntil } from './processes.js';
 
 export interface ChildOptions {
   readonly cwd?: string;
@@ -22,7 +23,7 @@ export interface ChildOptions {
   readonly showStderr?: boolean;
   /** Both output streams are also appended to this file. */
   readonly logFile?: string | undefined;
-  readonly onOutput?: (text: string) => void;
+  readonly onOutput?: (text: string, stream: 'stdout' | 'stderr') => void;
 }
 
 export interface Outcome {
@@ -127,7 +128,7 @@ export class Child {
     }
     if (showStderr && stream === 'stderr') process.stderr.write(text);
     if (logFile !== undefined) appendFileSync(logFile, text);
-    onOutput?.(text);
+    onOutput?.(text, stream);
   }
 }
 

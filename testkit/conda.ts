@@ -1,9 +1,9 @@
 /** Programs from conda-forge for long tests. They are kept in `.out/`, so only the first run downloads them. */
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { packageRoot } from '../src/rpc/grpc/package-root.js';
 import { findProgram, runSync } from './child.js';
 import { removeDirectory } from './directories.js';
-import { packageRoot } from './processes.js';
 
 const INSTALL_TIMEOUT_MS = 300_000;
 

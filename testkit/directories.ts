@@ -11,6 +11,12 @@ export function temporaryDirectory(context?: TestContext): string {
   return directory;
 }
 
+/** Calls `work` with a new directory, and removes the directory afterwards. */
+export function withDirectory<T>(work: (directory: string) => Promise<T>): Promise<T> {
+  const directory = temporaryDirectory();
+  return work(directory).finally(() => removeDirectory(directory));
+}
+
 export function removeDirectory(directory: string): void {
   rmSync(directory, { recursive: true, force: true, maxRetries: 10 });
 }

@@ -4,23 +4,10 @@
  * A signal goes only to a process that the harness started or that a process of its own wrote a pid file for,
  * and, where /proc can tell, only while that pid still belongs to such a process: pids are used again.
  */
-import { existsSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 
 const POLL_MS = 20;
-
-/** The folder of the package named talus: compiled code may lie at any depth below it. */
-export function packageRoot(): string {
-  for (let directory = dirname(fileURLToPath(import.meta.url)); ; directory = dirname(directory)) {
-    const file = join(directory, 'package.json');
-    if (existsSync(file) && (JSON.parse(readFileSync(file, 'utf8')) as { name?: string }).name === 'talus') {
-      return directory;
-    }
-    if (directory === dirname(directory)) throw new Error('no package.json of talus above this file');
-  }
-}
 
 export function isAlive(pid: number): boolean {
   try {

@@ -5,7 +5,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { packageRoot } from './processes.js';
+import { packageRoot } from '../src/rpc/grpc/package-root.js';
 
 const FIRST_RELEASE = '1ff0f60';
 export const SECOND_RELEASE = '859279b';

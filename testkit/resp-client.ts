@@ -152,6 +152,20 @@ export class RespClient {
   }
 }
 
+/** Sends commands one after the other on a new connection. Returns the first outcome that is not `ok`, or the last. */
+export async function callOnce(
+  address: Address,
+  timeoutMs: number,
+  ...commands: readonly (readonly string[])[]
+): Promise<Outcome> {
+  const client = await RespClient.connect(address, timeoutMs).catch((error: Error) => error);
+  if (client instanceof Error) return { kind: 'fail', error: `not sent: ${client.message}` };
+  let outcome = await client.call(...commands[0]!);
+  for (const args of commands.slice(1)) if (outcome.kind === 'ok') outcome = await client.call(...args);
+  client.close();
+  return outcome;
+}
+
 function outcomeOf(reply: RespReply): Outcome {
   if (reply.kind !== 'error') return { kind: 'ok', reply };
   const isUncertain = reply.text.startsWith('UNCERTAIN');

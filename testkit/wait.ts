@@ -1,4 +1,6 @@
 /** Polls for conditions. The timeouts only end a broken run. */
+import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { waitUntil } from './processes.js';
 
 /** A function is called when the wait fails, so it can describe the last state. */
@@ -21,24 +23,28 @@ export async function eventually<T>(
   throw new Error(`timed out after ${timeoutMs} ms waiting for: ${typeof what === 'string' ? what : what()}`);
 }
 
+/** Repeats `attempt` until it does not throw, and returns its result. After the timeout, throws its last error. */
+export async function retry<T>(attempt: () => T | Promise<T>, timeoutMs = 90_000, pollMs = 50): Promise<T> {
+  for (const deadlineMs = performance.now() + timeoutMs; ; await sleep(pollMs)) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (performance.now() > deadlineMs) throw error;
+    }
+  }
+}
+
 /** Like `eventually`, but retries after an exception, and reports the last one if the wait fails. */
-export async function within(
+export function within(
   what: string,
   condition: () => boolean | Promise<boolean>,
-  timeoutMs = 90_000,
-  pollMs = 50,
+  timeoutMs?: number,
+  pollMs?: number,
 ): Promise<void> {
-  let failure = '';
-  const holds = async (): Promise<boolean> => {
-    failure = '';
-    try {
-      return await condition();
-    } catch (error) {
-      failure = `: ${error}`;
-      return false;
-    }
-  };
-  await eventually(() => what + failure, holds, timeoutMs, pollMs);
+  const check = async (): Promise<void> => assert.ok(await condition(), 'the condition is false');
+  return retry(check, timeoutMs, pollMs).catch((error) =>
+    assert.fail(`timed out waiting for: ${what}: ${error}`),
+  );
 }
 
 /** Polls an in-process condition at short intervals. The condition's source code serves as its description. */

@@ -7,7 +7,7 @@
  * one process's life, so each life's last one is added up. In the end every node reads every list from its own replica.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RespClient } from '../../testkit/resp-client.js';
+import { callOnce, RespClient } from '../../testkit/resp-client.js';
 import type { RespReply } from '../../testkit/resp-parser.js';
 import { checkAsyncLog, type FinalLists } from '../checkers/async-log.js';
 import type { History } from '../history.js';
@@ -178,12 +178,6 @@ async function ask(
   node: number,
   args: readonly string[],
 ): Promise<RespReply | undefined> {
-  try {
-    const client = await RespClient.connect(nodes[node - 1]!, timeoutMs);
-    const outcome = await client.call(...args);
-    client.close();
-    return outcome.kind === 'ok' ? outcome.reply : undefined;
-  } catch {
-    return undefined;
-  }
+  const outcome = await callOnce(nodes[node - 1]!, timeoutMs, args);
+  return outcome.kind === 'ok' ? outcome.reply : undefined;
 }

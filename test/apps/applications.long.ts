@@ -2,10 +2,11 @@
  * Applications as their users have them: default options but host and port, default table, no hash tags. They work through two nodes while
  * the third dies, which leads a third of their keys; a few at a time, so that the machine is not what they wait for.
  */
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { missing } from '../../testkit/debian.js';
+import { clusterForFile } from '../../testkit/fixtures.js';
 import { signal, waitUntil } from '../../testkit/processes.js';
-import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { SEVERAL_SLOTS } from '../../testkit/talus-cluster.js';
 import { within } from '../../testkit/wait.js';
 import { WEB_FRAMEWORKS } from './frameworks.js';
 import { JOB_QUEUES } from './job-queues.js';
@@ -15,13 +16,7 @@ const DEATHS = 3;
 const VICTIM = 3;
 const WORK_MS_MAX = 120_000;
 
-let cluster: TalusCluster;
-
-before(async () => {
-  cluster = await TalusCluster.start({ args: SEVERAL_SLOTS });
-});
-
-after(() => cluster?.stop());
+const cluster = await clusterForFile({ args: SEVERAL_SLOTS });
 
 for (let death = 0; death < DEATHS; death++) {
   test(`a node dies, time ${death + 1}`, { timeout: 300_000 }, async (context) => {

@@ -3,7 +3,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { packageRoot, waitUntil } from '../../testkit/processes.js';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
+import { waitUntil } from '../../testkit/processes.js';
 
 const LAST_WORDS_MAX = 4000;
 const END_MS_MAX = 30_000;

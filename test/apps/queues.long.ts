@@ -3,23 +3,18 @@
  * names of some. Every job is done while a node dies; again only what was at work in that moment, as BullMQ promises.
  */
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { Queue, type QueueOptions, Worker } from 'bullmq';
+import { clusterForFile } from '../../testkit/fixtures.js';
 import { signal } from '../../testkit/processes.js';
-import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { SEVERAL_SLOTS } from '../../testkit/talus-cluster.js';
 import { within } from '../../testkit/wait.js';
 
 const JOBS = 60;
 /** Jobs at work at a time, of two workers. */
 const AT_ONCE = 8;
 
-let cluster: TalusCluster;
-
-before(async () => {
-  cluster = await TalusCluster.start({ args: SEVERAL_SLOTS });
-});
-
-after(() => cluster?.stop());
+const cluster = await clusterForFile({ args: SEVERAL_SLOTS });
 
 function through(node: number): QueueOptions {
   return { connection: { host: '127.0.0.1', port: cluster.respPort(node), maxRetriesPerRequest: null } };

@@ -1,6 +1,6 @@
 /** socket.io with its streams adapter, as people install it: its servers wait for each other's messages by XREAD, each at a node of its own. */
 import { createServer } from 'node:http';
-import { after, before, test } from 'node:test';
+import { after, test } from 'node:test';
 import { createAdapter } from '@socket.io/redis-streams-adapter';
 import { Redis } from 'ioredis-5';
 import { Server } from 'socket.io';
@@ -9,16 +9,12 @@ import { listen, portOf } from '../../testkit/ports.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from '../../testkit/wait.js';
 
-let cluster: TalusCluster;
 const closing: (() => unknown)[] = [];
 
-before(async () => {
-  cluster = await TalusCluster.start();
-});
-
+const cluster = await TalusCluster.start();
 after(async () => {
   for (const close of closing.reverse()) await close();
-  await cluster?.stop();
+  await cluster.stop();
 });
 
 test('what one server says to a room is heard by clients of the others', async () => {

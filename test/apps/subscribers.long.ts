@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { createAdapter, createShardedAdapter } from '@socket.io/redis-adapter';
 import * as ioredis6 from 'ioredis';
 import * as ioredis5 from 'ioredis-5';
@@ -15,19 +15,16 @@ import { Server } from 'socket.io';
 import { io } from 'socket.io-client';
 import { run } from '../../testkit/child.js';
 import { requireDebian } from '../../testkit/debian.js';
+import { clusterForFile } from '../../testkit/fixtures.js';
 import { listen, portOf } from '../../testkit/ports.js';
 import { waitUntil } from '../../testkit/processes.js';
-import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { SEVERAL_SLOTS } from '../../testkit/talus-cluster.js';
 
 const MESSAGES = 200;
 const WAIT_MS_MAX = 20_000;
 const texts = Array.from({ length: MESSAGES }, (_, at) => `${at}`);
 
-let cluster: TalusCluster;
-before(async () => {
-  cluster = await TalusCluster.start({ args: SEVERAL_SLOTS });
-});
-after(() => cluster.stop());
+const cluster = await clusterForFile({ args: SEVERAL_SLOTS });
 
 const urlOf = (node: number): string => `redis://127.0.0.1:${cluster.respPort(node)}`;
 

@@ -7,7 +7,7 @@ import { request } from 'node:https';
 import type { NetworkInterfaceInfo } from 'node:os';
 import { join } from 'node:path';
 import { json, text } from 'node:stream/consumers';
-import { after, before, test } from 'node:test';
+import { after, test } from 'node:test';
 import { externalAddresses } from '../../src/cli/config/local-address.js';
 import { nodePaths } from '../../src/cli/config/node-directory.js';
 import { renderUnit } from '../../src/cli/setup/systemd-unit.js';
@@ -22,7 +22,6 @@ import { startTestPm } from '../pm/cluster.js';
 /** RESP, its cluster, peer and HTTP ports; from the last one on those of managers. */
 const PORTS = [0, 100, 200, 400, 500];
 const group = new NodeGroup();
-let port: number;
 let joinToken: string;
 
 const directoryOf = (name: string): string => group.dataDir(name);
@@ -38,10 +37,9 @@ function start(name: string, at: number, ...words: readonly string[]): Promise<s
     .waitFor(/redis-cli[\s\S]*\n$/);
 }
 
-before(async () => {
-  port = await freePorts([0, 1, 2].flatMap((at) => PORTS.map((offset) => offset + at)).concat(503, 504, 505));
-});
-
+const port = await freePorts(
+  [0, 1, 2].flatMap((at) => PORTS.map((offset) => offset + at)).concat(503, 504, 505),
+);
 after(() => group.stop('SIGTERM'));
 
 test('two machines with all that may be chosen; commands there need no options', async () => {

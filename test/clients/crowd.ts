@@ -4,8 +4,9 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { clusterForTest } from '../../testkit/fixtures.js';
 import { signal } from '../../testkit/processes.js';
-import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { SEVERAL_SLOTS, type TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from '../../testkit/wait.js';
 import { NODE_CLIENTS, startNodeClient } from './node-clients.js';
 import { type Mode, PROGRAMS, startProgram } from './programs.js';
@@ -55,8 +56,7 @@ function every(does: string, workers: readonly Worker[], holds: (worker: Worker)
 
 /** Kills a node that leads some of the slots; then everything is looked at. */
 export async function survive(context: TestContext): Promise<void> {
-  const cluster = await TalusCluster.start({ args: SEVERAL_SLOTS });
-  context.after(() => cluster.stop());
+  const cluster = await clusterForTest(context, { args: SEVERAL_SLOTS });
   const started = startAll(cluster);
   const workers = started.flatMap(({ worker }) => worker ?? []);
   context.after(() => {

@@ -1,18 +1,12 @@
 /** Filters and sketches by node-redis, as people use them: each version in use, in both protocols where it speaks them, through two nodes. */
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import * as redis4 from 'redis-4';
 import * as redis5 from 'redis-5';
 import * as redis6 from 'redis-6';
-import { TalusCluster } from '../../testkit/talus-cluster.js';
+import { clusterForFile } from '../../testkit/fixtures.js';
 
-let cluster: TalusCluster;
-
-before(async () => {
-  cluster = await TalusCluster.start({ nodes: 2 });
-});
-
-after(() => cluster?.stop());
+const cluster = await clusterForFile({ nodes: 2 });
 
 type Client = ReturnType<typeof redis6.createClient>;
 

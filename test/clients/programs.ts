@@ -1,12 +1,11 @@
 /**
  * Clients in other languages, from Debian's packages: each a small program that says a line for whatever happens (worker.ts).
  */
-import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { runSync } from '../../testkit/child.js';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
+import { Child, runSync } from '../../testkit/child.js';
 import { type DebianLibrary, requireLibrary } from '../../testkit/debian.js';
-import { packageRoot } from '../../testkit/processes.js';
 import { Worker } from './worker.js';
 
 export type Mode = 'single' | 'cluster';
@@ -43,17 +42,12 @@ function builtHiredis(directory: string): readonly string[] {
 export function startProgram(program: Program, mode: Mode, port: number, directory: string): Worker {
   requireLibrary(program.library);
   const worker = new Worker(`${program.library}-${mode}`);
-  const [command, ...args] = program.command(directory);
-  const child = spawn(command!, [...args, String(port), worker.name, mode], {
-    stdio: ['ignore', 'pipe', 'pipe'],
+  const child = new Child([...program.command(directory), String(port), worker.name, mode], {
+    onOutput: (text, stream) => {
+      if (stream === 'stderr') worker.problem = (worker.problem + text).slice(-2000);
+    },
   });
-  worker.end = () => void child.kill('SIGKILL');
-  createInterface({ input: child.stdout }).on('line', (line) => worker.said(line));
-  child.stderr.on('data', (chunk: Buffer) => {
-    worker.problem = (worker.problem + chunk.toString()).slice(-2000);
-  });
-  child.once('error', (error) => {
-    worker.problem = error.message;
-  });
+  worker.end = () => child.signal('SIGKILL');
+  createInterface({ input: child.process.stdout! }).on('line', (line) => worker.said(line));
   return worker;
 }

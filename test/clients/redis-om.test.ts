@@ -3,11 +3,11 @@
  */
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import * as redis4 from 'redis-4';
 import * as redis6 from 'redis-6';
+import { clusterForFile } from '../../testkit/fixtures.js';
 import type { Address } from '../../testkit/resp-client.js';
-import { TalusCluster } from '../../testkit/talus-cluster.js';
 
 type Client = ReturnType<typeof redis6.createClient>;
 type Album = Readonly<Record<string, unknown>>;
@@ -49,13 +49,7 @@ const ALBUM: Album = {
   studio: { longitude: -43.2, latitude: -22.9 },
 };
 
-let cluster: TalusCluster;
-
-before(async () => {
-  cluster = await TalusCluster.start({ nodes: 2 });
-});
-
-after(() => cluster?.stop());
+const cluster = await clusterForFile({ nodes: 2 });
 
 const VERSIONS = { 4: redis4 as unknown as typeof redis6, 6: redis6 };
 

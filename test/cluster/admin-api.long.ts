@@ -4,10 +4,11 @@
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { run } from '../../testkit/child.js';
-import { packageRoot } from '../../testkit/processes.js';
-import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { clusterForFile } from '../../testkit/fixtures.js';
+import { SEVERAL_SLOTS } from '../../testkit/talus-cluster.js';
 
 const BUF = join(packageRoot(), 'node_modules', '.bin', 'buf');
 const ADMIN = 'talus.admin.v1.AdminService';
@@ -54,13 +55,7 @@ const EXAMPLES: Readonly<Record<string, Example>> = {
   RemoveNode: { request: { node: 'node-1' }, replies: /node \d \(node-1\) lives/ },
 };
 
-let cluster: TalusCluster;
-
-before(async () => {
-  cluster = await TalusCluster.start({ args: SEVERAL_SLOTS, nodes: 4 });
-});
-
-after(() => cluster?.stop());
+const cluster = await clusterForFile({ args: SEVERAL_SLOTS, nodes: 4 });
 
 async function buf(path: string, ...options: readonly string[]): Promise<string> {
   const url = `http://${cluster.pmAddress}${path}`;

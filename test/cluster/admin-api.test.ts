@@ -5,12 +5,13 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { Redis } from 'ioredis';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { type Outcome, run } from '../../testkit/child.js';
-import { packageRoot, waitUntil } from '../../testkit/processes.js';
-import { TalusCluster } from '../../testkit/talus-cluster.js';
+import { clusterForFile } from '../../testkit/fixtures.js';
+import { waitUntil } from '../../testkit/processes.js';
 import { within } from '../../testkit/wait.js';
 
 const BUF = join(packageRoot(), 'node_modules', '.bin', 'buf');
@@ -19,13 +20,7 @@ const PLACEMENT = 'talus.placement.v1.PlacementService';
 const PEER = 'talus.peer.v1.PeerService';
 const CALL_MS_MAX = 20_000;
 
-let cluster: TalusCluster;
-
-before(async () => {
-  cluster = await TalusCluster.start();
-});
-
-after(() => cluster?.stop());
+const cluster = await clusterForFile();
 
 /** buf asks the server for its description: it sees no file of ours. */
 function buf(path: string, request: object | undefined, ...options: readonly string[]): Promise<Outcome> {

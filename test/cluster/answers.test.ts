@@ -1,10 +1,10 @@
 /** Who asked hears an answer or sees the connection close: on real processes, some of which hang or end. */
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { ReplyDecoder } from '../../src/resp/decoder.js';
+import { clusterForFile } from '../../testkit/fixtures.js';
 import { signal } from '../../testkit/processes.js';
 import { RawSocket, request } from '../../testkit/raw-socket.js';
-import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from '../../testkit/wait.js';
 import { everyQuestion, type Question } from '../commands/every-call.js';
 import { encodeCommand } from '../sim/workload.js';
@@ -13,13 +13,7 @@ import { encodeCommand } from '../sim/workload.js';
 const COPIES = ['sync', 'psync'];
 const PEERS = ['node-2', 'node-3'];
 
-let cluster: TalusCluster;
-
-before(async () => {
-  cluster = await TalusCluster.start();
-});
-
-after(() => cluster?.stop());
+const cluster = await clusterForFile();
 
 class Asked {
   private readonly decoder = new ReplyDecoder();

@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { talusOutput } from '../../testkit/admin.js';
+import { clusterForTest } from '../../testkit/fixtures.js';
 import { signal } from '../../testkit/processes.js';
 import type { RespClient } from '../../testkit/resp-client.js';
-import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from '../../testkit/wait.js';
 
 async function asyncInfo(client: RespClient, field: string): Promise<string | undefined> {
@@ -16,8 +16,7 @@ async function asyncInfo(client: RespClient, field: string): Promise<string | un
 }
 
 test('an async table answers without the others, and its former leader rolls back and counts what they never had', async (context) => {
-  const cluster = await TalusCluster.start({ args: ['--slots', '1'] });
-  context.after(() => cluster.stop());
+  const cluster = await clusterForTest(context, { args: ['--slots', '1'] });
   const { pmAddress } = cluster;
   await talusOutput('table', 'create', 'quick', '--mode', 'async', '--slots', '1', '--pm', pmAddress);
   assert.match(await talusOutput('status', '--pm', pmAddress), /table quick {2}1 slot x 3 replicas {2}async/);

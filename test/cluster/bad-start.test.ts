@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { runTalus, TALUS } from '../../testkit/admin.js';
 import { type Outcome, run } from '../../testkit/child.js';
+import { clusterForTest } from '../../testkit/fixtures.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 
 function assertOneLine(outcome: Outcome, message: RegExp): void {
@@ -87,8 +88,7 @@ test('a process folder cannot be written', async (context) => {
 });
 
 test('the folder belongs to a cluster that runs', async (context) => {
-  const running = await TalusCluster.start({ nodes: 1 });
-  context.after(() => running.stop());
+  const running = await clusterForTest(context, { nodes: 1 });
   const before = running.pids();
   const other = await prepared(context);
   const places = ['--port', `${other.port}`, '--pm-port', `${other.pmPort}`, '--nodes', '1'];

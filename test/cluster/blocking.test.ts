@@ -1,6 +1,6 @@
 /** Clients that wait, on a real cluster: through every node, over slots, through the death of leaders, and until they are gone. */
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Cluster, Redis } from 'ioredis';
 import { signal } from '../../testkit/processes.js';
@@ -8,16 +8,12 @@ import { RawSocket, request } from '../../testkit/raw-socket.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from '../../testkit/wait.js';
 
-let cluster: TalusCluster;
 const clients: { disconnect(): void }[] = [];
 
-before(async () => {
-  cluster = await TalusCluster.start({ args: SEVERAL_SLOTS });
-});
-
+const cluster = await TalusCluster.start({ args: SEVERAL_SLOTS });
 after(async () => {
   for (const client of clients) client.disconnect();
-  await cluster?.stop();
+  await cluster.stop();
 });
 
 function connect(node: number): Redis {

@@ -9,7 +9,6 @@ import { runTalus, withAdmin } from '../../testkit/admin.js';
 import type { Outcome } from '../../testkit/child.js';
 import { NodeGroup } from '../../testkit/node-group.js';
 import { freePorts } from '../../testkit/ports.js';
-import { RespClient } from '../../testkit/resp-client.js';
 
 /** Each node has so many ports, from its RESP port on. */
 const PORTS = 10;
@@ -54,9 +53,5 @@ export class CarriedCluster extends NodeGroup {
 
   override talus(node: number, ...words: readonly string[]): Promise<Outcome> {
     return runTalus(...words, '--pm', this.managerAddress(node));
-  }
-
-  connect(node: number): Promise<RespClient> {
-    return RespClient.connect({ host: '127.0.0.1', port: this.respPort(node) }, 30_000);
   }
 }

@@ -4,20 +4,16 @@
  */
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
-import { after, before, test } from 'node:test';
+import { after, test } from 'node:test';
 import { MANAGER_TABLE } from '../../src/cluster/manager-table.js';
 import { initCluster } from '../../src/node/disk/init-cluster.js';
 import { runTalus } from '../../testkit/admin.js';
+import { callOnce } from '../../testkit/resp-client.js';
 import { within } from '../../testkit/wait.js';
 import { CarriedCluster } from './carried-cluster.js';
 
-let cluster: CarriedCluster;
-
-before(async () => {
-  cluster = await CarriedCluster.prepare(4);
-});
-
-after(() => cluster?.stop());
+const cluster = await CarriedCluster.prepare(4);
+after(() => cluster.stop());
 
 /** How many copies the manager's metadata has, all of them there. */
 async function copies(node: number): Promise<number> {
@@ -25,13 +21,10 @@ async function copies(node: number): Promise<number> {
   return slot!.asWished && slot!.missingNodeIds?.length === 0 ? slot!.voterNodeIds.length : 0;
 }
 
-async function call(node: number, ...words: readonly [string, ...string[]]): Promise<unknown> {
-  const client = await cluster.connect(node);
-  try {
-    return await client.call(...words);
-  } finally {
-    client.close();
-  }
+async function call(node: number, ...words: readonly string[]): Promise<unknown> {
+  const outcome = await callOnce({ host: '127.0.0.1', port: cluster.respPort(node) }, 30_000, words);
+  assert.ok(outcome.kind === 'ok' || !outcome.error.startsWith('not sent'), JSON.stringify(outcome));
+  return outcome;
 }
 
 test('one node is a cluster, with a table and its own manager', async () => {

@@ -2,24 +2,21 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
+import { clusterForFile } from '../../testkit/fixtures.js';
 import { signal, waitUntil } from '../../testkit/processes.js';
 import { RawSocket, request } from '../../testkit/raw-socket.js';
-import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { SEVERAL_SLOTS } from '../../testkit/talus-cluster.js';
 
 const MESSAGES = 500;
 const WAIT_MS_MAX = 20_000;
 /** More than the kernel keeps for a client that doesn't read. */
 const FLOOD_BYTES = 48 << 20;
 
-let cluster: TalusCluster;
-before(async () => {
-  cluster = await TalusCluster.start({
-    args: SEVERAL_SLOTS,
-    environment: { TALUS_SUBSCRIBER_OUTPUT_BUFFER_MAX: '1048576' },
-  });
+const cluster = await clusterForFile({
+  args: SEVERAL_SLOTS,
+  environment: { TALUS_SUBSCRIBER_OUTPUT_BUFFER_MAX: '1048576' },
 });
-after(() => cluster.stop());
 
 async function subscribe(node: number, channel: string): Promise<RawSocket> {
   const socket = await RawSocket.connect(cluster.respPort(node));

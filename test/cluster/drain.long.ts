@@ -2,19 +2,14 @@
  * A rolling restart, again and again, under load and with PM spreading leaders all the while: no client may see an error.
  */
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { after, test } from 'node:test';
 import { BalancedCluster } from './balanced-cluster.js';
 import { BUSY, QUIET } from './load.js';
 
 const DRAINS = 12;
 
-let balanced: BalancedCluster;
-
-before(async () => {
-  balanced = await BalancedCluster.start();
-});
-
-after(() => balanced?.stop());
+const balanced = await BalancedCluster.start();
+after(() => balanced.stop());
 
 for (const [name, habits, step] of [
   ['busy', BUSY, 3000],

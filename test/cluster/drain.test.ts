@@ -3,7 +3,7 @@
  * connections.
  */
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { signal } from '../../testkit/processes.js';
 import { BalancedCluster } from './balanced-cluster.js';
@@ -12,13 +12,8 @@ import { BUSY, type Load, QUIET } from './load.js';
 /** Long beyond a failover, so that what fails after it would fail for ever. */
 const FAILOVER_MS = 10_000;
 
-let balanced: BalancedCluster;
-
-before(async () => {
-  balanced = await BalancedCluster.start();
-});
-
-after(() => balanced?.stop());
+const balanced = await BalancedCluster.start();
+after(() => balanced.stop());
 
 async function drainUnder(load: Load, step: number): Promise<void> {
   await balanced.drainOne(load, step);

@@ -13,6 +13,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { digestsAt } from '../../jepsen-style/engine-digests.js';
 import { runTalus } from '../../testkit/admin.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
+import { clusterForTest } from '../../testkit/fixtures.js';
 import type { RespClient } from '../../testkit/resp-client.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from '../../testkit/wait.js';
@@ -152,8 +153,7 @@ test('replicas stay equal under overwrites and deletes during throttled backups 
     TALUS_SNAPSHOT_BYTES_PER_SECOND: `${2 * MIB}`,
     TALUS_CHECKPOINT_INTERVAL_MS: '500',
   };
-  const cluster = await TalusCluster.start({ args: SLOTS, environment });
-  t.after(() => cluster.stop());
+  const cluster = await clusterForTest(t, { args: SLOTS, environment });
   const workload = new Workload();
   const backup = join(directory, 'backup');
   const token = join(cluster.dataDir, 'cluster-token');

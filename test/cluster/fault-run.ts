@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { run } from '../../testkit/child.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
-import { packageRoot } from '../../testkit/processes.js';
 
 const JEPSEN = join(packageRoot(), 'dist', 'jepsen-style', 'main.js');
 /** Beyond the time of the faults: starting, healing, reading back, judging. */

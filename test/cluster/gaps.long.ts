@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { run } from '../../testkit/child.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
-import { packageRoot } from '../../testkit/processes.js';
 
 const BENCH = join(packageRoot(), 'dist', 'bench', 'main.js');
 

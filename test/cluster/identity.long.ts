@@ -14,7 +14,7 @@ import { run } from '../../testkit/child.js';
 import { NodeGroup } from '../../testkit/node-group.js';
 import { freePorts } from '../../testkit/ports.js';
 import { waitUntil } from '../../testkit/processes.js';
-import { type Outcome, RespClient } from '../../testkit/resp-client.js';
+import { callOnce, type Outcome } from '../../testkit/resp-client.js';
 
 const WAIT_MS = 180_000;
 const NODES = [1, 2, 3];
@@ -105,15 +105,8 @@ class Machines extends NodeGroup {
   }
 
   /** The outcome of the last command. */
-  async call(node: number, ...commands: readonly (readonly string[])[]): Promise<Outcome | undefined> {
-    const client = await RespClient.connect(this.places.get(node)!, 20_000).catch(() => undefined);
-    let outcome: Outcome | undefined;
-    for (const words of commands) {
-      outcome = await client?.call(...words);
-      if (outcome?.kind !== 'ok') break;
-    }
-    client?.close();
-    return outcome;
+  call(node: number, ...commands: readonly (readonly string[])[]): Promise<Outcome> {
+    return callOnce(this.places.get(node)!, 20_000, ...commands);
   }
 
   /** Writes a new key through `node`, and waits until so many followers have it. */
@@ -122,7 +115,7 @@ class Machines extends NodeGroup {
     const isWritten = async (): Promise<boolean> => {
       const outcome = await this.call(node, ['SET', key, key], ['WAIT', `${followers}`, '5000']);
       return (
-        outcome?.kind === 'ok' && outcome.reply.kind === 'integer' && Number(outcome.reply.value) >= followers
+        outcome.kind === 'ok' && outcome.reply.kind === 'integer' && Number(outcome.reply.value) >= followers
       );
     };
     assert.ok(await waitUntil(isWritten, WAIT_MS, 500), `node-${node} takes no writes`);
@@ -265,7 +258,7 @@ test('a rollback that nobody could detect in time is reported, and the lost writ
   // Node 2 is down before the snapshot is taken, so it has seen nothing later.
   await machines.kill([2]);
   const snapshot = await machines.snapshot(3, true);
-  const precious = async () => (await machines.call(1, ['SET', 'precious', '42']))?.kind === 'ok';
+  const precious = async () => (await machines.call(1, ['SET', 'precious', '42'])).kind === 'ok';
   assert.ok(await waitUntil(precious, WAIT_MS, 500));
   await machines.untilSeenBeyond(snapshot, 1);
   // The commit index reaches the disk with later entries.
@@ -273,7 +266,7 @@ test('a rollback that nobody could detect in time is reported, and the lost writ
   await machines.kill(NODES);
   await machines.restore(3, snapshot);
   for (const node of [2, 3]) machines.startNode(node, NODES);
-  const isLost = async () => (await machines.call(2, ['SET', 'precious', 'other', 'NX']))?.kind === 'ok';
+  const isLost = async () => (await machines.call(2, ['SET', 'precious', 'other', 'NX'])).kind === 'ok';
   assert.ok(await waitUntil(isLost, WAIT_MS, 500));
   // The first election may reuse a term of node 1. After another one, the logs differ in their terms.
   await machines.kill([2, 3]);

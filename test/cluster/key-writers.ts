@@ -7,8 +7,9 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
-import { type Address, type Outcome, RespClient } from '../../testkit/resp-client.js';
+import { type Address, callOnce, type Outcome, RespClient } from '../../testkit/resp-client.js';
 import type { RespReply } from '../../testkit/resp-parser.js';
+import { eventually } from '../../testkit/wait.js';
 import { type KeyKind, KINDS, type Step } from './key-kinds.js';
 
 /** A key as it must be found: one of these, as its kind shows it. */
@@ -54,14 +55,9 @@ export class KeyWriters {
   /** Resolves when so many commands more are acknowledged. */
   async progress(commands: number, timeoutMs: number): Promise<void> {
     const from = this.acknowledged;
-    const deadlineMs = performance.now() + timeoutMs;
-    while (this.acknowledged < from + commands) {
-      if (performance.now() > deadlineMs) {
-        const heard = JSON.stringify([...this.rejections]);
-        throw new Error(`stuck at ${this.acknowledged - from} of ${commands} commands; heard were ${heard}`);
-      }
-      await sleep(10);
-    }
+    const describe = () =>
+      `${commands} commands, got ${this.acknowledged - from}: ${JSON.stringify([...this.rejections])}`;
+    await eventually(describe, () => this.acknowledged >= from + commands, timeoutMs, 10);
     assert.deepEqual(this.faults, []);
   }
 
@@ -185,15 +181,9 @@ async function untilReplied(
 ): Promise<Exclude<RespReply, { kind: 'error' }>> {
   let last = '';
   for (const deadlineMs = performance.now() + REPLY_MS_MAX; performance.now() < deadlineMs; ) {
-    try {
-      const client = await RespClient.connect(address, TIMEOUT_MS);
-      const outcome = await client.call(...argv);
-      client.close();
-      if (outcome.kind === 'ok') return outcome.reply;
-      last = JSON.stringify(outcome);
-    } catch (error) {
-      last = String(error);
-    }
+    const outcome = await callOnce(address, TIMEOUT_MS, argv);
+    if (outcome.kind === 'ok') return outcome.reply;
+    last = JSON.stringify(outcome);
     await sleep(RECONNECT_MS);
   }
   throw new Error(`${argv.join(' ')}: never answered: ${last}`);

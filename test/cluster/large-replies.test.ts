@@ -1,20 +1,15 @@
 /** Much to read, through every node of a real cluster: pipelines written before anything is read, and large replies to many at once. */
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
+import { clusterForFile } from '../../testkit/fixtures.js';
 import { waitUntil } from '../../testkit/processes.js';
 import { RawSocket, request } from '../../testkit/raw-socket.js';
-import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { SEVERAL_SLOTS } from '../../testkit/talus-cluster.js';
 
 const WAIT_MS_MAX = 60_000;
 const NODES = [1, 2, 3];
 
-let cluster: TalusCluster;
-
-before(async () => {
-  cluster = await TalusCluster.start({ args: SEVERAL_SLOTS });
-});
-
-after(() => cluster?.stop());
+const cluster = await clusterForFile({ args: SEVERAL_SLOTS });
 
 /** What one client hears to these bytes; it begins to read when all of them are written. */
 async function replies(node: number, asked: Buffer, bytes: number): Promise<string> {

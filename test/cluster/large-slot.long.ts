@@ -4,8 +4,8 @@ import test from 'node:test';
 import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { runTalus, spawnTalus } from '../../testkit/admin.js';
+import { clusterForTest } from '../../testkit/fixtures.js';
 import { realEnv } from '../../testkit/real-env.js';
-import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { eventually } from '../../testkit/wait.js';
 import { clientOf } from '../transfer/servers.js';
 
@@ -14,8 +14,7 @@ const VALUE_BYTES = 1 << 20;
 const TOGETHER = 8;
 
 test(`a slot of ${GIB} GiB moves under writes`, async (context) => {
-  const cluster = await TalusCluster.start({ nodes: 4, args: ['--slots', '1', '--replicas', '3'] });
-  context.after(() => cluster.stop());
+  const cluster = await clusterForTest(context, { nodes: 4, args: ['--slots', '1', '--replicas', '3'] });
   const client = await clientOf(cluster.port);
   context.after(() => client.close());
   // Nothing that a disk or an engine could make smaller.

@@ -4,12 +4,11 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { TOPOLOGY_FILE } from '../../src/node/identity/data-directory.js';
-import { TalusCluster } from '../../testkit/talus-cluster.js';
+import { clusterForTest } from '../../testkit/fixtures.js';
 import { within } from '../../testkit/wait.js';
 
 test('without topology and placement manager, a node is loading; with both again, it has its keys', async (context) => {
-  const cluster = await TalusCluster.start({ nodes: 1, args: ['--slots', '1'] });
-  context.after(() => cluster.stop());
+  const cluster = await clusterForTest(context, { nodes: 1, args: ['--slots', '1'] });
   const ask = async (...words: readonly string[]): Promise<string> => {
     const client = await cluster.connect();
     const outcome = await client.call(...words).finally(() => client.close());

@@ -8,11 +8,12 @@ import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { runTalus, TALUS } from '../../testkit/admin.js';
 import type { Outcome } from '../../testkit/child.js';
 import { startEtcd } from '../../testkit/etcd.js';
 import { freePorts } from '../../testkit/ports.js';
-import { isAlive, packageRoot } from '../../testkit/processes.js';
+import { isAlive } from '../../testkit/processes.js';
 import { buildReleased, SECOND_RELEASE } from '../../testkit/released-build.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from '../../testkit/wait.js';

@@ -13,6 +13,7 @@ import { removeDirectory } from '../../testkit/directories.js';
 import { Namespaces } from '../../testkit/namespaces.js';
 import { NodeGroup } from '../../testkit/node-group.js';
 import { RespClient } from '../../testkit/resp-client.js';
+import { retry } from '../../testkit/wait.js';
 import {
   assertTruthful,
   type Block,
@@ -47,16 +48,7 @@ execFileSync('sh', ['-c', 'mkdir -p /run/netns && mount -t tmpfs netns /run/netn
 const network = Namespaces.create(NODE_IDS.length, '10.0.0');
 
 /** Repeats the assertions until they hold. */
-async function eventually<T>(check: () => Promise<T>): Promise<T> {
-  for (const endMs = Date.now() + WAIT_MS_MAX; ; await sleep(1000)) {
-    try {
-      return await check();
-    } catch (error) {
-      if (Date.now() > endMs) throw error;
-      console.log(`  not yet: ${String(error).replace(/\s+/g, ' ').slice(0, 200)}`);
-    }
-  }
-}
+const eventually = <T>(check: () => Promise<T>): Promise<T> => retry(check, WAIT_MS_MAX, 1000);
 
 function get(nodeId: number, port: number, path: string): Promise<Response> {
   return fetch(`http://${network.hostOf(nodeId)}:${port}${path}`, { signal: AbortSignal.timeout(5000) });

@@ -1,8 +1,8 @@
 /** A package of its own, so that no build runs: with the project's way to start, and its commands where npx finds them. */
 import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { TALUS } from '../../testkit/admin.js';
-import { packageRoot } from '../../testkit/processes.js';
 
 export async function writePackage(directory: string): Promise<string> {
   const own = JSON.parse(await readFile(join(packageRoot(), 'package.json'), 'utf8')) as {

@@ -7,14 +7,14 @@
  * minutes need a machine that does little else. Merging takes half an hour: PM waits ten minutes after each change.
  */
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Queue, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
 import { connectAdmin } from '../../src/index.js';
 import type { AdminSlot } from '../../src/rpc/admin/admin-wire.js';
+import { clusterForFile } from '../../testkit/fixtures.js';
 import { waitUntil } from '../../testkit/processes.js';
-import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { Load } from './load.js';
 import { ScannedKeys } from './scanned-keys.js';
 
@@ -29,14 +29,9 @@ const BUSY_PAUSE_MS = 2000;
 const QUIET_PAUSE_MS = 15_000;
 
 const balances = ACCOUNTS.map(() => 0);
-let cluster: TalusCluster;
 let load: Load;
 
-before(async () => {
-  cluster = await TalusCluster.start({ environment: { TALUS_SPLIT_BUSY: `${BUSY_PERCENT}` } });
-});
-
-after(() => cluster?.stop());
+const cluster = await clusterForFile({ environment: { TALUS_SPLIT_BUSY: `${BUSY_PERCENT}` } });
 
 async function slotsOf(name: string): Promise<readonly AdminSlot[]> {
   const admin = connectAdmin({ pm: [cluster.pmAddress] });

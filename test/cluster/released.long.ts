@@ -8,10 +8,10 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { run } from '../../testkit/child.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
-import { packageRoot } from '../../testkit/processes.js';
-import { TalusCluster } from '../../testkit/talus-cluster.js';
+import { clusterForTest } from '../../testkit/fixtures.js';
 
 const RELEASED = join(packageRoot(), '..', 'shared', 'testdata', 'released');
 const ARCHIVE = /\.tar\.gz$/;
@@ -35,8 +35,7 @@ for (const { directory, archive } of archives) {
     const home = temporaryDirectory(t);
     const unpacked = await run('tar', ['-xzf', join(directory, archive), '-C', home]);
     assert.equal(unpacked.code, 0, unpacked.stderr);
-    const cluster = await TalusCluster.start({ directory: home });
-    t.after(() => cluster.stop());
+    const cluster = await clusterForTest(t, { directory: home });
     const program = [
       join(directory, 'read-back.mjs'),
       `${cluster.port}`,

@@ -3,7 +3,7 @@
  * gone from the disks.
  */
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BUSY } from './load.js';
 import { NODES, ResizedCluster, SLOTS } from './resized-cluster.js';
@@ -11,13 +11,8 @@ import { NODES, ResizedCluster, SLOTS } from './resized-cluster.js';
 /** Beyond a few checkpoints and the clearing of what they left behind. */
 const IDLE_MS = 5000;
 
-let resized: ResizedCluster;
-
-before(async () => {
-  resized = await ResizedCluster.start();
-});
-
-after(() => resized?.stop());
+const resized = await ResizedCluster.start();
+after(() => resized.stop());
 
 test('from three to five and back under load, without a client error', async () => {
   const load = resized.load('grow', BUSY);

@@ -2,7 +2,7 @@
  * Replica counts that change again and again under load, while PM is killed, and while nodes are: the wish comes true all the same.
  */
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { signal } from '../../testkit/processes.js';
 import { BUSY } from './load.js';
@@ -14,13 +14,8 @@ const MIDDLE_MS = 1500;
 const DOWN_MS = 4000;
 const IDLE_MS = 5000;
 
-let resized: ResizedCluster;
-
-before(async () => {
-  resized = await ResizedCluster.start();
-});
-
-after(() => resized?.stop());
+const resized = await ResizedCluster.start();
+after(() => resized.stop());
 
 /** Kills a process in the middle of a change, and starts it again. */
 async function changeWithDeath(replicas: number, name: string): Promise<void> {

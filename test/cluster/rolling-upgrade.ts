@@ -53,13 +53,8 @@ export async function replace(cluster: TalusCluster, name: string, program: stri
 export async function assertNothingLost(writers: readonly Writer[], client: RespClient): Promise<void> {
   for (const writer of writers) await writer.stop();
   const found = new Set<string>();
-  for (let key = 0; key < 7; key++) {
-    const outcome = await client.call('SMEMBERS', `seen:${key}`);
-    assert.equal(outcome.kind, 'ok');
-    if (outcome.kind === 'ok' && outcome.reply.kind === 'array') {
-      for (const item of outcome.reply.items) if (item.kind === 'bulk') found.add(item.text);
-    }
-  }
+  for (let key = 0; key < 7; key++)
+    for (const member of (await client.query('SMEMBERS', `seen:${key}`)) as string[]) found.add(member);
   client.close();
   for (const writer of writers) {
     assert.deepEqual(writer.rejected, []);

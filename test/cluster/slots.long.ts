@@ -3,7 +3,7 @@
  * a node is killed in the middle: nobody sees more than the kill.
  */
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { signal } from '../../testkit/processes.js';
 import { BalancedCluster } from './balanced-cluster.js';
@@ -15,13 +15,8 @@ const FIFTY: Habits = { clients: 50, commands: 20, pauseMs: 0 };
 const UNCERTAIN_MS_MAX = 1000;
 const KILLED = 'node-2';
 
-let balanced: BalancedCluster;
-
-before(async () => {
-  balanced = await BalancedCluster.start();
-});
-
-after(() => balanced?.stop());
+const balanced = await BalancedCluster.start();
+after(() => balanced.stop());
 
 async function haveSlots(count: number): Promise<void> {
   const { cluster } = balanced;

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { clusterForTest } from '../../testkit/fixtures.js';
 import type { Outcome, RespClient } from '../../testkit/resp-client.js';
-import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from '../../testkit/wait.js';
 
 const SLOTS = 4;
@@ -33,7 +33,7 @@ function found(text: string): object {
 }
 
 test('a node that lags beyond the kept log is brought up by snapshots, and holds everything', async (context) => {
-  const cluster = await TalusCluster.start({
+  const cluster = await clusterForTest(context, {
     args: ['--slots', `${SLOTS}`],
     environment: {
       TALUS_LOG_TAIL_BYTES: '1024',
@@ -41,7 +41,6 @@ test('a node that lags beyond the kept log is brought up by snapshots, and holds
       TALUS_SNAPSHOT_BYTES_PER_SECOND: `${1 << 20}`,
     },
   });
-  context.after(() => cluster.stop());
   const client = await cluster.connect(1);
   await write(client, 'before', 50);
   await cluster.kill('node-3');

@@ -6,11 +6,12 @@
 import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { run } from '../../testkit/child.js';
+import { clusterForFile } from '../../testkit/fixtures.js';
 import { waitUntil } from '../../testkit/processes.js';
 import type { Outcome as Reply, RespClient } from '../../testkit/resp-client.js';
-import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { SEVERAL_SLOTS } from '../../testkit/talus-cluster.js';
 
 interface Status {
   readonly clusterId: string;
@@ -42,13 +43,8 @@ interface StatusTable {
 }
 
 const LEADERS_SPREAD_MS_MAX = 90_000;
-let cluster: TalusCluster;
 
-before(async () => {
-  cluster = await TalusCluster.start({ args: SEVERAL_SLOTS });
-});
-
-after(() => cluster?.stop());
+const cluster = await clusterForFile({ args: SEVERAL_SLOTS });
 
 const status = async (): Promise<Status> =>
   JSON.parse(await cluster.talusOutput('status', '--json')) as Status;

@@ -5,8 +5,9 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import test from 'node:test';
+import { clusterForTest } from '../../testkit/fixtures.js';
 import { waitUntil } from '../../testkit/processes.js';
-import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { SEVERAL_SLOTS } from '../../testkit/talus-cluster.js';
 
 interface Told {
   readonly traceId: string;
@@ -45,14 +46,13 @@ test('a write is followed from the node that its client is at to the leader, its
   await once(collector, 'listening');
   t.after(() => collector.close());
   const { port } = collector.address() as AddressInfo;
-  const cluster = await TalusCluster.start({
+  const cluster = await clusterForTest(t, {
     args: SEVERAL_SLOTS,
     environment: {
       TALUS_TRACE_ENDPOINT: `http://127.0.0.1:${port}/v1/traces`,
       TALUS_TRACE_PER_THOUSAND: '1000',
     },
   });
-  t.after(() => cluster.stop());
   const client = await cluster.connect();
   t.after(() => client.close());
   for (let at = 0; at < WRITES; at++) await client.call('SET', `private-key-${at}`, 'private-value');

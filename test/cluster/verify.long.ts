@@ -8,6 +8,7 @@ import { keyHashesOf, recordKey } from '../../src/slot/model/key-encoding.js';
 import { encodeRecord } from '../../src/slot/state/record-codec.js';
 import { withChecksums } from '../../src/storage/engine/checksum-engine.js';
 import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
+import { callOnce } from '../../testkit/resp-client.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from '../../testkit/wait.js';
 import { KeyWriters } from './key-writers.js';
@@ -34,15 +35,9 @@ after(() => cluster?.stop());
 
 /** Sends the commands on one connection, and returns the text of the last reply. */
 async function call(node: number, ...commands: readonly (readonly string[])[]): Promise<string | undefined> {
-  const client = await cluster.connect(node, WAIT_MS_MAX);
-  let text: string | undefined;
-  for (const command of commands) {
-    const outcome = await client.call(...command);
-    assert.ok(outcome.kind === 'ok', JSON.stringify(outcome));
-    text = outcome.reply.kind === 'bulk' ? outcome.reply.text : undefined;
-  }
-  client.close();
-  return text;
+  const outcome = await callOnce(cluster.addresses[node - 1]!, WAIT_MS_MAX, ...commands);
+  assert.ok(outcome.kind === 'ok', JSON.stringify(outcome));
+  return outcome.reply.kind === 'bulk' ? outcome.reply.text : undefined;
 }
 
 function valueOn(node: number): Promise<string | undefined> {

@@ -104,8 +104,8 @@ function withoutFault<Result>(first: () => Result, again: () => Result): Result 
 }
 
 /** `command => reply` a line, on one slot; `+n` lets n milliseconds pass. */
-export function scenario(text: string): void {
-  const slot = new FakeSlot(1_700_000_000_000);
+export function scenario(text: string, nowMs = 1_700_000_000_000): void {
+  const slot = new FakeSlot(nowMs);
   for (const line of text.trim().split('\n')) {
     const [command = '', reply] = line.trim().split(' => ');
     if (command.startsWith('+')) slot.nowMs += Number(command);

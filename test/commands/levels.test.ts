@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { SlotCommand } from '../../src/commands/core/command-spec.js';
 import { commandTable, lookupCommand } from '../../src/commands/core/command-table.js';
-import { packageRoot } from '../../testkit/processes.js';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { FakeSlot } from './fake-slot.js';
 import { execute, show, words } from './harness.js';
 

@@ -5,19 +5,11 @@ import { FIRST_LEVEL, PROBABILISTIC_TYPES_LEVEL } from '../../src/cluster/featur
 import { lookupCommand } from '../../src/commands/core/command-table.js';
 import { checkFeatureLevel } from '../../src/commands/core/feature-levels.js';
 import { xxh3 } from '../../src/util/hashes.js';
-import { FakeSlot } from './fake-slot.js';
-import { run, words } from './harness.js';
+import { scenario as scenarioAt, words } from './harness.js';
 
 const NOW_MS = 1_700_000_000_000;
 
-/** `command => reply` a line, on one slot. */
-function scenario(text: string): void {
-  const slot = new FakeSlot(NOW_MS);
-  for (const line of text.trim().split('\n')) {
-    const [command = '', reply] = line.trim().split(' => ');
-    assert.equal(run(slot, command), reply, command);
-  }
-}
+const scenario = (text: string): void => scenarioAt(text, NOW_MS);
 
 test('SET compares before it sets; what is not there equals nothing', () => {
   scenario(`set k a ifeq b => nil

@@ -2,7 +2,7 @@
  * Values on their way between a real Redis and this project, by DUMP and RESTORE: both ways, in all encodings, and damaged.
  */
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { after, test } from 'node:test';
 import { decodeDumpPayload, encodeDumpPayload } from '../../src/rdb/dump-payload.js';
 import { Input, ShortInput } from '../../src/rdb/input.js';
 import { readValue } from '../../src/rdb/read-value.js';
@@ -33,12 +33,7 @@ const READING: Readonly<Record<Kind, string>> = {
   zset: 'zrange copy 0 -1 withscores',
 };
 
-let pair: Pair;
-
-before(async () => {
-  pair = await Pair.start(2);
-});
-
+const pair = await Pair.start(2);
 after(() => pair.stop());
 
 class Values {

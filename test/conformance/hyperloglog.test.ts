@@ -1,6 +1,6 @@
 /** HyperLogLogs: the same counts as a real Redis', and bytes that each of the two takes from the other. */
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { after, test } from 'node:test';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { show, words } from '../commands/harness.js';
 import { Pair } from './pair.js';
@@ -8,12 +8,7 @@ import { Pair } from './pair.js';
 const SIZES = [0, 1, 10, 100, 1000, 3000, 10_000, 60_000];
 const ADDED_AT_ONCE = 1000;
 
-let pair: Pair;
-
-before(async () => {
-  pair = await Pair.start();
-});
-
+const pair = await Pair.start();
 after(() => pair.stop());
 
 function elements(random: Random, count: number): Buffer[] {

@@ -3,7 +3,7 @@
  * so that most of what is read was written, dropped and loaded again.
  */
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { after, test } from 'node:test';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { BODY_LIMITS } from '../../src/slot/model/value-body.js';
 import { RealRedis } from '../../testkit/redis-server.js';
@@ -18,12 +18,7 @@ const COMMANDS_PER_SEED = 150;
 
 const machine = shownBy(show);
 
-let redis: RealRedis;
-
-before(async () => {
-  redis = await RealRedis.start();
-});
-
+const redis = await RealRedis.start();
 after(() => redis.stop());
 
 /** Both, side by side. */

@@ -5,7 +5,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { packageRoot } from '../../testkit/processes.js';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { documentVerdicts, type Verdict } from './answers-documents.js';
 import { filterVerdicts } from './answers-filters.js';
 

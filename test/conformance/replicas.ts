@@ -21,7 +21,7 @@ import { readRows } from '../storage/plain-state.js';
 import type { Machine, Step } from './steps.js';
 
 /** So low that a handful of elements lies in pages. */
-const LIMITS: BodyLimits = {
+export const LIMITS: BodyLimits = {
   inlineEntriesMax: 3,
   inlineBytesMax: 80,
   pageBytesTarget: 100,

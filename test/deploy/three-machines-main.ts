@@ -13,6 +13,7 @@ import { systemEnv } from '../../src/runtime/system-env.js';
 import type { Child } from '../../testkit/child.js';
 import { Namespaces } from '../../testkit/namespaces.js';
 import { RespClient } from '../../testkit/resp-client.js';
+import { retry } from '../../testkit/wait.js';
 import { Machine, makeNetwork } from './machines.js';
 
 const PASSWORD = 'a-password';
@@ -54,12 +55,7 @@ async function run(number: number, command: string): Promise<string> {
 }
 
 async function until(number: number, command: string, awaited: RegExp): Promise<void> {
-  let said = '';
-  for (const endMs = Date.now() + PATIENCE_MS; Date.now() < endMs; await sleep(200)) {
-    said = await run(number, command).catch(String);
-    if (awaited.test(said)) return console.log(said);
-  }
-  assert.fail(`${command} on host-${number} never says ${awaited}: ${said}`);
+  await retry(async () => assert.match(await run(number, command).catch(String), awaited), PATIENCE_MS, 200);
 }
 
 /** The page's command, with the ticket that the first machine has shown. */

@@ -18,7 +18,7 @@ import { listenGrpc } from '../../src/rpc/grpc/grpc-listener.js';
 import { decodeReport, encodeReport } from '../../src/rpc/placement/placement-wire.js';
 import { loadSecurityFromSettings } from '../../src/rpc/security/credentials.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
-import { listen } from '../../testkit/ports.js';
+import { freePort, listen } from '../../testkit/ports.js';
 import { realEnv } from '../../testkit/real-env.js';
 import { address as nodeAddress } from '../pm/world.js';
 
@@ -125,7 +125,7 @@ test('a ticket that is over, or of another cluster, or cut, is refused with what
 
 test('the other addresses of a ticket serve where the first is lost', async (t) => {
   const { address, joinToken } = await startCluster(t);
-  const closed = await closedPort();
+  const closed = await freePort();
   const { managers } = await joinCluster(
     parseJoinToken(joinToken()),
     [`127.0.0.1:${closed}`, address],
@@ -151,7 +151,7 @@ test('what is no cluster is named, and hears nothing of the ticket', async (t) =
   await assert.rejects(joinCluster(read, [`127.0.0.1:${port}`], ANY, realEnv), /does not use TLS/);
   assert.ok(heard !== '' && !heard.includes(read.secret.toString('latin1')));
   await assert.rejects(
-    joinCluster(read, [`127.0.0.1:${await closedPort()}`], ANY, realEnv),
+    joinCluster(read, [`127.0.0.1:${await freePort()}`], ANY, realEnv),
     /cannot reach any node of the cluster: .*connection refused/,
   );
 });
@@ -197,11 +197,3 @@ test('a certificate that nobody renews is at risk in its last month', async (t) 
   assert.match(risksAfter(360)[0]!, /^the TLS certificate of one \(1\) expires in [45] days; /);
   assert.deepEqual(expiringCertificateRisks({ nodes }, { certificateEndsMs: () => undefined }, NOW_MS), []);
 });
-
-async function closedPort(): Promise<number> {
-  const server = createServer();
-  const port = await listen(server);
-
-  await new Promise((resolve) => server.close(resolve));
-  return port;
-}

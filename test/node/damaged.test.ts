@@ -4,77 +4,29 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { GroupInfo, GroupMember } from '../../src/cluster/topology.js';
 import { CORRUPTION_FILE, CorruptionLog } from '../../src/node/replicas/corrupt-replicas.js';
 import { ReplicaGc } from '../../src/node/replicas/replica-gc.js';
-import { Replicas } from '../../src/node/replicas/replicas.js';
 import type { RemovalProof } from '../../src/node/routing/forwarder.js';
-import { TopologyView } from '../../src/node/topology/topology-view.js';
 import type { MemberId, Message } from '../../src/raft/message.js';
-import type { Reply } from '../../src/resp/reply.js';
-import { stateMachine } from '../../src/scripting/state-machine.js';
-import { Checkpointer } from '../../src/slot/checkpoint/checkpointer.js';
-import { RangeMappedEngine } from '../../src/slot/engine/range-mapped-engine.js';
 import { decodeDescriptor, toMemberId } from '../../src/slot/model/replica-descriptor.js';
-import { RaftScheduler } from '../../src/slot/raft-scheduler.js';
-import { SharedPool } from '../../src/slot/state/pool/shared-pool.js';
 import type { RecoveredReplica } from '../../src/storage/binlog/binlog.js';
 import { CorruptionError } from '../../src/storage/corruption.js';
-import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
-import { VirtualClock } from '../pm/virtual-env.js';
 import { SimFiles } from '../sim/sim-files.js';
-import { HandBinlog, noSnapshots, SETTINGS } from '../slot/group.js';
-import { CHECKPOINT } from '../slot/home.js';
 import { recoveredReplica } from './recovered.js';
+import { ReplicasHarness } from './replicas-harness.js';
 
 const SELF = 1;
 const GROUP = 10;
 const FIRST = toMemberId(SELF, 0);
 const SECOND = toMemberId(SELF, 1);
 
-class Ground {
-  readonly clock = new VirtualClock();
-  readonly env = this.clock.env(1).env;
-  readonly events: string[] = [];
-  readonly binlog = new HandBinlog((what) => void this.events.push(what));
-  readonly engine = new RangeMappedEngine(new MemoryEngine());
-  readonly checkpointer = new Checkpointer(this.env, this.engine, CHECKPOINT, 0, fail);
-  readonly scheduler = new RaftScheduler<Reply>(this.env, this.binlog, 10, fail, () => {});
-  readonly notes: CorruptionLog;
-  readonly replicas: Replicas;
-  private epoch = 0;
-
-  constructor(readonly files = new SimFiles()) {
-    this.notes = new CorruptionLog(files);
-    this.replicas = new Replicas({
-      env: this.env,
-      engine: this.engine,
-      binlog: this.binlog,
-      scheduler: this.scheduler,
-      checkpointer: this.checkpointer,
-      stateMachineFor: () => stateMachine,
-      settings: SETTINGS,
-      pool: new SharedPool(SETTINGS),
-      snapshots: noSnapshots(),
-      sendRaftMessage: (to, _groupId, message) => void this.events.push(`to ${to}: ${message.kind}`),
-      onLeaderDiscovered: () => {},
-      statusChanged: () => {},
-      isDown: () => false,
-      announceBusy: () => {},
-      intervalOf: () => undefined,
-      featureLevel: () => FEATURE_LEVEL,
-      wakeClient: () => true,
-      entryApplied: () => {},
-      channels: () => ({ publishNotices: () => {}, invalidateKeys: () => {}, needsKeyEvents: false }),
-      corruptionLog: this.notes,
-      fatal: fail,
-    });
-    this.scheduler.start();
-  }
-
-  get here(): MemberId[] {
-    return [...this.replicas.all].map(({ descriptor }) => descriptor.memberId);
+class Ground extends ReplicasHarness {
+  constructor(
+    readonly files = new SimFiles(),
+    readonly notes = new CorruptionLog(files),
+  ) {
+    super(notes);
   }
 
   /** Why its damaged replicas are. */
@@ -87,12 +39,6 @@ class Ground {
     return records.map(({ replicaId }) => replicaId);
   }
 
-  view(...groups: readonly GroupInfo[]): TopologyView {
-    const slots = groups.length;
-    const table = { tableId: 4, name: 't', slots, replicas: 3, mode: 'quorum' as const, groups };
-    return new TopologyView({ clusterId: 'c', epoch: ++this.epoch, nodes: [], tables: [table] });
-  }
-
   follow(...groups: readonly GroupInfo[]): Promise<void> {
     return this.clock.settle(this.replicas.applyTopology(this.view(...groups), SELF));
   }
@@ -102,10 +48,6 @@ class Ground {
     this.replicas.receive(GROUP, heartbeat as Message);
     await this.clock.pass(20);
   }
-}
-
-function fail(reason: unknown): void {
-  assert.fail(String(reason));
 }
 
 function group(incarnation: number, groupId = GROUP, nodes: readonly number[] = [1, 2, 3]): GroupInfo {

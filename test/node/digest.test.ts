@@ -8,21 +8,12 @@ import { type DigestResult, digestRange, type RangeDigest } from '../../src/node
 import { seededRandom } from '../../src/runtime/random.js';
 import type { CommandEntry } from '../../src/slot/model/log-entry.js';
 import type { Argv } from '../../src/slot/model/state-machine.js';
-import type { BodyLimits } from '../../src/slot/model/value-body.js';
 import type { EngineWrite } from '../../src/storage/engine/engine.js';
 import { randomModules, randomNewer } from '../conformance/random-newer.js';
-import { onTheWire } from '../conformance/replicas.js';
+import { LIMITS, onTheWire } from '../conformance/replicas.js';
 import { Home } from '../slot/home.js';
 import { argv } from '../slot/tiny-machine.js';
 
-/** Small enough that most values have pages. */
-const LIMITS: BodyLimits = {
-  inlineEntriesMax: 3,
-  inlineBytesMax: 80,
-  pageBytesTarget: 100,
-  stringBytesMax: 60,
-  chunkBytes: 24,
-};
 const START: RowCursor = { row: NEW_PASS.row, page: NEW_PASS.page };
 const START_MS = 1_700_000_000_000;
 const EVERYTHING = 1 << 30;

@@ -8,13 +8,12 @@ import {
   encodeReplyMessage,
   encodeRequest,
 } from '../../src/node/routing/wire.js';
-import { encodeReply } from '../../src/resp/encoder.js';
 import { array, bulk, type Reply } from '../../src/resp/reply.js';
-import { ReplyWriter } from '../../src/resp/writer.js';
 import type { SlotRequest } from '../../src/slot/requests/request.js';
 import type { AckQuery } from '../../src/slot/requests/wait-acks.js';
 import { FormatError } from '../../src/util/bytes.js';
 import { VirtualClock } from '../pm/virtual-env.js';
+import { encoded } from '../resp/feeding.js';
 import { Fleet } from './fleet.js';
 
 interface Served {
@@ -239,8 +238,4 @@ test('a node of a version that knows no parts gets its reply whole', () => {
   });
 });
 
-function bytesOf(reply: Reply): Buffer {
-  const out = new ReplyWriter();
-  encodeReply(reply, 'peer', out);
-  return out.take();
-}
+const bytesOf = (reply: Reply): Buffer => encoded(reply, 'peer');

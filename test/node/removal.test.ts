@@ -4,75 +4,21 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { GroupInfo, GroupMember } from '../../src/cluster/topology.js';
 import { ReplicaGc } from '../../src/node/replicas/replica-gc.js';
-import { Replicas } from '../../src/node/replicas/replicas.js';
 import type { RemovalProof } from '../../src/node/routing/forwarder.js';
-import { TopologyView } from '../../src/node/topology/topology-view.js';
 import type { MemberId, Message } from '../../src/raft/message.js';
-import type { Reply } from '../../src/resp/reply.js';
-import { stateMachine } from '../../src/scripting/state-machine.js';
-import { Checkpointer } from '../../src/slot/checkpoint/checkpointer.js';
-import { RangeMappedEngine } from '../../src/slot/engine/range-mapped-engine.js';
 import { decodeDescriptor, toMemberId } from '../../src/slot/model/replica-descriptor.js';
-import { RaftScheduler } from '../../src/slot/raft-scheduler.js';
-import { SharedPool } from '../../src/slot/state/pool/shared-pool.js';
 import type { RecoveredReplica } from '../../src/storage/binlog/binlog.js';
-import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
-import { VirtualClock } from '../pm/virtual-env.js';
-import { HandBinlog, noSnapshots, SETTINGS } from '../slot/group.js';
-import { CHECKPOINT } from '../slot/home.js';
 import { recoveredReplica } from './recovered.js';
+import { ReplicasHarness } from './replicas-harness.js';
 
 const SELF = 4;
 const GROUP = 10;
 const FIRST = toMemberId(SELF, 1);
 const SECOND = toMemberId(SELF, 2);
 
-class Ground {
-  readonly clock = new VirtualClock();
-  readonly env = this.clock.env(1).env;
-  readonly events: string[] = [];
-  /** Leaders that spoke to members that are not here. */
-  readonly heard: string[] = [];
-  readonly binlog = new HandBinlog((what) => void this.events.push(what));
-  readonly engine = new RangeMappedEngine(new MemoryEngine());
-  readonly checkpointer = new Checkpointer(this.env, this.engine, CHECKPOINT, 0, fail);
-  readonly scheduler = new RaftScheduler<Reply>(this.env, this.binlog, 10, fail, () => {});
-  readonly replicas = new Replicas({
-    env: this.env,
-    engine: this.engine,
-    binlog: this.binlog,
-    scheduler: this.scheduler,
-    checkpointer: this.checkpointer,
-    stateMachineFor: () => stateMachine,
-    settings: SETTINGS,
-    pool: new SharedPool(SETTINGS),
-    snapshots: noSnapshots(),
-    sendRaftMessage: (to, _groupId, message) => void this.events.push(`to ${to}: ${message.kind}`),
-    onLeaderDiscovered: (_groupId, { nodeId, term }) => void this.heard.push(`${nodeId} leads in ${term}`),
-    statusChanged: () => {},
-    isDown: () => false,
-    announceBusy: () => {},
-    intervalOf: () => undefined,
-    featureLevel: () => FEATURE_LEVEL,
-    wakeClient: () => true,
-    entryApplied: () => {},
-    channels: () => ({ publishNotices: () => {}, invalidateKeys: () => {}, needsKeyEvents: false }),
-    fatal: fail,
-  });
-  private epoch = 0;
-
-  constructor() {
-    this.scheduler.start();
-  }
-
-  /** Here and in `this` group, as ids. */
-  get here(): MemberId[] {
-    return [...this.replicas.all].map(({ descriptor }) => descriptor.memberId);
-  }
-
+class Ground extends ReplicasHarness {
   desired(
     members: readonly GroupMember[] | undefined,
     birthNodeIds: readonly number[] = [1, 2, 3],
@@ -82,9 +28,7 @@ class Ground {
       birthNodeIds,
       ...(members && { members, nextIncarnation: 9 }),
     };
-    const table = { tableId: 4, name: 't', slots: 1, replicas: 3, mode: 'quorum' as const, groups: [group] };
-    const view = new TopologyView({ clusterId: 'c', epoch: ++this.epoch, nodes: [], tables: [table] });
-    return this.clock.settle(this.replicas.applyTopology(view, SELF));
+    return this.clock.settle(this.replicas.applyTopology(this.view(group), SELF));
   }
 
   /** What a leader says to one of its members. */
@@ -93,10 +37,6 @@ class Ground {
     this.replicas.receive(GROUP, { ...heartbeat, to, ...more } as Message);
     await this.clock.pass(20);
   }
-}
-
-function fail(reason: unknown): void {
-  assert.fail(String(reason));
 }
 
 function members(...incarnations: readonly number[]): readonly GroupMember[] {

@@ -1,68 +1,19 @@
 /** How replicas come to be on a node and how they go: births and tombstones are durable before anyone can tell. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FEATURE_LEVEL } from '../../src/cluster/features.js';
-import { Replicas } from '../../src/node/replicas/replicas.js';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
-import type { Reply } from '../../src/resp/reply.js';
-import { stateMachine } from '../../src/scripting/state-machine.js';
-import { Checkpointer } from '../../src/slot/checkpoint/checkpointer.js';
 import { readStoredStates } from '../../src/slot/checkpoint/stored-states.js';
-import { RangeMappedEngine } from '../../src/slot/engine/range-mapped-engine.js';
 import { ALL_HASH_SLOTS } from '../../src/slot/model/position.js';
 import { decodeDescriptor } from '../../src/slot/model/replica-descriptor.js';
-import { RaftScheduler } from '../../src/slot/raft-scheduler.js';
-import { SharedPool } from '../../src/slot/state/pool/shared-pool.js';
 import type { RecoveredReplica } from '../../src/storage/binlog/binlog.js';
-import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
-import { VirtualClock } from '../pm/virtual-env.js';
-import { HandBinlog, noSnapshots, SETTINGS } from '../slot/group.js';
-import { CHECKPOINT } from '../slot/home.js';
 import { recoveredReplica } from './recovered.js';
+import { ReplicasHarness } from './replicas-harness.js';
 
 const SELF = 1;
 
-class Ground {
-  readonly clock = new VirtualClock();
-  readonly env = this.clock.env(1).env;
-  readonly events: string[] = [];
-  readonly binlog = new HandBinlog((what) => void this.events.push(what));
-  readonly engine = new RangeMappedEngine(new MemoryEngine());
-  readonly checkpointer = new Checkpointer(this.env, this.engine, CHECKPOINT, 0, (reason) =>
-    assert.fail(String(reason)),
-  );
-  readonly scheduler = new RaftScheduler<Reply>(
-    this.env,
-    this.binlog,
-    10,
-    (reason) => assert.fail(String(reason)),
-    () => {},
-  );
-  readonly replicas = new Replicas({
-    env: this.env,
-    engine: this.engine,
-    binlog: this.binlog,
-    scheduler: this.scheduler,
-    checkpointer: this.checkpointer,
-    stateMachineFor: () => stateMachine,
-    settings: SETTINGS,
-    pool: new SharedPool(SETTINGS),
-    snapshots: noSnapshots(),
-    sendRaftMessage: (to, groupId, message) => void this.events.push(`${groupId} to ${to}: ${message.kind}`),
-    onLeaderDiscovered: () => {},
-    statusChanged: () => {},
-    entryApplied: () => {},
-    channels: () => ({ publishNotices: () => {}, invalidateKeys: () => {}, needsKeyEvents: false }),
-    isDown: () => false,
-    announceBusy: () => {},
-    intervalOf: () => undefined,
-    featureLevel: () => FEATURE_LEVEL,
-    wakeClient: () => true,
-    fatal: (reason) => assert.fail(String(reason)),
-  });
-
-  constructor() {
-    this.scheduler.start();
+class Ground extends ReplicasHarness {
+  protected override destination(to: number, groupId: number): string {
+    return `${groupId} to ${to}`;
   }
 
   get groups(): number[] {

@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL, FIRST_LEVEL } from '../../src/cluster/features.js';
-import { PmError } from '../../src/pm/errors.js';
 import { pause } from '../../src/runtime/env.js';
+import { rejection } from './rejection.js';
 import { address, registrationKey, World, type WorldNode, type WorldPm } from './world.js';
 
 const WISH = { name: 'users', slots: 8, replicas: 3, mode: 'quorum' as const };
@@ -16,15 +16,6 @@ async function threeNodes(world: World, pm: WorldPm): Promise<readonly WorldNode
   for (const key of ['a', 'b', 'c']) nodes.push(await world.node(pm, key));
   await world.clock.pass(50);
   return nodes;
-}
-
-function rejection(code: string, message: RegExp): (error: unknown) => boolean {
-  return (error) => {
-    assert.ok(error instanceof PmError, String(error));
-    assert.equal(error.code, code);
-    assert.match(error.message, message);
-    return true;
-  };
 }
 
 test('a registration key gets one id, for ever; other keys get others', async () => {

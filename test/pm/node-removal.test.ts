@@ -5,8 +5,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { desiredMembers, desiredNodeIds } from '../../src/cluster/group-members.js';
 import type { GroupInfo, GroupMember } from '../../src/cluster/topology.js';
-import { PmError } from '../../src/pm/errors.js';
 import { tablesPlacedOn } from '../../src/pm/nodes/removal.js';
+import { rejection } from './rejection.js';
 import { World, type WorldNode, type WorldPm } from './world.js';
 
 interface Cluster {
@@ -65,15 +65,6 @@ async function pass(cluster: Cluster, seconds: number): Promise<void> {
 
 function isDesired({ pm }: Cluster, nodeId: number): boolean {
   return tablesPlacedOn(pm.manager.state(), nodeId).length > 0;
-}
-
-function rejection(code: string, message: RegExp): (error: unknown) => boolean {
-  return (error) => {
-    assert.ok(error instanceof PmError, String(error));
-    assert.equal(error.code, code);
-    assert.match(error.message, message);
-    return true;
-  };
 }
 
 function risks({ pm }: Cluster): readonly string[] {

@@ -5,8 +5,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { desiredMembers, desiredNodeIds, hasMember } from '../../src/cluster/group-members.js';
 import type { GroupInfo, GroupMember } from '../../src/cluster/topology.js';
-import { PmError } from '../../src/pm/errors.js';
 import type { Operation } from '../../src/pm/operations/operation.js';
+import { rejection } from './rejection.js';
 import { World, type WorldNode, type WorldPm } from './world.js';
 
 const NAMES = ['a', 'b', 'c', 'd', 'e'];
@@ -72,15 +72,6 @@ class Cluster {
       this.arrivalsMax = Math.max(this.arrivalsMax, arriving.length);
     }
   }
-}
-
-function rejection(code: string, message: RegExp): (error: unknown) => boolean {
-  return (error) => {
-    assert.ok(error instanceof PmError, String(error));
-    assert.equal(error.code, code);
-    assert.match(error.message, message);
-    return true;
-  };
 }
 
 test('a drained node gives all it has, a few at a time, takes nothing new, and can be taken out then', async () => {

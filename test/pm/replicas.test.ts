@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { desiredMembers } from '../../src/cluster/group-members.js';
 import type { GroupInfo, GroupMember } from '../../src/cluster/topology.js';
-import { PmError } from '../../src/pm/errors.js';
+import { rejection } from './rejection.js';
 import { World, type WorldNode, type WorldPm } from './world.js';
 
 async function fiveNodes(world: World, pm: WorldPm): Promise<readonly WorldNode[]> {
@@ -31,15 +31,6 @@ function reportAll(
 
 function leaderOf(pm: WorldPm, groupId: number): number {
   return groupsOf(pm).find((group) => group.groupId === groupId)!.birthNodeIds[0]!;
-}
-
-function rejection(code: string, message: RegExp): (error: unknown) => boolean {
-  return (error) => {
-    assert.ok(error instanceof PmError, String(error));
-    assert.equal(error.code, code);
-    assert.match(error.message, message);
-    return true;
-  };
 }
 
 function sameMember(a: GroupMember, b: GroupMember): boolean {

@@ -14,20 +14,14 @@ import { realEnv } from '../../testkit/real-env.js';
 import { eventually } from '../../testkit/wait.js';
 import { SimMetadata } from '../sim/sim-metadata-store.js';
 import { startTestNodes, startTestPm, TestNode } from './cluster.js';
+import { rejection as rejectionOfType } from './rejection.js';
 
 const NAMES = ['node-1', 'node-2', 'node-3'];
 
 // For the web, and not for a cluster's own connections: everything below would fail if they went there.
 process.env.http_proxy = 'http://127.0.0.1:1';
 
-function rejection(code: string, message: RegExp): (error: unknown) => boolean {
-  return (error) => {
-    assert.ok(error instanceof AdminError, String(error));
-    assert.equal(error.code, code);
-    assert.match(error.message, message);
-    return true;
-  };
-}
+const rejection = (code: string, message: RegExp) => rejectionOfType(code, message, AdminError);
 
 test('three nodes register, table default is made, they report, and status shows it', async (context) => {
   const pm = await startTestPm(context);

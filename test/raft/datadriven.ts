@@ -3,8 +3,8 @@
  * The files lie beside the checkout; where they are missing, the tests that need them say that they were skipped.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 
 export interface Case {
   readonly where: string;
@@ -31,18 +31,6 @@ export function caseFiles(directory: string): CaseFile[] | undefined {
 }
 
 export const missingReason = 'shared/testdata/etcd-raft is not beside the checkout';
-
-function packageRoot(): string {
-  for (
-    let directory = dirname(fileURLToPath(import.meta.url));
-    directory !== dirname(directory);
-    directory = dirname(directory)
-  ) {
-    const manifest = join(directory, 'package.json');
-    if (existsSync(manifest) && JSON.parse(readFileSync(manifest, 'utf8')).name === 'talus') return directory;
-  }
-  throw new Error('the package root was not found');
-}
 
 function parseCases(name: string, text: string): Case[] {
   const lines = text.split('\n');

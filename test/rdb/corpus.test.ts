@@ -7,11 +7,12 @@ import {
 } from '../../src/import-export/client/command-encoding.js';
 import { ValueCommands } from '../../src/import-export/import/value-commands.js';
 import { encodeDumpPayload } from '../../src/rdb/dump-payload.js';
-import { type RdbItem, RdbReader } from '../../src/rdb/file-reader.js';
-import { encodeKey, encodeSelectDatabase, withRdbTrailer } from '../../src/rdb/file-writer.js';
+import type { RdbItem } from '../../src/rdb/file-reader.js';
+import { encodeKey, encodeSelectDatabase } from '../../src/rdb/file-writer.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { execute, run, show, words } from '../commands/harness.js';
 import { ARRAY_VALUE, CORPUS, EMPTY, MODULE_VALUE, ODD, type Sample, TEMPLATE } from './corpus.js';
+import { rdbFile, readRdbFile } from './files.js';
 
 /** How values of each kind are looked at. */
 const READING: Readonly<Record<string, readonly string[]>> = {
@@ -39,25 +40,13 @@ function made(lines: readonly string[]): readonly string[] {
   return contents(slot);
 }
 
-async function fileOf(isValkeys: boolean, value: Buffer): Promise<Buffer> {
-  async function* items(): AsyncGenerator<Buffer> {
-    yield Buffer.from(isValkeys ? 'VALKEY080' : 'REDIS0015');
-    if (!isValkeys) yield TEMPLATE;
-    yield encodeSelectDatabase(0);
-    yield* encodeKey(Buffer.from('k'), undefined, value);
-  }
-  const chunks: Buffer[] = [];
-  for await (const chunk of withRdbTrailer(items())) chunks.push(chunk);
-  return Buffer.concat(chunks);
+function fileOf(isValkeys: boolean, value: Buffer): Promise<Buffer> {
+  const header = isValkeys ? [Buffer.from('VALKEY080')] : [Buffer.from('REDIS0015'), TEMPLATE];
+  return rdbFile(...header, encodeSelectDatabase(0), ...encodeKey(Buffer.from('k'), undefined, value));
 }
 
 function itemsOf(file: Buffer, chunkBytes = file.length): readonly RdbItem[] {
-  const reader = new RdbReader();
-  const items: RdbItem[] = [];
-  for (let at = 0; at < file.length; at += chunkBytes) {
-    reader.feed(file.subarray(at, at + chunkBytes));
-    for (let item = reader.next(); item !== undefined; item = reader.next()) items.push(item);
-  }
+  const items = readRdbFile(file, chunkBytes);
   assert.equal(items.at(-1)?.kind, 'end');
   return items;
 }

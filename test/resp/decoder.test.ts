@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { DEFAULT_DECODER_LIMITS, type DecoderLimits, ReplyDecoder } from '../../src/resp/decoder.js';
-import { type Dialect, encodeReply } from '../../src/resp/encoder.js';
 import {
   array,
   boolean,
@@ -16,16 +15,9 @@ import {
   type Reply,
   simple,
 } from '../../src/resp/reply.js';
-import { ReplyWriter } from '../../src/resp/writer.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { FormatError } from '../../src/util/bytes.js';
-import { allCuts, byteByByte, randomCut } from './feeding.js';
-
-function encoded(reply: Reply, dialect: Dialect): Buffer {
-  const writer = new ReplyWriter();
-  encodeReply(reply, dialect, writer);
-  return writer.take();
-}
+import { allCuts, byteByByte, encoded, randomCut } from './feeding.js';
 
 function decodeAll(pieces: readonly Buffer[], limits?: DecoderLimits): { replies: Reply[]; error?: string } {
   const decoder = new ReplyDecoder(limits);

@@ -3,20 +3,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { Connection } from '../../src/resp/connection.js';
-import { type Dialect, encodeIncrementally, encodeReply } from '../../src/resp/encoder.js';
+import { type Dialect, encodeIncrementally } from '../../src/resp/encoder.js';
 import { FairScheduler } from '../../src/resp/fair-scheduler.js';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { array, bulk, integer, map, pairs, type Reply, simple } from '../../src/resp/reply.js';
 import { ReplyWriter } from '../../src/resp/writer.js';
 import { FakeStream } from './fake-stream.js';
+import { encoded } from './feeding.js';
 
 const DIALECTS: readonly Dialect[] = [2, 3, 'peer'];
-
-function atOnce(reply: Reply, dialect: Dialect): Buffer {
-  const out = new ReplyWriter();
-  encodeReply(reply, dialect, out);
-  return out.take();
-}
 
 function stepwise(reply: Reply, dialect: Dialect): Buffer[] {
   const out = new ReplyWriter();
@@ -44,7 +39,7 @@ test('any reply gives the same bytes in steps as at once, in every dialect', () 
     ),
   }));
   const property = fc.property(reply, fc.constantFrom(...DIALECTS), (one, dialect) =>
-    assert.ok(Buffer.concat(stepwise(one, dialect)).equals(atOnce(one, dialect))),
+    assert.ok(Buffer.concat(stepwise(one, dialect)).equals(encoded(one, dialect))),
   );
   fc.assert(property, { numRuns: 300 });
 });
@@ -74,7 +69,7 @@ test('no step of a large collection is long, and a large string is handed on as 
 
 test("when a turn's time is over large replies go on in the next one, side by side, and a small one doesn't wait for them", () => {
   const large = array(Array.from({ length: 50_000 }, (_, at) => bulk(`item ${at}`)));
-  const whole = atOnce(large, 2);
+  const whole = encoded(large, 2);
   let turnMs = 0;
   let deferred: (() => void)[] = [];
   const turns = new FairScheduler(

@@ -18,12 +18,9 @@ import {
   simple,
 } from '../../src/resp/reply.js';
 import { ReplyWriter } from '../../src/resp/writer.js';
+import { encoded as encodedBytes } from './feeding.js';
 
-function encoded(reply: Reply, dialect: Dialect): string {
-  const writer = new ReplyWriter();
-  encodeReply(reply, dialect, writer);
-  return writer.take().toString('latin1');
-}
+const encoded = (reply: Reply, dialect: Dialect): string => encodedBytes(reply, dialect).toString('latin1');
 
 const set = (...items: Reply[]): Reply => ({ kind: 'set', items });
 const push = (...items: Reply[]): Reply => ({ kind: 'push', items });

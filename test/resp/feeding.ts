@@ -3,7 +3,10 @@
  * shows in the result.
  */
 
+import { type Dialect, encodeReply } from '../../src/resp/encoder.js';
 import { ProtocolError, RequestParser } from '../../src/resp/parser.js';
+import type { Reply } from '../../src/resp/reply.js';
+import { ReplyWriter } from '../../src/resp/writer.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 
 export interface Outcome {
@@ -48,4 +51,11 @@ export function parseAll(pieces: readonly Buffer[], parser = new RequestParser()
   }
   // Only now: what was handed out must have stayed valid.
   return { requests: argvs.map((argv) => argv.map((argument) => argument.toString('latin1'))), error };
+}
+
+/** Encodes a reply in one pass. */
+export function encoded(reply: Reply, dialect: Dialect): Buffer {
+  const writer = new ReplyWriter();
+  encodeReply(reply, dialect, writer);
+  return Buffer.from(writer.take());
 }

@@ -2,25 +2,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import {
-  type Dialect,
-  encodeIncrementally,
-  encodeReply,
-  estimateReplyBytes,
-} from '../../src/resp/encoder.js';
+import { type Dialect, encodeIncrementally, estimateReplyBytes } from '../../src/resp/encoder.js';
 import { isPacked, PACKED_MIN } from '../../src/resp/packed.js';
 import { buildEntries, buildList, ChunkedReplyReader, concatLists } from '../../src/resp/packer.js';
 import { bulk, integer, latin1, NULL, type Reply } from '../../src/resp/reply.js';
 import { ReplyWriter } from '../../src/resp/writer.js';
 import { FormatError } from '../../src/util/bytes.js';
+import { encoded } from './feeding.js';
 
 const DIALECTS: readonly Dialect[] = [2, 3, 'peer'];
-
-function atOnce(reply: Reply, dialect: Dialect): Buffer {
-  const out = new ReplyWriter();
-  encodeReply(reply, dialect, out);
-  return Buffer.from(out.take());
-}
 
 function stepwise(reply: Reply, dialect: Dialect): Buffer {
   const out = new ReplyWriter();
@@ -69,7 +59,7 @@ for (const [name, one] of Object.entries(elements)) {
       (kind, count, cuts) => {
         const [packed, plain] = bothForms(kind, count, one);
         assert.ok(isPacked(packed));
-        const sent = atOnce(plain, 'peer');
+        const sent = encoded(plain, 'peer');
         const reader = new ChunkedReplyReader();
         let carried: Reply | undefined;
         for (let at = 0; at < sent.length; ) {
@@ -81,10 +71,10 @@ for (const [name, one] of Object.entries(elements)) {
         assert.ok(carried !== undefined && isPacked(carried));
         assert.equal(reader.next(Buffer.alloc(0)), carried);
         for (const dialect of DIALECTS) {
-          const expected = atOnce(plain, dialect);
+          const expected = encoded(plain, dialect);
           for (const reply of [packed, carried]) {
             assert.ok(stepwise(reply, dialect).equals(expected));
-            assert.ok(atOnce(reply, dialect).equals(expected));
+            assert.ok(encoded(reply, dialect).equals(expected));
             assert.ok(estimateReplyBytes(reply) >= expected.length);
           }
         }
@@ -100,7 +90,7 @@ test('few elements are plain data', () => {
 });
 
 test('a reply with more in it than it announced is refused', () => {
-  const sent = atOnce(buildList('array', repeated(PACKED_MIN, integer)), 'peer');
+  const sent = encoded(buildList('array', repeated(PACKED_MIN, integer)), 'peer');
   for (const more of [':1\r\n', ':1']) {
     assert.throws(() => new ChunkedReplyReader().next(Buffer.concat([sent, Buffer.from(more)])), FormatError);
     const reader = new ChunkedReplyReader();
@@ -119,7 +109,7 @@ test('lists that are joined keep their order, packed or not', () => {
   const whole = concatLists('array', lists);
   assert.ok(isPacked(whole));
   const items = lists.flatMap((list) => ('items' in list ? list.items : []));
-  assert.deepEqual(atOnce(whole, 2), atOnce({ kind: 'array', items }, 2));
+  assert.deepEqual(encoded(whole, 2), encoded({ kind: 'array', items }, 2));
   assert.deepEqual(concatLists('array', [lists[0]!, lists[2]!, lists[3]!]), {
     kind: 'array',
     items: [...repeated(3, (at) => bulk(`0:${at}`)), ...repeated(5, (at) => bulk(`3:${at}`))],

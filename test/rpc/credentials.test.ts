@@ -1,7 +1,7 @@
 /** Who gets in: the rule for listening, the token, and mutual TLS with real certificates. */
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
-import { copyFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Metadata, Server } from '@grpc/grpc-js';
@@ -93,14 +93,13 @@ test('mutual TLS: the cluster speaks, and neither a stranger nor a plain connect
   timeout: 30_000,
   skip: openssl ? false : 'needs openssl',
 }, async (t) => {
-  const directory = temporaryDirectory();
+  const directory = temporaryDirectory(t);
   const ours = { tls: certificate(directory, 'ours') };
   const theirs = { tls: certificate(directory, 'theirs') };
   const [one, two] = [await startNode(1, { security: ours }), await startNode(2, { security: ours })];
   const [stranger, plain] = [await startNode(3, { security: theirs }), await startNode(4)];
   t.after(async () => {
     for (const node of [one, two, stranger, plain]) await node.close();
-    rmSync(directory, { recursive: true });
   });
   await joinAll(one, two);
   stranger.transport.setPeers([one.address]);
@@ -116,7 +115,7 @@ test('certificates of another authority count from when their files hold them, w
   timeout: 30_000,
   skip: openssl ? false : 'needs openssl',
 }, async (t) => {
-  const directory = temporaryDirectory();
+  const directory = temporaryDirectory(t);
   const [old, next] = [certificate(directory, 'old'), certificate(directory, 'next')];
   const [one, two] = [
     await startNode(1, { security: { tls: old } }),
@@ -130,7 +129,6 @@ test('certificates of another authority count from when their files hold them, w
   t.after(async () => {
     endSecretFiles();
     for (const node of [one, two]) await node.close();
-    rmSync(directory, { recursive: true });
   });
   const joined = joinAll(one, two);
   writeFileSync(old.keyFile, 'no key');
@@ -143,11 +141,10 @@ test('certificates of another authority count from when their files hold them, w
 test('a command without TLS at a PM with it, and the other way round, is told what to change', {
   skip: openssl ? false : 'needs openssl',
 }, async (t) => {
-  const directory = temporaryDirectory();
+  const directory = temporaryDirectory(t);
   const secure = loadSecurity({ tls: certificate(directory, 'ours') });
   const stranger = loadSecurity({ tls: certificate(directory, 'theirs') });
   const plain = loadSecurity({});
-  t.after(() => rmSync(directory, { recursive: true }));
   const reply = async (server: Security, client: Security): Promise<string> => {
     const pm = new Server();
     const port = await new Promise<number>((resolve) =>

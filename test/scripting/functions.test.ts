@@ -1,14 +1,11 @@
 /** Libraries and their functions answer as on a real Redis, and travel between the two. */
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { after, test } from 'node:test';
 import type { Reply } from '../../src/resp/reply.js';
 import { show } from '../commands/harness.js';
 import { Pair } from '../conformance/pair.js';
 
-let pair: Pair;
-before(async () => {
-  pair = await Pair.start(3);
-});
+const pair = await Pair.start(3);
 after(() => pair.stop());
 
 const argv = (words: readonly (string | Buffer)[]): readonly Buffer[] =>

@@ -6,10 +6,10 @@
  * lies below `dist/`, so that it finds the same packages; it is compiled as the original is, and its worlds run in a process of
  * their own (bug-hunt.ts), which ends at the first find.
  */
-import { spawn } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { Child } from '../../testkit/child.js';
 
 export interface Edit {
   /** Below the package. */
@@ -154,21 +154,13 @@ export class BuggyCopy {
   }
 }
 
-function run(args: readonly string[]): Promise<{ readonly status: number | null; readonly output: string }> {
-  return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'] });
-    let output = '';
-    child.stdout.on('data', (chunk) => {
-      output += chunk;
-    });
-    child.stderr.on('data', (chunk) => {
-      output += chunk;
-    });
-    child.on('error', reject);
-    child.on('close', (status, signal) => {
-      resolve({ status, output: signal === null ? output : `${output}ended by ${signal}` });
-    });
-  });
+async function run(
+  args: readonly string[],
+): Promise<{ readonly status: number | null; readonly output: string }> {
+  const child = new Child([process.execPath, ...args]);
+  await child.done;
+  const { exitCode: status, signalCode: signal } = child.process;
+  return { status, output: signal === null ? child.output : `${child.output}ended by ${signal}` };
 }
 
 /** All of them, `copies` at a time; each find is handed on as it comes. */

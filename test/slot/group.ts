@@ -404,7 +404,7 @@ function gauged(
   };
 }
 
-function words(outcome: Outcome<string>): string {
+export function words(outcome: Outcome<string>): string {
   if (outcome.kind === 'done') return outcome.replies.join();
   return outcome.kind === 'rejected' ? outcome.reason : 'unknown';
 }

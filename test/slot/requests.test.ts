@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { type PendingRead, PendingWrite } from '../../src/slot/requests/pending-request.js';
 import type { Outcome } from '../../src/slot/requests/request.js';
+import { words } from './group.js';
 import { StubSlot } from './stub-slot.js';
 import { argv } from './tiny-machine.js';
 
@@ -84,11 +85,6 @@ class Bench {
 
 function openBefore(write: PendingWrite<string>): readonly PendingRead<string>[] {
   return write.sessionOrder.pendingReadsBefore(write);
-}
-
-function words(outcome: Outcome<string>): string {
-  if (outcome.kind === 'done') return outcome.replies.join();
-  return outcome.kind === 'rejected' ? outcome.reason : 'unknown';
 }
 
 test("a read runs after its session's earlier writes, whatever the read index says", () => {

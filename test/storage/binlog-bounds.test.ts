@@ -1,20 +1,12 @@
 /** The file that says which segments there must be, written by the log that rolls and by the purge beside it. */
 import assert from 'node:assert/strict';
-import { rm } from 'node:fs/promises';
 import { test } from 'node:test';
 import { BOUNDS_FILE, BoundsWriter, readBounds } from '../../src/storage/binlog/bounds.js';
 import type { Files } from '../../src/storage/files.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
-import { temporaryDirectory } from '../../testkit/directories.js';
+import { withDirectory } from '../../testkit/directories.js';
 
-async function onDisk(run: (files: Files) => Promise<void>): Promise<void> {
-  const root = temporaryDirectory();
-  try {
-    await run(nodeFiles(root));
-  } finally {
-    await rm(root, { recursive: true });
-  }
-}
+const onDisk = (run: (files: Files) => Promise<void>) => withDirectory((root) => run(nodeFiles(root)));
 
 test('a log that rolls and a purge at the same time take back nothing of what the other says', async () => {
   await onDisk(async (files) => {

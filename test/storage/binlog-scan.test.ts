@@ -1,24 +1,18 @@
 /** Large segments are read beside each other and looked at in parts: what is found may not depend on it. */
 import assert from 'node:assert/strict';
-import { readFile, rm, truncate, writeFile } from 'node:fs/promises';
+import { readFile, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
 import type { Files } from '../../src/storage/files.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
-import { temporaryDirectory } from '../../testkit/directories.js';
+import { withDirectory } from '../../testkit/directories.js';
 import { append, descriptor, entry, open } from './log-model.js';
 
 const MEBIBYTE = 1024 * 1024;
 
-async function withLog(work: (files: Files, root: string) => Promise<void>): Promise<void> {
-  const root = temporaryDirectory();
-  try {
-    await work(nodeFiles(root), root);
-  } finally {
-    await rm(root, { recursive: true });
-  }
-}
+const withLog = (work: (files: Files, root: string) => Promise<void>) =>
+  withDirectory((root) => work(nodeFiles(root), root));
 
 /** Its bytes are its own: were two segments to get into one memory, it would show. */
 const large = (index: number): BinlogEntry =>

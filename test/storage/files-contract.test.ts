@@ -1,22 +1,15 @@
 /** One exam for every Files: what callers may lean on, whichever is behind it. What a crash leaves is sim-files.test.ts'. */
 import assert from 'node:assert/strict';
-import { rm } from 'node:fs/promises';
 import { test } from 'node:test';
 import type { Files } from '../../src/storage/files.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
-import { temporaryDirectory } from '../../testkit/directories.js';
+import { withDirectory } from '../../testkit/directories.js';
 import { SimFiles } from '../sim/sim-files.js';
 
 type WithFiles = (run: (files: Files) => Promise<void>) => Promise<void>;
 
-async function onDisk(make: (root: string) => Files, run: (files: Files) => Promise<void>): Promise<void> {
-  const root = temporaryDirectory();
-  try {
-    await run(make(root));
-  } finally {
-    await rm(root, { recursive: true });
-  }
-}
+const onDisk = (make: (root: string) => Files, run: (files: Files) => Promise<void>) =>
+  withDirectory((root) => run(make(root)));
 
 const kinds: readonly (readonly [string, WithFiles])[] = [
   ['disk, durable writes', (run) => onDisk((root) => nodeFiles(root, { sync: 'onWrite' }), run)],

@@ -6,21 +6,16 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { after, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { run } from '../../testkit/child.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
-import { packageRoot } from '../../testkit/processes.js';
 
 const skip = !existsSync('/proc/self/task') && 'no /proc';
 const STORAGE = pathToFileURL(join(packageRoot(), 'dist', 'src', 'storage')).href;
 
-let directory = '';
-
-before(async () => {
-  directory = temporaryDirectory();
-});
-
+const directory = temporaryDirectory();
 after(() => rm(directory, { recursive: true, force: true }));
 
 /** Runs `script` in a fresh process and answers what it printed. */

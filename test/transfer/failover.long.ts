@@ -3,9 +3,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
 import { spawnTalus } from '../../testkit/admin.js';
+import { clusterForTest } from '../../testkit/fixtures.js';
 import { realEnv } from '../../testkit/real-env.js';
 import { startRedis } from '../../testkit/redis-server.js';
-import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
+import { SEVERAL_SLOTS } from '../../testkit/talus-cluster.js';
 import { eventually } from '../../testkit/wait.js';
 import { everyKind, Writers } from './contents.js';
 import { assertSame, clientOf } from './servers.js';
@@ -14,8 +15,12 @@ const ROUNDS = 500;
 
 test('a copy is exact though its target loses nodes', async (context) => {
   const environment = { TALUS_ENABLE_DEBUG_COMMAND: 'yes' };
-  const talus = await TalusCluster.start({ args: SEVERAL_SLOTS, nodes: 3, environment, readyMsMax: 600_000 });
-  context.after(() => talus.stop());
+  const talus = await clusterForTest(context, {
+    args: SEVERAL_SLOTS,
+    nodes: 3,
+    environment,
+    readyMsMax: 600_000,
+  });
   const source = await startRedis(context, ['--enable-debug-command', 'yes']);
   const client = await clientOf(source.port);
   context.after(() => client.close());

@@ -8,12 +8,12 @@ import {
   encodeKey,
   encodeLibrary,
   encodeSelectDatabase,
-  withRdbTrailer,
 } from '../../src/rdb/file-writer.js';
 import { writeLength, writeString } from '../../src/rdb/strings.js';
 import { writeValue } from '../../src/rdb/write-value.js';
 import { ByteWriter } from '../../src/util/bytes.js';
 import { ARRAY_VALUE, MODULE_VALUE } from '../rdb/corpus.js';
+import { rdbFile, readRdbFile } from '../rdb/files.js';
 import { oldValue } from '../rdb/old-layouts.js';
 
 const buffers = (...texts: readonly string[]): Buffer[] => texts.map((text) => Buffer.from(text));
@@ -29,25 +29,9 @@ function shown(item: RdbItem): readonly string[] {
   return [text];
 }
 
-function read(file: Buffer, chunkBytes: number): string[] {
-  const reader = new RdbReader();
-  const items: string[] = [];
-  for (let at = 0; at < file.length; at += chunkBytes) {
-    reader.feed(file.subarray(at, at + chunkBytes));
-    for (let item = reader.next(); item !== undefined; item = reader.next()) items.push(...shown(item));
-  }
-  return items;
-}
+const read = (file: Buffer, chunkBytes: number): string[] => readRdbFile(file, chunkBytes).flatMap(shown);
 
-async function fileOf(...items: readonly Buffer[]): Promise<Buffer> {
-  async function* all(): AsyncGenerator<Buffer> {
-    yield encodeFileHeader({ 'redis-ver': '7.2.0' });
-    yield* items;
-  }
-  const chunks: Buffer[] = [];
-  for await (const chunk of withRdbTrailer(all())) chunks.push(chunk);
-  return Buffer.concat(chunks);
-}
+const fileOf = (...items: readonly Buffer[]) => rdbFile(encodeFileHeader({ 'redis-ver': '7.2.0' }), ...items);
 
 function key(name: string, value: Buffer, expireAtMs?: number): Buffer {
   return Buffer.concat(encodeKey(Buffer.from(name), expireAtMs, value));

@@ -8,21 +8,14 @@ import { ReplicationLag } from '../../src/import-export/source/replication-lag.j
 import { ReplicationParser } from '../../src/import-export/source/replication-parser.js';
 import { withDeferredExpiry } from '../../src/import-export/target/deferred-expiries.js';
 import { decodeDumpPayload, encodeDumpPayload } from '../../src/rdb/dump-payload.js';
-import { encodeFileHeader, encodeSelectDatabase, withRdbTrailer } from '../../src/rdb/file-writer.js';
+import { encodeFileHeader, encodeSelectDatabase } from '../../src/rdb/file-writer.js';
 import { readExpiringHashFields } from '../../src/rdb/read-value.js';
 import { writeValue } from '../../src/rdb/write-value.js';
+import { rdbFile } from '../rdb/files.js';
 
 const MARK = 'f'.repeat(40);
 
-async function smallFile(): Promise<Buffer> {
-  async function* items(): AsyncGenerator<Buffer> {
-    yield encodeFileHeader({});
-    yield encodeSelectDatabase(0);
-  }
-  const chunks: Buffer[] = [];
-  for await (const chunk of withRdbTrailer(items())) chunks.push(chunk);
-  return Buffer.concat(chunks);
-}
+const smallFile = (): Promise<Buffer> => rdbFile(encodeFileHeader({}), encodeSelectDatabase(0));
 
 function read(bytes: Buffer, chunkBytes: number): string[] {
   const stream = new ReplicationParser();

@@ -8,12 +8,7 @@ import { sendWithRetries } from '../../src/import-export/client/command-runner.j
 import type { ReconnectingClient } from '../../src/import-export/client/reconnecting-client.js';
 import { replyItems, replyNumber, replyText } from '../../src/import-export/client/reply-accessors.js';
 import { encodeDumpPayload } from '../../src/rdb/dump-payload.js';
-import {
-  encodeFileHeader,
-  encodeKey,
-  encodeSelectDatabase,
-  withRdbTrailer,
-} from '../../src/rdb/file-writer.js';
+import { encodeFileHeader, encodeKey, encodeSelectDatabase } from '../../src/rdb/file-writer.js';
 import { writeValue } from '../../src/rdb/write-value.js';
 import { runTalus, spawnTalus } from '../../testkit/admin.js';
 import type { Outcome } from '../../testkit/child.js';
@@ -24,6 +19,7 @@ import { startRedis } from '../../testkit/redis-server.js';
 import type { TalusCluster } from '../../testkit/talus-cluster.js';
 import { eventually } from '../../testkit/wait.js';
 import { MODULE_VALUE } from '../rdb/corpus.js';
+import { rdbFile } from '../rdb/files.js';
 import { ScriptedSource } from './scripted-source.js';
 import { assertSame, clientOf, startTalus } from './servers.js';
 
@@ -117,15 +113,9 @@ test("functions are a server's: all databases of the copy have them, whenever th
     assert.equal(await assertSame([source.port, database], [talus.port, database]), 1);
 });
 
-async function dataOf(...keys: readonly (readonly [name: string, value: Buffer])[]): Promise<Buffer> {
-  async function* items(): AsyncGenerator<Buffer> {
-    yield encodeFileHeader({});
-    yield encodeSelectDatabase(0);
-    for (const [name, value] of keys) yield* encodeKey(Buffer.from(name), undefined, value);
-  }
-  const chunks: Buffer[] = [];
-  for await (const chunk of withRdbTrailer(items())) chunks.push(chunk);
-  return Buffer.concat(chunks);
+function dataOf(...keys: readonly (readonly [name: string, value: Buffer])[]): Promise<Buffer> {
+  const encoded = keys.flatMap(([name, value]) => [...encodeKey(Buffer.from(name), undefined, value)]);
+  return rdbFile(encodeFileHeader({}), encodeSelectDatabase(0), ...encoded);
 }
 
 test('a command that Talus has not ends a copy at once, and is named; or it is left out, and named', async (context) => {

@@ -3,7 +3,7 @@
  * back with the current one. Never change an existing step: the archives are not generated again.
  */
 import { join } from 'node:path';
-import { packageRoot } from '../../../testkit/processes.js';
+import { packageRoot } from '../../../src/rpc/grpc/package-root.js';
 import type { RespClient } from '../../../testkit/resp-client.js';
 
 /** The commits whose formats users may have on disk, oldest first. */
