@@ -1,7 +1,9 @@
 /** Processor time of the servers that are measured, and the wait until they use none. */
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type CpuTimes, cpuMs, cpuTimes } from '../testkit/programs.js';
+import { type CpuTimes, cpuMs, cpuTimes, residentBytes } from '../testkit/programs.js';
+import type { TalusCluster } from '../testkit/talus-cluster.js';
+import type { Report } from './report.js';
 
 /** Of all of them together. */
 const QUIET_CORES = 0.15;
@@ -26,4 +28,25 @@ export async function untilQuiet(pids: readonly number[], lookMs: number, msMax:
     if (Number.isNaN(cores) || cores < QUIET_CORES) return true;
   }
   return false;
+}
+
+/** Waits for `seconds`, reports each node's CPU usage and final memory usage, and returns the maximums. */
+export async function reportIdleUsage(
+  report: Report,
+  cluster: TalusCluster,
+  nodes: readonly number[],
+  seconds: number,
+  when: string,
+) {
+  const pids = nodes.map((node) => cluster.pidOf(`node-${node}`));
+  const before = pids.map(cpuMs);
+  const startMs = performance.now();
+  await sleep(seconds * 1000);
+  const percents = pids.map((pid, at) => (100 * (cpuMs(pid) - before[at]!)) / (performance.now() - startMs));
+  const mib = pids.map((pid) => residentBytes(pid) / 2 ** 20);
+  const usage = nodes.map(
+    (node, at) => `node-${node} ${percents[at]!.toFixed(1)} % ${mib[at]!.toFixed(0)} MiB`,
+  );
+  report.line(`${when}: ${usage.join(', ')}`);
+  return { cpuPercent: Math.max(...percents), residentMib: Math.max(...mib) };
 }

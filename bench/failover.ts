@@ -1,25 +1,22 @@
 /**
- * `npm run bench -- failover`: how long clients wait for a write when the node that leads their slots is killed.
+ * `npm run bench -- failover` and `drops`: how long writes are unavailable when a leader fails.
  *
- * Writers keep every slot busy through the nodes that will survive. Again and again the node that leads most is killed with
- * SIGKILL, and for each slot that it led the longest time between two acknowledged writes around the kill is noted; then it is
- * started again, and the next kill waits until it is back.
+ * `failover` kills the node that leads the most slots with SIGKILL. `drops` silently drops all packets between
+ * that node and its peers instead, which needs network namespaces. The node recovers before the next fault.
  */
-
-import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { HURRIED, type WriterHabits } from '../testkit/gap-writer.js';
-import { signal, waitUntil } from '../testkit/processes.js';
+import { spawnSync } from 'node:child_process';
+import { HURRIED } from '../testkit/gap-writer.js';
+import { NamespaceCluster } from '../testkit/namespace-cluster.js';
+import { reasonNoNamespaces } from '../testkit/namespaces.js';
+import { signal } from '../testkit/processes.js';
 import { TalusCluster } from '../testkit/talus-cluster.js';
 import { parseArgs } from './arguments.js';
-import { Gaps } from './gaps.js';
-import { Report, type Verdict } from './report.js';
+import { measureWriteGaps, SLOTS } from './gaps.js';
+import { EXIT, quantile, Report, type Verdict } from './report.js';
 
-const SLOTS = 16;
-const P50_MS_MAX = 500;
-const MAX_MS_MAX = 1500;
-const BETWEEN_KILLS_MS = 10_000;
-const BACK_MS_MAX = 60_000;
+const KILL_P50_MS_MAX = 500;
+const KILL_MS_MAX = 1500;
+const DROP_MS_MAX = 4000;
 
 export async function runFailover(args: readonly string[]): Promise<Verdict> {
   const { values } = parseArgs({
@@ -30,36 +27,50 @@ export async function runFailover(args: readonly string[]): Promise<Verdict> {
       'pause-ms': { type: 'string', default: `${HURRIED.pauseMs}` },
     },
   });
-  const habits = { ...HURRIED, writers: Number(values.writers), pauseMs: Number(values['pause-ms']) };
-  const cluster = await TalusCluster.start({ args: ['--slots', `${SLOTS}`] });
   const report = new Report('failover');
-  const gaps = new Gaps(report);
-  const lag = monitorEventLoopDelay({ resolution: 5 });
-  lag.enable();
-  try {
-    for (let kill = 1; kill <= Number(values.kills); kill++) {
-      const startMs = performance.now();
-      await killOnce(cluster, gaps, habits, `kill ${kill}`);
-      await sleep(Math.max(0, BETWEEN_KILLS_MS - (performance.now() - startMs)));
-    }
-  } finally {
-    await cluster.stop();
-  }
-  gaps.summarise(lag.max / 1e6);
-  report.goal('longest gap of a kill, p50', gaps.p50Ms, P50_MS_MAX, 'ms');
-  report.goal('longest gap of a kill, max', gaps.maxMs, MAX_MS_MAX, 'ms');
+  const cluster = await TalusCluster.start({ args: ['--slots', `${SLOTS}`] });
+  const gaps = await measureWriteGaps(report, cluster, {
+    name: 'kill',
+    count: Number(values.kills),
+    writers: { ...HURRIED, writers: Number(values.writers), pauseMs: Number(values['pause-ms']) },
+    inject: (node) => void signal(cluster.pidOf(`node-${node}`), 'SIGKILL'),
+    heal: (node) => cluster.startAgain(`node-${node}`),
+    hasRecovered: (node) => cluster.isReady(node),
+  }).finally(() => cluster.stop());
+  report.goal('write gap after a kill, p50', quantile(gaps, 0.5), KILL_P50_MS_MAX, 'ms');
+  report.goal('write gap after a kill, max', quantile(gaps, 1), KILL_MS_MAX, 'ms');
   return report.finish();
 }
 
-async function killOnce(
-  cluster: TalusCluster,
-  gaps: Gaps,
-  habits: WriterHabits,
-  what: string,
-): Promise<void> {
-  const kill = (node: number): void => void signal(cluster.pidOf(`node-${node}`), 'SIGKILL');
-  const node = await gaps.ofOne(cluster, SLOTS, habits, kill, what);
-  cluster.startAgain(`node-${node}`);
-  const isBack = await waitUntil(() => cluster.isReady(node), BACK_MS_MAX, 50);
-  if (!isBack) throw new Error(`node-${node} is not back after ${BACK_MS_MAX} ms`);
+export async function runDrops(args: readonly string[]): Promise<Verdict> {
+  const { values } = parseArgs({
+    args: [...args],
+    options: { drops: { type: 'string', default: '10' }, inside: { type: 'boolean', default: false } },
+  });
+  const reason = values.inside ? undefined : reasonNoNamespaces();
+  if (!values.inside && reason === undefined) {
+    // Run again in a new network namespace, so that the network devices disappear when the process exits.
+    const command = ['--net', process.execPath, process.argv[1]!, 'drops', '--inside', ...args];
+    const { status } = spawnSync('unshare', command, { stdio: 'inherit' });
+    return (Object.keys(EXIT) as Verdict[]).find((verdict) => EXIT[verdict] === status) ?? 'missed';
+  }
+  const report = new Report('drops');
+  if (reason !== undefined) {
+    report.skipped(`write gap after dropping packets: network namespaces are not available (${reason})`);
+    return report.finish();
+  }
+  const cluster = await NamespaceCluster.start(SLOTS);
+  // Named namespaces are global to the machine and would outlive this process.
+  for (const name of ['SIGINT', 'SIGTERM'] as const)
+    process.once(name, () => void cluster.stop().finally(() => process.exit(EXIT.missed)));
+  const gaps = await measureWriteGaps(report, cluster, {
+    name: 'drop',
+    count: Number(values.drops),
+    writers: HURRIED,
+    inject: (node) => cluster.network.cut(node),
+    heal: () => cluster.network.heal(),
+    hasRecovered: (node) => cluster.knowsLeaders(node),
+  }).finally(() => cluster.stop());
+  report.goal('write gap after dropping packets, max', quantile(gaps, 1), DROP_MS_MAX, 'ms');
+  return report.finish();
 }

@@ -1,103 +1,85 @@
 /**
- * The gaps that one fault after another leaves between acknowledged writes, and what they come to.
+ * Injects leader faults and measures the longest gap between acknowledged writes around each one.
  *
- * A fault's gap is the longest over the slots whose leader it struck. A slot that has not recovered when patience ends counts with
- * its whole silence, and the report says so.
+ * Writers keep every slot busy through the surviving nodes. The gap of a fault is the longest gap among the
+ * slots that the failed node led. A slot that does not recover in time counts with its entire downtime.
  */
+import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { GapWriter, type WriterHabits } from '../testkit/gap-writer.js';
 import { busiestOf, leadersBySlot, settledLeaders, slotsLedBy } from '../testkit/leaders.js';
 import { waitUntil } from '../testkit/processes.js';
-import type { Address } from '../testkit/resp-client.js';
-import { distribution, quantile, type Report } from './report.js';
+import type { TalusCluster } from '../testkit/talus-cluster.js';
+import { distribution, type Report } from './report.js';
 
-/** Writers must be at their pace, so that a gap has a beginning. */
-const WARM_MS = 1500;
-const PATIENCE_MS = 30_000;
-/** After the last slot answers: a second election soon after the first belongs to the same fault. */
+export const SLOTS = 16;
+const WARM_UP_MS = 1500;
+const FAULT_INTERVAL_MS = 10_000;
+const FAILOVER_TIMEOUT_MS = 30_000;
+const RECOVERY_TIMEOUT_MS = 60_000;
+/** A second election within this time is attributed to the same fault. */
 const AFTERMATH_MS = 3000;
-const SPEAKS_AGAIN = 5;
-const SILENT_MS = 1000;
+/** One acknowledgement does not prove recovery, because it may have been in flight during the fault. */
+const RECOVERED_WRITES = 5;
+const SILENCE_MS_MAX = 1000;
 
-/** What Gaps needs of a cluster: where clients reach each node, and what it is called among leaders. */
-interface Struck {
-  readonly addresses: readonly Address[];
-  readonly clusterAddresses: readonly string[];
+type Cluster = Pick<TalusCluster, 'addresses' | 'clusterAddresses'>;
+
+export interface Faults {
+  readonly name: string;
+  readonly count: number;
+  readonly writers: WriterHabits;
+  inject(node: number): void | Promise<void>;
+  heal(node: number): void;
+  hasRecovered(node: number): Promise<boolean>;
 }
 
-type Strike = (node: number) => void | Promise<void>;
-
-export class Gaps {
-  private readonly ofFaults: number[] = [];
-  private readonly ofSlots: number[] = [];
-  private readonly ofOthers: number[] = [];
-
-  constructor(private readonly report: Report) {}
-
-  get p50Ms(): number {
-    return quantile(this.ofFaults, 0.5);
-  }
-
-  get maxMs(): number {
-    return Math.max(...this.ofFaults);
-  }
-
-  /**
-   * One fault: writers through all nodes but the one that leads most; `strike`, which is given its number; and the gaps of the
-   * slots that it led. Resolves with that number, the writers stopped.
-   */
-  async ofOne(
-    cluster: Struck,
-    slots: number,
-    habits: WriterHabits,
-    strike: Strike,
-    what: string,
-  ): Promise<number> {
-    const { addresses, clusterAddresses } = cluster;
-    const node = busiestOf(await settledLeaders(addresses[0]!, slots), clusterAddresses);
-    const survivors = addresses.filter((_, at) => at !== node - 1);
-    const writer = new GapWriter(survivors, slots, habits);
-    await sleep(WARM_MS);
-    // Once more: those that have moved since are not struck.
-    const struck = slotsLedBy(clusterAddresses[node - 1]!, await leadersBySlot(survivors[0]!, slots));
-    writer.mark();
-    await strike(node);
-    await this.observe(writer, struck, `${what}, node-${node}`);
-    await writer.stop();
-    return node;
-  }
-
-  /** From the fault, which has just happened, until every slot in `struck` takes writes again, and a while longer. */
-  private async observe(writer: GapWriter, struck: readonly number[], what: string): Promise<void> {
-    const struckAt = performance.now();
-    // A slot whose leader is gone can still have an acknowledgement on the way: one alone does not count.
-    const speaks = (slot: number): boolean =>
-      writer.count(slot) >= SPEAKS_AGAIN &&
-      performance.now() - struckAt > WARM_MS &&
-      writer.silenceMs(slot) < SILENT_MS;
-    const isBack = await waitUntil(() => struck.every(speaks), PATIENCE_MS);
-    await sleep(AFTERMATH_MS);
-    const gaps = struck.map((slot) => writer.longestGapMs(slot));
-    this.ofFaults.push(Math.max(...gaps));
-    this.ofSlots.push(...gaps);
-    const others = Array.from({ length: writer.slotCount }, (_, slot) => slot).filter(
-      (slot) => !struck.includes(slot),
+/** Returns the gap of each fault, in milliseconds. */
+export async function measureWriteGaps(report: Report, cluster: Cluster, faults: Faults): Promise<number[]> {
+  const [perFault, affected, unaffected]: [number[], number[], number[]] = [[], [], []];
+  const delay = monitorEventLoopDelay({ resolution: 5 });
+  delay.enable();
+  for (let number = 1; number <= faults.count; number++) {
+    const interval = sleep(FAULT_INTERVAL_MS);
+    const { node, led, gaps, failures, isAvailable } = await injectFault(cluster, faults);
+    const longest = Math.max(...led.map((slot) => gaps[slot]!));
+    perFault.push(longest);
+    for (const [slot, gap] of gaps.entries()) (led.includes(slot) ? affected : unaffected).push(gap);
+    const warning = isAvailable ? '' : `; STILL UNAVAILABLE after ${FAILOVER_TIMEOUT_MS / 1000} s`;
+    report.line(
+      `${faults.name} ${number}, node-${node}: ${led.length} slots, longest gap ${longest.toFixed(0)} ms${warning}`,
     );
-    this.ofOthers.push(...others.map((slot) => writer.longestGapMs(slot)));
-    const end = isBack ? '' : `; NOT BACK after ${PATIENCE_MS / 1000} s`;
-    const longest = Math.max(...gaps).toFixed(0);
-    this.report.line(`${what}: ${struck.length} slots, longest gap ${longest} ms${end}`);
-    const list = (slots: readonly number[]): string =>
-      slots.map((slot) => `${slot} ${writer.longestGapMs(slot).toFixed(0)}`).join(', ');
-    this.report.detail(`  gaps by slot: ${list(struck)}; of the others: ${list(others)}`);
-    this.report.detail(`  writes not acknowledged: ${writer.failures}`);
+    report.detail(
+      `  led slots ${led}; gaps by slot ${gaps.map(Math.round)}; unacknowledged writes ${failures}`,
+    );
+    faults.heal(node);
+    if (!(await waitUntil(() => faults.hasRecovered(node), RECOVERY_TIMEOUT_MS, 50)))
+      throw new Error(`node-${node} did not recover within ${RECOVERY_TIMEOUT_MS} ms`);
+    await interval;
   }
+  report.line(`gaps per fault: ${distribution(perFault, 'ms')}`);
+  report.line(`gaps of affected slots: ${distribution(affected, 'ms')}`);
+  report.line(`gaps of other slots: ${distribution(unaffected, 'ms')}`);
+  report.line(`longest event loop stall of the clients: ${(delay.max / 1e6).toFixed(0)} ms`);
+  return perFault;
+}
 
-  /** `lagMs`: of the process that measured; a gap below it is its own. */
-  summarise(lagMs: number): void {
-    this.report.line(`gaps of faults: ${distribution(this.ofFaults, 'ms')}`);
-    this.report.line(`gaps of the struck slots: ${distribution(this.ofSlots, 'ms')}`);
-    this.report.line(`gaps of the other slots: ${distribution(this.ofOthers, 'ms')}`);
-    this.report.line(`the clients' own event loop stood still for at most ${lagMs.toFixed(0)} ms`);
-  }
+async function injectFault({ addresses, clusterAddresses }: Cluster, faults: Faults) {
+  const node = busiestOf(await settledLeaders(addresses[0]!, SLOTS), clusterAddresses);
+  const survivors = addresses.filter((_, at) => at !== node - 1);
+  const writer = new GapWriter(survivors, SLOTS, faults.writers);
+  await sleep(WARM_UP_MS);
+  // Leaders may have moved during the warm-up.
+  const led = slotsLedBy(clusterAddresses[node - 1]!, await leadersBySlot(survivors[0]!, SLOTS));
+  writer.mark();
+  await faults.inject(node);
+  await sleep(WARM_UP_MS);
+  const acceptsWrites = (slot: number): boolean =>
+    writer.count(slot) >= RECOVERED_WRITES && writer.silenceMs(slot) < SILENCE_MS_MAX;
+  const isAvailable = await waitUntil(() => led.every(acceptsWrites), FAILOVER_TIMEOUT_MS - WARM_UP_MS);
+  await sleep(AFTERMATH_MS);
+  const gaps = Array.from({ length: writer.slotCount }, (_, slot) => writer.longestGapMs(slot));
+  const { failures } = writer;
+  await writer.stop();
+  return { node, led, gaps, failures, isAvailable };
 }

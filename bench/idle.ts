@@ -12,7 +12,7 @@ import { signal, waitUntil } from '../testkit/processes.js';
 import type { RespClient } from '../testkit/resp-client.js';
 import { TalusCluster } from '../testkit/talus-cluster.js';
 import { parseArgs } from './arguments.js';
-import { quietNodes } from './quiet-nodes.js';
+import { reportIdleUsage } from './cpu.js';
 import { Report, type Verdict } from './report.js';
 
 const CPU_PERCENT_MAX = 3;
@@ -75,13 +75,9 @@ class Idle {
   /** The memory is taken at the end: what settling left behind is in it. */
   private async quietTime(when: string, nodes: readonly number[]): Promise<void> {
     await sleep(this.settleSeconds * 1000);
-    const { percents, mebibytes } = await quietNodes(this.cluster, nodes, this.windowSeconds);
-    const list = nodes.map(
-      (node, at) => `node-${node} ${percents[at]!.toFixed(1)} % ${mebibytes[at]!.toFixed(0)} MiB`,
-    );
-    this.report.line(`${when}: ${list.join(', ')}`);
-    this.report.goal(`CPU of a node, ${when}`, Math.max(...percents), CPU_PERCENT_MAX, '%');
-    this.report.goal(`memory of a node, ${when}`, Math.max(...mebibytes), RESIDENT_MIB_MAX, 'MiB');
+    const usage = await reportIdleUsage(this.report, this.cluster, nodes, this.windowSeconds, when);
+    this.report.goal(`CPU of a node, ${when}`, usage.cpuPercent, CPU_PERCENT_MAX, '%');
+    this.report.goal(`memory of a node, ${when}`, usage.residentMib, RESIDENT_MIB_MAX, 'MiB');
   }
 
   /** Each on a slot of its own that slept until then. */

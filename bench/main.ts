@@ -1,99 +1,89 @@
-/**
- * `npm run bench -- [name] [options]`: the measurements, one by its name; without a name, `peers`.
- *
- * Each is a module that runs and returns its verdict, so that `goals` can run those that have goals one after the other.
- */
-import { runApply } from './apply.js';
-import { isMistake } from './arguments.js';
-import { runBlocked } from './blocked.js';
+/** `npm run bench -- [NAME] [OPTIONS]`: runs one benchmark and exits with the code for its verdict. */
+import { isMistake, parseArgs } from './arguments.js';
 import { runBoard } from './board.js';
-import { runCommands } from './commands.js';
-import { runDrops } from './drops.js';
-import { runEveryday } from './everyday.js';
-import { runFailover } from './failover.js';
-import { runIdioms } from './idioms.js';
+import { ALL_SUITES, runSuites, type SuiteName } from './compare/runner.js';
+import { runDrops, runFailover } from './failover.js';
 import { runIdle } from './idle.js';
 import { runLines } from './lines.js';
-import { runModules } from './modules.js';
 import { runPeers } from './peers.js';
 import { runProfile } from './profile.js';
 import { runQuiet } from './quiet.js';
 import { runRanges } from './ranges.js';
 import { runReads } from './reads.js';
 import { EXIT, type Verdict } from './report.js';
-import { runRoad } from './road.js';
+import { updateReadme } from './results.js';
 import { runRounds } from './rounds.js';
 import { runSoak } from './soak.js';
 import { runStorage } from './storage.js';
-import { runSubscribers } from './subscribers.js';
-import { runUnits } from './units.js';
 import { runVerify } from './verify.js';
+import { runWaitingClients } from './waiting-clients.js';
 
-type Measurement = (args: readonly string[]) => Promise<Verdict>;
+type Benchmark = (args: readonly string[]) => Promise<Verdict>;
 
-const MEASUREMENTS: Readonly<Record<string, readonly [run: Measurement, what: string]>> = {
-  peers: [runPeers, 'the same load on Redis with two replicas, etcd and a ceiling beside it'],
-  apply: [runApply, 'what commands on collections cost a node while it applies them, beside Redis'],
-  commands: [runCommands, 'each command beside Redis, on ten elements and on a million: --kind hash'],
-  everyday: [
-    runEveryday,
-    'ordinary heavy loads beside Redis, and what others wait meanwhile: --scale 0.1 --only hset',
-  ],
-  idioms: [
-    runIdioms,
-    'everyday idioms of client libraries beside Redis, one client at a time: --slots 1 --only sort,scan',
-  ],
-  modules: [runModules, 'BF.ADD beside SADD, and JSON.SET in a document of 10 MB beside one of 10 KB'],
-  lines: [runLines, 'the goals of speed, line by line: --only 1,2'],
-  profile: [runProfile, 'where a command spends its time, node by node: --load set50, get200, set50x16'],
-  road: [runRoad, 'the files that a command crosses from the socket to its reply: --command "GET key"'],
-  idle: [runIdle, 'what 1,024 slots cost without traffic, and a node killed among them'],
-  blocked: [runBlocked, 'what 10,000 clients cost that wait, and how soon they hear'],
-  subscribers: [runSubscribers, 'the same of clients that listen to channels'],
-  board: [runBoard, "the board's page, and what ten of them open cost PM and the nodes: --boards 10"],
-  failover: [runFailover, 'gaps between acknowledged writes when a leader is killed'],
-  drops: [runDrops, 'the same when its packets to its peers are dropped without a word'],
-  quiet: [runQuiet, 'full load without faults: no election'],
-  reads: [runReads, 'GET by lease beside GET by read index'],
+const suite =
+  (name: SuiteName): Benchmark =>
+  (args) =>
+    runSuites([name], args);
+const AVAILABILITY = ['idle', 'failover', 'drops', 'stability', 'reads'];
+
+const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description: string]>> = {
+  baselines: [runPeers, 'throughput and latency compared with Redis, etcd and others (the default)'],
+  targets: [runLines, 'throughput compared with fixed thresholds'],
+  compare: [(args) => runSuites(ALL_SUITES, args), 'run the following six suites'],
+  commands: [suite('commands'), 'CPU time of each command on small and large values'],
+  apply: [suite('apply'), 'CPU time of applying writes to collections'],
+  bulk: [suite('bulk'), 'bulk workloads and their effect on other clients'],
+  patterns: [suite('patterns'), 'latency of common client patterns'],
+  modules: [suite('modules'), 'throughput of Bloom filters and JSON documents'],
+  transactions: [suite('transactions'), 'throughput of transactions, scripts and BullMQ'],
+  simulated: [runRounds, 'the same transactions in the simulator, in virtual time'],
+  profile: [runProfile, 'CPU and allocation profile of each node'],
+  availability: [runAvailability, 'run the following five benchmarks with their defaults'],
+  idle: [runIdle, 'cost of 1,024 idle slots, and of a node failure among them'],
+  failover: [runFailover, 'write downtime when a leader is killed'],
+  drops: [runDrops, "write downtime when a leader's packets are silently dropped"],
+  stability: [runQuiet, 'check that full load causes no elections'],
+  reads: [runReads, 'lease reads compared with read index reads'],
+  blocked: [(args) => runWaitingClients('blocked', args), 'cost and wake-up time of 10,000 blocked clients'],
+  subscribers: [(args) => runWaitingClients('subscribers', args), 'cost and latency of 10,000 subscribers'],
+  dashboard: [runBoard, 'size of the dashboard, and its CPU cost for PM and the nodes'],
   verify: [runVerify, 'throughput with and without the background consistency check: --pairs 10'],
-  ranges: [
-    runRanges,
-    'keys that only grow, in a table by range that splits itself, and by hash: --keys 10000000',
-  ],
-  storage: [runStorage, 'more data than memory, large collections, snapshots: bench:storage'],
-  units: [runUnits, 'transactions and scripts beside plain commands, and jobs of BullMQ beside Redis'],
-  rounds: [
-    runRounds,
-    'the same transactions in virtual time: rounds and log entries, whatever the machine does',
-  ],
-  soak: [runSoak, 'everything at once for an hour: memory, handles and disk stay flat'],
-  goals: [runGoals, 'idle, failover, drops, quiet and reads, one after the other'],
+  ranges: [runRanges, 'ascending keys in range-partitioned and hash-partitioned tables'],
+  storage: [runStorage, 'data larger than memory, restarts, large collections and snapshots'],
+  soak: [runSoak, 'check that memory, file handles and disk usage stay flat for an hour'],
+  'update-readme': [updateReadme, 'copy the tables in bench/out/ into bench/README.md'],
 };
 
-/** Each with its own defaults. */
-async function runGoals(): Promise<Verdict> {
-  const verdicts: (readonly [name: string, verdict: Verdict])[] = [];
-  for (const name of ['idle', 'failover', 'drops', 'quiet', 'reads']) {
-    verdicts.push([name, await MEASUREMENTS[name]![0]([])]);
-  }
-  for (const [name, verdict] of verdicts) console.log(`${verdict.toUpperCase().padEnd(8)}${name}`);
-  const all = verdicts.map(([, verdict]) => verdict);
-  return all.includes('missed') ? 'missed' : all.includes('skipped') ? 'skipped' : 'met';
+/** Earlier names, which are still accepted. */
+const ALIASES: Readonly<Record<string, string>> = {
+  ...{ peers: 'baselines', lines: 'targets', everyday: 'bulk', idioms: 'patterns', units: 'transactions' },
+  ...{ rounds: 'simulated', goals: 'availability', quiet: 'stability', board: 'dashboard' },
+};
+
+async function runAvailability(args: readonly string[]): Promise<Verdict> {
+  parseArgs({ args: [...args] });
+  const verdicts: Verdict[] = [];
+  for (const name of AVAILABILITY) verdicts.push(await BENCHMARKS[name]![0]([]));
+  for (const [at, name] of AVAILABILITY.entries())
+    console.log(`${verdicts[at]!.toUpperCase().padEnd(8)}${name}`);
+  return verdicts.includes('missed') ? 'missed' : verdicts.includes('skipped') ? 'skipped' : 'met';
 }
 
 const [first = '', ...rest] = process.argv.slice(2);
 const isNamed = first !== '' && !first.startsWith('-');
-const measurement = MEASUREMENTS[isNamed ? first : 'peers'];
-if (measurement === undefined || first === '--help') {
-  for (const [name, [, what]] of Object.entries(MEASUREMENTS)) console.log(`${name.padEnd(10)}${what}`);
+const benchmark = BENCHMARKS[isNamed ? (ALIASES[first] ?? first) : 'baselines'];
+if (benchmark === undefined || first === '--help') {
+  console.log('Usage: npm run bench -- [NAME] [OPTIONS]. Use NAME --help to list the options.\n');
+  for (const [name, [, description]] of Object.entries(BENCHMARKS))
+    console.log(name.padEnd(15) + description);
   process.exit(first === '--help' ? 0 : EXIT.skipped);
 }
-// Whoever reads the figures may go (`| head`): that ends a measurement as Ctrl-C does, and not without its servers.
+// If the reader of the output goes away (`| head`), shut down as for a signal, so that the servers stop too.
 process.stdout.once('error', () => process.kill(process.pid, 'SIGTERM')).on('error', () => {});
 try {
-  process.exit(EXIT[await measurement[0](isNamed ? rest : process.argv.slice(2))]);
-} catch (thrown) {
-  if (!isMistake(thrown)) throw thrown;
-  console.error(`bench: ${thrown.message}`);
+  process.exit(EXIT[await benchmark[0](isNamed ? rest : process.argv.slice(2))]);
+} catch (error) {
+  if (!isMistake(error)) throw error;
+  console.error(`bench: ${error.message}`);
   process.exit(EXIT.missed);
 }

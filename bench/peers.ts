@@ -10,9 +10,9 @@ import { type Comparison, compare, fill, type LoadSpec, warmUp } from './compari
 import { comparisonLines } from './comparison-text.js';
 import { Fleet } from './fleet.js';
 import { type PeersOptions, peersOptionsOf } from './options.js';
-import { writeRun } from './out.js';
 import type { Peer } from './peers/peer.js';
 import { machine, type Verdict } from './report.js';
+import { saveRawResults } from './results.js';
 
 export async function runPeers(args: readonly string[]): Promise<Verdict> {
   const options = peersOptionsOf(args);
@@ -30,7 +30,7 @@ export async function runPeers(args: readonly string[]): Promise<Verdict> {
     for (const reason of fleet.skipped) console.log(`SKIPPED ${reason}`);
     console.log('');
     const comparisons = await compareAll(options, peers);
-    const file = writeRun({ what: 'peers', options, comparisons, skipped: fleet.skipped });
+    const file = await saveRawResults('baselines', { options, comparisons, skipped: fleet.skipped });
     console.log(`written to ${file}`);
     return fleet.skipped.length > 0 ? 'skipped' : 'met';
   } finally {

@@ -70,3 +70,8 @@ export function quantileOfCounts(
   }
   return Number.NaN;
 }
+
+/** Returns the highest event loop delay among the probed processes at the given quantile, in milliseconds. */
+export function worstDelayMs(probes: readonly ProbeDump[], share: number): number {
+  return Math.max(...probes.map(({ delays }) => quantileOfCounts(delays, share)));
+}

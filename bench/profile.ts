@@ -5,12 +5,12 @@
  * each node (profile/agent.ts): one for the processor, with what the nodes count of themselves meanwhile (syncs, entries a batch, messages), and
  * one for allocations. Sampling costs a little; figures of speed are taken elsewhere. The raw profiles stay in `bench/out/` for Chrome's or VS Code's viewers.
  */
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { packageRoot } from '../src/rpc/grpc/package-root.js';
-import { signal, waitUntil } from '../testkit/processes.js';
 import { parseArgs } from './arguments.js';
+import { scrapeMetrics } from './cluster-queries.js';
 import { fill } from './comparison.js';
 import { threadTimes } from './cpu.js';
 import { commandsOfMix } from './load/commands.js';
@@ -19,14 +19,13 @@ import { runLoad } from './load/run.js';
 import type { Peer, Via } from './peers/peer.js';
 import { TalusServers } from './peers/talus.js';
 import type { CpuWindow, HeapWindow } from './profile/agent.js';
+import { agentEnvironment, readWindow, toggleWindow } from './profile/control.js';
 import { type Cost, cpuCosts, heapCosts, largest } from './profile/stages.js';
 import { Report, type Verdict } from './report.js';
 
-const AGENT = new URL('./profile/agent.js', import.meta.url).href;
 const KEYS = 100_000;
 const WARM_SECONDS = 5;
 const SETTLE_MS = 500;
-const WRITTEN_MS_MAX = 30_000;
 const FUNCTIONS = 25;
 const COUNTERS = [
   'talus_requests_total',
@@ -60,7 +59,7 @@ export async function runProfile(args: readonly string[]): Promise<Verdict> {
   // What an earlier run left would be taken for this one's.
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
-  const environment = { NODE_OPTIONS: `--import=${AGENT}`, TALUS_PROFILE_DIR: directory };
+  const environment = agentEnvironment(directory, 'cpu,heap');
   const leaders = options.via === 'one' ? 'one' : 'spread';
   const servers = new TalusServers({ slots: options.slots, leaders, environment });
   const report = new Report(`profile-${options.load}`);
@@ -165,8 +164,8 @@ async function profileOnce(
   await windowOf(servers, plan, async () => {});
   for (const node of nodes) {
     const counts = rates(before.get(node)!, after.get(node)!);
-    const cpu = await read<CpuWindow>(directory, `node-${node}-cpu`);
-    const heap = await read<HeapWindow>(directory, `node-${node}-heap`);
+    const cpu = await readWindow<CpuWindow>(directory, node, 'cpu');
+    const heap = await readWindow<HeapWindow>(directory, node, 'heap');
     tellNode(report, node, cpu, heap, counts, load.perSecond);
     writeFileSync(join(directory, `node-${node}.cpuprofile`), JSON.stringify(cpu.profile));
     writeFileSync(join(directory, `node-${node}.heapprofile`), JSON.stringify(heap.profile));
@@ -181,23 +180,17 @@ async function windowOf(
 ): Promise<LoadResult> {
   const running = runLoad(plan);
   running.catch(() => {});
-  const nodes = servers.cluster.names.filter((name) => name.startsWith('node-'));
-  const toggle = (): void => {
-    for (const name of nodes) signal(servers.cluster.pidOf(name), 'SIGUSR2');
-  };
   await sleep(plan.warmSeconds * 1000 + SETTLE_MS);
-  toggle();
+  toggleWindow(servers.cluster);
   await mark(true);
   await sleep(plan.seconds * 1000 - 2 * SETTLE_MS);
   await mark(false);
-  toggle();
+  toggleWindow(servers.cluster);
   return running;
 }
 
 async function countsOf(servers: TalusServers, node: number): Promise<Sample> {
-  const url = `http://127.0.0.1:${servers.cluster.httpPort(node)}/metrics`;
-  const text = await (await fetch(url)).text();
-  const read = (name: string): number => Number(new RegExp(`^${name} (\\S+)$`, 'm').exec(text)?.[1]);
+  const read = await scrapeMetrics(servers.cluster, node);
   const counts = Object.fromEntries(COUNTERS.map((name) => [name, read(name)])) as Counts;
   return { atMs: performance.now(), counts };
 }
@@ -207,13 +200,6 @@ function rates(before: Sample, after: Sample): Counts {
   const seconds = (after.atMs - before.atMs) / 1000;
   const rate = (name: keyof Counts): number => (after.counts[name] - before.counts[name]) / seconds;
   return Object.fromEntries(COUNTERS.map((name) => [name, rate(name)])) as Counts;
-}
-
-async function read<T>(directory: string, name: string): Promise<T> {
-  const file = join(directory, `${name}.json`);
-  if (!(await waitUntil(() => existsSync(file), WRITTEN_MS_MAX, 100)))
-    throw new Error(`${file} was not written`);
-  return JSON.parse(readFileSync(file, 'utf8')) as T;
 }
 
 function tellNode(

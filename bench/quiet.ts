@@ -6,11 +6,10 @@
  * event loops stood still says how near they came.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { TALUS } from '../testkit/admin.js';
-import { run } from '../testkit/child.js';
 import { settledLeaders } from '../testkit/leaders.js';
 import { TalusCluster } from '../testkit/talus-cluster.js';
 import { parseArgs } from './arguments.js';
+import { fetchSlots } from './cluster-queries.js';
 import { type Load, requestsPerSecond } from './redis-benchmark.js';
 import { quantile, Report, type Verdict } from './report.js';
 
@@ -82,10 +81,5 @@ async function quiescedTerms(cluster: TalusCluster): Promise<number[]> {
 }
 
 async function terms(cluster: TalusCluster): Promise<number[]> {
-  const outcome = await run(process.execPath, [TALUS, 'status', '--json', '--pm', cluster.pmAddress]);
-  if (outcome.code !== 0) throw new Error(outcome.stderr);
-  const status = JSON.parse(outcome.stdout) as {
-    readonly tables: readonly { readonly slots: readonly { readonly term: number }[] }[];
-  };
-  return status.tables[0]!.slots.map(({ term }) => term);
+  return (await fetchSlots(cluster, 'default')).map(({ term }) => term);
 }

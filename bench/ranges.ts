@@ -5,14 +5,13 @@
  * slower as it grows, one time in four.
  */
 import { randomBytes } from 'node:crypto';
-import type { AdminSlot, AdminTable } from '../src/rpc/admin/admin-wire.js';
-import { TALUS } from '../testkit/admin.js';
-import { run } from '../testkit/child.js';
+import { talusOutput } from '../testkit/admin.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../testkit/talus-cluster.js';
 import { parseArgs } from './arguments.js';
+import { fetchSlots } from './cluster-queries.js';
 import { command, errorsOf, PipelinedClient } from './pipeline.js';
 import { Report, type Verdict } from './report.js';
-import { saveResults } from './results.js';
+import { startTable } from './results.js';
 
 const CLIENTS = 24;
 const DEPTH = 50;
@@ -31,10 +30,6 @@ interface Written {
 
 const NOTHING: Written = { keys: 0, seconds: 0 };
 
-interface Status {
-  readonly tables: readonly (AdminTable & { readonly slots: readonly AdminSlot[] })[];
-}
-
 export async function runRanges(args: readonly string[]): Promise<Verdict> {
   const { values } = parseArgs({
     args: [...args],
@@ -48,17 +43,8 @@ export async function runRanges(args: readonly string[]): Promise<Verdict> {
   const environment = { TALUS_SPLIT_BYTES: String(splitMib * 1024 * 1024) };
   const cluster = await TalusCluster.start({ args: SEVERAL_SLOTS, environment });
   try {
-    const talus = async (...words: readonly string[]): Promise<string> => {
-      const { code, stdout, stderr } = await run(process.execPath, [
-        TALUS,
-        ...words,
-        '--pm',
-        cluster.pmAddress,
-      ]);
-      if (code !== 0) throw new Error(stderr);
-      return stdout;
-    };
-    for (const name of TABLES) await talus('table', 'create', name, '--by', name.slice(3));
+    for (const name of TABLES)
+      await talusOutput('table', 'create', name, '--by', name.slice(3), '--pm', cluster.pmAddress);
     const written: Record<Name, Written> = { 'by-hash': NOTHING, 'by-range': NOTHING };
     const leaders = new Set<number>();
     for (let turn = 0; turn * TURN_KEYS < keys; turn++) {
@@ -66,7 +52,7 @@ export async function runRanges(args: readonly string[]): Promise<Verdict> {
         const seconds = await write(cluster, name, written[name].keys, report);
         written[name] = { keys: written[name].keys + TURN_KEYS, seconds: written[name].seconds + seconds };
       }
-      const slots = await slotsOf(talus, 'by-range');
+      const slots = await fetchSlots(cluster, 'by-range');
       const { leaderNodeId } = slots.find(({ keysOf }) => keysOf?.endsWith('the end'))!;
       // 0: the slot is being handed on.
       if (leaderNodeId !== 0) leaders.add(leaderNodeId);
@@ -75,12 +61,12 @@ export async function runRanges(args: readonly string[]): Promise<Verdict> {
         `${written['by-range'].keys} keys: ${rates}; ${slots.length} slots, node ${leaderNodeId} leads the newest`,
       );
     }
-    const slots = await slotsOf(talus, 'by-range');
+    const slots = await fetchSlots(cluster, 'by-range');
     const led = new Set(slots.map(({ leaderNodeId }) => leaderNodeId));
     const counts = await Promise.all(TABLES.map((name) => countOf(cluster, name)));
     const [hash, range] = TABLES.map((name) => rateOf(written[name])) as [number, number];
     const ratio = { value: range / hash, isUpperBound: false };
-    report.ratioAtLeast('written by range, beside by hash', ratio, 0.5, 0.5);
+    report.ratioAtLeast('written by range, beside by hash', ratio, 0.5);
     report.atLeast('slots of the table by range', slots.length, 3, 'slots');
     report.holds(
       'each node leads some of them, and has led the newest',
@@ -90,36 +76,19 @@ export async function runRanges(args: readonly string[]): Promise<Verdict> {
       'all keys are there',
       TABLES.every((name, at) => counts[at] === written[name].keys),
     );
-    saveResults({
+    const addRow = startTable(report, {
       name: 'ranges',
-      settings: [
-        `3 nodes; ${CLIENTS} clients at all of them, each with ${DEPTH} SETs of ${VALUE_BYTES} bytes under way, of keys that grow; ${TURN_KEYS} at a time, into the table by hash one time in ${TURNS}: it gets slower as it grows`,
-        `split-bytes ${splitMib} MiB`,
+      notes: [
+        `Three nodes, ${CLIENTS} clients, ${DEPTH} SETs of ${VALUE_BYTES} bytes in flight per client, \`split-bytes\` ${splitMib} MiB.`,
       ],
-      columns: ['table', 'keys', 'SETs a second', 'slots at the end'],
-      rows: [
-        ['by hash', String(counts[0]), hash.toFixed(0), String((await slotsOf(talus, 'by-hash')).length)],
-        [
-          'by range',
-          String(counts[1]),
-          `${range.toFixed(0)} (${ratio.value.toFixed(2)}x)`,
-          String(slots.length),
-        ],
-      ],
-      goals: report.goals,
+      columns: ['Table', 'Keys', 'SETs/s', 'Slots at the end'],
     });
+    for (const [at, name] of TABLES.entries())
+      addRow([name, counts[at]!, rateOf(written[name]).toFixed(0), (await fetchSlots(cluster, name)).length]);
   } finally {
     await cluster.stop();
   }
   return report.finish();
-}
-
-async function slotsOf(
-  talus: (...words: readonly string[]) => Promise<string>,
-  name: Name,
-): Promise<readonly AdminSlot[]> {
-  const { tables } = JSON.parse(await talus('status', '--json')) as Status;
-  return tables.find((table) => table.name === name)!.slots;
 }
 
 async function write(cluster: TalusCluster, name: Name, from: number, report: Report): Promise<number> {

@@ -4,8 +4,6 @@
  * Two clusters alike but for the setting `reads`, side by side, one loaded at a time and in turn: what the machine does meanwhile
  * then falls on both. What counts is the ratio of the medians.
  */
-import { TALUS } from '../testkit/admin.js';
-import { run } from '../testkit/child.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../testkit/talus-cluster.js';
 import { parseArgs } from './arguments.js';
 import { type Load, requestsPerSecond } from './redis-benchmark.js';
@@ -21,11 +19,9 @@ const FILL: Load = { name: 'fill', command: 'set', clients: 50, pipeline: 16, re
 export async function runReads(args: readonly string[]): Promise<Verdict> {
   const { values } = parseArgs({ args: [...args], options: { rounds: { type: 'string', default: '5' } } });
   const report = new Report('reads');
-  const hasSetting = / --reads /.test((await run(process.execPath, [TALUS, 'node', '--help'])).stdout);
-  if (!hasSetting) report.line('this node has no setting reads: by index only');
   const clusters: TalusCluster[] = [];
   try {
-    for (const reads of hasSetting ? ['index', 'lease'] : ['index']) {
+    for (const reads of ['index', 'lease']) {
       clusters.push(await TalusCluster.start({ args: SEVERAL_SLOTS, environment: { TALUS_READS: reads } }));
     }
     for (const cluster of clusters) await requestsPerSecond(FILL, cluster.port);
@@ -33,8 +29,6 @@ export async function runReads(args: readonly string[]): Promise<Verdict> {
   } finally {
     for (const cluster of clusters) await cluster.stop();
   }
-  if (hasSetting) report.holds('GET by lease was measured beside GET by index', true);
-  else report.skipped('GET by lease: there is no such setting yet');
   return report.finish();
 }
 
@@ -48,10 +42,10 @@ async function compare(
   for (let round = 0; round < rounds; round++) {
     for (const [at, { port }] of clusters.entries()) rates[at]!.push(await requestsPerSecond(load, port));
   }
-  const [index, lease] = rates.map((list) => quantile(list, 0.5));
-  const byLease =
-    lease === undefined ? '' : `, by lease ${lease.toFixed(0)}/s, ratio ${(lease / index!).toFixed(2)}`;
-  report.line(`${load.name.padEnd(24)} by index ${index!.toFixed(0)}/s${byLease}`);
+  const [index, lease] = rates.map((list) => quantile(list, 0.5)) as [number, number];
+  report.line(
+    `${load.name}: read index ${index.toFixed(0)}/s, lease ${lease.toFixed(0)}/s, ratio ${(lease / index).toFixed(2)}`,
+  );
   report.detail(
     `  rounds: ${rates.map((list) => list.map((rate) => rate.toFixed(0)).join(' ')).join(' | ')}`,
   );

@@ -52,10 +52,9 @@ export class Report {
     this.goals.push({ verdict: value < limit ? 'met' : 'missed', text: `${what}: ${shown}` });
   }
 
-  /** At least `least`; `aim` is what it should be in the end, and is told beside. */
-  ratioAtLeast(what: string, ratio: Ratio, least: number, aim: number): void {
+  ratioAtLeast(what: string, ratio: Ratio, least: number): void {
     const { value, isUpperBound } = ratio;
-    const shown = `${value.toFixed(2)}x, goal at least ${least}x${aim > least ? `, aim ${aim}x` : ''}`;
+    const shown = `${value.toFixed(2)}x, goal at least ${least.toFixed(2)}x`;
     const bound = isUpperBound ? '; not more than that, for the generator was the limit of the other' : '';
     this.goals.push({ verdict: ratioVerdict(ratio, least), text: `${what}: ${shown}${bound}` });
   }

@@ -8,9 +8,10 @@ import { runWorld } from '../test/sim/simulate.js';
 import { type Scenario, scenarioOf } from '../test/sim/swarm.js';
 import type { World } from '../test/sim/world.js';
 import { parseArgs } from './arguments.js';
-import { quantile, Report, type Verdict } from './report.js';
-import { saveResults } from './results.js';
-import { type UnitLoad, unitLoads } from './unit-loads.js';
+import { summarize, type ThroughputCase } from './compare/throughput.js';
+import { transactionCases } from './compare/transaction-cases.js';
+import { Report, type Verdict } from './report.js';
+import { startTable } from './results.js';
 
 const SLOTS = 16;
 const NODES = 3;
@@ -37,29 +38,25 @@ export async function runRounds(args: readonly string[]): Promise<Verdict> {
     },
   });
   const report = new Report('rounds');
-  const loads = unitLoads(SLOTS)
+  const loads = transactionCases(SLOTS)
     .filter(({ name }) => name.toLowerCase().includes(values.only.toLowerCase()))
     .map((load) => ({ ...load, clients: Number(values.clients ?? load.clients) }));
-  const rows: (readonly string[])[] = [];
+  const addRow = startTable(report, {
+    name: 'simulated',
+    notes: [
+      `Virtual time, ${NODES} nodes, ${SLOTS} slots, default settings, ${values.clients ?? 20} clients spread over all nodes.`,
+      `A message takes ${DELAY_US.least} to ${DELAY_US.most} µs, a sync up to ${SYNC_MS_MAX} ms, and CPU work no time.`,
+    ],
+    columns: ['Workload', 'Operations/s', 'p50 ms', 'p99 ms', 'Log entries per operation'],
+  });
   for (const load of loads) {
     const { perSecond, p50Ms, p99Ms, entries } = await measure(load, Number(values.seconds));
-    rows.push([load.name, perSecond.toFixed(0), p50Ms.toFixed(1), p99Ms.toFixed(1), entries.toFixed(1)]);
-    report.line(rows.at(-1)!.join(' | '));
+    addRow([load.name, perSecond.toFixed(0), p50Ms.toFixed(1), p99Ms.toFixed(1), entries.toFixed(1)]);
   }
-  saveResults({
-    name: 'rounds',
-    settings: [
-      `virtual time: ${NODES} nodes, ${SLOTS} slots, default settings; a message takes ${DELAY_US.least} to ${DELAY_US.most} us, a sync up to ${SYNC_MS_MAX} ms, work none`,
-      '20 clients at all nodes, each with one transaction (or as many commands) under way',
-    ],
-    columns: ['load', 'a second', 'p50 ms', 'p99 ms', 'log entries for each'],
-    rows,
-    goals: report.goals,
-  });
   return report.finish();
 }
 
-async function measure(load: UnitLoad, seconds: number): Promise<Measured> {
+async function measure(load: ThroughputCase, seconds: number): Promise<Measured> {
   let measured: Measured | undefined;
   await runWorld({ seed: SEED, scenario: calmWorld() }, async (world) => {
     await world.start();
@@ -69,12 +66,7 @@ async function measure(load: UnitLoad, seconds: number): Promise<Measured> {
     const entriesBefore = entriesIn(world);
     await world.scheduler.runUntil(world.scheduler.nowUs + seconds * 1e6);
     const times = clients.flatMap(({ timesMs }) => timesMs);
-    measured = {
-      perSecond: times.length / seconds,
-      p50Ms: quantile(times, 0.5),
-      p99Ms: quantile(times, 0.99),
-      entries: (entriesIn(world) - entriesBefore) / times.length,
-    };
+    measured = { ...summarize(times, seconds), entries: (entriesIn(world) - entriesBefore) / times.length };
     return 0;
   });
   return measured!;
@@ -114,7 +106,7 @@ class Caller {
   constructor(
     private readonly world: World,
     at: number,
-    private readonly load: UnitLoad,
+    private readonly load: ThroughputCase,
   ) {
     const rng = world.rng(1000 + at);
     const connection = world.connect(1 + (at % NODES), {
@@ -131,7 +123,7 @@ class Caller {
   }
 
   private ask(random: (below: number) => number): void {
-    const commands = this.load.make(random);
+    const commands = this.load.operation(random);
     this.owed = commands.length;
     this.sinceUs = this.world.scheduler.nowUs;
     this.send(Buffer.concat(commands));

@@ -15,10 +15,11 @@ import { join } from 'node:path';
 import { packageRoot } from '../src/rpc/grpc/package-root.js';
 import { TalusCluster } from '../testkit/talus-cluster.js';
 import { parseArgs } from './arguments.js';
+import { scrapeMetrics } from './cluster-queries.js';
 import { PipelinedClient } from './pipeline.js';
 import { type Chart, svgOf } from './plot.js';
 import { Report, type Verdict } from './report.js';
-import { outDirectory, saveResults } from './results.js';
+import { outDirectory, startTable } from './results.js';
 import { SoakLoad } from './soak-load.js';
 import { FLAT_SHARE_MAX, riseOf } from './soak-verdict.js';
 import { residentOf } from './watch.js';
@@ -156,7 +157,7 @@ class Soak {
   private async sample(node: number): Promise<Record<Figure, number>> {
     const pid = this.cluster.pidOf(`node-${node}`);
     const directory = join(this.cluster.dataDir, `node-${node}`);
-    const told = await this.metrics(node);
+    const told = await scrapeMetrics(this.cluster, node);
     const { totalBytes, ownBytes } = residentOf(pid);
     const engine = bytesBelow(join(directory, 'engine'));
     return {
@@ -172,12 +173,6 @@ class Soak {
       dirty: told('talus_dirty_bytes'),
       keys: told('talus_keys'),
     };
-  }
-
-  /** One look at /metrics for all that is asked of it. */
-  private async metrics(node: number): Promise<(name: string) => number> {
-    const text = await (await fetch(`http://127.0.0.1:${this.cluster.httpPort(node)}/metrics`)).text();
-    return (name) => Number(new RegExp(`^${name} (\\S+)$`, 'm').exec(text)?.[1] ?? Number.NaN);
   }
 
   /** `errors`: all so far, so that the screen tells in which minute one came. */
@@ -221,19 +216,16 @@ class Soak {
     const minutes = (this.rows.at(-1)?.atSeconds ?? 0) / 60;
     report.line(`${load.done} requests in ${minutes.toFixed(1)} minutes; errors: ${load.errors || 'none'}`);
     if (this.brokenOffBy !== undefined) report.line(`broken off by ${this.brokenOffBy}`);
-    const rows = STATS.map((figure) => this.judge(figure));
+    const addRow = startTable(report, {
+      name: 'soak',
+      notes: [
+        `${minutes.toFixed(0)} minutes, three nodes, ${SLOTS} slots, \`pool-bytes\` ${this.poolBytes}, ${load.done} requests.`,
+      ],
+      columns: ['Metric', 'Unit', ...NODES.map((node) => `node-${node}: final (growth)`)],
+    });
+    for (const figure of STATS) addRow(this.judge(figure));
     report.holds(`${load.lost} connections lost`, load.lost === 0);
     report.holds(`errors: ${load.errors || 'none'}`, load.errors === '');
-    saveResults({
-      name: 'soak',
-      settings: [
-        `${minutes.toFixed(0)} minutes, 3 nodes, ${SLOTS} slots, pool-bytes ${this.poolBytes}, ${load.done} requests`,
-        `flat: a line through the samples of the last half rises by at most ${FLAT_SHARE_MAX * 100} % of their mean`,
-      ],
-      columns: ['figure', 'unit', ...NODES.map((node) => `node-${node}: end (rise)`)],
-      rows,
-      goals: report.goals,
-    });
     return report.finish();
   }
 
@@ -248,7 +240,6 @@ class Soak {
       else if (judged) this.report.holds(what, rise <= FLAT_SHARE_MAX);
       return `${((samples.at(-1)?.value ?? Number.NaN) / scale).toFixed(0)} (${percent})`;
     });
-    this.report.line(`${name.padEnd(10)} ${unit.padEnd(10)} ${cells.join('   ')}`);
     return [name, unit, ...cells];
   }
 }

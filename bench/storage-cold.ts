@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { isAlive, signal, waitUntil } from '../testkit/processes.js';
 import { BenchCluster } from './bench-cluster.js';
 import { command, errorsOf, type PipelinedClient } from './pipeline.js';
-import { quantileOfCounts } from './probes.js';
+import { quantileOfCounts, worstDelayMs } from './probes.js';
 import { benchmarkKey, type Load, statsOf } from './redis-benchmark.js';
 import { quantile } from './report.js';
 import type { StorageBench } from './storage.js';
@@ -141,7 +141,22 @@ interface Measured {
 async function measureCold(bench: StorageBench, ground: Ground): Promise<void> {
   const { report } = bench;
   const { keys, poolBytes, cluster } = ground;
-  const rows: string[][] = [];
+  const addRow = bench.table(
+    [
+      `${keys} keys of ${VALUE_BYTES} bytes, three nodes, ${SLOTS} slots, \`pool-bytes\` ${mebibytes(poolBytes)}.`,
+      `${CLIENTS} clients on node 1. Hot workloads use ${HOT_KEYS} keys, and cold workloads use all keys.`,
+    ],
+    [
+      'Workload',
+      'Requests/s',
+      'p50 ms',
+      'p99 ms',
+      'Event loop p99.9 ms',
+      'Machine p99.9 ms',
+      'RSS',
+      'Anonymous RSS',
+    ],
+  );
   let peakBytes = 0;
   for (const one of loadsOf(ground)) {
     await cluster.written();
@@ -154,47 +169,17 @@ async function measureCold(bench: StorageBench, ground: Ground): Promise<void> {
     const machineMs = quantileOfCounts(stood, 0.999);
     const peak = cluster.memory.take();
     peakBytes = Math.max(peakBytes, peak.totalBytes);
-    const loopMs = Math.max(...probes.map(({ delays }) => quantileOfCounts(delays, 0.999)));
-    const worstMs = Math.max(...probes.map(({ delays }) => quantileOfCounts(delays, 1)));
-    const memory = `${mebibytes(peak.totalBytes)} (own ${mebibytes(peak.ownBytes)})`;
-    const gcMs = Math.max(...probes.map(({ gcMaxMs }) => gcMaxMs));
-    report.line(
-      `${one.name.padEnd(10)} ${stats.perSecond.toFixed(0)}/s, p50 ${stats.p50Ms} p99 ${stats.p99Ms} max ${stats.maxMs} ms; ` +
-        `event loop p99.9 ${loopMs} max ${worstMs} ms, ` +
-        `machine ${machineMs} and ${quantileOfCounts(stood, 1)} ms, longest GC ${gcMs.toFixed(0)} ms; resident ${memory}`,
-    );
-    rows.push([
-      one.name,
-      stats.perSecond.toFixed(0),
-      `${stats.p50Ms}`,
-      `${stats.p99Ms}`,
-      `${loopMs}`,
-      `${machineMs}`,
-      mebibytes(peak.totalBytes),
-      mebibytes(peak.ownBytes),
-    ]);
+    const loopMs = worstDelayMs(probes, 0.999);
+    const memory = [peak.totalBytes, peak.ownBytes].map(mebibytes);
+    addRow([one.name, stats.perSecond.toFixed(0), stats.p50Ms, stats.p99Ms, loopMs, machineMs, ...memory]);
+    const gcMs = Math.max(...probes.map(({ gcMaxMs }) => gcMaxMs)).toFixed(0);
+    const delays = `event loop ${worstDelayMs(probes, 1)}, machine ${quantileOfCounts(stood, 1)}`;
+    report.detail(`  maximums in ms: latency ${stats.maxMs}, ${delays}, GC pause ${gcMs}`);
     if (one.range === 'cold')
       report.goal(`event-loop delay p99.9, ${one.name}`, loopMs, LOOP_P999_MS_MAX, 'ms');
   }
   const beyond = (peakBytes - poolBytes) / 1e6;
   report.goal('resident memory of a node beyond its pool', beyond, BEYOND_POOL_BYTES_MAX / 1e6, 'MB');
-  bench.save(
-    [
-      `${keys} keys of ${VALUE_BYTES} bytes, ${SLOTS} slots, 3 replicas on 3 nodes, pool-bytes ${mebibytes(poolBytes)}`,
-      `${CLIENTS} clients through node 1; hot: ${HOT_KEYS} keys, cold: all keys`,
-    ],
-    [
-      'load',
-      'requests/s',
-      'p50 ms',
-      'p99 ms',
-      'event loop p99.9 ms',
-      'machine p99.9 ms',
-      'resident',
-      'of it own',
-    ],
-    rows,
-  );
 }
 
 function loadsOf({ keys, requests }: Ground): readonly Measured[] {
@@ -218,7 +203,12 @@ async function measureRestart(
   bench: StorageBench,
   { cluster, keys, poolBytes, requests }: Ground,
 ): Promise<void> {
-  const rows: string[][] = [];
+  const addRow = bench.table(
+    [
+      `${keys} keys of ${VALUE_BYTES} bytes, \`pool-bytes\` ${mebibytes(poolBytes)}, ${requests} cold SETs before each restart.`,
+    ],
+    ['Signal', 'Median ms', 'Max ms', 'Binlog size'],
+  );
   for (const name of ['SIGTERM', 'SIGKILL'] as const) {
     const times: number[] = [];
     for (let round = 0; round < RESTARTS; round++) {
@@ -227,24 +217,14 @@ async function measureRestart(
       times.push(await restart(cluster, 3, name));
     }
     const binlogBytes = await cluster.talus.metric(3, 'talus_binlog_bytes');
-    const list = times.map((ms) => ms.toFixed(0)).join(', ');
-    bench.report.line(`after ${name}: ready after ${list} ms; binlog ${mebibytes(binlogBytes)}`);
     bench.report.goal(
       `restart after ${name}, the longest of ${RESTARTS}`,
       Math.max(...times),
       READY_MS_MAX,
       'ms',
     );
-    rows.push([name, quantile(times, 0.5).toFixed(0), quantile(times, 1).toFixed(0), mebibytes(binlogBytes)]);
+    addRow([name, quantile(times, 0.5).toFixed(0), quantile(times, 1).toFixed(0), mebibytes(binlogBytes)]);
   }
-  bench.save(
-    [
-      `${keys} keys of ${VALUE_BYTES} bytes, pool-bytes ${mebibytes(poolBytes)}; ${requests} cold SETs before each restart`,
-      'from the start of the process to /readyz; the other two nodes serve',
-    ],
-    ['stopped by', 'median ms', 'longest ms', 'binlog'],
-    rows,
-  );
 }
 
 async function restart(cluster: BenchCluster, node: number, name: 'SIGTERM' | 'SIGKILL'): Promise<number> {

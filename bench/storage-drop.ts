@@ -9,9 +9,9 @@ import { BenchCluster } from './bench-cluster.js';
 import { untilQuiet } from './cpu.js';
 import { fillSet } from './large-set.js';
 import { OTHERS_PER_SECOND, Others, type OthersStats, othersLine } from './others.js';
-import { PeerRedis } from './peer-redis.js';
+import { startRedis } from './peer-redis.js';
 import { command, type PipelinedClient } from './pipeline.js';
-import { quantileOfCounts } from './probes.js';
+import { worstDelayMs } from './probes.js';
 import type { StorageBench } from './storage.js';
 
 const MEMBERS = 10_000_000;
@@ -42,29 +42,24 @@ export async function runDrop(bench: StorageBench): Promise<void> {
   const { report } = bench;
   const ours = await ofTalus(bench, members);
   const theirs = await ofRedis(members);
-  report.line(`others before ${othersLine(ours.before)}; redis ${othersLine(theirs.before)}`);
-  report.line(
-    `DEL answered after ${ours.repliedMs.toFixed(1)} ms, pages gone after ${(ours.goneMs / 1000).toFixed(1)} s; redis ${theirs.repliedMs.toFixed(0)} ms`,
-  );
-  report.line(`others meanwhile ${othersLine(ours.during)}; redis ${othersLine(theirs.during)}`);
   report.line(`event loop p99.9 meanwhile ${ours.loopP999Ms} ms`);
   report.goal("other clients' p99 until the pages are gone", ours.during.p99Ms, OTHERS_P99_MS_MAX, 'ms');
-  const row = (name: string, { before, during, repliedMs, goneMs }: Dropped): string[] => [
-    name,
-    repliedMs.toFixed(1),
-    (goneMs / 1000).toFixed(1),
-    before.p99Ms.toFixed(1),
-    during.p99Ms.toFixed(1),
-    during.maxMs.toFixed(0),
-  ];
-  bench.save(
+  const addRow = bench.table(
     [
-      `a set of ${members} members; others: ${OTHERS_PER_SECOND} requests/s, half GET, half SET, counted from when they were due`,
-      `3 replicas on 3 nodes, ${SLOTS} slots, pool-bytes by default; "gone": no replica has pages left to remove`,
+      `A set of ${members} members, three nodes, ${SLOTS} slots. Bystanders send ${OTHERS_PER_SECOND} requests/s.`,
     ],
-    ['server', 'DEL ms', 'gone after s', "others' p99 before ms", "others' p99 meanwhile ms", 'max ms'],
-    [row('talus', ours), row('redis-server', theirs)],
+    ['Server', 'DEL ms', 'Reclaimed after s', 'Bystander p99 before, ms', 'p99 during, ms', 'Max during, ms'],
   );
+  for (const [name, { before, during, repliedMs, goneMs }] of Object.entries({
+    Talus: ours,
+    Redis: theirs,
+  })) {
+    addRow([
+      name,
+      ...[repliedMs, goneMs / 1000, before.p99Ms, during.p99Ms, during.maxMs].map((n) => n.toFixed(1)),
+    ]);
+    report.line(`  bystanders before: ${othersLine(before)}; during: ${othersLine(during)}`);
+  }
 }
 
 async function ofTalus(bench: StorageBench, members: number): Promise<Dropped> {
@@ -92,7 +87,7 @@ async function ofTalus(bench: StorageBench, members: number): Promise<Dropped> {
     client.close();
     return {
       ...dropped,
-      loopP999Ms: Math.max(...probes.map(({ delays }) => quantileOfCounts(delays, 0.999))),
+      loopP999Ms: worstDelayMs(probes, 0.999),
     };
   } finally {
     await cluster.stop();
@@ -100,7 +95,7 @@ async function ofTalus(bench: StorageBench, members: number): Promise<Dropped> {
 }
 
 async function ofRedis(members: number): Promise<Dropped> {
-  const peer = await PeerRedis.start();
+  const peer = await startRedis();
   try {
     const client = await peer.client();
     await fillSet(peer.port, KEY, members);

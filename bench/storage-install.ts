@@ -9,7 +9,7 @@ import { isAlive, signal, waitUntil } from '../testkit/processes.js';
 import { BenchCluster } from './bench-cluster.js';
 import { OTHERS_PER_SECOND, Others, othersLine } from './others.js';
 import { command, errorsOf } from './pipeline.js';
-import { quantileOfCounts } from './probes.js';
+import { worstDelayMs } from './probes.js';
 import { benchmarkKey } from './redis-benchmark.js';
 import type { StorageBench } from './storage.js';
 
@@ -81,38 +81,19 @@ async function install(bench: StorageBench, cluster: BenchCluster, keys: number)
   const during = others.take();
   const probes = await Promise.all([1, 2].map((node) => cluster.probe(node)));
   await others.stop();
-  const loopMs = Math.max(...probes.map(({ delays }) => quantileOfCounts(delays, 0.999)));
   const received = await metric(AWAY, 'talus_snapshots_received_total');
   const bytes = await metric(AWAY, 'talus_snapshot_received_bytes_total');
   const rate = expected / seconds;
   report.line(
-    `${expected} keys in ${seconds.toFixed(1)} s: ${rate.toFixed(0)} keys/s, ${received} snapshots, ${(bytes / seconds / 2 ** 20).toFixed(0)} MiB/s`,
+    `${received} snapshots; bystanders before: ${othersLine(before)}; during: ${othersLine(during)}`,
   );
-  report.line(`others before ${othersLine(before)}`);
-  report.line(`others meanwhile ${othersLine(during)}; event loop of the senders p99.9 ${loopMs} ms`);
   report.atLeast('snapshot install', rate, KEYS_PER_SECOND_MIN, 'keys/s');
-  bench.save(
+  const addRow = bench.table(
     [
-      `${keys} keys of ${VALUE_BYTES} bytes, ${SLOTS} slots; snapshot-bytes-per-second and -transfers-max by default (64 MiB/s, 2)`,
-      `the leaders serve ${OTHERS_PER_SECOND} requests/s meanwhile`,
+      `${keys} keys of ${VALUE_BYTES} bytes, ${SLOTS} slots. Bystanders send ${OTHERS_PER_SECOND} requests/s.`,
     ],
-    [
-      'keys/s',
-      'MiB/s',
-      'seconds',
-      "others' p99 before ms",
-      "others' p99 meanwhile ms",
-      'event loop p99.9 ms',
-    ],
-    [
-      [
-        rate.toFixed(0),
-        (bytes / seconds / 2 ** 20).toFixed(0),
-        seconds.toFixed(1),
-        before.p99Ms.toFixed(1),
-        during.p99Ms.toFixed(1),
-        `${loopMs}`,
-      ],
-    ],
+    ['Keys/s', 'MiB/s', 'Seconds', 'Bystander p99 before, ms', 'p99 during, ms', 'Event loop p99.9 ms'],
   );
+  const times = [seconds, before.p99Ms, during.p99Ms].map((n) => n.toFixed(1));
+  addRow([rate.toFixed(0), (bytes / seconds / 2 ** 20).toFixed(0), ...times, worstDelayMs(probes, 0.999)]);
 }

@@ -7,7 +7,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BenchCluster } from './bench-cluster.js';
-import { PeerRedis } from './peer-redis.js';
+import { startRedis } from './peer-redis.js';
 import { command, errorsOf, type PipelinedClient, type Word } from './pipeline.js';
 import { mergedCounts, quantileOfCounts } from './probes.js';
 import { quantile } from './report.js';
@@ -93,7 +93,12 @@ export async function runRank(bench: StorageBench): Promise<void> {
   const ours = await ofTalus([SMALL, large], calls);
   bench.report.line(`talus built and asked in ${((performance.now() - startMs) / 1000).toFixed(0)} s`);
   const theirs = await ofRedis([SMALL, large], calls);
-  const rows: string[][] = [];
+  const addRow = bench.table(
+    [
+      `Pairs of figures are for ${SMALL} / ${large} elements, with ${calls} calls each. Redis is measured on the larger size.`,
+    ],
+    ['Command', 'Server time p99', 'Round trip p50 ms', 'Round trip p99 ms', 'Redis p50 / p99 ms'],
+  );
   for (const { name } of [...REFERENCES, ...CALLS_BY_RANK]) {
     const [small, big] = [ours.get(`${name} ${SMALL}`)!, ours.get(`${name} ${large}`)!];
     const peer = theirs.get(`${name} ${large}`)!;
@@ -102,23 +107,11 @@ export async function runRank(bench: StorageBench): Promise<void> {
     const trips = `${small.p50Ms.toFixed(2)} / ${big.p50Ms.toFixed(2)}`;
     const slowTrips = `${small.p99Ms.toFixed(2)} / ${big.p99Ms.toFixed(2)}`;
     const theirTrips = `${peer.p50Ms.toFixed(2)} / ${peer.p99Ms.toFixed(2)}`;
-    rows.push([name, server, trips, slowTrips, theirTrips]);
-    bench.report.line(
-      `${name.padEnd(26)} server p99 ${server}; round trip p50 ${trips} ms, p99 ${slowTrips} ms; redis p50 / p99 ${theirTrips} ms`,
-    );
+    addRow([name, server, trips, slowTrips, theirTrips]);
     if (us === undefined || REFERENCES.some((one) => one.name === name)) continue;
     bench.report.goal(`${name} in ${large}, p99 at the server`, us / 1000, SERVER_P99_MS_MAX, 'ms');
     bench.report.goal(`${name}: ${large} as a multiple of ${SMALL}`, us / smallUs!, GROWTH_MAX, 'times');
   }
-  bench.save(
-    [
-      `${SMALL} / ${large} elements, warm, ${calls} calls each, one client, one at a time, at the slot's leader`,
-      'at the server: the run of the handler, for a write the application of its entry; its round trip holds a sync of a majority',
-      'redis-server: appendfsync always, one copy; its figures are for the larger size',
-    ],
-    ['call', 'p99 at the server', 'round trip p50 ms', 'round trip p99 ms', 'redis p50 / p99 ms'],
-    rows,
-  );
 }
 
 async function ofTalus(sizes: readonly number[], calls: number): Promise<Map<string, Timed>> {
@@ -143,7 +136,7 @@ async function ofTalus(sizes: readonly number[], calls: number): Promise<Map<str
 }
 
 async function ofRedis(sizes: readonly number[], calls: number): Promise<Map<string, Timed>> {
-  const peer = await PeerRedis.start();
+  const peer = await startRedis();
   try {
     const client = await peer.client();
     const timed = await measure(sizes, calls, [client], {

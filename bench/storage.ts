@@ -14,7 +14,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from './arguments.js';
 import { EXIT, Report, type Verdict } from './report.js';
-import { type GoalRow, saveResults } from './results.js';
+import { type Row, startTable } from './results.js';
 import { runCold, runRestart } from './storage-cold.js';
 import { runDrop } from './storage-drop.js';
 import { runInstall } from './storage-install.js';
@@ -26,8 +26,8 @@ export interface StorageBench {
   readonly scale: number;
   /** For data that several lines share, or several runs. */
   readonly directory: string;
-  /** `rows` beside the goals that were added to the report since the line began. */
-  save(settings: readonly string[], columns: readonly string[], rows: readonly (readonly string[])[]): void;
+  /** Starts the scenario's result table and returns the function that adds a row. */
+  table(notes: readonly string[], columns: readonly string[]): (row: Row) => void;
 }
 
 const LINES: Readonly<Record<string, (bench: StorageBench) => Promise<void>>> = {
@@ -55,19 +55,11 @@ export async function runStorage(args: readonly string[]): Promise<Verdict> {
   for (const name of values.only.split(',')) {
     const line = LINES[name];
     if (line === undefined) throw new Error(`--only ${name}: one of ${Object.keys(LINES).join(', ')}`);
-    const before = report.goals.length;
-    const goals = (): GoalRow[] => report.goals.slice(before);
     const scale = Number(values.scale);
     report.line(`--- ${name}`);
-    await line({
-      report,
-      scale,
-      directory,
-      save: (settings, columns, rows) => {
-        const head = scale === 1 ? settings : [`scale ${scale}: not the full form`, ...settings];
-        saveResults({ name: `storage-${name}`, settings: head, columns, rows, goals: goals() });
-      },
-    });
+    const table: StorageBench['table'] = (notes, columns) =>
+      startTable(report, { name: `storage-${name}`, notes, columns });
+    await line({ report, scale, directory, table });
   }
   return report.finish();
 }

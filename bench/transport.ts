@@ -13,25 +13,13 @@ import { loadSecurity } from '../src/rpc/security/credentials.js';
 import { startPeerServer } from '../src/rpc/services/peer-server.js';
 import { GrpcTransport } from '../src/rpc/transport/grpc-transport.js';
 import type { StreamKind, TransportHandlers } from '../src/rpc/transport/transport.js';
-import { type Env, silentLog } from '../src/runtime/env.js';
-import { seededRandom } from '../src/runtime/random.js';
+import { silentLog } from '../src/runtime/env.js';
+import { systemEnv } from '../src/runtime/system-env.js';
 
 const [askerId, echoId] = [1, 2];
 
 async function startTransport(nodeId: number, handlers: Partial<TransportHandlers>) {
-  const env: Env = {
-    monotonicMs: () => performance.now(),
-    cachedMonotonicMs: () => performance.now(),
-    wallMs: () => Date.now(),
-    after: (delayMs, run) => {
-      const timer = setTimeout(run, delayMs);
-      return { cancel: () => clearTimeout(timer) };
-    },
-    defer: (run) => void setImmediate(run),
-    loopIterationMs: () => 0,
-    random: seededRandom(process.pid),
-    log: silentLog,
-  };
+  const env = systemEnv(silentLog);
   const security = loadSecurity({});
   const transport = new GrpcTransport({ env, identity: { clusterId: 'bench', nodeId }, security });
   transport.handlers = { onUp: () => {}, onDown: () => {}, onMessage: () => {}, ...handlers };

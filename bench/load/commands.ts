@@ -5,6 +5,7 @@
  * has a prefix of its own: no command meets a key of another type.
  */
 import { hash14 } from '../../src/slot/model/hash-slot.js';
+import { encodeCommand } from '../../testkit/resp-client.js';
 import type { LoadPlan, Target } from './plan.js';
 
 const DIGITS = 12;
@@ -107,10 +108,6 @@ export class Commands {
     }
     return this.templates.at(-1)![0];
   }
-}
-
-export function encodeCommand(words: readonly string[]): string {
-  return `*${words.length}\r\n${words.map((word) => `$${Buffer.byteLength(word)}\r\n${word}\r\n`).join('')}`;
 }
 
 function templateOf(name: string, plan: LoadPlan, target: Target): Template {

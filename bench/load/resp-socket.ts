@@ -3,7 +3,7 @@
  * buffer that all reads go to, no reply kept.
  */
 import { connect, type Socket } from 'node:net';
-import { encodeCommand } from './commands.js';
+import { encodeCommand } from '../../testkit/resp-client.js';
 import type { LoadPlan, Target } from './plan.js';
 import { ReplyScanner } from './reply-scanner.js';
 

@@ -1,7 +1,8 @@
 /** The ceiling server (bench/ceiling.ts) as a peer. */
 import { fileURLToPath } from 'node:url';
+import type { Child } from '../../testkit/child.js';
 import { freePorts } from '../../testkit/ports.js';
-import { Child } from './child.js';
+import { startServer } from './child.js';
 import type { Peer, Servers } from './peer.js';
 
 const SERVER = fileURLToPath(new URL('../ceiling.js', import.meta.url));
@@ -12,7 +13,7 @@ export class CeilingServer implements Servers {
   async peer(name: string): Promise<Peer | undefined> {
     if (name !== 'ceiling') return undefined;
     const port = await freePorts([0]);
-    const child = await Child.start(process.execPath, [SERVER, `${port}`], (said) => said.includes('ready'));
+    const child = await startServer(process.execPath, [SERVER, `${port}`], /ready/);
     this.child = child;
     return {
       name,

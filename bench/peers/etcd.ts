@@ -2,8 +2,9 @@
  * etcd with three members. Clients go to the member that leads, as they go to the node that leads elsewhere.
  */
 import { join } from 'node:path';
+import type { Child } from '../../testkit/child.js';
 import { freePorts } from '../../testkit/ports.js';
-import { Child } from './child.js';
+import { startServer } from './child.js';
 import type { Peer, Servers } from './peer.js';
 
 const MEMBERS = [0, 1, 2];
@@ -41,7 +42,7 @@ export class EtcdServers implements Servers {
       args.push('--listen-client-urls', clientUrl(member), '--advertise-client-urls', clientUrl(member));
       args.push('--listen-peer-urls', peerUrl(member), '--initial-advertise-peer-urls', peerUrl(member));
       args.push('--initial-cluster', initial);
-      this.children.push(await Child.start('etcd', args, () => isHealthy(clientUrl(member))));
+      this.children.push(await startServer('etcd', args, () => isHealthy(clientUrl(member))));
     });
     await Promise.all(started);
   }

@@ -1,9 +1,10 @@
 /** A primary and two replicas that speak Redis' protocol, each a process with a folder and a port of its own. */
 import { mkdirSync } from 'node:fs';
+import type { Child } from '../../testkit/child.js';
 import { freePorts } from '../../testkit/ports.js';
 import { waitUntil } from '../../testkit/processes.js';
 import { RespClient } from '../../testkit/resp-client.js';
-import { Child } from './child.js';
+import { startServer } from './child.js';
 import type { Peer } from './peer.js';
 
 export const REPLICAS = 2;
@@ -55,7 +56,7 @@ export class ReplicatedPrimary {
       mkdirSync(directory);
       const place = ['--port', `${this.port + offset}`, '--bind', '127.0.0.1', '--dir', directory];
       const own = args(offset === 0 ? undefined : this.port);
-      this.children.push(await Child.start(name, [...place, ...own], (said) => ready.test(said)));
+      this.children.push(await startServer(name, [...place, ...own], ready));
     }
     if (!(await waitUntil(() => this.isLinked(), LINKED_MS_MAX, 200)))
       throw new Error(`${name}: the replicas are not linked after ${LINKED_MS_MAX} ms`);

@@ -8,11 +8,12 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import type { Child } from '../../testkit/child.js';
 import { freePorts } from '../../testkit/ports.js';
 import { signal, waitForExit, waitUntil } from '../../testkit/processes.js';
 import type { TalusCluster } from '../../testkit/talus-cluster.js';
 import type { DelayedLink } from '../delay-proxies.js';
-import { Child } from './child.js';
+import { startServer } from './child.js';
 import { type TalusOptions, TalusServers } from './talus.js';
 
 export interface Slowness {
@@ -58,7 +59,7 @@ export class SlowTalus extends TalusServers {
       (delayMs, at): DelayedLink => ({ port: port + at, target: cluster.port + 200 + at, delayMs }),
     );
     const args = [PROXIES, JSON.stringify(links)];
-    this.proxies = await Child.start(process.execPath, args, (said) => said.includes('ready'));
+    this.proxies = await startServer(process.execPath, args, /ready/);
     for (const [at, link] of links.entries()) {
       const directory = join(cluster.dataDir, `node-${at + 1}`);
       mkdirSync(directory, { recursive: true });

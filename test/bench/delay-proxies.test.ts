@@ -4,7 +4,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { Child } from '../../bench/peers/child.js';
+import { startServer } from '../../bench/peers/child.js';
 import { freePorts, listen } from '../../testkit/ports.js';
 
 const PROXIES = fileURLToPath(new URL('../../bench/delay-proxies.js', import.meta.url));
@@ -17,7 +17,7 @@ async function delayedEcho(context: TestContext, delayMs: number): Promise<numbe
 
   const port = await freePorts([0]);
   const args = [PROXIES, JSON.stringify([{ port, target, delayMs }])];
-  const proxies = await Child.start(process.execPath, args, (said) => said.includes('ready'));
+  const proxies = await startServer(process.execPath, args, /ready/);
   context.after(async () => {
     await proxies.stop();
     server.close();
@@ -45,7 +45,7 @@ for (const delayMs of [0, DELAY_MS]) {
 test('a proxy whose target is not there breaks the connection', async (context) => {
   const [port, target] = [await freePorts([0]), await freePorts([0])];
   const args = [PROXIES, JSON.stringify([{ port, target, delayMs: DELAY_MS }])];
-  const proxies = await Child.start(process.execPath, args, (said) => said.includes('ready'));
+  const proxies = await startServer(process.execPath, args, /ready/);
   context.after(() => proxies.stop());
   const socket = dial(context, port);
   const reason = await new Promise<Error | undefined>((resolve) => {

@@ -1,0 +1,88 @@
+/** The `transactions` suite: transactions and scripts compared with plain commands, and BullMQ on both servers. */
+import { Queue, Worker } from 'bullmq';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
+import { startRedis } from '../peer-redis.js';
+import { type Case, type Suite, times } from './suite.js';
+import { measureThroughput, summarize, THROUGHPUT_COLUMNS, type ThroughputCase } from './throughput.js';
+import { transactionCases } from './transaction-cases.js';
+
+const JOB_CONCURRENCY = 20;
+/** BullMQ's default prefix, and the same as a hash tag, which puts the entire queue into one slot. */
+const PREFIXES = ['bull', '{bull}'] as const;
+const BULLMQ: Case = { name: 'BullMQ' };
+
+export const transactions: Suite<
+  Case | ThroughputCase,
+  Record<'seconds' | 'rounds' | 'jobs' | 'slots', number>
+> = {
+  // The first few hundred jobs run at less than half speed, until the JIT compiler has caught up.
+  defaults: { seconds: 3, rounds: 3, jobs: 3000, slots: 16 },
+  columns: THROUGHPUT_COLUMNS,
+  notes: ({ slots, rounds, seconds, jobs }) => [
+    `Three nodes, ${slots} slots, 20 clients spread over all nodes, median of ${rounds} rounds of ${seconds} s.`,
+    `BullMQ runs ${jobs} jobs with a concurrency of ${JOB_CONCURRENCY}. Redis uses \`appendfsync always\`.`,
+  ],
+  cases: ({ slots }) => [...transactionCases(Math.max(2, slots)), BULLMQ],
+  async *measure(cases, { options, report, manage }) {
+    const cluster = manage(await TalusCluster.start({ args: ['--slots', `${options.slots}`] }));
+    const ports = cluster.addresses.map(({ port }) => port);
+    yield* measureThroughput(
+      report,
+      cases.filter((one) => 'operation' in one),
+      ports,
+      options,
+    );
+    if (!cases.includes(BULLMQ)) return;
+    const redis = await runJobs(manage(await startRedis()).port, options.jobs, PREFIXES[0]);
+    for (const prefix of PREFIXES) {
+      const talus = await runJobs(cluster.port, options.jobs, prefix);
+      for (const phase of ['added', 'processed'] as const) {
+        const [{ perSecond, p50Ms, p99Ms }, baseline] = [talus[phase], redis[phase].perSecond];
+        const ratio = `${(perSecond / baseline).toFixed(2)}x Redis (${baseline.toFixed(0)})`;
+        const name = `BullMQ with prefix ${prefix}, jobs ${phase}`;
+        yield [name, perSecond.toFixed(0), ratio, p50Ms.toFixed(1), p99Ms.toFixed(1), 'none'];
+      }
+    }
+  },
+};
+
+/** Adds all jobs and then processes them. The latency of processing is the time between completions. */
+async function runJobs(port: number, jobs: number, prefix: string) {
+  const options = { connection: { host: '127.0.0.1', port, maxRetriesPerRequest: null }, prefix };
+  // Connection errors are expected when the servers stop.
+  const queue = new Queue('letters', options).on('error', () => {});
+  // The first job loads the scripts.
+  await queue.add('first', {});
+  let left = jobs;
+  const added = await timeLoops(JOB_CONCURRENCY, async (lap) => {
+    for (; left-- > 0; lap()) await queue.add('send', { left });
+  });
+  const processed = await timeLoops(1, (lap) => {
+    let pending = jobs + 1;
+    const worker = new Worker('letters', async () => {}, { ...options, concurrency: JOB_CONCURRENCY });
+    return new Promise((resolve) => {
+      worker.on('error', () => {});
+      worker.on('completed', () => {
+        lap();
+        if (--pending === 0) void worker.disconnect().then(resolve);
+      });
+    });
+  });
+  await queue.disconnect();
+  return { added, processed };
+}
+
+/** Runs `count` loops concurrently. Each loop calls `lap` after every operation. */
+async function timeLoops(count: number, loop: (lap: () => void) => Promise<void>) {
+  const latencies: number[] = [];
+  const startMs = performance.now();
+  const start = (): Promise<void> => {
+    let lastMs = performance.now();
+    return loop(() => {
+      latencies.push(performance.now() - lastMs);
+      lastMs = performance.now();
+    });
+  };
+  await Promise.all(times(count, start));
+  return summarize(latencies, (performance.now() - startMs) / 1000);
+}
