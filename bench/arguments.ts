@@ -11,6 +11,6 @@ export function parseArgs<Config extends ParseArgsConfig>(config: Config): Retur
   return parse(config);
 }
 
-export function isMistake(thrown: unknown): thrown is Error {
-  return thrown instanceof TypeError && 'code' in thrown && /^ERR_PARSE_ARGS_/.test(String(thrown.code));
+export function isUsageError(error: unknown): error is Error {
+  return error instanceof TypeError && 'code' in error && /^ERR_PARSE_ARGS_/.test(String(error.code));
 }

@@ -1,22 +1,22 @@
 /** `npm run bench -- [NAME] [OPTIONS]`: runs one benchmark and exits with the code for its verdict. */
-import { isMistake, parseArgs } from './arguments.js';
-import { runBoard } from './board.js';
+import { isUsageError, parseArgs } from './arguments.js';
+import { runDrops, runFailover } from './availability/failover.js';
+import { runIdle } from './availability/idle.js';
+import { runStability } from './availability/stability.js';
+import { runDashboard } from './clients/dashboard.js';
+import { runWaitingClients } from './clients/waiting-clients.js';
 import { ALL_SUITES, runSuites, type SuiteName } from './compare/runner.js';
-import { runDrops, runFailover } from './failover.js';
-import { runIdle } from './idle.js';
-import { runLines } from './lines.js';
-import { runPeers } from './peers.js';
-import { runProfile } from './profile.js';
-import { runQuiet } from './quiet.js';
-import { runRanges } from './ranges.js';
-import { runReads } from './reads.js';
+import { runSimulated } from './compare/simulated.js';
+import { runProfile } from './profile/profile.js';
 import { EXIT, type Verdict } from './report.js';
 import { updateReadme } from './results.js';
-import { runRounds } from './rounds.js';
-import { runSoak } from './soak.js';
-import { runStorage } from './storage.js';
+import { runSoak } from './soak/soak.js';
+import { runRanges } from './storage/ranges.js';
+import { runStorage } from './storage/runner.js';
+import { runBaselines } from './throughput/baselines.js';
+import { runReads } from './throughput/reads.js';
+import { runTargets } from './throughput/targets.js';
 import { runVerify } from './verify.js';
-import { runWaitingClients } from './waiting-clients.js';
 
 type Benchmark = (args: readonly string[]) => Promise<Verdict>;
 
@@ -27,8 +27,8 @@ const suite =
 const AVAILABILITY = ['idle', 'failover', 'drops', 'stability', 'reads'];
 
 const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description: string]>> = {
-  baselines: [runPeers, 'throughput and latency compared with Redis, etcd and others (the default)'],
-  targets: [runLines, 'throughput compared with fixed thresholds'],
+  baselines: [runBaselines, 'throughput and latency compared with Redis, etcd and others (the default)'],
+  targets: [runTargets, 'throughput compared with fixed thresholds'],
   compare: [(args) => runSuites(ALL_SUITES, args), 'run the following six suites'],
   commands: [suite('commands'), 'CPU time of each command on small and large values'],
   apply: [suite('apply'), 'CPU time of applying writes to collections'],
@@ -36,17 +36,17 @@ const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description:
   patterns: [suite('patterns'), 'latency of common client patterns'],
   modules: [suite('modules'), 'throughput of Bloom filters and JSON documents'],
   transactions: [suite('transactions'), 'throughput of transactions, scripts and BullMQ'],
-  simulated: [runRounds, 'the same transactions in the simulator, in virtual time'],
+  simulated: [runSimulated, 'the same transactions in the simulator, in virtual time'],
   profile: [runProfile, 'CPU and allocation profile of each node'],
   availability: [runAvailability, 'run the following five benchmarks with their defaults'],
   idle: [runIdle, 'cost of 1,024 idle slots, and of a node failure among them'],
   failover: [runFailover, 'write downtime when a leader is killed'],
   drops: [runDrops, "write downtime when a leader's packets are silently dropped"],
-  stability: [runQuiet, 'check that full load causes no elections'],
+  stability: [runStability, 'check that full load causes no elections'],
   reads: [runReads, 'lease reads compared with read index reads'],
   blocked: [(args) => runWaitingClients('blocked', args), 'cost and wake-up time of 10,000 blocked clients'],
   subscribers: [(args) => runWaitingClients('subscribers', args), 'cost and latency of 10,000 subscribers'],
-  dashboard: [runBoard, 'size of the dashboard, and its CPU cost for PM and the nodes'],
+  dashboard: [runDashboard, 'size of the dashboard, and its CPU cost for PM and the nodes'],
   verify: [runVerify, 'throughput with and without the background consistency check: --pairs 10'],
   ranges: [runRanges, 'ascending keys in range-partitioned and hash-partitioned tables'],
   storage: [runStorage, 'data larger than memory, restarts, large collections and snapshots'],
@@ -66,7 +66,7 @@ async function runAvailability(args: readonly string[]): Promise<Verdict> {
   for (const name of AVAILABILITY) verdicts.push(await BENCHMARKS[name]![0]([]));
   for (const [at, name] of AVAILABILITY.entries())
     console.log(`${verdicts[at]!.toUpperCase().padEnd(8)}${name}`);
-  return verdicts.includes('missed') ? 'missed' : verdicts.includes('skipped') ? 'skipped' : 'met';
+  return verdicts.includes('fail') ? 'fail' : verdicts.includes('skipped') ? 'skipped' : 'pass';
 }
 
 const [first = '', ...rest] = process.argv.slice(2);
@@ -83,7 +83,7 @@ process.stdout.once('error', () => process.kill(process.pid, 'SIGTERM')).on('err
 try {
   process.exit(EXIT[await benchmark[0](isNamed ? rest : process.argv.slice(2))]);
 } catch (error) {
-  if (!isMistake(error)) throw error;
+  if (!isUsageError(error)) throw error;
   console.error(`bench: ${error.message}`);
-  process.exit(EXIT.missed);
+  process.exit(EXIT.fail);
 }

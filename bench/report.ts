@@ -9,7 +9,7 @@ import { cpus, totalmem } from 'node:os';
 import { join } from 'node:path';
 import { packageRoot } from '../src/rpc/grpc/package-root.js';
 
-export const EXIT = { met: 0, missed: 1, skipped: 2 } as const;
+export const EXIT = { pass: 0, fail: 1, skipped: 2 } as const;
 export type Verdict = keyof typeof EXIT;
 
 export interface Ratio {
@@ -19,14 +19,14 @@ export interface Ratio {
 }
 
 /** A bound from above can show that a goal was missed, and never that it was met. */
-export function ratioVerdict({ value, isUpperBound }: Ratio, least: number): Verdict {
-  if (!(value >= least)) return 'missed';
-  return isUpperBound ? 'skipped' : 'met';
+export function ratioVerdict({ value, isUpperBound }: Ratio, min: number): Verdict {
+  if (!(value >= min)) return 'fail';
+  return isUpperBound ? 'skipped' : 'pass';
 }
 
 export class Report {
   readonly file: string;
-  readonly goals: { readonly verdict: Verdict; readonly text: string }[] = [];
+  readonly checks: { readonly verdict: Verdict; readonly text: string }[] = [];
 
   constructor(readonly name: string) {
     const directory = process.env.BENCH_OUT ?? join(packageRoot(), '.out');
@@ -46,38 +46,38 @@ export class Report {
     appendFileSync(this.file, `${text}\n`);
   }
 
-  goal(what: string, value: number, limit: number, unit: string): void {
+  below(what: string, value: number, limit: number, unit: string): void {
     const digits = Number.isInteger(limit) && limit >= 10 ? 0 : 1;
     const shown = `${value.toFixed(digits)} ${unit}, goal below ${limit} ${unit}`;
-    this.goals.push({ verdict: value < limit ? 'met' : 'missed', text: `${what}: ${shown}` });
+    this.checks.push({ verdict: value < limit ? 'pass' : 'fail', text: `${what}: ${shown}` });
   }
 
-  ratioAtLeast(what: string, ratio: Ratio, least: number): void {
+  ratioAtLeast(what: string, ratio: Ratio, min: number): void {
     const { value, isUpperBound } = ratio;
-    const shown = `${value.toFixed(2)}x, goal at least ${least.toFixed(2)}x`;
+    const shown = `${value.toFixed(2)}x, goal at least ${min.toFixed(2)}x`;
     const bound = isUpperBound ? '; not more than that, for the generator was the limit of the other' : '';
-    this.goals.push({ verdict: ratioVerdict(ratio, least), text: `${what}: ${shown}${bound}` });
+    this.checks.push({ verdict: ratioVerdict(ratio, min), text: `${what}: ${shown}${bound}` });
   }
 
   atLeast(what: string, value: number, limit: number, unit: string): void {
     const shown = `${value.toFixed(0)} ${unit}, goal at least ${limit} ${unit}`;
-    this.goals.push({ verdict: value >= limit ? 'met' : 'missed', text: `${what}: ${shown}` });
+    this.checks.push({ verdict: value >= limit ? 'pass' : 'fail', text: `${what}: ${shown}` });
   }
 
   /** A goal without a number. */
-  holds(what: string, isSo: boolean): void {
-    this.goals.push({ verdict: isSo ? 'met' : 'missed', text: what });
+  check(what: string, isSo: boolean): void {
+    this.checks.push({ verdict: isSo ? 'pass' : 'fail', text: what });
   }
 
   skipped(reason: string): void {
-    this.goals.push({ verdict: 'skipped', text: reason });
+    this.checks.push({ verdict: 'skipped', text: reason });
   }
 
   /** Prints the goals and says how they went, all in all. */
   finish(): Verdict {
-    for (const { verdict, text } of this.goals) this.line(`${verdict.toUpperCase().padEnd(8)}${text}`);
-    if (this.goals.some(({ verdict }) => verdict === 'missed')) return 'missed';
-    return this.goals.every(({ verdict }) => verdict === 'met') ? 'met' : 'skipped';
+    for (const { verdict, text } of this.checks) this.line(`${verdict.toUpperCase().padEnd(8)}${text}`);
+    if (this.checks.some(({ verdict }) => verdict === 'fail')) return 'fail';
+    return this.checks.every(({ verdict }) => verdict === 'pass') ? 'pass' : 'skipped';
   }
 }
 

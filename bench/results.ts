@@ -74,5 +74,5 @@ export async function updateReadme(): Promise<Verdict> {
     return start + (table ?? old);
   };
   writeFileSync(page, readFileSync(page, 'utf8').replace(blocks, update));
-  return 'met';
+  return 'pass';
 }

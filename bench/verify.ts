@@ -79,8 +79,8 @@ async function compare(
   report.line(
     `${name.padEnd(14)} cost ${median} % (quartiles ${low} and ${high}), ${(hashed / 1024).toFixed(0)} KiB hashed`,
   );
-  report.holds(`${name}: the check ran`, hashed > 0);
-  report.goal(`${name}: throughput lost to the check`, quantile(costs, 0.5), COST_PERCENT_MAX, '%');
+  report.check(`${name}: the check ran`, hashed > 0);
+  report.below(`${name}: throughput lost to the check`, quantile(costs, 0.5), COST_PERCENT_MAX, '%');
 }
 
 async function throughput(

@@ -3,7 +3,7 @@
  *
  * `--profile` leaves out Redis, for use with `node --cpu-prof dist/bench/main.js apply --profile`.
  */
-import { startRedis } from '../peer-redis.js';
+import { startRedis } from '../servers/standalone-redis.js';
 import { type CpuMeter, RedisMeter, TalusMeter } from './cpu-meters.js';
 import { adding, type Case, type Command, type Suite, scramble, times } from './suite.js';
 
@@ -91,9 +91,9 @@ export const apply: Suite<ApplyCase, { profile: boolean }> = {
       // Debian's Redis has no Bloom filters.
       const redisUs = redis && one.fill !== 'bf.madd' ? await measureElement(redis, one) : Number.NaN;
       if (one.isReference) setUs = talusUs;
-      else if (one.calls === 1) report.goal(name, (talusUs * elementsPerCall) / 1000, 300, 'ms');
-      else if (elementsPerCall === 1) report.goal(`${name}, relative to SET`, talusUs / setUs, 3, 'times');
-      else if (redis) report.goal(`${name}, relative to Redis`, talusUs / redisUs, 5, 'times');
+      else if (one.calls === 1) report.below(name, (talusUs * elementsPerCall) / 1000, 300, 'ms');
+      else if (elementsPerCall === 1) report.below(`${name}, relative to SET`, talusUs / setUs, 3, 'times');
+      else if (redis) report.below(`${name}, relative to Redis`, talusUs / redisUs, 5, 'times');
       const numbers = [talusUs, redisUs, talusUs / redisUs, talusUs / setUs];
       yield [name, ...numbers.map((n) => (Number.isNaN(n) ? '' : n.toFixed(2)))];
     }

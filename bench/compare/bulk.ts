@@ -3,10 +3,10 @@
  * three-node cluster and on Redis. A bystander client measures how much each workload delays other clients.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { BenchCluster } from '../bench-cluster.js';
-import { startRedis } from '../peer-redis.js';
-import { command, errorsOf, PipelinedClient } from '../pipeline.js';
-import { quantileOfCounts } from '../probes.js';
+import { command, PipelinedClient, summarizeErrors } from '../load/pipelined-client.js';
+import { quantileOfCounts } from '../probes/probe-client.js';
+import { ProbedCluster } from '../servers/probed-cluster.js';
+import { startRedis } from '../servers/standalone-redis.js';
 import { adding, type Case, type Command, type Suite, times, VALUE } from './suite.js';
 
 /** A series of commands, given by their number and a function that creates each one. */
@@ -110,7 +110,7 @@ export const bulk: Suite<BulkCase, { scale: number }> = {
   ],
   cases: ({ scale }) => bulkCases(scale),
   async *measure(cases, { report, manage }) {
-    const cluster = manage(await BenchCluster.start({ slots: SLOTS, environment: {} }));
+    const cluster = manage(await ProbedCluster.start({ slots: SLOTS, environment: {} }));
     const server = manage(await startRedis());
     let setRatio = Number.NaN;
     for (const one of cases) {
@@ -120,12 +120,12 @@ export const bulk: Suite<BulkCase, { scale: number }> = {
       const elections = talus.after.elections - talus.before.elections;
       if (one.isReference) setRatio = talus.seconds / redis.seconds;
       const relative = talus.seconds / redis.seconds / setRatio;
-      report.holds(`${one.name}: no errors`, talus.errors === '');
-      report.holds(`${one.name}: no elections`, elections === 0);
+      report.check(`${one.name}: no errors`, talus.errors === '');
+      report.check(`${one.name}: no elections`, elections === 0);
       if (!one.isLongRunning)
-        report.goal(`${one.name}: longest event loop stall`, stallMs, STALL_MS_MAX, 'ms');
+        report.below(`${one.name}: longest event loop stall`, stallMs, STALL_MS_MAX, 'ms');
       if (!one.isReference)
-        report.goal(`${one.name}: relative to SET`, relative, RELATIVE_TO_SET_MAX, 'times');
+        report.below(`${one.name}: relative to SET`, relative, RELATIVE_TO_SET_MAX, 'times');
       const pair = (...values: number[]): string => values.map(Math.round).join(' / ');
       yield [
         ...[one.name, talus.seconds.toFixed(2), redis.seconds.toFixed(2), relative.toFixed(1)],
@@ -141,14 +141,14 @@ export const bulk: Suite<BulkCase, { scale: number }> = {
 };
 
 /** Returns the total number of elections, and the worst event loop figures since the previous call. */
-async function sampleNodes(cluster: BenchCluster) {
+async function sampleNodes(cluster: ProbedCluster) {
   const counts = await Promise.all(
     cluster.nodes.map((node) => cluster.talus.metric(node, 'talus_elections_total')),
   );
   const probes = await cluster.probeAll();
   return {
     elections: counts.reduce((sum, count) => sum + count),
-    stallMs: Math.max(...probes.map((probe) => probe.standstillMs)),
+    stallMs: Math.max(...probes.map((probe) => probe.stallMs)),
     delayMs: Math.max(...probes.map(({ delays }) => quantileOfCounts(delays, 1) || 0)),
   };
 }
@@ -183,5 +183,5 @@ async function runWorkload<Sample>(port: number, one: BulkCase, sample: () => Pr
   await setup.send(command('FLUSHALL'));
   const all = [...workers, setup, bystander];
   for (const client of all) client.close();
-  return { seconds: seconds!, bystanderMs, errors: errorsOf(all), before, after };
+  return { seconds: seconds!, bystanderMs, errors: summarizeErrors(all), before, after };
 }

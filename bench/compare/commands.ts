@@ -1,7 +1,7 @@
 /** The `commands` suite: the CPU time of each command in Talus and in Redis, on a small and a large value. */
 import { isRead, lookupCommand } from '../../src/commands/core/command-table.js';
-import { startRedis } from '../peer-redis.js';
 import { quantile } from '../report.js';
+import { startRedis } from '../servers/standalone-redis.js';
 import {
   type CommandCase,
   commandCases,
@@ -62,7 +62,7 @@ export const commands: Suite<CommandCase, { kind: string; size: number }> = {
           isSlow ||= talusUs / redisUs >= UNEXPLAINED_RATIO_MAX;
         }
         const reason = one.reason ?? 'unknown';
-        if (isSlow) report.holds(`${one.name} is slow; reason: ${reason}`, one.reason !== undefined);
+        if (isSlow) report.check(`${one.name} is slow; reason: ${reason}`, one.reason !== undefined);
         yield [one.name, ...cells, isSlow ? reason : ''];
       }
       await server.stop();

@@ -25,8 +25,8 @@ import { ReadView } from '../../src/slot/state/view.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { run } from '../../testkit/child.js';
 import { encodeCommand } from '../../testkit/resp-client.js';
-import type { PeerRedis } from '../peer-redis.js';
-import type { PipelinedClient } from '../pipeline.js';
+import type { PipelinedClient } from '../load/pipelined-client.js';
+import type { StandaloneRedis } from '../servers/standalone-redis.js';
 import type { Command } from './suite.js';
 
 export interface CpuMeter {
@@ -128,14 +128,14 @@ export class TalusMeter implements CpuMeter {
 }
 
 export class RedisMeter implements CpuMeter {
-  static async connect(redis: PeerRedis): Promise<RedisMeter> {
+  static async connect(redis: StandaloneRedis): Promise<RedisMeter> {
     const meter = new RedisMeter(redis, await redis.client());
     await meter.execute([['config', 'set', 'appendonly', 'no']]);
     return meter;
   }
 
   private constructor(
-    private readonly redis: PeerRedis,
+    private readonly redis: StandaloneRedis,
     private readonly client: PipelinedClient,
   ) {}
 

@@ -1,6 +1,6 @@
 /** The `modules` suite: BF.ADD compared with SADD, and JSON.SET in a large document and in a small one. */
 import { TalusCluster } from '../../testkit/talus-cluster.js';
-import { command, errorsOf, PipelinedClient } from '../pipeline.js';
+import { command, PipelinedClient, summarizeErrors } from '../load/pipelined-client.js';
 import { type Command, type Suite, times } from './suite.js';
 import { measureThroughput, THROUGHPUT_COLUMNS, type ThroughputCase } from './throughput.js';
 
@@ -40,7 +40,7 @@ export const modules: Suite<ThroughputCase, { rounds: number; seconds: number }>
     await client.send(command('json.set', 'small', '$', createDocument(10_000)));
     await client.send(command('json.set', 'large', '$', createDocument(10_000_000)));
     client.close();
-    report.holds('setup: no errors', errorsOf([client]) === '');
+    report.check('setup: no errors', summarizeErrors([client]) === '');
     yield* measureThroughput(report, cases, [port], options);
   },
 };

@@ -8,8 +8,8 @@ import { parseAddress } from '../../src/import-export/client/server-address.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { busiestOf, settledLeaders } from '../../testkit/leaders.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
-import { startRedis } from '../peer-redis.js';
 import { quantile } from '../report.js';
+import { startRedis } from '../servers/standalone-redis.js';
 import { adding, type Case, type Command, type Suite, times, VALUE } from './suite.js';
 
 export interface Pattern extends Case {
@@ -150,13 +150,13 @@ export const patterns: Suite<Pattern, { slots: number; rounds: number }> = {
       yield [one.name, redisMs.toFixed(3), talusMs.toFixed(3), (talusMs / redisMs).toFixed(1)];
     }
     const [largest, median] = [Math.max(...ratios), quantile(ratios, 0.5)];
-    report.goal(
+    report.below(
       `largest ratio (${cases[ratios.indexOf(largest)]?.name})`,
       largest,
       slots > 1 ? 25 : 10,
       'times',
     );
-    if (slots === 1) report.goal('median ratio', median, 6, 'times');
+    if (slots === 1) report.below('median ratio', median, 6, 'times');
     else report.line(`median ratio: ${median.toFixed(1)} times`);
   },
 };

@@ -37,7 +37,7 @@ export async function runSuites(names: readonly SuiteName[], args: readonly stri
     typeof defaults[name] === 'number' ? Number(value) : value,
   ]);
   // The servers are stopped by exit handlers, which do not run if a signal terminates the process.
-  for (const name of ['SIGINT', 'SIGTERM'] as const) process.once(name, () => process.exit(EXIT.missed));
+  for (const name of ['SIGINT', 'SIGTERM'] as const) process.once(name, () => process.exit(EXIT.fail));
   const report = new Report(names.length === 1 ? names[0]! : 'compare');
   for (const [name, suite] of suites)
     await runSuite(report, name, suite, { only: '', ...suite.defaults, ...Object.fromEntries(given) });

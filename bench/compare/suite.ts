@@ -1,9 +1,9 @@
 /** The interface between the runner of the `compare` benchmark and its suites, and helpers for case tables. */
-import type { Word } from '../pipeline.js';
+import type { Argument } from '../load/pipelined-client.js';
 import type { Report } from '../report.js';
 import type { Row } from '../results.js';
 
-export type Command = readonly Word[];
+export type Command = readonly Argument[];
 
 export interface Case {
   readonly name: string;

@@ -2,7 +2,7 @@
  * Closed-loop throughput measurement for the `modules` and `transactions` suites. Every round runs each case
  * once, so that other activity on the machine affects all cases alike. Results are medians over the rounds.
  */
-import { errorsOf, PipelinedClient } from '../pipeline.js';
+import { PipelinedClient, summarizeErrors } from '../load/pipelined-client.js';
 import { quantile, type Report } from '../report.js';
 import type { Row } from '../results.js';
 import { type Case, times } from './suite.js';
@@ -44,7 +44,7 @@ export async function* measureThroughput(
     if (value !== undefined && ratioMin !== undefined)
       report.ratioAtLeast(`${name}, relative to ${relativeTo}`, { value, isUpperBound: false }, ratioMin);
     const errors = turns.flatMap((turn) => turn.errors || []).join('; ');
-    report.holds(`${name}: no errors`, errors === '');
+    report.check(`${name}: no errors`, errors === '');
     report.detail(`${name}, by round: ${turns.map((turn) => turn.perSecond.toFixed(0)).join(' ')}`);
     const ratio = value === undefined ? '' : `${value.toFixed(2)}x ${relativeTo}`;
     const latencies = [median((turn) => turn.p50Ms).toFixed(1), median((turn) => turn.p99Ms).toFixed(1)];
@@ -69,5 +69,5 @@ async function runTurn(one: ThroughputCase, ports: readonly number[], seconds: n
     client.close();
   };
   await Promise.all(clients.map(drive));
-  return { ...summarize(latencies, seconds), errors: errorsOf(clients) };
+  return { ...summarize(latencies, seconds), errors: summarizeErrors(clients) };
 }

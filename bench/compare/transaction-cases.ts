@@ -1,6 +1,6 @@
 /** Transactions, scripts and the plain commands to compare them with. Used on real and simulated clusters. */
 import { hash14, slotOfHash } from '../../src/slot/model/hash-slot.js';
-import { command } from '../pipeline.js';
+import { command } from '../load/pipelined-client.js';
 import { type Command, times } from './suite.js';
 import type { RandomBelow, ThroughputCase } from './throughput.js';
 

@@ -1,7 +1,7 @@
 /** The `transactions` suite: transactions and scripts compared with plain commands, and BullMQ on both servers. */
 import { Queue, Worker } from 'bullmq';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
-import { startRedis } from '../peer-redis.js';
+import { startRedis } from '../servers/standalone-redis.js';
 import { type Case, type Suite, times } from './suite.js';
 import { measureThroughput, summarize, THROUGHPUT_COLUMNS, type ThroughputCase } from './throughput.js';
 import { transactionCases } from './transaction-cases.js';

@@ -9,15 +9,15 @@ import { encodeCommand } from '../../testkit/resp-client.js';
 import type { LoadPlan, Target } from './plan.js';
 
 const DIGITS = 12;
-const HOLE = '0'.repeat(DIGITS);
+const PLACEHOLDER = '0'.repeat(DIGITS);
 /** Members of a collection: it grows to so many and stays. */
 const MEMBERS = 100;
 const VALUE = Symbol('value');
 
-type Word = string | typeof VALUE;
+type Argument = string | typeof VALUE;
 
 /** In a word, `#` is the key's number and `@` a member's. */
-const COMMANDS: Readonly<Record<string, readonly Word[]>> = {
+const COMMANDS: Readonly<Record<string, readonly Argument[]>> = {
   set: ['SET', 'key:#', VALUE],
   get: ['GET', 'key:#'],
   incr: ['INCR', 'counter:#'],
@@ -44,7 +44,7 @@ export interface Batch {
 }
 
 /** Throws of a name that is none. `90/10` is nine GETs and one SET of ten. */
-export function commandsOfMix(mix: string): readonly (readonly [command: string, share: number])[] {
+export function parseMix(mix: string): readonly (readonly [command: string, share: number])[] {
   const [reads, writes] = mix.split('/').map(Number);
   if (writes !== undefined && reads! + writes === 100)
     return [
@@ -57,7 +57,7 @@ export function commandsOfMix(mix: string): readonly (readonly [command: string,
 }
 
 /** Words of a command for `redis-benchmark`, which puts a random number of its own wherever `__rand_int__` stands. */
-export function benchmarkWords(command: string, value: string): readonly string[] {
+export function redisBenchmarkArgs(command: string, value: string): readonly string[] {
   return COMMANDS[command]!.map((word) => (word === VALUE ? value : word.replace(/[#@]/g, '__rand_int__')));
 }
 
@@ -68,7 +68,7 @@ export class Commands {
 
   constructor(plan: LoadPlan, target: Target) {
     const mix = plan.mix === 'fill' ? 'set' : plan.mix;
-    this.templates = commandsOfMix(mix).map(([name, share]) => [templateOf(name, plan, target), share]);
+    this.templates = parseMix(mix).map(([name, share]) => [createTemplate(name, plan, target), share]);
   }
 
   /** So many commands, their keys at random. */
@@ -110,24 +110,24 @@ export class Commands {
   }
 }
 
-function templateOf(name: string, plan: LoadPlan, target: Target): Template {
+function createTemplate(name: string, plan: LoadPlan, target: Target): Template {
   const words = COMMANDS[name]!.map((word) => (word === VALUE ? 'x'.repeat(plan.valueBytes) : word));
   const marked = words.map((word) => word.replace(/[#@]/g, (mark) => mark.repeat(DIGITS)));
   // A read has nothing to wait for.
-  const isWaited = plan.wait && name !== 'get';
-  const text = encodeCommand(marked) + (isWaited ? encodeCommand(['WAIT', '1', '0']) : '');
+  const needsWait = plan.wait && name !== 'get';
+  const text = encodeCommand(marked) + (needsWait ? encodeCommand(['WAIT', '1', '0']) : '');
   const membersAt = [...text.matchAll(/@+/g)].map(({ index }) => index);
   const prefix = words.find((word) => word.includes('#'))!.replace('#', '');
   return {
-    bytes: Buffer.from(text.replace(/#+|@+/g, HOLE), 'latin1'),
+    bytes: Buffer.from(text.replace(/#+|@+/g, PLACEHOLDER), 'latin1'),
     keyAt: text.indexOf('#'),
     membersAt,
-    replies: isWaited ? 2 : 1,
-    keys: keysOf(prefix, plan.keys, target),
+    replies: needsWait ? 2 : 1,
+    keys: selectKeys(prefix, plan.keys, target),
   };
 }
 
-function keysOf(prefix: string, count: number, { hashes }: Target): Int32Array {
+function selectKeys(prefix: string, count: number, { hashes }: Target): Int32Array {
   const all = Int32Array.from({ length: count }, (_, number) => number);
   if (hashes === undefined) return all;
   return all.filter((number) => {

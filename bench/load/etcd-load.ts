@@ -3,7 +3,7 @@
  * few connections. A gRPC library would cost the generator several times as much.
  */
 import { type ClientHttp2Session, connect } from 'node:http2';
-import { commandsOfMix } from './commands.js';
+import { parseMix } from './commands.js';
 import type { LoadPlan } from './plan.js';
 import type { Recorder } from './recorder.js';
 
@@ -42,13 +42,14 @@ class Calls {
     private readonly fail: (reason: Error) => void,
   ) {
     this.value = Buffer.alloc(plan.valueBytes, 'x');
-    this.shares = commandsOfMix(plan.mix === 'fill' ? 'set' : plan.mix);
+    this.shares = parseMix(plan.mix === 'fill' ? 'set' : plan.mix);
   }
 
   /** `connections` callers, each with one call on its way. */
   async closed(): Promise<void> {
     const callers = Array.from({ length: this.plan.connections }, async (_, at) => {
-      for (let goesOn = true; goesOn; ) goesOn = await this.once(this.sessions[at % this.sessions.length]!);
+      for (let hasMore = true; hasMore; )
+        hasMore = await this.once(this.sessions[at % this.sessions.length]!);
     });
     await Promise.all(callers);
   }

@@ -14,7 +14,7 @@ export class Histogram {
 
   add(valueMs: number, times = 1): void {
     const us = Math.max(0, Math.round(valueMs * 1000));
-    this.counts[bucketOf(us)]! += times;
+    this.counts[bucketIndex(us)]! += times;
     this.total += times;
     if (us > this.largestUs) this.largestUs = us;
   }
@@ -33,21 +33,21 @@ export class Histogram {
     let left = Math.max(1, Math.ceil(this.total * share));
     for (const [bucket, count] of this.counts.entries()) {
       left -= count;
-      if (left <= 0) return Math.min(topOf(bucket), this.largestUs) / 1000;
+      if (left <= 0) return Math.min(bucketUpperBound(bucket), this.largestUs) / 1000;
     }
     return this.maxMs;
   }
 }
 
 /** Below 64 a bucket a microsecond; then 64 for each power of two. */
-function bucketOf(us: number): number {
+function bucketIndex(us: number): number {
   if (us < STEPS) return us;
   const power = Math.min(POWERS, Math.floor(Math.log2(us)) - STEP_BITS + 1);
   const step = Math.min(STEPS - 1, Math.floor(us / 2 ** (power - 1)) - STEPS);
   return power * STEPS + step;
 }
 
-function topOf(bucket: number): number {
+function bucketUpperBound(bucket: number): number {
   const power = Math.floor(bucket / STEPS);
   if (power === 0) return bucket;
   return (STEPS + (bucket % STEPS) + 1) * 2 ** (power - 1) - 1;

@@ -31,7 +31,7 @@ export interface LoadPlan {
    */
   readonly rate?: number;
   /** Sent first on each connection; each must be answered without an error. */
-  readonly greeting?: readonly (readonly string[])[];
+  readonly setupCommands?: readonly (readonly string[])[];
 }
 
 export interface LatencyMs {

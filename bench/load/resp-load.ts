@@ -11,7 +11,7 @@ import { RespSocket } from './resp-socket.js';
 const WAITING_MAX = 50_000;
 const PACE_MS = 1;
 /** What was answered is taken off a line so many at a time. */
-const TAKEN_OFF_AT = 1000;
+const COMPACT_THRESHOLD = 1000;
 
 export async function runRespLoad(plan: LoadPlan, recorder: Recorder): Promise<void> {
   // A broken connection ends the run: a figure of fewer connections would be another figure.
@@ -97,7 +97,7 @@ class Waiting {
       recorder.done(nowMs, nowMs - command.dueMs, 1);
       this.first += 1;
     }
-    if (this.first < TAKEN_OFF_AT) return;
+    if (this.first < COMPACT_THRESHOLD) return;
     this.line = this.line.slice(this.first);
     this.first = 0;
   }

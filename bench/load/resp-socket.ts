@@ -19,7 +19,7 @@ export class RespSocket {
   /** Greeted, and ready for commands. Rejects when a greeting is refused. */
   static async open(target: Target, plan: LoadPlan, broken: (reason: Error) => void): Promise<RespSocket> {
     const opened = new RespSocket(target, broken);
-    for (const words of plan.greeting ?? []) {
+    for (const words of plan.setupCommands ?? []) {
       const replied = new Promise<void>((resolve) => {
         opened.onReplies = () => resolve();
       });

@@ -46,7 +46,7 @@ type End = () => Promise<CpuWindow | HeapWindow | LagWindow>;
 
 const CPU_SAMPLE_US = 500;
 const HEAP_SAMPLE_BYTES = 16_384;
-const LAG_LOOK_MS = 2;
+const LAG_RESOLUTION_MS = 2;
 
 const directory = process.env.TALUS_PROFILE_DIR;
 if (directory !== undefined && process.argv[2] === 'node') listen(directory, nodeName());
@@ -84,13 +84,13 @@ function listen(directory: string, name: string): void {
 
 /** Answers the function that ends it. */
 function watchLag(): () => LagMs {
-  const lag = monitorEventLoopDelay({ resolution: LAG_LOOK_MS });
+  const lag = monitorEventLoopDelay({ resolution: LAG_RESOLUTION_MS });
   lag.enable();
   // What it tells is the time between two looks.
-  const at = (percent: number): number => Math.max(0, lag.percentile(percent) / 1e6 - LAG_LOOK_MS);
+  const at = (percent: number): number => Math.max(0, lag.percentile(percent) / 1e6 - LAG_RESOLUTION_MS);
   return () => {
     lag.disable();
-    return { p50: at(50), p99: at(99), p999: at(99.9), max: Math.max(0, lag.max / 1e6 - LAG_LOOK_MS) };
+    return { p50: at(50), p99: at(99), p999: at(99.9), max: Math.max(0, lag.max / 1e6 - LAG_RESOLUTION_MS) };
   };
 }
 

@@ -24,7 +24,7 @@ const STAGES: readonly (readonly [pattern: RegExp, stage: string])[] = [
   [/^node:/, 'Node: the rest'],
 ];
 
-const OF_THE_ENGINE: ReadonlyMap<string, string> = new Map([
+const V8_STAGES: ReadonlyMap<string, string> = new Map([
   ['(idle)', 'idle'],
   ['(garbage collector)', 'garbage collection'],
   ['(program)', 'outside of JavaScript'],
@@ -56,7 +56,7 @@ export function cpuCosts({ nodes, samples = [], timeDeltas = [] }: Profiler.Prof
   const tally: Tally = { stages: new Map(), functions: new Map() };
   const visit = (id: number, above: string | undefined): void => {
     const node = byId.get(id)!;
-    const stage = OF_THE_ENGINE.get(node.callFrame.functionName) ?? stageBelow(node.callFrame, above);
+    const stage = V8_STAGES.get(node.callFrame.functionName) ?? stageForFrame(node.callFrame, above);
     note(tally, node.callFrame, stage, selfUs.get(id) ?? 0);
     for (const child of node.children ?? []) visit(child, stage);
   };
@@ -68,7 +68,7 @@ export function cpuCosts({ nodes, samples = [], timeDeltas = [] }: Profiler.Prof
 export function heapCosts({ head }: HeapProfiler.SamplingHeapProfile): Tally {
   const tally: Tally = { stages: new Map(), functions: new Map() };
   const visit = (node: HeapProfiler.SamplingHeapProfileNode, above: string | undefined): void => {
-    const stage = stageBelow(node.callFrame, above);
+    const stage = stageForFrame(node.callFrame, above);
     note(tally, node.callFrame, stage, node.selfSize);
     for (const child of node.children) visit(child, stage);
   };
@@ -85,17 +85,17 @@ export function largest(
 }
 
 /** Node's own frames and native ones stay with the stage above; a frame of ours, or of a package, names its own. */
-function stageBelow(frame: Frame, above: string | undefined): string {
-  const place = placeOf(frame.url);
+function stageForFrame(frame: Frame, above: string | undefined): string {
+  const place = moduleName(frame.url);
   // The small files at the root of src serve all stages.
-  const isNodes = place === '' || place.startsWith('node:') || /^[\w-]+$/.test(place);
+  const isShared = place === '' || place.startsWith('node:') || /^[\w-]+$/.test(place);
   // Streams of HTTP/2 and of sockets share code in Node: the first word said decides.
-  if (isNodes && above !== undefined && above !== 'Node: the rest') return above;
+  if (isShared && above !== undefined && above !== 'Node: the rest') return above;
   if (place === '') return above ?? 'Node: the rest';
   return STAGES.find(([pattern]) => pattern.test(place))?.[1] ?? `other: ${place}`;
 }
 
-function placeOf(url: string): string {
+function moduleName(url: string): string {
   if (url.startsWith('node:')) return url;
   const packaged = /node_modules\/((?:@[^/]+\/)?[^/]+)(?!.*node_modules\/)/.exec(url)?.[1];
   if (packaged !== undefined) return `npm:${packaged}`;
@@ -105,7 +105,7 @@ function placeOf(url: string): string {
 function note({ stages, functions }: Tally, frame: Frame, stage: string, amount: number): void {
   if (amount === 0) return;
   stages.set(stage, (stages.get(stage) ?? 0) + amount);
-  const place = placeOf(frame.url);
+  const place = moduleName(frame.url);
   const line = place === '' || place.startsWith('node:') ? '' : `:${frame.lineNumber + 1}`;
   const name = `${frame.functionName || '(anonymous)'} ${place}${line}`.trimEnd();
   functions.set(name, (functions.get(name) ?? 0) + amount);

@@ -4,10 +4,10 @@ import { connect, createServer, type Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { startServer } from '../../bench/peers/child.js';
+import { startServer } from '../../bench/servers/start-server.js';
 import { freePorts, listen } from '../../testkit/ports.js';
 
-const PROXIES = fileURLToPath(new URL('../../bench/delay-proxies.js', import.meta.url));
+const PROXIES = fileURLToPath(new URL('../../bench/servers/delay-proxies.js', import.meta.url));
 const DELAY_MS = 40;
 
 /** A server that echoes, and the port of a proxy before it. */

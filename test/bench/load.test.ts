@@ -44,9 +44,9 @@ test('a quantile is off by no more than a bucket, and never beyond the largest',
       for (const ms of latencies) histogram.add(ms);
       const sorted = latencies.map((ms) => Math.round(ms * 1000) / 1000).sort((a, b) => a - b);
       const exact = sorted[Math.ceil(sorted.length * share) - 1]!;
-      const told = histogram.quantileMs(share);
-      assert.ok(told >= exact - 1e-9 && told <= exact * (1 + 1 / 64) + 1e-9, `${told} of ${exact}`);
-      assert.ok(told <= histogram.maxMs);
+      const metric = histogram.quantileMs(share);
+      assert.ok(metric >= exact - 1e-9 && metric <= exact * (1 + 1 / 64) + 1e-9, `${metric} of ${exact}`);
+      assert.ok(metric <= histogram.maxMs);
     }),
   );
 });

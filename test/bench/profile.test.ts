@@ -34,13 +34,17 @@ test("Node's frames count for the caller that is ours, and the collector for its
 });
 
 test('bytes are counted the same way', () => {
-  const ours = { id: 2, callFrame: frame('parse', 'file:///t/dist/src/resp/parser.js'), selfSize: 100 };
+  const talusResult = {
+    id: 2,
+    callFrame: frame('parse', 'file:///t/dist/src/resp/parser.js'),
+    selfSize: 100,
+  };
   const under = { id: 3, callFrame: frame('alloc', 'node:buffer'), selfSize: 28, children: [] };
   const head = {
     id: 1,
     callFrame: frame('(root)', ''),
     selfSize: 0,
-    children: [{ ...ours, children: [under] }],
+    children: [{ ...talusResult, children: [under] }],
   };
   const { stages } = heapCosts({ head });
   assert.deepEqual([...stages], [['RESP: parse, order, encode', 128]]);

@@ -1,0 +1,71 @@
+/**
+ * The servers of a run: started when their first peer is asked for, stopped together, their data removed.
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { SECOND_RELEASE } from '../../testkit/released-build.js';
+import { EtcdServers } from './etcd.js';
+import { KvrocksServers } from './kvrocks.js';
+import { ProtocolOnlyServer } from './protocol-only.js';
+import { RedisServers } from './redis.js';
+import { ReleasedServers } from './released.js';
+import { type Servers, type System, Unavailable } from './system.js';
+import { type TalusOptions, TalusServers } from './talus.js';
+
+const SECOND_RELEASE_DEFAULTS: TalusOptions = { slots: 16, nodes: 3, leaders: 'spread' };
+
+export class ServerPool {
+  readonly talus: TalusServers;
+  readonly skipped: string[] = [];
+  private readonly directory = mkdtempSync(join(tmpdir(), 'talus-bench-'));
+  private readonly servers: readonly Servers[];
+  /** Servers in process groups of their own outlive a killed bench; Ctrl-C must not leave them. */
+  private readonly interrupted = (): void => void this.stop().finally(() => process.exit(1));
+
+  constructor(options: TalusOptions) {
+    this.talus = new TalusServers(options);
+    this.servers = [
+      this.talus,
+      new ReleasedServers('released', undefined, options),
+      new ReleasedServers(SECOND_RELEASE, SECOND_RELEASE, SECOND_RELEASE_DEFAULTS),
+      new KvrocksServers(this.directory),
+      new RedisServers(this.directory, 'always'),
+      new RedisServers(this.directory, 'everysec'),
+      new EtcdServers(this.directory),
+      new ProtocolOnlyServer(),
+    ];
+    process.once('SIGINT', this.interrupted).once('SIGTERM', this.interrupted);
+  }
+
+  /** Those that can be had, in order; the others are noted as skipped. */
+  async systems(names: readonly string[]): Promise<readonly System[]> {
+    const systems: System[] = [];
+    for (const name of names) {
+      try {
+        systems.push(await this.system(name));
+      } catch (error) {
+        if (!(error instanceof Unavailable)) throw error;
+        this.skipped.push(`${name}: ${error.message}`);
+      }
+    }
+    return systems;
+  }
+
+  async stop(): Promise<void> {
+    try {
+      for (const server of this.servers) await server.stop();
+    } finally {
+      process.off('SIGINT', this.interrupted).off('SIGTERM', this.interrupted);
+      rmSync(this.directory, { recursive: true, force: true });
+    }
+  }
+
+  private async system(name: string): Promise<System> {
+    for (const server of this.servers) {
+      const system = await server.system(name);
+      if (system !== undefined) return system;
+    }
+    throw new Error(`no servers know the peer ${name}`);
+  }
+}

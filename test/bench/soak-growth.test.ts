@@ -1,0 +1,44 @@
+/**
+ * The soak's verdict finds a slow leak in a sawtooth, and takes neither the sawtooth nor the start for one.
+ */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { GROWTH_MAX, relativeGrowth, type Sample } from '../../bench/soak/growth.js';
+import { seededRandom } from '../../src/runtime/random.js';
+
+const SECONDS = 3600;
+
+function samplesOf(valueAt: (atSeconds: number) => number): Sample[] {
+  return Array.from({ length: SECONDS / 5 }, (_, at) => ({ atSeconds: at * 5, value: valueAt(at * 5) }));
+}
+
+const sawtooth = (atSeconds: number): number => 100 + (atSeconds % 45);
+
+test('a sawtooth is flat, and so is what grew in the first half only', () => {
+  assert.ok(Math.abs(relativeGrowth(samplesOf(sawtooth))) < 0.02);
+  assert.ok(relativeGrowth(samplesOf((at) => Math.min(at, 1500))) <= GROWTH_MAX);
+});
+
+test('tables that grow in steps until they are merged, each time after another while, are flat', () => {
+  for (let seed = 0; seed < 100; seed++) {
+    const random = seededRandom(seed);
+    const cycleSeconds = (): number => 100 + (random.u32() % 100);
+    let [start, cycle] = [-(random.u32() % 100), cycleSeconds()];
+    const tables = samplesOf((at) => {
+      if (at >= start + cycle) [start, cycle] = [start + cycle, cycleSeconds()];
+      return 24 + 9 * Math.floor((4 * (at - start)) / cycle);
+    });
+    assert.ok(relativeGrowth(tables) <= GROWTH_MAX, `seed ${seed}`);
+    const leaking = tables.map(({ atSeconds, value }) => ({ atSeconds, value: value + atSeconds / 200 }));
+    assert.ok(relativeGrowth(leaking) > GROWTH_MAX, `seed ${seed}, with a leak`);
+  }
+});
+
+test('a leak under a sawtooth is found', () => {
+  assert.ok(relativeGrowth(samplesOf((at) => sawtooth(at) + at / 60)) > GROWTH_MAX);
+});
+
+test('what falls is not flat upwards, and a short run says nothing', () => {
+  assert.ok(relativeGrowth(samplesOf((at) => 2000 - at / 4)) < 0);
+  assert.ok(Number.isNaN(relativeGrowth(samplesOf(sawtooth).slice(0, 20))));
+});
