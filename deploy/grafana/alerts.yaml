@@ -1,5 +1,6 @@
 # Alert rules for Prometheus (`rule_files`), which can also be imported into Grafana. Only the placement manager (PM)
-# leader receives node reports, so rules on PM metrics select the leader's series.
+# leader receives node reports, so rules on PM metrics select the leader's series. docs/guides/runbook.md has a
+# section for each alert.
 groups:
   - name: talus
     rules:
@@ -105,7 +106,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The replicas of a slot have diverged and no majority agrees"
-          description: "Talus cannot repair this automatically. Run `talus status` to see the slot, then follow 'Replicas have diverged' in the operations guide."
+          description: "Talus cannot repair this automatically. Run `talus status` to see the slot, then follow 'Replicas have diverged' in docs/guides/runbook.md."
       - alert: TalusSlow
         expr: histogram_quantile(0.99, sum by (le) (rate(talus_command_seconds_bucket[5m]))) > 0.5
         for: 10m

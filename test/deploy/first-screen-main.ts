@@ -43,7 +43,8 @@ async function followPage(page: string): Promise<string> {
 
 async function firstScreen(): Promise<void> {
   const readme = readFileSync(join(packageRoot(), 'README.md'), 'utf8');
-  const page = readme.slice(0, readme.indexOf('**On several machines**'));
+  // The examples of the admin API that need no other tool continue the session of the README.
+  const page = readme + readFileSync(join(packageRoot(), 'docs/guides/admin-api.md'), 'utf8');
   const cluster = await start('npm start');
   assert.equal(existsSync(join(directory, 'data', 'pm-1')), false);
   const said = await followPage(page);

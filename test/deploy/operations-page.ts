@@ -1,10 +1,15 @@
-/** Reads the procedures of docs/guides/operations.md, and finds those that the steps of the test do not run. */
+/** Reads the procedures of the operator's guides, and finds those that the steps of the test do not run. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 
-export const PAGE = readFileSync(join(packageRoot(), 'docs/guides/operations.md'), 'utf8');
+const GUIDES = ['operations', 'backup', 'migrating-from-redis', 'upgrading', 'runbook'];
+
+/** The text of all guides that contain procedures. Their section titles must be unique. */
+export const PAGE = GUIDES.map((name) =>
+  readFileSync(join(packageRoot(), `docs/guides/${name}.md`), 'utf8'),
+).join('\n');
 
 interface Section {
   readonly title: string;

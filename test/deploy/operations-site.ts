@@ -98,7 +98,7 @@ export class Site {
 
   private spawn(number: number, command: string, logged?: string): Child {
     if (logged !== undefined) console.log(`node-${number}$ ${logged}`);
-    const script = command.replace('<ticket>', this.joinToken);
+    const script = command.replace('<join-token>', this.joinToken);
     return this.machines.get(number)!.start(script, this.env);
   }
 

@@ -1,5 +1,5 @@
 /**
- * The steps that run docs/guides/operations.md. `quote` takes a command from a code block of the current section, given its beginning. `type` runs a command
+ * The steps that run the guides listed in operations-page.ts. `quote` takes a command from a code block of the current section, given its beginning. `type` runs a command
  * that the text only mentions, or one that checks a result. A procedure that is added to the page needs steps here.
  */
 import assert from 'node:assert/strict';
@@ -22,19 +22,23 @@ type Step = Action & Quote;
 
 /** Sections that describe behavior instead of a procedure, with the test that provokes it. */
 export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
-  "PM can't write to etcd": 'pm/etcd-trouble.long.ts',
+  'PM cannot write to etcd': 'pm/etcd-trouble.long.ts',
   'A disk is full': 'cluster/full-disk.long.ts',
   'A disk was rolled back': 'cluster/identity.long.ts',
-  'A node was away for long': 'cluster/snapshot.test.ts',
-  'An async table had a failover': 'cluster/async-failover.test.ts',
+  'A node was down for a long time': 'cluster/snapshot.test.ts',
+  'An async table failed over': 'cluster/async-failover.test.ts',
   'A node runs out of memory': 'cluster/memory.long.ts',
+  'Check compatibility': 'conformance',
+  'Versions and feature levels': 'cluster/upgrade.test.ts',
+  Downgrading: 'cluster/upgrade.test.ts',
+  'Access control': 'cluster/secrets.long.ts',
   Sizing: 'cluster/places.long.ts',
 };
 
 const PASSWORD = 'first-password';
 const STATUS = 'npx talus status';
 const INIT = 'npx talus init';
-const JOIN = 'npx talus join 10.0.0.1:9300 <ticket>';
+const JOIN = 'npx talus join 10.0.0.1:9300 <join-token>';
 const SERVES_CLIENTS = /redis-cli[\s\S]*\n$/;
 const NO_RISKS = /^cluster /;
 
@@ -96,10 +100,10 @@ const lose = (machine: number): readonly Action[] => [
 ];
 
 const THREE_MACHINES = section(
-  'Three machines',
+  'Deploy on three machines',
   quoteNode(1, INIT),
   quoteNode(2, 'npx talus join'),
-  type('npx talus ticket', { prints: /^npx talus join 10\.0\.0\.2:9300 t1_/ }, 2),
+  type('npx talus join-token', { prints: /^npx talus join 10\.0\.0\.2:9300 t1_/ }, 2),
   quoteNode(3, 'npx talus join'),
   awaitHealthy(),
   quote('redis-cli -p 9221 set', { prints: /^OK/ }, 2),
@@ -110,7 +114,7 @@ const THREE_MACHINES = section(
   type(
     `for prompt in password: again:; do until grep -qs $prompt screen; do sleep 0.1; done; echo ${PASSWORD}; done |
       script -qefc 'npx talus table password default --password-prompt' screen`,
-    { prints: /has the new password/ },
+    { prints: /new password set/ },
   ),
   writeFile('default.password', PASSWORD),
   setVariables({ REDISCLI_AUTH: PASSWORD }),
@@ -120,14 +124,14 @@ const THREE_MACHINES = section(
 
 const TABLES_AND_USERS = [
   ...section(
-    'Look at it',
+    'Check the cluster',
     type('npx talus status --json', { prints: /"risks":\[\]/ }),
-    type('npx talus top', { prints: /BUSY/ }),
+    type('npx talus top', { prints: /UTILIZATION/ }),
     type('npx talus doctor'),
     type('curl -fs http://10.0.0.2:9301/board/', { prints: /<title>Talus/ }),
   ),
   ...section(
-    'Tables and databases',
+    'Create and drop tables',
     writeFile('orders.password', 'orders-password'),
     quote('npx talus table create orders'),
     type('redis-cli -p 9221', { input: 'SELECT 7\nSET k v\n', prints: /^OK\nOK/ }),
@@ -135,7 +139,7 @@ const TABLES_AND_USERS = [
     type('npx talus table drop 7 --yes'),
   ),
   ...section(
-    'Tables by range',
+    'Range-partitioned tables',
     quote('npx talus table create events'),
     type('npx talus table password events', { input: 'events-password' }),
     poll(
@@ -147,7 +151,7 @@ const TABLES_AND_USERS = [
     type('npx talus table drop events --yes'),
   ),
   ...section(
-    'Users',
+    'Manage ACL users',
     quoteRedis('ACL SETUSER reports', [], /^OK/),
     quoteRedis('ACL SETUSER shop', ['AUTH orders orders-password', 'SELECT 0'], /^OK\nOK\nOK/),
     type("redis-cli -p 9221 ACL SETUSER admin on '>a-forgotten-password' '~*' '&*' +@all"),
@@ -157,7 +161,7 @@ const TABLES_AND_USERS = [
     readGreeting(1),
   ),
   ...section(
-    'See what is slow',
+    'Find slow commands and hot keys',
     {
       quoted: 'export REDISCLI_AUTH',
       run: (site, command) =>
@@ -173,8 +177,8 @@ const TABLES_AND_USERS = [
   ),
 ];
 
-const DATA_IN_AND_OUT = section(
-  'Data in and out',
+const LIVE_IMPORT = section(
+  'Import data',
   act((site) => {
     execFileSync('ip', [
       ...site.network.prefix(5).slice(1),
@@ -192,16 +196,25 @@ const DATA_IN_AND_OUT = section(
   writeFile('old.password', 'old-password'),
   type('redis-cli -h 10.0.0.9 --user user --pass old-password SET greeting hello', { prints: /OK/ }),
   type('redis-cli -p 9221 FLUSHDB'),
-  quoteProcess('import', 'npx talus import redis://', /behind/),
+  quoteProcess('import', 'npx talus import redis://', /replication lag/),
   stop('import', 'SIGINT'),
   stop('redis'),
   readGreeting(2),
-  quote('npx talus export --rdb copy.rdb'),
-  type('mv copy.rdb dump.rdb'),
-  quote('npx talus import dump.rdb'),
-  type('redis-cli -p 9221 --user orders --pass orders-password get greeting', { prints: /hello/ }),
-  quote('redis-cli -h 10.0.0.1 -p 9221 --rdb', { prints: /success/ }),
 );
+
+const RDB_FILES = [
+  ...section(
+    'Export data',
+    quote('npx talus export --rdb copy.rdb'),
+    type('mv copy.rdb dump.rdb'),
+    quote('redis-cli -h 10.0.0.1 -p 9221 --rdb', { prints: /success/ }),
+  ),
+  ...section(
+    'Import data',
+    quote('npx talus import dump.rdb'),
+    type('redis-cli -p 9221 --user orders --pass orders-password get greeting', { prints: /hello/ }),
+  ),
+];
 
 /** Starts an S3 server, which listens on loopback, and forwards a port of the machines' network to it. */
 async function startS3(site: Site): Promise<void> {
@@ -214,11 +227,15 @@ async function startS3(site: Site): Promise<void> {
 }
 
 const BACKUPS = section(
-  'Backups',
-  quote('npx talus backup /mnt/backup', { prints: /backed up until/ }),
+  'Create a backup',
+  quote('npx talus backup /mnt/backup', { prints: /backup completed as of/ }),
   act(startS3),
-  quoteProcess('backup', 'npx talus backup s3://', /backed up until/),
+  quoteProcess('backup', 'npx talus backup s3://', /backup completed as of/),
   stop('backup', 'SIGINT'),
+);
+
+const RESTORE_TABLE = section(
+  'Restore one table',
   quote('npx talus restore /mnt/backup --data-dir ./restored'),
   quoteProcess('restored', 'npx talus start', /ready$/m),
   type('npx talus status --pm 127.0.0.1:9790', { prints: /127\.0\.0\.1:9700/ }),
@@ -226,13 +243,17 @@ const BACKUPS = section(
   quote('npx talus table create old'),
   quote('npx talus import old.rdb'),
   type(`redis-cli -p 9221 --user old --pass ${PASSWORD} get greeting`, { prints: /hello/ }),
+);
+
+const RESTORE_CLUSTER = section(
+  'Restore a cluster',
   act((site) => site.loseEverything()),
   quote('npx talus restore /mnt/backup --data-dir /var/lib/talus', { prints: /talus init/ }),
   quoteNode(1, INIT),
   [2, 3].map((machine) => quoteNode(machine, 'npx talus join')),
   awaitHealthy(),
   type(STATUS, {
-    prints: /CERTIFICATE ENDS[\s\S]*default +1 slot x 3 replicas[\s\S]*orders +1 slot x 3 replicas/,
+    prints: /CERT EXPIRES[\s\S]*default +1 slot x 3 replicas[\s\S]*orders +1 slot x 3 replicas/,
   }),
   readGreeting(3),
   type('REDISCLI_AUTH=wrong redis-cli -p 9221 get greeting 2>&1 | grep -c NOAUTH', { prints: /^1$/m }, 3),
@@ -242,7 +263,7 @@ const BACKUPS = section(
 
 const RESIZING = [
   ...section(
-    'More or fewer slots',
+    'Split and merge slots',
     quote('npx talus table slots default 16'),
     quote('npx talus slot split'),
     quote('npx talus slot merge'),
@@ -251,7 +272,7 @@ const RESIZING = [
   ),
   ...section(
     'Add a node',
-    type('npx talus ticket'),
+    type('npx talus join-token'),
     startNode(4),
     type('npx talus slot transfer default 3 node-1'),
     type('npx talus slot move default 3 node-1 node-4 --wait'),
@@ -261,18 +282,18 @@ const RESIZING = [
   ...section(
     'Remove a node',
     type('npx talus node drain node-3'),
-    type('npx talus node activate node-3', { prints: /takes copies again/ }),
+    type('npx talus node activate node-3', { prints: /can receive replicas again/ }),
     quote('npx talus node drain node-3'),
-    type('npx talus operation list', { prints: /empty node \d+ \(node-3\)/ }),
+    type('npx talus operation list', { prints: /drain node \d+ \(node-3\)/ }),
     type('npx talus operation cancel 7'),
     lose(3),
     awaitDown('node-3'),
     quote('npx talus node remove node-3'),
     readGreeting(4),
   ),
-  ...section('More or fewer slots', type('npx talus table slots default 1 --wait')),
+  ...section('Split and merge slots', type('npx talus table slots default 1 --wait')),
   ...section(
-    'More or fewer replicas',
+    'Change the number of replicas',
     [3, 5].map((machine) => startNode(machine)),
     quote('npx talus table replicas default 5'),
     type(STATUS, { prints: /default +1 slot x 5 replicas/ }),
@@ -312,21 +333,21 @@ const changeToken = (lines: string, changes: number): readonly Action[] => [
 
 const MAINTENANCE = [
   ...section(
-    'The cluster token',
+    'Rotate the cluster token',
     type(`cp ${TOKEN_FILE} old.token; echo a-new-token > new.token`),
     changeToken('old.token new.token', 1),
     changeToken('new.token old.token', 2),
     changeToken('new.token', 3),
     type('npx talus status --cluster-token-file old.token', {
       fails: true,
-      prints: /token is missing or wrong/,
+      prints: /token is missing or incorrect/,
     }),
   ),
   ...section(
-    'Passwords',
+    'Rotate a table password',
     writeFile('new', 'second-password'),
     quote('npx talus table password default --password-file'),
-    type('npx talus table list', { prints: /two/ }),
+    type('npx talus table list', { prints: /rotating/ }),
     quote('npx talus table password default --drop-old'),
     poll('redis-cli -p 9221 get greeting', /WRONGPASS/),
     setVariables({ REDISCLI_AUTH: 'second-password' }),
@@ -339,20 +360,20 @@ const MAINTENANCE = [
     poll('cat /var/lib/talus/log', /log file reopened/),
     readGreeting(1),
   ),
-  ...section('Stop and start', stop('node-1'), readGreeting(2), startNode(1, INIT), awaitHealthy()),
+  ...section('Stop and restart a node', stop('node-1'), readGreeting(2), startNode(1, INIT), awaitHealthy()),
   // cluster/upgrade.test.ts changes the version as well.
   ...section(
-    'Upgrade, node by node',
+    'Rolling upgrade',
     [2, 3].flatMap((machine) => [stop(`node-${machine}`), startNode(machine), awaitHealthy()]),
   ),
   ...section(
-    'A node reports damage',
-    quote('npx talus binlog verify', { prints: /whole/ }),
+    'A node reports corruption',
+    quote('npx talus binlog verify', { prints: /no corruption found/ }),
     quote('npx talus binlog dump'),
   ),
-  ...section('Replicas have diverged', type('npx talus verify', { prints: /all replicas are equal/ })),
+  ...section('Replicas have diverged', type('npx talus verify', { prints: /all replicas are consistent/ })),
   ...section(
-    'A data folder is refused',
+    'A data directory is rejected',
     type(JOIN, { fails: true, prints: /in use by process/ }, 3),
     stop('node-3'),
     type(`${JOIN} --name renamed`, { fails: true, prints: /change the name in .*identity\.json/ }, 3),
@@ -369,8 +390,8 @@ const MAINTENANCE = [
     awaitHealthy(2),
     type('npx talus table create moved-out', {}, 2),
     setVariables({ TALUS_PM: '10.0.0.1:9400' }),
-    quote('npx talus pm move --to-nodes --dry-run', { prints: /can move/ }),
-    quote('npx talus pm move --to-nodes', { prints: /has moved/ }),
+    quote('npx talus pm move --to-nodes --dry-run', { prints: /can be migrated/ }),
+    quote('npx talus pm move --to-nodes', { prints: /migrated the metadata/ }),
     setVariables({ TALUS_PM: undefined }),
     stop('pm'),
     poll('npx talus table create moved-back', /moved-back/, 3),
@@ -387,7 +408,7 @@ const NEW_ADDRESSES = section(
   [1, 2, 3].flatMap((machine) => [stop(`node-${machine}`), changeAddress(machine)]),
   // The first node serves no client until a second one has found it.
   act((site) => site.start('node-1', 1, withoutNpx(INIT))),
-  [2, 3].map((machine) => startNode(machine, 'npx talus join 10.0.0.11:9300 <ticket>')),
+  [2, 3].map((machine) => startNode(machine, 'npx talus join 10.0.0.11:9300 <join-token>')),
   awaitHealthy(),
   type('npx talus node list', { prints: /10\.0\.0\.13/ }),
   readGreeting(3),
@@ -395,9 +416,9 @@ const NEW_ADDRESSES = section(
 
 const LOSSES = [
   ...section(
-    'A node is lost',
+    'Replace a failed node',
     lose(2),
-    type('npx talus ticket'),
+    type('npx talus join-token'),
     startNode(2),
     // The default delay of ten minutes exceeds the time limit of this step.
     awaitHealthy(),
@@ -406,19 +427,22 @@ const LOSSES = [
     quote('npx talus node remove'),
   ),
   ...section(
-    'PM is lost',
+    'Recover the placement manager',
     lose(2),
     lose(3),
     poll(
       STATUS,
-      /nothing can be changed[\s\S]*talus pm recover --in-nodes --from-nodes 10\.0\.0\.1:9421 --without node-[23],node-[23]\n/,
+      /cannot be changed[\s\S]*talus pm recover --in-nodes --from-nodes 10\.0\.0\.1:9421 --without node-[23],node-[23]\n/,
     ),
     quote('npx talus pm recover --in-nodes'),
   ),
   ...section(
-    'A slot has no leader',
+    'Recover from loss of quorum',
     poll(STATUS, /^AT RISK\n.*talus slot recover default --unsafe\n\n/),
-    quote('npx talus slot recover default --unsafe', { fails: true, prints: /node-1\) goes on alone/ }),
+    quote('npx talus slot recover default --unsafe', {
+      fails: true,
+      prints: /node-1\) becomes the only voter/,
+    }),
     quote('npx talus slot recover default --unsafe --yes'),
     readGreeting(1),
     poll(STATUS, /every slot has a leader/),
@@ -442,7 +466,7 @@ const startFromFile = (machine: number, more = ''): Action => ({
 
 const OWN_FILES = [
   ...section(
-    'Files of your own',
+    'Deploy with configuration files',
     quote('head -c 24 /dev/urandom'),
     type(`echo ${PASSWORD} > /etc/talus/default-password`),
     act((site) => site.writeFile('pm.yaml', findYaml('pm.yaml'))),
@@ -459,25 +483,28 @@ const OWN_FILES = [
     quote(STATUS, { prints: /1 slot x 3 replicas/ }, 4),
     quote('redis-cli -h 10.0.0.2', { input: `${PASSWORD}\n`, prints: /OK/ }, 4),
   ),
-  ...section('Backups', quote('npx talus backup /mnt/backup', { prints: /backed up until/ }, 4)),
   ...section(
-    'PM is lost',
+    'Create a backup',
+    quote('npx talus backup /mnt/backup', { prints: /backup completed as of/ }, 4),
+  ),
+  ...section(
+    'Recover the placement manager',
     stop('pm', 'SIGKILL'),
     type('rm -r /var/lib/talus/pm'),
     quote('npx talus pm recover --config'),
     quoteProcess('pm', 'npx talus pm --config'),
     awaitHealthy(4),
   ),
-  ...section('A node is lost', lose(2)),
-  ...section('Files of your own', startFromFile(2)),
+  ...section('Replace a failed node', lose(2)),
+  ...section('Deploy with configuration files', startFromFile(2)),
   ...section(
-    'A node is lost',
+    'Replace a failed node',
     poll('npx talus node list', /node-2 .*down[\s\S]*node-2 .*alive/),
     quote('npx talus node replace'),
     quote('npx talus node remove'),
   ),
   ...section(
-    'Files of your own',
+    'Deploy with configuration files',
     [1, 2, 3].flatMap((machine) => [
       stop(`node-${machine}`),
       awaitDown(`node-${machine}`),
@@ -487,7 +514,7 @@ const OWN_FILES = [
   ),
   ...section(
     'Move the placement manager',
-    quote('npx talus pm move --to-nodes', { prints: /has moved/ }, 4),
+    quote('npx talus pm move --to-nodes', { prints: /migrated the metadata/ }, 4),
     stop('pm'),
     setVariables({ TALUS_PM: '10.0.0.2:9300', REDISCLI_AUTH: PASSWORD }),
     awaitHealthy(4),
@@ -500,9 +527,12 @@ export const SCENARIOS: Readonly<Record<string, readonly Step[]>> = {
   'tables, users, imports and backups': [
     ...THREE_MACHINES,
     ...TABLES_AND_USERS,
-    ...DATA_IN_AND_OUT,
+    ...LIVE_IMPORT,
+    ...RDB_FILES,
     ...BACKUPS,
-    ...section('Tables and databases', quote('npx talus table drop orders')),
+    ...RESTORE_TABLE,
+    ...RESTORE_CLUSTER,
+    ...section('Create and drop tables', quote('npx talus table drop orders')),
   ],
   'growing and shrinking': [...THREE_MACHINES, ...RESIZING],
   maintenance: [...THREE_MACHINES, ...MAINTENANCE],

@@ -24,7 +24,10 @@ const IS_EACH_LOST = process.argv[2] === 'each';
 const NUMBERS = IS_EACH_LOST ? [1, 2, 3, 4, 5, 6] : [1, 2, 3, 4];
 
 const page = readFileSync(join(packageRoot(), 'docs/guides/operations.md'), 'utf8');
-const section = page.slice(page.indexOf('## Three machines'), page.indexOf('## Files of your own'));
+const section = page.slice(
+  page.indexOf('## Deploy on three machines'),
+  page.indexOf('## Deploy with configuration files'),
+);
 const [first = '', then = ''] = [...section.matchAll(/```\n([\s\S]*?)```/g)].map(([, text]) => text!);
 const linesOf = (block: string): readonly string[] =>
   block.split('\n').flatMap((line) => line.replace(/\s+#.*$/, '') || []);
@@ -62,7 +65,7 @@ async function until(number: number, command: string, awaited: RegExp): Promise<
 const joinWith = (shown: string): string => {
   const [joinToken] = /\bt1_[\w-]+/.exec(shown) ?? [];
   assert.ok(joinToken, shown);
-  return joining.replace('<ticket>', joinToken);
+  return joining.replace('<join-token>', joinToken);
 };
 
 // --- the first screen ---------------------------------------------------------------------------------------
@@ -168,7 +171,7 @@ async function lose(lost: number): Promise<string> {
   rmSync(machine(lost).disk, { recursive: true });
   await progress();
   await until(asked, 'npx talus status', new RegExp(`host-${lost} .*down`));
-  const command = (await run(other, 'npx talus ticket')).trim();
+  const command = (await run(other, 'npx talus join-token')).trim();
   await start(fresh, command, /redis-cli/);
   await eventually(`host-${fresh} has all copies`, () => haveAllCopies(admin, [asked, other, fresh]));
   isOver = true;
@@ -192,7 +195,7 @@ if (IS_EACH_LOST) process.exit(0);
 
 // --- what can't be is said, and a stopped machine comes back by what it was made with -----------------------
 
-await assert.rejects(run(4, 'npx talus join 10.0.0.2 t1_half'), /no whole ticket/);
+await assert.rejects(run(4, 'npx talus join 10.0.0.2 t1_half'), /join token is incomplete or malformed/);
 await assert.rejects(run(4, again), /in use by process/);
 await nodes.get(4)!.stop();
 await start(4, again, /redis-cli/);

@@ -31,7 +31,7 @@ export function describeMismatch(nodes: State['nodes'], { hasMajority, nodeIds }
   const names = nodeNames(nodes, nodeIds);
   return hasMajority
     ? `the data on ${names} differed from the majority of replicas, so it was quarantined and will be rebuilt`
-    : `the replicas on ${names} differ and no majority agrees, so they cannot be repaired automatically; see "Replicas have diverged" in docs/guides/operations.md`;
+    : `the replicas on ${names} differ and no majority agrees, so they cannot be repaired automatically; see "Replicas have diverged" in docs/guides/runbook.md`;
 }
 
 export function nodeNames(nodes: State['nodes'], nodeIds: readonly number[]): string {

@@ -1,6 +1,6 @@
 /**
  * Returns the advice that `talus status` and error messages give when a table has permanently lost quorum.
- * The commands must match docs/guides/operations.md.
+ * The commands must match docs/guides/runbook.md.
  */
 import { MANAGER_TABLE } from '../../cluster/manager-table.js';
 import type { NodeInfo } from '../../cluster/topology.js';
