@@ -1,4 +1,4 @@
-/** Node's `parseArgs` for people: `--help` shows the options with their defaults, and a mistake is one line (main.ts). */
+/** Wraps Node's `parseArgs` so that `--help` lists the options with their defaults. */
 import { type ParseArgsConfig, parseArgs as parse } from 'node:util';
 
 export function parseArgs<Config extends ParseArgsConfig>(config: Config): ReturnType<typeof parse<Config>> {

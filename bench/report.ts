@@ -1,8 +1,8 @@
 /**
- * What a measurement says: its figures on the screen and in `.out/<name>.txt` (BENCH_OUT names another folder), its goals at the end, one line each, and all of it
- * once more in the exit code: 0 every goal met, 1 one missed, 2 nothing shown.
+ * Prints a benchmark's output, copies it to `.out/<name>.txt` (or to `$BENCH_OUT`), and collects its checks.
  *
- * What could not run is SKIPPED with its reason, and is never taken for a goal that was met.
+ * The exit code is 1 if a check failed, 2 if none failed but one was skipped, and 0 otherwise. A check that
+ * could not run never counts as passed.
  */
 import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { cpus, totalmem } from 'node:os';
@@ -14,11 +14,11 @@ export type Verdict = keyof typeof EXIT;
 
 export interface Ratio {
   readonly value: number;
-  /** What it was divided by may be larger. */
+  /** True if the denominator is only a lower bound. */
   readonly isUpperBound: boolean;
 }
 
-/** A bound from above can show that a goal was missed, and never that it was met. */
+/** An upper bound can prove that a ratio is too low, but not that it is high enough. */
 export function ratioVerdict({ value, isUpperBound }: Ratio, min: number): Verdict {
   if (!(value >= min)) return 'fail';
   return isUpperBound ? 'skipped' : 'pass';
@@ -41,30 +41,30 @@ export class Report {
     this.detail(text);
   }
 
-  /** For the file only. */
+  /** Writes a line to the file without printing it. */
   detail(text: string): void {
     appendFileSync(this.file, `${text}\n`);
   }
 
   below(what: string, value: number, limit: number, unit: string): void {
     const digits = Number.isInteger(limit) && limit >= 10 ? 0 : 1;
-    const shown = `${value.toFixed(digits)} ${unit}, goal below ${limit} ${unit}`;
+    const shown = `${value.toFixed(digits)} ${unit}, limit ${limit} ${unit}`;
     this.checks.push({ verdict: value < limit ? 'pass' : 'fail', text: `${what}: ${shown}` });
   }
 
   ratioAtLeast(what: string, ratio: Ratio, min: number): void {
     const { value, isUpperBound } = ratio;
-    const shown = `${value.toFixed(2)}x, goal at least ${min.toFixed(2)}x`;
-    const bound = isUpperBound ? '; not more than that, for the generator was the limit of the other' : '';
+    const shown = `${value.toFixed(2)}x, minimum ${min.toFixed(2)}x`;
+    const bound = isUpperBound ? '; this is an upper bound, because the generator limited the baseline' : '';
     this.checks.push({ verdict: ratioVerdict(ratio, min), text: `${what}: ${shown}${bound}` });
   }
 
   atLeast(what: string, value: number, limit: number, unit: string): void {
-    const shown = `${value.toFixed(0)} ${unit}, goal at least ${limit} ${unit}`;
+    const shown = `${value.toFixed(0)} ${unit}, minimum ${limit} ${unit}`;
     this.checks.push({ verdict: value >= limit ? 'pass' : 'fail', text: `${what}: ${shown}` });
   }
 
-  /** A goal without a number. */
+  /** Records a check that has no numeric threshold. */
   check(what: string, isSo: boolean): void {
     this.checks.push({ verdict: isSo ? 'pass' : 'fail', text: what });
   }
@@ -73,7 +73,7 @@ export class Report {
     this.checks.push({ verdict: 'skipped', text: reason });
   }
 
-  /** Prints the goals and says how they went, all in all. */
+  /** Prints the checks and returns the overall verdict. */
   finish(): Verdict {
     for (const { verdict, text } of this.checks) this.line(`${verdict.toUpperCase().padEnd(8)}${text}`);
     if (this.checks.some(({ verdict }) => verdict === 'fail')) return 'fail';
@@ -86,7 +86,9 @@ export function machine(): string {
   return `${cpus().length} x ${cpus()[0]?.model}, ${memory}, Node ${process.version}`;
 }
 
-/** `share` 0.5 is the median; the higher of two where it falls between them. */
+/**
+ * Returns the quantile for `share`, such as 0.5 for the median. Between two values, it picks the higher one.
+ */
 export function quantile(values: readonly number[], share: number): number {
   const sorted = [...values].sort((a, b) => a - b);
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? Number.NaN;

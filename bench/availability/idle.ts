@@ -1,9 +1,9 @@
 /**
- * `npm run bench -- idle`: what many slots cost when nobody uses them, and whether a death among them stays cheap.
+ * `npm run bench -- idle`: the cost of 1,024 idle slots, and of a node failure among them.
  *
- * Three nodes, 1,024 slots, no traffic. Each quiet time is measured from the kernel's own count of processor time, over a window
- * that begins after everything had time to settle, and nothing is asked of the nodes meanwhile. In between: the first commands
- * on a sleeping cluster, the death of a node, the first commands again, its return.
+ * CPU and memory usage are measured three times: with all nodes up, with one node killed, and after it has
+ * restarted. Each measurement starts after a settling period, and the nodes receive no requests during it. In
+ * between, the benchmark times the first commands on quiesced slots.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -19,7 +19,7 @@ const CPU_PERCENT_MAX = 3;
 const RESIDENT_MIB_MAX = 250;
 const LEADERS_MS_MAX = 5000;
 const FIRST_REPLY_MS_MAX = 100;
-/** Of GETs and of SETs, each on a slot that nobody has touched. */
+/** The number of GETs and of SETs to time. Each goes to a different quiesced slot. */
 const FIRST_KEYS = 5;
 const FAILOVER_TIMEOUT_MS = 60_000;
 const READY_MS_MAX = 300_000;
@@ -60,19 +60,19 @@ class Idle {
       `3 nodes, ${slots} slots, ${this.settleSeconds} s to settle, ${this.windowSeconds} s measured`,
     );
     await this.measureIdle('without traffic', NODES);
-    await this.firstCommands('asleep', 1);
+    await this.firstCommands('quiesced', 1);
     const victim = 3;
     await sleep(this.settleSeconds * 1000);
     await this.kill(victim);
     const survivors = NODES.filter((node) => node !== victim);
-    await this.measureIdle('a node dead', survivors);
-    await this.firstCommands('asleep, a node dead', 1);
+    await this.measureIdle('one node down', survivors);
+    await this.firstCommands('quiesced, one node down', 1);
     await this.restart(victim);
-    await this.measureIdle('the node back', NODES);
+    await this.measureIdle('after the restart', NODES);
     return report.finish();
   }
 
-  /** The memory is taken at the end: what settling left behind is in it. */
+  /** Memory is read at the end, so it includes whatever the settling period left behind. */
   private async measureIdle(when: string, nodes: readonly number[]): Promise<void> {
     await sleep(this.settleSeconds * 1000);
     const usage = await reportIdleUsage(this.report, this.cluster, nodes, this.windowSeconds, when);
@@ -80,10 +80,10 @@ class Idle {
     this.report.below(`memory of a node, ${when}`, usage.residentMib, RESIDENT_MIB_MAX, 'MiB');
   }
 
-  /** Each on a slot of its own that slept until then. */
+  /** Times commands that each have to wake a quiesced slot. */
   private async firstCommands(when: string, node: number): Promise<void> {
     const client = await this.cluster.connect(node, FAILOVER_TIMEOUT_MS);
-    // Its connection and its code are warm: what is measured is the slot's awakening.
+    // Warm up the connection, so that only the slot's wake-up is measured.
     await client.call('PING');
     for (const words of [['GET'], ['SET', 'x']] as const) {
       const times: number[] = [];
@@ -102,7 +102,7 @@ class Idle {
     return performance.now() - startMs;
   }
 
-  /** Strides far enough that neighbours, which may have woken together, are not asked one after the other. */
+  /** The stride skips neighboring slots, which may have woken together. */
   private freshKey(): string {
     this.touched++;
     return keyOfSlot((this.touched * 37) % this.slots, this.slots, `idle:${this.touched}`);
@@ -118,15 +118,15 @@ class Idle {
     };
     await waitUntil(hasLeaders, FAILOVER_TIMEOUT_MS, 100);
     const tookMs = performance.now() - startMs;
-    this.report.line(`node-${victim} killed: all slots led after ${tookMs.toFixed(0)} ms`);
-    this.report.below('all slots led after a kill', tookMs, LEADERS_MS_MAX, 'ms');
+    this.report.line(`node-${victim} killed: all slots had a leader after ${tookMs.toFixed(0)} ms`);
+    this.report.below('time until all slots have a leader', tookMs, LEADERS_MS_MAX, 'ms');
   }
 
   private async restart(victim: number): Promise<void> {
     const startMs = performance.now();
     this.cluster.startAgain(`node-${victim}`);
     const isBack = await waitUntil(() => this.cluster.isReady(victim), READY_MS_MAX, 100);
-    this.report.line(`node-${victim} back after ${(performance.now() - startMs).toFixed(0)} ms`);
-    this.report.check(`node-${victim} comes back`, isBack);
+    this.report.line(`node-${victim} was ready after ${(performance.now() - startMs).toFixed(0)} ms`);
+    this.report.check(`node-${victim} restarts`, isBack);
   }
 }

@@ -1,9 +1,9 @@
 /**
- * `npm run bench -- quiet`: full load and no faults, and nobody is elected.
+ * `npm run bench -- stability`: checks that full load without faults causes no elections.
  *
- * `redis-benchmark` with 50 connections, plain and pipelined, GET and SET in turn, through each node in turn, for ten minutes. The
- * terms of all slots must be those of the beginning: a leader that is too busy to be heard would be replaced. How long the nodes'
- * event loops stood still says how near they came.
+ * `redis-benchmark` runs SET and GET, with and without pipelining, through each node in turn. No slot's term
+ * may change. A leader that is too busy to send heartbeats would be replaced, and the longest event loop
+ * stall shows how close the nodes came to that.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { settledLeaders } from '../../testkit/leaders.js';
@@ -22,12 +22,12 @@ const LOADS: readonly Load[] = [
 const LAG_METRIC = 'nodejs_eventloop_lag_max_seconds';
 const SLOTS = 16;
 const NODES = [1, 2, 3];
-/** PM lets a leader rest for ten seconds, and looks every second. */
+/** PM checks every second, and moves a leader only after it has led for ten seconds. */
 const STABLE_MS = 15_000;
 
 export async function runStability(args: readonly string[]): Promise<Verdict> {
   const { values } = parseArgs({ args: [...args], options: { minutes: { type: 'string', default: '10' } } });
-  const report = new Report('quiet');
+  const report = new Report('stability');
   const cluster = await TalusCluster.start({ args: ['--slots', `${SLOTS}`] });
   try {
     await settledLeaders(cluster.addresses[0]!, SLOTS);
@@ -36,7 +36,7 @@ export async function runStability(args: readonly string[]): Promise<Verdict> {
     const lagsMs = await load(cluster, report, Number(values.minutes) * 60_000);
     const after = await terms(cluster);
     const moved = before.filter((term, slot) => after[slot] !== term).length;
-    report.line(`longest stand-still of an event loop: ${lagsMs.map((ms) => ms.toFixed(0)).join(', ')} ms`);
+    report.line(`longest event loop stall per node: ${lagsMs.map((ms) => ms.toFixed(0)).join(', ')} ms`);
     report.detail(`terms before ${before.join(' ')}\nterms after  ${after.join(' ')}`);
     report.check(
       `${moved} of ${before.length} slots had an election in ${values.minutes} minutes`,
@@ -48,7 +48,7 @@ export async function runStability(args: readonly string[]): Promise<Verdict> {
   return report.finish();
 }
 
-/** The longest stand-still of each node's event loop, by its own metric, which starts afresh each time it is read. */
+/** Runs the load and returns each node's longest event loop stall. The metric resets whenever it is read. */
 async function load(cluster: TalusCluster, report: Report, forMs: number): Promise<number[]> {
   const lagsMs = NODES.map(() => 0);
   const rates = LOADS.map((): number[] => []);
@@ -63,14 +63,14 @@ async function load(cluster: TalusCluster, report: Report, forMs: number): Promi
   }
   for (const [at, { name }] of LOADS.entries()) {
     const measured = rates[at]!;
-    if (measured.length === 0) report.skipped(`${name}: the time was over before its turn came`);
+    if (measured.length === 0) report.skipped(`${name}: the run ended before this load started`);
     else
       report.line(`${name.padEnd(24)} ${quantile(measured, 0.5).toFixed(0)}/s, median of ${measured.length}`);
   }
   return lagsMs;
 }
 
-/** PM spreads the leaders once they have led for ten seconds; that is no election that a load has caused. */
+/** Waits until PM has finished balancing leaders, because those term changes are not caused by load. */
 async function stableTerms(cluster: TalusCluster): Promise<number[]> {
   for (let before = await terms(cluster); ; ) {
     await sleep(STABLE_MS);

@@ -1,7 +1,8 @@
 /**
- * `npm run bench -- board`: what the board costs: the size of its page, and the processor time of PM and nodes with boards open beside none.
+ * `npm run bench -- dashboard`: the size of the dashboard's files, and the CPU usage of PM and the nodes with
+ * and without open dashboards.
  *
- * Each open board asks for what its page asks for, as often; browsers are left out, since they would take the cores that are measured.
+ * The benchmark sends the same requests as the page does. Real browsers would compete for the measured cores.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +14,7 @@ import { parseArgs } from '../arguments.js';
 import { totalCpuMs, waitUntilIdle } from '../probes/cpu.js';
 import { Report, type Verdict } from '../report.js';
 
-/** As in board/: the first page, and the one that asks for most. */
+/** The dashboard's start page and its most expensive page. */
 const VIEWS = ['overview', 'slots?table=default'];
 const EVERY_MS = 2000;
 const COMMANDS_PER_SECOND = 100;
@@ -23,19 +24,19 @@ export async function runDashboard(args: readonly string[]): Promise<Verdict> {
   const { values } = parseArgs({
     args: [...args],
     options: {
-      boards: { type: 'string', default: '10' },
+      dashboards: { type: 'string', default: '10' },
       slots: { type: 'string', default: '16' },
       window: { type: 'string', default: '20' },
     },
   });
-  const report = new Report('board');
+  const report = new Report('dashboard');
   for (const name of ['index.html', 'board.js', 'board.css']) {
     const bytes = readFileSync(join(packageRoot(), 'dist', 'board', name));
-    report.line(`${name.padEnd(10)} ${kib(bytes.length)}, packed ${kib(gzipSync(bytes).length)}`);
+    report.line(`${name.padEnd(10)} ${kib(bytes.length)}, gzipped ${kib(gzipSync(bytes).length)}`);
   }
   const cluster = await TalusCluster.start({ args: ['--slots', values.slots] });
   try {
-    await compare(cluster, report, Number(values.boards), Number(values.window) * 1000);
+    await compare(cluster, report, Number(values.dashboards), Number(values.window) * 1000);
   } finally {
     await cluster.stop();
   }
@@ -45,7 +46,7 @@ export async function runDashboard(args: readonly string[]): Promise<Verdict> {
 async function compare(
   cluster: TalusCluster,
   report: Report,
-  boards: number,
+  dashboards: number,
   windowMs: number,
 ): Promise<void> {
   const { 'pm-1': pm, ...nodes } = cluster.pids();
@@ -62,21 +63,23 @@ async function compare(
         share(totalCpuMs(Object.values(nodes)) - before[1]) / cluster.nodes,
       ];
     };
-    const [ofPm, ofNode] = await percent();
-    report.line(`${what.padEnd(18)} PM ${ofPm.toFixed(1)} % of a core, a node ${ofNode.toFixed(1)} %`);
+    const [pmPercent, nodePercent] = await percent();
+    report.line(
+      `${what.padEnd(18)} PM ${pmPercent.toFixed(1)} % of a core, each node ${nodePercent.toFixed(1)} %`,
+    );
   };
-  await measure('no board open');
+  await measure('no dashboards');
   const closed = new AbortController();
-  const open = Array.from({ length: boards }, (_, at) => look(cluster, at, closed.signal));
-  await measure(`${boards} boards open`);
+  const open = Array.from({ length: dashboards }, (_, at) => poll(cluster, at, closed.signal));
+  await measure(`${dashboards} dashboards`);
   closed.abort();
   await Promise.allSettled(open);
   clearInterval(load);
   client.close();
 }
 
-/** One board, which was opened at some moment of its own. */
-async function look(cluster: TalusCluster, at: number, signal: AbortSignal): Promise<void> {
+/** Polls like one open dashboard. Start times are staggered. */
+async function poll(cluster: TalusCluster, at: number, signal: AbortSignal): Promise<void> {
   let since = 0;
   await sleep((EVERY_MS * at) / 10, undefined, { signal });
   for (;;) {

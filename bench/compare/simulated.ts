@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- rounds`: transactions and scripts in the simulator's world, with a node's default settings and in virtual time: what
- * they cost in rounds through logs, whatever else this machine does meanwhile. Work of a processor takes no time there.
+ * `npm run bench -- simulated`: runs the cases of the `transactions` suite in the simulator, with default
+ * node settings. CPU work takes no virtual time, so the results show only the cost of replication rounds and
+ * do not depend on the machine.
  */
 
 import { nodeConfigSchema, toNodeSettings } from '../../src/node/config/config.js';
@@ -24,7 +25,7 @@ interface Measurement {
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** Of all slots' logs, for each transaction. */
+  /** Log entries per operation, over all slots. */
   readonly entries: number;
 }
 
@@ -37,7 +38,7 @@ export async function runSimulated(args: readonly string[]): Promise<Verdict> {
       clients: { type: 'string' },
     },
   });
-  const report = new Report('rounds');
+  const report = new Report('simulated');
   const loads = transactionCases(SLOTS)
     .filter(({ name }) => name.toLowerCase().includes(values.only.toLowerCase()))
     .map((load) => ({ ...load, clients: Number(values.clients ?? load.clients) }));
@@ -75,7 +76,6 @@ async function measure(load: ThroughputCase, seconds: number): Promise<Measureme
   return measured!;
 }
 
-/** Nothing breaks there. */
 function faultFreeScenario(): Scenario {
   return {
     ...scenarioOf(SEED),
@@ -99,7 +99,7 @@ function countEntries(world: World): number {
   return logs.reduce((sum, slot) => sum + (slot?.status.lastIndex ?? 0), 0);
 }
 
-/** Sends one after the other. */
+/** A closed-loop client: it starts the next operation when the previous one completes. */
 class SimulatedClient {
   readonly timesMs: number[] = [];
   private readonly send: (bytes: Buffer) => void;
@@ -117,15 +117,15 @@ class SimulatedClient {
         if (reply.kind === 'error') throw new Error(`${load.name}: ${reply.text}`);
         if (--this.remaining > 0) return;
         this.timesMs.push((world.scheduler.nowUs - this.sinceUs) / 1000);
-        this.ask((below) => rng.below(below));
+        this.startOperation((below) => rng.below(below));
       },
       closed: () => {},
     })!;
     this.send = (bytes) => connection.send(bytes);
-    this.ask((below) => rng.below(below));
+    this.startOperation((below) => rng.below(below));
   }
 
-  private ask(random: (below: number) => number): void {
+  private startOperation(random: (below: number) => number): void {
     const commands = this.load.operation(random);
     this.remaining = commands.length;
     this.sinceUs = this.world.scheduler.nowUs;

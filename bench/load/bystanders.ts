@@ -1,6 +1,6 @@
 /**
- * Other clients, at a fixed pace: half GET, half SET, on keys of every slot. How long each took counts from when it was due, so that a
- * stand-still is felt by every request that would have come in it, and not by one alone.
+ * Background clients that send GETs and SETs to all slots at a fixed rate. Latency is measured from the time
+ * a request was due, which avoids coordinated omission.
  */
 
 import { quantile } from '../report.js';
@@ -24,7 +24,7 @@ export interface BystanderStats {
 export class Bystanders {
   private times: number[] = [];
   private sent = 0;
-  private over = false;
+  private isStopped = false;
   private failure: unknown;
   private readonly running: Promise<void>;
 
@@ -32,7 +32,7 @@ export class Bystanders {
     this.running = this.drive();
   }
 
-  /** Since they were last asked. */
+  /** Returns the statistics since the previous call. */
   take(): BystanderStats {
     const { times } = this;
     this.times = [];
@@ -41,14 +41,14 @@ export class Bystanders {
   }
 
   async stop(): Promise<void> {
-    this.over = true;
+    this.isStopped = true;
     await this.running;
     for (const client of this.clients) client.close();
     if (this.failure !== undefined) throw this.failure;
   }
 
   private async drive(): Promise<void> {
-    for (let dueMs = performance.now(); !this.over; dueMs += STEP_MS) {
+    for (let dueMs = performance.now(); !this.isStopped; dueMs += STEP_MS) {
       const waitMs = dueMs - performance.now();
       if (waitMs > 0) await new Promise((resolve) => setTimeout(resolve, waitMs));
       for (let at = 0; at < REQUESTS_PER_STEP; at++) this.send(dueMs);
@@ -57,14 +57,14 @@ export class Bystanders {
 
   private send(dueMs: number): void {
     const number = ++this.sent;
-    const key = `other:${(number * 7919) % KEYS}`;
+    const key = `bystander:${(number * 7919) % KEYS}`;
     const bytes = number % 2 === 0 ? command('GET', key) : command('SET', key, VALUE);
     const client = this.clients[number % this.clients.length]!;
     client.send(bytes, dueMs).then(
       (tookMs) => this.times.push(tookMs),
       (reason: unknown) => {
-        // Those whose connection was closed at the end are no failure.
-        if (!this.over) this.failure ??= reason;
+        // Requests that are still in flight during shutdown are expected to fail.
+        if (!this.isStopped) this.failure ??= reason;
       },
     );
   }

@@ -1,8 +1,8 @@
 /**
- * The commands of a load as bytes: templates with places for numbers, filled with random ones for each command.
+ * Encodes the commands of a load by filling random numbers into pre-encoded templates.
  *
- * Names are those of `redis-benchmark` (`key:000000012345`), so that either generator finds the other's keys. Each kind of value
- * has a prefix of its own: no command meets a key of another type.
+ * Keys have the same format as in `redis-benchmark` (`key:000000012345`), so each generator can read the
+ * other's keys. Every data type has its own key prefix.
  */
 import { hash14 } from '../../src/slot/model/hash-slot.js';
 import { encodeCommand } from '../../testkit/resp-client.js';
@@ -10,13 +10,13 @@ import type { LoadPlan, Target } from './plan.js';
 
 const DIGITS = 12;
 const PLACEHOLDER = '0'.repeat(DIGITS);
-/** Members of a collection: it grows to so many and stays. */
+/** The maximum number of members in a collection. */
 const MEMBERS = 100;
 const VALUE = Symbol('value');
 
 type Argument = string | typeof VALUE;
 
-/** In a word, `#` is the key's number and `@` a member's. */
+/** `#` stands for the key's number and `@` for a member's number. */
 const COMMANDS: Readonly<Record<string, readonly Argument[]>> = {
   set: ['SET', 'key:#', VALUE],
   get: ['GET', 'key:#'],
@@ -33,7 +33,7 @@ interface Template {
   readonly keyAt: number;
   readonly membersAt: readonly number[];
   readonly replies: number;
-  /** Numbers of the keys that may be asked for. */
+  /** The numbers of the keys that this target serves. */
   readonly keys: Int32Array;
 }
 
@@ -43,7 +43,7 @@ export interface Batch {
   readonly replies: number;
 }
 
-/** Throws of a name that is none. `90/10` is nine GETs and one SET of ten. */
+/** Parses a command name or a GET/SET ratio such as `90/10`. Throws if `mix` is neither. */
 export function parseMix(mix: string): readonly (readonly [command: string, share: number])[] {
   const [reads, writes] = mix.split('/').map(Number);
   if (writes !== undefined && reads! + writes === 100)
@@ -52,16 +52,16 @@ export function parseMix(mix: string): readonly (readonly [command: string, shar
       ['set', writes / 100],
     ];
   if (COMMANDS[mix] === undefined)
-    throw new Error(`mix: ${JSON.stringify(mix)} is none of ${Object.keys(COMMANDS).join(', ')}, 90/10`);
+    throw new Error(`mix: ${JSON.stringify(mix)} is not one of ${Object.keys(COMMANDS).join(', ')}, 90/10`);
   return [[mix, 1]];
 }
 
-/** Words of a command for `redis-benchmark`, which puts a random number of its own wherever `__rand_int__` stands. */
+/** Returns the command for `redis-benchmark`, which replaces `__rand_int__` with a random number. */
 export function redisBenchmarkArgs(command: string, value: string): readonly string[] {
   return COMMANDS[command]!.map((word) => (word === VALUE ? value : word.replace(/[#@]/g, '__rand_int__')));
 }
 
-/** Batches for one target. */
+/** Creates batches of commands for one target. */
 export class Commands {
   private readonly templates: readonly (readonly [template: Template, share: number])[];
   private next = 0;
@@ -71,7 +71,7 @@ export class Commands {
     this.templates = parseMix(mix).map(([name, share]) => [createTemplate(name, plan, target), share]);
   }
 
-  /** So many commands, their keys at random. */
+  /** Returns `size` commands with random keys. */
   batch(size: number): Batch {
     const chosen: Template[] = [];
     let bytes = 0;
@@ -90,7 +90,7 @@ export class Commands {
     return { size, bytes: buffer, replies };
   }
 
-  /** The next `size` keys in turn; fewer, or none, when all had theirs. */
+  /** Returns commands for the next `size` keys in order, or fewer when the keys run out. */
   fillBatch(size: number): Batch {
     const [[template]] = this.templates as readonly [readonly [Template, number]];
     const count = Math.min(size, template.keys.length - this.next);
@@ -113,7 +113,7 @@ export class Commands {
 function createTemplate(name: string, plan: LoadPlan, target: Target): Template {
   const words = COMMANDS[name]!.map((word) => (word === VALUE ? 'x'.repeat(plan.valueBytes) : word));
   const marked = words.map((word) => word.replace(/[#@]/g, (mark) => mark.repeat(DIGITS)));
-  // A read has nothing to wait for.
+  // Reads need no WAIT.
   const needsWait = plan.wait && name !== 'get';
   const text = encodeCommand(marked) + (needsWait ? encodeCommand(['WAIT', '1', '0']) : '');
   const membersAt = [...text.matchAll(/@+/g)].map(({ index }) => index);

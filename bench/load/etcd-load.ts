@@ -1,13 +1,13 @@
 /**
- * A load of etcd calls, as bare as gRPC allows: KV.Put and KV.Range written by hand onto Node's HTTP/2, one stream a call, over a
- * few connections. A gRPC library would cost the generator several times as much.
+ * Generates load for etcd. KV.Put and KV.Range are encoded by hand on Node's HTTP/2 client, because a gRPC
+ * library would use several times as much CPU.
  */
 import { type ClientHttp2Session, connect } from 'node:http2';
 import { parseMix } from './commands.js';
 import type { LoadPlan } from './plan.js';
 import type { Recorder } from './recorder.js';
 
-/** Beyond so many, more connections change nothing but the generator's cost. */
+/** More connections than this only increase the generator's CPU usage. */
 const SESSIONS_MAX = 16;
 const PUT = '/etcdserverpb.KV/Put';
 const RANGE = '/etcdserverpb.KV/Range';
@@ -25,7 +25,7 @@ export async function runEtcdLoad(plan: LoadPlan, recorder: Recorder): Promise<v
     connect(`http://${host}:${port}`).on('error', fail),
   );
   const calls = new Calls(plan, recorder, sessions, fail);
-  await Promise.race([failed, plan.rate === undefined ? calls.closed() : calls.open(plan.rate)]);
+  await Promise.race([failed, plan.rate === undefined ? calls.closedLoop() : calls.openLoop(plan.rate)]);
   for (const session of sessions) session.destroy();
 }
 
@@ -45,8 +45,8 @@ class Calls {
     this.shares = parseMix(plan.mix === 'fill' ? 'set' : plan.mix);
   }
 
-  /** `connections` callers, each with one call on its way. */
-  async closed(): Promise<void> {
+  /** Runs a closed loop with `connections` callers, each with one call in flight. */
+  async closedLoop(): Promise<void> {
     const callers = Array.from({ length: this.plan.connections }, async (_, at) => {
       for (let hasMore = true; hasMore; )
         hasMore = await this.once(this.sessions[at % this.sessions.length]!);
@@ -54,7 +54,7 @@ class Calls {
     await Promise.all(callers);
   }
 
-  async open(rate: number): Promise<void> {
+  async openLoop(rate: number): Promise<void> {
     const startMs = performance.now();
     let sent = 0;
     while (!this.recorder.isOver(performance.now())) {
@@ -68,13 +68,13 @@ class Calls {
           this.recorder.done(nowMs, nowMs - dueMs, 1);
         });
       }
-      if (this.waiting > WAITING_MAX) return this.recorder.failed(1, `etcd cannot keep ${rate}/s`);
+      if (this.waiting > WAITING_MAX) return this.recorder.failed(1, `etcd cannot sustain ${rate}/s`);
       await new Promise((resolve) => setTimeout(resolve, PACE_MS));
     }
     this.recorder.done(performance.now(), 0, 0);
   }
 
-  /** False when no further call is to follow. */
+  /** Makes one call, and returns whether the caller should continue. */
   private once(session: ClientHttp2Session): Promise<boolean> {
     const isFill = this.plan.mix === 'fill';
     if (isFill && this.filled >= this.plan.keys) return Promise.resolve(false);
@@ -117,7 +117,9 @@ class Calls {
   }
 }
 
-/** A gRPC message of protobuf fields 1, 2, ...: PutRequest's key and value, RangeRequest's key. */
+/**
+ * Encodes a gRPC message with fields 1, 2 and so on: a PutRequest's key and value, or a RangeRequest's key.
+ */
 function frame(fields: readonly Buffer[]): Buffer {
   const parts = fields.flatMap((bytes, at) => [
     Buffer.from([((at + 1) << 3) | 2]),

@@ -1,10 +1,10 @@
 /**
- * Latencies in buckets whose width is a 64th of their value: what is read off is right to 1.6 %, and a million values cost as much
- * memory as one.
+ * A log-linear latency histogram of constant size. Each bucket is at most 1/64 of its value wide, so
+ * quantiles are accurate to 1.6 %.
  */
 const STEPS = 64;
 const STEP_BITS = 6;
-/** Microseconds up to 2^36: nineteen hours. */
+/** Covers up to 2^36 microseconds, or 19 hours. */
 const POWERS = 31;
 
 export class Histogram {
@@ -27,7 +27,7 @@ export class Histogram {
     return this.largestUs / 1000;
   }
 
-  /** The value that `share` of all stay at or below; NaN of none. */
+  /** Returns the quantile for `share`, or NaN if the histogram is empty. */
   quantileMs(share: number): number {
     if (this.total === 0) return Number.NaN;
     let left = Math.max(1, Math.ceil(this.total * share));
@@ -39,7 +39,7 @@ export class Histogram {
   }
 }
 
-/** Below 64 a bucket a microsecond; then 64 for each power of two. */
+/** There is one bucket per microsecond below 64, and then 64 buckets per power of two. */
 function bucketIndex(us: number): number {
   if (us < STEPS) return us;
   const power = Math.min(POWERS, Math.floor(Math.log2(us)) - STEP_BITS + 1);

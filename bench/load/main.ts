@@ -1,6 +1,6 @@
 /**
- * The generator as a process of its own: a plan on standard input, a result on standard output, both JSON. On its own, so that what
- * it costs can be told from what it measures.
+ * The load generator's entry point. It reads a plan from standard input and writes the result to standard
+ * output, both as JSON. It runs as a separate process so that its CPU usage can be measured separately.
  */
 import { text } from 'node:stream/consumers';
 import { runEtcdLoad } from './etcd-load.js';

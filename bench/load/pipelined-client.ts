@@ -1,15 +1,14 @@
 /**
- * A client that does nothing but keep commands on their way and say how long each took: for loads that have to be large, on a
- * machine that it shares with the nodes.
+ * A lightweight RESP client that pipelines commands and times them.
  *
- * Replies are told apart and not decoded, except errors, which are counted by their first word. Commands are Buffers made
- * beforehand or on the spot (`command`). A connection that ends rejects what waits: a measurement with holes is none.
+ * To save CPU time, replies are delimited but not decoded. Errors are counted by their code. If the
+ * connection closes, all pending commands are rejected, because an incomplete measurement is invalid.
  */
 import { connect, type Socket } from 'node:net';
 
 export type Argument = string | Buffer | number;
 
-/** One command as bytes. */
+/** Encodes a command. */
 export function command(...words: readonly Argument[]): Buffer {
   const parts: Buffer[] = [Buffer.from(`*${words.length}\r\n`)];
   for (const word of words) {
@@ -22,12 +21,12 @@ export function command(...words: readonly Argument[]): Buffer {
 const NEWLINE = Buffer.from('\r\n');
 const CR = 0x0d;
 
-/** Finds the ends of replies in a stream of bytes. */
+/** Finds the boundaries of replies in a RESP stream. */
 export class ReplyScanner {
   private rest: Buffer = Buffer.alloc(0);
-  /** Elements of the reply at hand that are still to come. */
+  /** The number of elements that the current reply still lacks. */
   private remaining = 1;
-  /** Bytes of a bulk, and its line end, that are still to come. */
+  /** The remaining bytes of the current bulk string, including its CRLF. */
   private skip = 0;
   private error = '';
 
@@ -62,7 +61,7 @@ export class ReplyScanner {
     this.ended(kind === '*' && text !== '-1' ? Number(text) : 0);
   }
 
-  /** One element has ended, and brings `more` of its own. */
+  /** Handles the end of an element. For an array header, `more` is the length of the array. */
   private ended(more: number): void {
     this.remaining += more - 1;
     if (this.remaining > 0) return;
@@ -80,12 +79,12 @@ interface Waiting {
 }
 
 export class PipelinedClient {
-  /** By first word. */
+  /** The number of error replies, by error code. */
   readonly errors = new Map<string, number>();
   private waiting: Waiting[] = [];
   private first = 0;
   private outgoing: Buffer[] = [];
-  private over: Error | undefined;
+  private closeReason: Error | undefined;
 
   static open(port: number): Promise<PipelinedClient> {
     return new Promise((resolve, reject) => {
@@ -102,14 +101,14 @@ export class PipelinedClient {
     socket.on('close', () => this.end(new Error('the connection was closed')));
   }
 
-  /** How many commands have no reply yet. */
+  /** The number of commands that have no reply yet. */
   get inFlight(): number {
     return this.waiting.length - this.first;
   }
 
-  /** Resolves with the milliseconds since `sinceMs`, when it should have been sent. */
+  /** Resolves with the latency in milliseconds, counted from `sinceMs`. */
   send(bytes: Buffer, sinceMs = performance.now()): Promise<number> {
-    if (this.over !== undefined) return Promise.reject(this.over);
+    if (this.closeReason !== undefined) return Promise.reject(this.closeReason);
     if (this.outgoing.length === 0) setImmediate(() => this.flush());
     this.outgoing.push(bytes);
     return new Promise((done, failed) => {
@@ -117,7 +116,7 @@ export class PipelinedClient {
     });
   }
 
-  /** Keeps `depth` commands on their way until `next` has no more; answers how long each took. */
+  /** Keeps `depth` commands in flight until `next` returns undefined. Returns their latencies. */
   async run(depth: number, next: () => Buffer | undefined): Promise<number[]> {
     const times: number[] = [];
     const drive = async (): Promise<void> => {
@@ -128,11 +127,11 @@ export class PipelinedClient {
   }
 
   close(): void {
-    this.end(new Error('closed here'));
+    this.end(new Error('the client was closed'));
   }
 
   private flush(): void {
-    if (this.over !== undefined) return;
+    if (this.closeReason !== undefined) return;
     this.socket.write(this.outgoing.length === 1 ? this.outgoing[0]! : Buffer.concat(this.outgoing));
     this.outgoing = [];
   }
@@ -153,15 +152,15 @@ export class PipelinedClient {
   }
 
   private end(reason: Error): void {
-    if (this.over !== undefined) return;
-    this.over = reason;
+    if (this.closeReason !== undefined) return;
+    this.closeReason = reason;
     this.socket.destroy();
     for (const { failed } of this.waiting.splice(0).slice(this.first)) failed(reason);
     this.first = 0;
   }
 }
 
-/** `ERR 3, TRYAGAIN 1` of several clients; empty where there was none. */
+/** Returns a summary such as `ERR 3, TRYAGAIN 1`, or an empty string if there were no errors. */
 export function summarizeErrors(clients: readonly PipelinedClient[]): string {
   const all = new Map<string, number>();
   for (const { errors } of clients) {

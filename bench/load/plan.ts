@@ -1,36 +1,33 @@
-/**
- * What a load is, and what came of it: plain data that the bench writes to the generator's standard input and reads from its
- * output.
- */
+/** The input and output of the load generator process. */
 export interface Target {
   readonly host: string;
   readonly port: number;
-  /** Only keys whose hash lies in one of these ranges, ends included, are asked for here; absent: any key. */
+  /** If set, this target only receives keys whose hash is in one of these inclusive ranges. */
   readonly hashes?: readonly (readonly [first: number, last: number])[];
 }
 
 export interface LoadPlan {
   readonly protocol: 'resp' | 'etcd';
-  /** Connections are dealt out to them in turn. */
+  /** Connections are assigned to the targets round-robin. */
   readonly targets: readonly Target[];
-  /** A name that commands.ts knows; `fill` writes every key once and ends. */
+  /** A mix from commands.ts, or `fill`, which writes every key once and then stops. */
   readonly mix: string;
-  /** `WAIT 1` after each command, in the same write; the command is done when WAIT is answered. */
+  /** Sends `WAIT 1` with each command. The command then completes when WAIT returns. */
   readonly wait: boolean;
   readonly connections: number;
-  /** Commands a write; the next write leaves when all of them are answered. */
+  /** The number of commands per batch. The next batch is sent when all replies have arrived. */
   readonly pipeline: number;
   readonly valueBytes: number;
   readonly keys: number;
-  /** Not counted. */
+  /** The length of the warm-up, which is not measured. */
   readonly warmSeconds: number;
   readonly seconds: number;
   /**
-   * Commands a second, all connections together, sent when they are due whether earlier ones were answered or not, and timed from
-   * when they were due: what a stand-still costs those behind it is counted. Absent: each connection sends as it is answered.
+   * If set, the load is open-loop: this many commands per second are sent in total, regardless of replies,
+   * and latency is measured from the time a command was due. Otherwise the load is closed-loop.
    */
   readonly rate?: number;
-  /** Sent first on each connection; each must be answered without an error. */
+  /** Commands that are sent first on each connection. They must succeed. */
   readonly setupCommands?: readonly (readonly string[])[];
 }
 
@@ -45,10 +42,10 @@ export interface LoadResult {
   readonly perSecond: number;
   readonly operations: number;
   readonly seconds: number;
-  /** Error replies, and WAITs that nobody acknowledged. */
+  /** Error replies, plus WAITs that no replica acknowledged. */
   readonly errors: number;
   readonly firstError?: string;
   readonly latencyMs: LatencyMs;
-  /** Of the generator, in cores: near 1 it is itself what was measured. */
+  /** The generator's CPU usage in cores. A value near 1 means that the generator was the bottleneck. */
   readonly generatorCpu: number;
 }

@@ -1,6 +1,4 @@
-/**
- * What is counted of a load, and when: nothing before the warm time is over, nothing after the end.
- */
+/** Records the operations that complete between the end of the warm-up and the end of the run. */
 import { Histogram } from './histogram.js';
 import type { LoadPlan, LoadResult } from './plan.js';
 
@@ -23,7 +21,7 @@ export class Recorder {
     return nowMs >= this.endMs;
   }
 
-  /** `operations` were done at `nowMs`, each after `latencyMs`. */
+  /** Records `operations` operations that completed at `nowMs`, each with the given latency. */
   done(nowMs: number, latencyMs: number, operations: number): void {
     if (nowMs < this.fromMs) return;
     this.cpuAtStart ??= process.cpuUsage();
@@ -36,7 +34,7 @@ export class Recorder {
     this.firstError ??= text;
   }
 
-  /** Of a plan that ends by itself, the time it took; else the time that was counted. */
+  /** `seconds` is the length of the measurement, or the elapsed time of a `fill` plan. */
   result(seconds: number): LoadResult {
     const operations = this.latencies.count;
     const { user, system } = this.cpuAtEnd ?? process.cpuUsage(this.cpuAtStart);

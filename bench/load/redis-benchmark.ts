@@ -1,7 +1,4 @@
-/**
- * `redis-benchmark` as a function: one load of SET or GET, its requests per second and how long they took; or a load of the
- * bench's own, as far as `redis-benchmark` can serve it.
- */
+/** Runs `redis-benchmark`, either for a fixed number of SETs or GETs or for a `LoadPlan`. */
 import { execFile } from 'node:child_process';
 import { cpuMs } from '../../testkit/programs.js';
 import { parseMix, redisBenchmarkArgs } from './commands.js';
@@ -13,7 +10,7 @@ export interface Load {
   readonly clients: number;
   readonly pipeline: number;
   readonly requests: number;
-  /** Drawn from so many: `key:000000000000` and up. */
+  /** The size of the key space, which starts at `key:000000000000`. */
   readonly keys?: number;
   readonly valueBytes?: number;
 }
@@ -30,7 +27,7 @@ const VALUE_BYTES = 64;
 const CPU_POLL_MS = 100;
 const CALIBRATION_REQUESTS = 2000;
 
-/** A key as redis-benchmark writes it. */
+/** Formats a key as `redis-benchmark` does. */
 export function benchmarkKey(number: number): string {
   return `key:${String(number).padStart(12, '0')}`;
 }
@@ -49,13 +46,16 @@ export async function measureLoad(load: Load, port: number | string): Promise<Lo
   return { perSecond, p50Ms: latencyMs.p50, p99Ms: latencyMs.p99, maxMs: latencyMs.max };
 }
 
-/** One kind of command, without WAIT, at its own pace, to one address. */
+/** `redis-benchmark` supports only a closed loop of one command against one address, without WAIT. */
 export function canServe(plan: LoadPlan): boolean {
   const isPlain = !plan.wait && plan.rate === undefined && plan.setupCommands === undefined;
   return isPlain && plan.targets.length === 1 && parseMix(plan.mix).length === 1;
 }
 
-/** It counts requests and not seconds: how many fill the time is found out by a first run, which also warms up. */
+/**
+ * `redis-benchmark` takes a number of requests, not a duration. Two calibration runs determine that number
+ * and also serve as the warm-up.
+ */
 export async function runWithRedisBenchmark(plan: LoadPlan): Promise<LoadResult> {
   const words = redisBenchmarkArgs(parseMix(plan.mix)[0]![0], 'x'.repeat(plan.valueBytes));
   const { port } = plan.targets[0]!;
@@ -76,15 +76,15 @@ function run(args: readonly (string | number)[], keys: number, port: number | st
     const startMs = performance.now();
     let usedMs = 0;
     const child = execFile('redis-benchmark', words, { maxBuffer: 1 << 26 }, (error, stdout, stderr) => {
-      clearInterval(look);
+      clearInterval(poll);
       const seconds = (performance.now() - startMs) / 1000;
       const result = parseCsv(stdout, seconds, usedMs / 1000 / seconds);
-      // It warns on standard error of a server without CONFIG; of an error reply it dies.
+      // Standard error may contain a harmless warning about CONFIG. An error reply makes the program fail.
       if (result !== undefined && error === null) resolve(result);
       else reject(new Error(`redis-benchmark: ${stderr || stdout || error?.message}`));
     });
-    // The kernel forgets a process's time with the process; the last look before its end is near enough.
-    const look = setInterval(() => {
+    // A process's CPU time is no longer available after it exits, so use the last sample.
+    const poll = setInterval(() => {
       try {
         usedMs = cpuMs(child.pid!);
       } catch {}
@@ -92,7 +92,10 @@ function run(args: readonly (string | number)[], keys: number, port: number | st
   });
 }
 
-/** Of its CSV: test, requests a second, and latencies: average, least, p50, p95, p99, most. */
+/**
+ * The CSV columns are the test, requests per second, and the average, minimum, p50, p95, p99 and maximum
+ * latency.
+ */
 function parseCsv(stdout: string, seconds: number, generatorCpu: number): LoadResult | undefined {
   const row = stdout.trim().split('\n').at(-1) ?? '';
   const numbers = /((?:,?"[\d.]+"){7})$/
@@ -102,7 +105,7 @@ function parseCsv(stdout: string, seconds: number, generatorCpu: number): LoadRe
   if (numbers === undefined) return undefined;
   const [perSecond = 0, , , p50 = 0, , p99 = 0, max = 0] = numbers;
   const operations = Math.round(perSecond * seconds);
-  // It tells no p99.9.
+  // `redis-benchmark` does not report p99.9.
   return {
     perSecond,
     operations,

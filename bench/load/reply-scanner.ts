@@ -1,6 +1,6 @@
 /**
- * Counts the replies in a stream of RESP without making anything of them: one-line replies and bulk strings, which is all that the
- * commands of a load are answered with.
+ * Counts the replies in a RESP stream with as few allocations as possible. It supports only single-line
+ * replies and bulk strings, which is all that the generator's commands return.
  */
 const LF = 10;
 const BULK = 36;
@@ -10,13 +10,13 @@ const ONE_LINE = [43, ERROR, 58];
 export class ReplyScanner {
   errors = 0;
   firstError: string | undefined;
-  /** Replies `:0`, which of a WAIT say that nobody acknowledged. */
+  /** The number of `:0` replies. For WAIT, that reply means that no replica acknowledged the write. */
   zeros = 0;
-  /** Bytes of a bulk string still to come, its line end too. */
+  /** The remaining bytes of the current bulk string, including its CRLF. */
   private skip = 0;
   private line = '';
 
-  /** How many replies these bytes have finished. */
+  /** Returns the number of replies that this chunk completes. */
   feed(chunk: Buffer, end: number): number {
     let at = 0;
     let done = 0;
@@ -42,7 +42,7 @@ export class ReplyScanner {
     return done;
   }
 
-  /** Without making a string of what is almost always `+OK`. */
+  /** The fast path, which avoids creating a string for `+OK`. */
   private shortLine(chunk: Buffer, at: number, lineEnd: number): void {
     const kind = chunk[at]!;
     if (kind === ERROR || !ONE_LINE.includes(kind) || lineEnd - at === 3)
@@ -61,7 +61,7 @@ export class ReplyScanner {
     } else if (text === ':0') {
       this.zeros++;
     } else if (!ONE_LINE.includes(kind)) {
-      throw new Error(`a reply that no command of a load has: ${JSON.stringify(text.slice(0, 80))}`);
+      throw new Error(`unsupported reply: ${JSON.stringify(text.slice(0, 80))}`);
     }
   }
 }

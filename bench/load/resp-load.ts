@@ -1,20 +1,20 @@
 /**
- * A load of RESP commands. Closed: each connection sends its next batch when the last one is answered. Open: commands are sent when
- * they are due, whatever was answered, and a connection may have many on their way.
+ * Generates RESP load. In a closed loop, each connection sends its next batch when the previous one
+ * completes. In an open loop, commands are sent at a fixed rate regardless of replies.
  */
 import { Commands } from './commands.js';
 import type { LoadPlan } from './plan.js';
 import type { Recorder } from './recorder.js';
 import { RespSocket } from './resp-socket.js';
 
-/** Open only: a target that falls so far behind cannot keep the rate; the run ends there, with an error. */
+/** An open-loop run fails when this many commands are pending, because the server cannot sustain the rate. */
 const WAITING_MAX = 50_000;
 const PACE_MS = 1;
-/** What was answered is taken off a line so many at a time. */
+/** Completed commands are removed from the queue in batches of this size. */
 const COMPACT_THRESHOLD = 1000;
 
 export async function runRespLoad(plan: LoadPlan, recorder: Recorder): Promise<void> {
-  // A broken connection ends the run: a figure of fewer connections would be another figure.
+  // A broken connection fails the run, because a result with fewer connections would not be comparable.
   let fail!: (reason: Error) => void;
   const failed = new Promise<never>((_resolve, reject) => {
     fail = reject;
@@ -29,7 +29,7 @@ export async function runRespLoad(plan: LoadPlan, recorder: Recorder): Promise<v
       ),
     ),
   ]);
-  const run = plan.rate === undefined ? closed : open;
+  const run = plan.rate === undefined ? closedLoop : openLoop;
   await Promise.race([failed, run(plan, recorder, sockets, commands)]);
   for (const socket of sockets) {
     socket.close();
@@ -41,7 +41,7 @@ export async function runRespLoad(plan: LoadPlan, recorder: Recorder): Promise<v
   }
 }
 
-async function closed(
+async function closedLoop(
   plan: LoadPlan,
   recorder: Recorder,
   sockets: readonly RespSocket[],
@@ -76,34 +76,34 @@ async function closed(
   );
 }
 
-/** One connection's commands that wait for their answers: when each was due, and how many replies it has yet to get. */
+/** The pending commands of one connection, with their due times and outstanding reply counts. */
 class Waiting {
-  private line: { readonly dueMs: number; repliesLeft: number }[] = [];
+  private queue: { readonly dueMs: number; repliesLeft: number }[] = [];
   private first = 0;
 
   get length(): number {
-    return this.line.length - this.first;
+    return this.queue.length - this.first;
   }
 
   push(dueMs: number, replies: number): void {
-    this.line.push({ dueMs, repliesLeft: replies });
+    this.queue.push({ dueMs, repliesLeft: replies });
   }
 
   replied(replies: number, nowMs: number, recorder: Recorder): void {
     for (let left = replies; left > 0; left--) {
-      const command = this.line[this.first]!;
+      const command = this.queue[this.first]!;
       command.repliesLeft -= 1;
       if (command.repliesLeft > 0) continue;
       recorder.done(nowMs, nowMs - command.dueMs, 1);
       this.first += 1;
     }
     if (this.first < COMPACT_THRESHOLD) return;
-    this.line = this.line.slice(this.first);
+    this.queue = this.queue.slice(this.first);
     this.first = 0;
   }
 }
 
-async function open(
+async function openLoop(
   plan: LoadPlan,
   recorder: Recorder,
   sockets: readonly RespSocket[],
@@ -125,9 +125,9 @@ async function open(
       sockets[at]!.write(bytes);
     }
     const behind = waiting.reduce((sum, { length }) => sum + length, 0);
-    if (behind > WAITING_MAX) return recorder.failed(1, `cannot keep ${plan.rate}/s`);
+    if (behind > WAITING_MAX) return recorder.failed(1, `cannot sustain ${plan.rate}/s`);
     await new Promise((resolve) => setTimeout(resolve, PACE_MS));
   }
-  // What is on its way has been counted or comes too late; one more answer tells the recorder that it is over.
+  // Pending commands complete too late to count. An empty sample stops the recorder's CPU measurement.
   recorder.done(performance.now(), 0, 0);
 }

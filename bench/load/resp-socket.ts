@@ -1,22 +1,19 @@
-/**
- * One connection of a load: bytes out, a count of replies in. Bare, so that little of the machine goes to the generator: one
- * buffer that all reads go to, no reply kept.
- */
+/** One connection of the load generator. It only counts replies, to keep the generator's CPU usage low. */
 import { connect, type Socket } from 'node:net';
 import { encodeCommand } from '../../testkit/resp-client.js';
 import type { LoadPlan, Target } from './plan.js';
 import { ReplyScanner } from './reply-scanner.js';
 
 const READ_BYTES = 65_536;
-/** Reads are handed on before the next one begins: connections can share. */
+/** All connections share this buffer. Each read is processed before the next one starts. */
 const readBuffer = Buffer.allocUnsafeSlow(READ_BYTES);
 
 export class RespSocket {
-  /** Set before the first write. */
+  /** Must be set before the first write. */
   onReplies: (count: number) => void = () => {};
   readonly scanner = new ReplyScanner();
 
-  /** Greeted, and ready for commands. Rejects when a greeting is refused. */
+  /** Connects and sends the plan's setup commands. Rejects if one of them fails. */
   static async open(target: Target, plan: LoadPlan, broken: (reason: Error) => void): Promise<RespSocket> {
     const opened = new RespSocket(target, broken);
     for (const words of plan.setupCommands ?? []) {

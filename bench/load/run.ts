@@ -1,14 +1,14 @@
-/** Runs a load in the generator's process, to its end. */
+/** Runs a load plan in a separate generator process. */
 import { spawn } from 'node:child_process';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import type { LoadPlan, LoadResult } from './plan.js';
 
 const MAIN = fileURLToPath(new URL('./main.js', import.meta.url));
-/** Beyond the planned time: connecting, and the last answers. */
+/** Extra time for connecting and for the last replies. */
 const GRACE_PERIOD_MS = 60_000;
 
-/** Rejects with the generator's own words when a connection breaks. */
+/** Rejects with the generator's error message if a connection breaks. */
 export async function runLoad(plan: LoadPlan): Promise<LoadResult> {
   const child = spawn(process.execPath, [MAIN], { stdio: ['pipe', 'pipe', 'pipe'] });
   const timeoutMs = (plan.warmSeconds + plan.seconds) * 1000 + GRACE_PERIOD_MS;

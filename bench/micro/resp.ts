@@ -1,8 +1,8 @@
 /**
- * The hot path alone: pipelined SETs through the real parser, connection and encoder, without a socket and
- * without a database. It bounds what a node can answer, it does not predict it.
+ * Measures pipelined SETs through the RESP parser, connection and encoder, without a socket or a database.
+ * The result is an upper bound for a node's throughput.
  *
- *     node dist/bench/resp.js [seconds]
+ *     node dist/bench/micro/resp.js [seconds]
  */
 import type { ByteStream } from '../../src/resp/byte-stream.js';
 import { Connection } from '../../src/resp/connection.js';
@@ -38,7 +38,7 @@ function measure(name: string, requests: number, round: () => void): void {
   console.log(`${name}: ${Math.round(count / elapsedMs / 10) / 100} million SETs/s`);
 }
 
-/** A chunk is fresh in life, but copying it here would be measured too. */
+/** Reuses one chunk, so that copying is not part of the measurement. */
 function measureParser(): void {
   const { chunk, requests } = pipelinedSets();
   const parser = new RequestParser();

@@ -1,10 +1,10 @@
 /**
- * What the peer transport costs: two processes on loopback, one asks and one echoes.
+ * Measures the peer transport between a client and an echo server, in two processes on loopback.
  *
- *   node dist/bench/transport.js [--seconds 2]
+ *     node dist/bench/micro/transport.js [--seconds 2]
  *
- * Round trips with 1, 16 and 256 requests on their way; messages one way at full speed, within the lane's bound; and bytes
- * one way in chunks of 256 KiB. Loopback and a shared CPU: figures to compare versions with, not to promise.
+ * It measures round trips with 1, 16 and 256 requests in flight, and one-way throughput for small messages
+ * and 256 KiB chunks. The results are only useful for comparing versions.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { performance } from 'node:perf_hooks';
@@ -27,14 +27,14 @@ async function startTransport(nodeId: number, handlers: Partial<TransportHandler
   return { transport, server };
 }
 
-/** Echoes requests, and acknowledges each mebibyte of what comes on the sync lane. */
+/** Echoes requests, and acknowledges every `ackEveryBytes` bytes received on the sync stream. */
 async function echo(): Promise<void> {
   let bytes = 0;
   let acknowledged = 0;
   const { transport, server } = await startTransport(echoId, {
-    onMessage: (from, lane, message) => {
-      if (lane === 'request') transport.send(from, 'reply', message);
-      if (lane !== 'sync') return;
+    onMessage: (from, stream, message) => {
+      if (stream === 'request') transport.send(from, 'reply', message);
+      if (stream !== 'sync') return;
       bytes += message.length;
       if (bytes - acknowledged < ackEveryBytes) return;
       acknowledged = bytes;
@@ -50,7 +50,7 @@ const inFlightBytes = 8 * 1024 * 1024;
 
 type Transport = Awaited<ReturnType<typeof startTransport>>['transport'];
 
-/** Keeps `inFlight` requests of `bytes` on their way; the asker's handlers are set by each run. */
+/** Keeps `inFlight` requests in flight and returns the round trips per second. */
 async function roundTrips(
   transport: Transport,
   inFlight: number,
@@ -72,10 +72,10 @@ async function roundTrips(
   return done / seconds;
 }
 
-/** As fast as acknowledgements allow, some mebibytes ahead of them. */
+/** Sends with a window of `inFlightBytes` and returns the messages per second. */
 async function oneWay(
   transport: Transport,
-  lane: StreamKind,
+  stream: StreamKind,
   bytes: number,
   seconds: number,
 ): Promise<number> {
@@ -84,19 +84,19 @@ async function oneWay(
   const before = acknowledgedBytes;
   let sent = before;
   await new Promise<void>((resolve) => {
-    const scheduler = () => {
+    const fillWindow = () => {
       if (performance.now() - startMs > seconds * 1000) return resolve();
       while (sent - acknowledgedBytes < inFlightBytes) {
-        transport.send(echoId, lane, message);
+        transport.send(echoId, stream, message);
         sent += bytes;
       }
       return undefined;
     };
-    transport.handlers.onMessage = (_from, _lane, ack) => {
+    transport.handlers.onMessage = (_from, _stream, ack) => {
       acknowledgedBytes = Number(ack.toString());
-      scheduler();
+      fillWindow();
     };
-    scheduler();
+    fillWindow();
   });
   const elapsedSeconds = (performance.now() - startMs) / 1000;
   const rate = (acknowledgedBytes - before) / bytes / elapsedSeconds;
@@ -106,13 +106,13 @@ async function oneWay(
 
 let acknowledgedBytes = 0;
 
-/** What is still on its way belongs to no later run. */
+/** Waits for the messages in flight, so that they do not count toward the next run. */
 async function settled(transport: Transport, sent: number): Promise<void> {
   await new Promise<void>((resolve) => {
     const check = () => {
       if (sent - acknowledgedBytes < ackEveryBytes) resolve();
     };
-    transport.handlers.onMessage = (_from, _lane, ack) => {
+    transport.handlers.onMessage = (_from, _stream, ack) => {
       acknowledgedBytes = Number(ack.toString());
       check();
     };
@@ -138,7 +138,7 @@ async function runClient(seconds: number): Promise<void> {
 async function report(transport: Transport, seconds: number): Promise<void> {
   for (const inFlight of [1, 16, 256]) {
     const rate = await roundTrips(transport, inFlight, 200, seconds);
-    console.log(`round trips of 200 bytes, ${inFlight} on their way: ${Math.round(rate)}/s`);
+    console.log(`round trips of 200 bytes, ${inFlight} in flight: ${Math.round(rate)}/s`);
   }
   for (const bytes of [200, 4096]) {
     const rate = await oneWay(transport, 'sync', bytes, seconds);

@@ -1,25 +1,28 @@
-/** Processor time of the servers that are measured, and the wait until they use none. */
+/** Reads the CPU usage of server processes from /proc. */
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type CpuTimes, cpuMs, cpuTimes, residentBytes } from '../../testkit/programs.js';
 import type { TalusCluster } from '../../testkit/talus-cluster.js';
 import type { Report } from '../report.js';
 
-/** Of all of them together. */
+/** Processes are idle when their total CPU usage is below this many cores. */
 const IDLE_CORES = 0.15;
 
-/** In milliseconds, since they began; NaN where the system does not tell. */
+/** Returns the total CPU time of the processes, or NaN if there is no /proc. */
 export function totalCpuMs(pids: readonly number[]): number {
   if (!existsSync('/proc/self/stat')) return Number.NaN;
   return pids.reduce((sum, pid) => sum + cpuMs(pid), 0);
 }
 
-/** A process's times since it began: of the thread that runs its event loop, and of all threads together. */
+/** Returns the CPU times of a process's main thread and of all its threads. */
 export function threadTimes(pid: number): Readonly<Record<'main' | 'all', CpuTimes>> {
   return { main: cpuTimes(`/proc/${pid}/task/${pid}/stat`), all: cpuTimes(`/proc/${pid}/stat`) };
 }
 
-/** Checkpoints, compactions, rewrites: what follows a load is not to be counted in the next. False after `msMax`. */
+/**
+ * Waits for background work such as checkpoints and compactions to finish, so that it does not affect the
+ * next measurement. Returns false on timeout.
+ */
 export async function waitUntilIdle(
   pids: readonly number[],
   pollMs: number,

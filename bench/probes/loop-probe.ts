@@ -1,12 +1,11 @@
 /**
- * Rides along in a node process (`NODE_OPTIONS=--import`) and measures what only the process itself can: how late its event loop
- * is, and how long handlers run. Nothing in src/ knows of it.
+ * A probe that is loaded into a node with `NODE_OPTIONS=--import`. It measures event loop delay, garbage
+ * collection and the execution time of commands.
  *
- * - How late the loop is (lateness.ts).
- * - A read's handler, and the whole application of an entry, are timed in microseconds, under the name of the entry's first
- *   command. Loads from the engine lie between two runs and are in neither.
+ * Reads and log entries are timed in microseconds. An entry is recorded under the name of its first command.
+ * Time spent loading from the storage engine is not included.
  *
- * SIGUSR2 writes all that was counted since the last time to `$TALUS_PROBE/<pid>.json`, and counting begins anew.
+ * SIGUSR2 writes the measurements to `$TALUS_PROBE/<pid>.json` and resets them.
  */
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,11 +15,11 @@ import { EntryExecution } from '../../src/slot/apply/entry-execution.js';
 import { Counts, recordLoopDelay } from './loop-delay.js';
 import { runQueueWaitMs } from './run-queue-wait.js';
 
-/** What one dump says; counts by whole milliseconds of delay, and by whole microseconds of run. */
+/** `delays` is a histogram in milliseconds. `runs` has a histogram in microseconds for each command. */
 export interface ProbeDump {
   readonly sequence: number;
   readonly delays: Readonly<Record<string, number>>;
-  /** The longest that the loop was late by its own work: without what it waited for a core. */
+  /** The longest event loop delay, excluding time spent waiting for a CPU core. */
   readonly stallMs: number;
   readonly runs: Readonly<Record<string, Readonly<Record<string, number>>>>;
   readonly gcCount: number;
@@ -89,7 +88,7 @@ function dump(directory: string): void {
   stallMs = 0;
   gc = { count: 0, ms: 0, maxMs: 0 };
   const file = join(directory, `${process.pid}.json`);
-  // Whole or not at all for whoever waits for it.
+  // Write atomically, because the reader polls for the file.
   writeFileSync(`${file}.new`, JSON.stringify(taken));
   renameSync(`${file}.new`, file);
 }

@@ -1,8 +1,8 @@
 /**
- * How late a process is that does nothing and goes before all others: so late is the machine itself. A virtual one may be stopped from
- * outside, and a kernel may keep a core for itself; what they take is in every figure of an event loop, whoever's it is.
+ * Measures the event loop delay of an idle process with the highest priority. This is the delay that the
+ * hypervisor and the kernel add to every process on the machine.
  *
- * Needs the right to raise a priority; without it nothing is told.
+ * It reports nothing without the permission to raise a process's priority.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { constants, setPriority } from 'node:os';
@@ -22,11 +22,13 @@ export class MachineMonitor {
     this.child.on('exit', () => this.reply(undefined));
   }
 
-  /** Counts by whole milliseconds since it was last asked (lateness.ts); undefined where it may not go before others. */
+  /**
+   * Returns the delay histogram since the previous call, or undefined if the priority could not be raised.
+   */
   take(): Promise<Counted> {
     return new Promise((resolve) => {
       this.reply = resolve;
-      // Where it ends meanwhile its end answers.
+      // If the child exits before it replies, the exit handler resolves the promise.
       if (this.child.connected) this.child.send('take', () => {});
       else resolve(undefined);
     });

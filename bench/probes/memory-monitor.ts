@@ -1,8 +1,8 @@
 /**
- * Looks at processes a few times a second, from outside: the most memory that any of them had.
+ * Samples the resident memory (RSS) of processes and tracks the peak.
  *
- * Resident memory has two parts. What the process made itself (anonymous) is its own. What it mapped of files, LevelDB's tables
- * above all, is the kernel's page cache, which it may take back at any time; tools show the sum.
+ * RSS consists of anonymous memory and mapped files, mostly LevelDB tables. Mapped files are page cache,
+ * which the kernel can reclaim at any time, so anonymous memory is reported separately.
  */
 import { readFileSync } from 'node:fs';
 
@@ -25,12 +25,12 @@ export class MemoryMonitor {
   private readonly timer: NodeJS.Timeout;
 
   constructor(private readonly pids: () => readonly number[]) {
-    this.timer = setInterval(() => this.look(), POLL_MS);
+    this.timer = setInterval(() => this.sample(), POLL_MS);
   }
 
-  /** The most so far, and counting begins anew. */
+  /** Returns the peak and resets it. */
   take(): MemoryUsage {
-    this.look();
+    this.sample();
     const { peak } = this;
     this.peak = { totalBytes: 0, anonymousBytes: 0 };
     return peak;
@@ -40,7 +40,7 @@ export class MemoryMonitor {
     clearInterval(this.timer);
   }
 
-  private look(): void {
+  private sample(): void {
     for (const pid of this.pids()) {
       try {
         const now = readMemoryUsage(pid);
@@ -49,7 +49,7 @@ export class MemoryMonitor {
           anonymousBytes: Math.max(this.peak.anonymousBytes, now.anonymousBytes),
         };
       } catch {
-        // It has ended, or is being started again.
+        // The process has exited or is restarting.
       }
     }
   }

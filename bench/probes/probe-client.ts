@@ -1,6 +1,4 @@
-/**
- * The other end of loop-probe.ts: the environment that takes it into node processes, and what it says, as quantiles.
- */
+/** Loads loop-probe.ts into node processes and reads its measurements. */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -20,16 +18,16 @@ export class Probes {
     return { TALUS_PROBE: this.directory, NODE_OPTIONS: `${given} --import file://${module}`.trim() };
   }
 
-  /** What the process has counted since it was last asked. */
+  /** Returns the process's measurements since the previous call. */
   async read(pid: number): Promise<ProbeDump> {
     const before = this.last(pid)?.sequence ?? 0;
     signal(pid, 'SIGUSR2');
     const hasReplied = await waitUntil(() => (this.last(pid)?.sequence ?? 0) > before, REPLY_MS_MAX);
-    if (!hasReplied) throw new Error(`process ${pid} says nothing of its event loop`);
+    if (!hasReplied) throw new Error(`the probe in process ${pid} did not respond`);
     return this.last(pid)!;
   }
 
-  /** When nobody writes any more. */
+  /** Call this only after the probed processes have stopped. */
   remove(): void {
     rmSync(this.directory, { recursive: true, force: true });
   }
@@ -43,7 +41,7 @@ export class Probes {
   }
 }
 
-/** Counts of several processes as those of one. */
+/** Adds up several histograms. */
 export function mergeCounts(
   all: readonly (Readonly<Record<string, number>> | undefined)[],
 ): Readonly<Record<string, number>> {
@@ -54,7 +52,7 @@ export function mergeCounts(
   return Object.fromEntries(sum);
 }
 
-/** The value below which `share` of all counts lie: the upper end of its step. */
+/** Returns the upper bound of the bucket that contains the quantile, or NaN if the histogram is empty. */
 export function quantileOfCounts(
   counts: Readonly<Record<string, number>> | undefined,
   share: number,

@@ -1,4 +1,6 @@
-/** How long the event loop's thread was ready to run and had no core, since it began: others had them. Linux tells it; elsewhere it is 0. */
+/**
+ * Returns the total time that the main thread has spent waiting for a CPU core. Returns 0 except on Linux.
+ */
 import { readFileSync } from 'node:fs';
 
 const STATISTICS = `/proc/self/task/${process.pid}/schedstat`;

@@ -1,16 +1,16 @@
 /**
- * Loaded into each node's process (`NODE_OPTIONS=--import`) to profile it from inside: the shipped build runs, and nothing in src knows.
+ * A profiling agent that is loaded into each node with `NODE_OPTIONS=--import`.
  *
- * SIGUSR2 begins a window, and the next one ends it. TALUS_PROFILE_KINDS says what the windows are of, in turn: `cpu,heap`, the
- * processor and allocations, or `lag`, the event loop alone, which costs next to nothing. What a window saw is written as
- * `<node>-<kind>.json` into TALUS_PROFILE_DIR, whole or not at all.
+ * SIGUSR2 starts a recording window, and the next SIGUSR2 ends it. TALUS_PROFILE_KINDS lists what consecutive
+ * windows record: `cpu`, `heap` (allocations) or `lag` (only event loop delay, at almost no cost). Each
+ * result is written atomically to `<node>-<kind>.json` in TALUS_PROFILE_DIR.
  */
 import { renameSync, writeFileSync } from 'node:fs';
 import { type HeapProfiler, type Profiler, Session } from 'node:inspector';
 import { basename, dirname, join } from 'node:path';
 import { monitorEventLoopDelay, PerformanceObserver } from 'node:perf_hooks';
 
-/** How late the event loop was. */
+/** Quantiles of the event loop delay. */
 export interface LagMs {
   readonly p50: number;
   readonly p99: number;
@@ -27,7 +27,7 @@ export interface LagWindow {
 export interface CpuWindow {
   readonly kind: 'cpu';
   readonly elapsedMs: number;
-  /** Of the whole process, its threads too. */
+  /** The CPU time of all threads. */
   readonly userMs: number;
   readonly systemMs: number;
   readonly profile: Profiler.Profile;
@@ -51,7 +51,7 @@ const LAG_RESOLUTION_MS = 2;
 const directory = process.env.TALUS_PROFILE_DIR;
 if (directory !== undefined && process.argv[2] === 'node') listen(directory, nodeName());
 
-/** Its folder is called as it is. */
+/** A node's directory is named after the node. */
 function nodeName(): string {
   return basename(dirname(process.argv[process.argv.indexOf('--config') + 1] ?? ''));
 }
@@ -82,11 +82,11 @@ function listen(directory: string, name: string): void {
   });
 }
 
-/** Answers the function that ends it. */
+/** Starts monitoring, and returns a function that stops it and returns the result. */
 function watchLag(): () => LagMs {
   const lag = monitorEventLoopDelay({ resolution: LAG_RESOLUTION_MS });
   lag.enable();
-  // What it tells is the time between two looks.
+  // The histogram holds the time between samples, so subtract the interval.
   const at = (percent: number): number => Math.max(0, lag.percentile(percent) / 1e6 - LAG_RESOLUTION_MS);
   return () => {
     lag.disable();
@@ -130,7 +130,7 @@ function beginCpu(session: Session): () => Promise<CpuWindow> {
     });
 }
 
-/** What was thrown away since counts too: the question is who makes the collector work. */
+/** Includes objects that have been collected, because the purpose is to find the sources of GC work. */
 function beginHeap(session: Session): () => Promise<HeapWindow> {
   const options = { includeObjectsCollectedByMajorGC: true, includeObjectsCollectedByMinorGC: true };
   session.post('HeapProfiler.startSampling', { samplingInterval: HEAP_SAMPLE_BYTES, ...options });

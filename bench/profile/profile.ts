@@ -1,9 +1,9 @@
 /**
- * `npm run bench -- profile --load set50`: where a command's time goes, node by node, under a load of the bench's own.
+ * `npm run bench -- profile --load set50`: shows where each node spends its time under load.
  *
- * First the processor time of each node as the operating system counts it, without a profiler. Then two windows of an agent that is loaded into
- * each node (profile/agent.ts): one for the processor, with what the nodes count of themselves meanwhile (syncs, entries a batch, messages), and
- * one for allocations. Sampling costs a little; figures of speed are taken elsewhere. The raw profiles stay in `bench/out/` for Chrome's or VS Code's viewers.
+ * The first run measures CPU time without a profiler. The second records a CPU profile along with the nodes'
+ * counters for syncs, batches and messages. The third records allocations. Profiling slows the nodes, so use
+ * other benchmarks for throughput. The raw profiles are saved in `bench/out/`.
  */
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -56,7 +56,7 @@ interface Options {
 export async function runProfile(args: readonly string[]): Promise<Verdict> {
   const options = parseOptions(args);
   const directory = join(packageRoot(), 'bench', 'out', `profile-${options.load}`);
-  // What an earlier run left would be taken for this one's.
+  // Files from an earlier run would be mistaken for new results.
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
   const environment = agentEnvironment(directory, 'cpu,heap');
@@ -96,7 +96,7 @@ function parseOptions(args: readonly string[]): Options {
   return { load: values.load, via: values.via as Via, ...numbers };
 }
 
-/** `set50`, `get200`, `set50x16`: a mix, connections, and commands a write. */
+/** Parses a name such as `set50` or `set50x16`: a mix, a number of connections and a pipeline depth. */
 async function createPlan({ load, seconds, via, value }: Options, system: System): Promise<LoadPlan> {
   const [, mix = '', connections, pipeline = '1'] = /^([a-z]+|\d+\/\d+)-?(\d+)(?:x(\d+))?$/.exec(load) ?? [];
   if (mix === '')
@@ -111,7 +111,7 @@ async function createPlan({ load, seconds, via, value }: Options, system: System
 }
 
 async function reportCpuTime(report: Report, { cluster }: TalusServers, plan: LoadPlan): Promise<void> {
-  if (!existsSync('/proc/self/stat')) return report.skipped('processor time: this system has no /proc');
+  if (!existsSync('/proc/self/stat')) return report.skipped('CPU time: this system has no /proc');
   const nodes = cluster.addresses.map((_, at) => at + 1);
   const sample = () =>
     Promise.all(
@@ -137,9 +137,9 @@ async function reportCpuTime(report: Report, { cluster }: TalusServers, plan: Lo
       name.padEnd(30) +
         cells.map((cell) => (typeof cell === 'number' ? cell.toFixed(1) : cell).padStart(14)).join(''),
     );
-  row('processor time, us a command', ['main thread', 'of it system', 'all threads', 'of it system']);
+  row('CPU time, us per command', ['main thread', 'system part', 'all threads', 'system part']);
   for (const [at, cells] of micros.entries())
-    row(`node-${at + 1}, ${after[at]!.slotsLed > 0 ? 'leads' : 'follows'}`, cells);
+    row(`node-${at + 1}, ${after[at]!.slotsLed > 0 ? 'leader' : 'follower'}`, cells);
   row(
     'all nodes',
     micros.reduce((sums, cells) => sums.map((sum, column) => sum + cells[column]!)),
@@ -172,7 +172,7 @@ async function profileOnce(
   }
 }
 
-/** A load with a window inside, from its warm time's end almost to its own. */
+/** Runs the load, with a recording window from just after the warm-up until just before the end. */
 async function runWindow(
   servers: TalusServers,
   plan: LoadPlan,
@@ -195,7 +195,7 @@ async function sampleCounters(servers: TalusServers, node: number): Promise<Samp
   return { atMs: performance.now(), counts };
 }
 
-/** What was counted between the two, a second. */
+/** Returns the rate per second of each counter. */
 function rates(before: Sample, after: Sample): Counts {
   const seconds = (after.atMs - before.atMs) / 1000;
   const rate = (name: keyof Counts): number => (after.counts[name] - before.counts[name]) / seconds;
@@ -215,22 +215,22 @@ function reportNode(
   const costs = cpuCosts(cpu.profile);
   const commands = (perSecond * elapsedMs) / 1000;
   report.line(
-    `\nnode-${node}: user ${share(cpu.userMs)}, system ${share(cpu.systemMs)} of a core, its threads included`,
+    `\nnode-${node}: user ${share(cpu.userMs)}, system ${share(cpu.systemMs)} of a core, over all threads`,
   );
   report.line(
-    `  event loop late by: p50 ${lagMs.p50.toFixed(1)}, p99 ${lagMs.p99.toFixed(1)}, p99.9 ${lagMs.p999.toFixed(1)}, max ${lagMs.max.toFixed(1)} ms (looked at every 2 ms)`,
+    `  event loop delay: p50 ${lagMs.p50.toFixed(1)}, p99 ${lagMs.p99.toFixed(1)}, p99.9 ${lagMs.p999.toFixed(1)}, max ${lagMs.max.toFixed(1)} ms (sampled every 2 ms)`,
   );
-  report.line(`  collections: ${cpu.collections}, ${share(cpu.collectionMs)} of the time`);
+  report.line(`  garbage collections: ${cpu.collections}, ${share(cpu.collectionMs)} of the time`);
   reportCounters(report, counts, perSecond);
-  report.line('  the main thread, by stage:               share   us a command');
+  report.line('  the main thread, by stage:               share   us/command');
   const row = ({ name, amount }: Cost): string =>
     `    ${name.padEnd(36)} ${share(amount / 1000).padStart(6)} ${(amount / commands).toFixed(2).padStart(10)}`;
   for (const cost of largest(costs.stages)) report.line(row(cost));
-  report.line('  by function, itself alone:');
+  report.line('  by function, self time:');
   for (const cost of largest(costs.functions, FUNCTIONS)) report.line(row(cost));
   const allocated = heapCosts(heap.profile);
   const commandsThen = (perSecond * heap.elapsedMs) / 1000;
-  report.line('  allocated, by stage:                     bytes a command');
+  report.line('  allocated, by stage:                     bytes/command');
   for (const { name, amount } of largest(allocated.stages))
     report.line(`    ${name.padEnd(36)} ${(amount / commandsThen).toFixed(0).padStart(8)}`);
   for (const { name, amount } of largest(allocated.functions, FUNCTIONS))
@@ -243,7 +243,7 @@ function reportCounters(report: Report, counts: Counts, perSecond: number): void
   const messages = counts.talus_peer_messages_sent_total;
   const of = (value: number, each: number): string => (value / each).toFixed(1);
   report.line(
-    `  binlog: ${batches.toFixed(0)} syncs/s, ${of(entries, batches)} entries and ${of(counts.talus_binlog_written_bytes_total, batches)} bytes each, ${of(perSecond, entries)} commands an entry`,
+    `  binlog: ${batches.toFixed(0)} syncs/s, ${of(entries, batches)} entries and ${of(counts.talus_binlog_written_bytes_total, batches)} bytes each, ${of(perSecond, entries)} commands per entry`,
   );
   report.line(
     `  to peers: ${messages.toFixed(0)} messages/s, ${of(counts.talus_peer_frames_sent_total, messages)} frames and ${of(counts.talus_peer_sent_bytes_total, messages)} bytes each`,

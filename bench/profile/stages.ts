@@ -1,27 +1,30 @@
 /**
- * Whose work a sample is: of the stages that a write goes through (docs/internals/architecture.md), told by the nearest caller that is ours.
+ * Attributes profile samples to the stages of the request path (docs/internals/architecture.md).
  *
- * Time in Node and in native code belongs to whoever called it: a copy of bytes to the stage that copies, a socket's write to the
- * stage that writes. What nobody of ours called (a socket's bytes on their way in, timers) is told by Node's own module.
+ * A sample belongs to the innermost Talus frame on its stack, so time in Node.js and in native code counts
+ * for the stage that called it. A stack without a Talus frame is attributed by its Node.js module.
  */
 import type { HeapProfiler, Profiler } from 'node:inspector';
 
-/** The first that fits; on a path below `src/`, a package's name, or a module of Node. */
+/** Patterns match a path below `src/`, a package name or a Node.js module. The first match wins. */
 const STAGES: readonly (readonly [pattern: RegExp, stage: string])[] = [
   [/^resp\//, 'RESP: parse, order, encode'],
-  [/^node\/clients\//, "session: gate, replies' order"],
-  [/^node\/(routing|units)\//, 'routing and forwarding'],
-  [/^slot\/(slot|serving|pump|requests\/|model\/(entry|stamp))/, 'slot: propose, turn, answer'],
-  [/^slot\/checkpoint|^slot\/state\/dirty|^storage\/engine|npm:.*level/, 'checkpoint and engine'],
+  [/^node\/clients\//, 'session: checks, reply order'],
+  [/^node\/(routing|txn)\//, 'routing and forwarding'],
+  [
+    /^slot\/(slot|serving|raft-scheduler|requests\/|model\/(log-entry|slot-clock))/,
+    'slot: propose, schedule, reply',
+  ],
+  [/^slot\/checkpoint|^slot\/state\/.*dirty|^storage\/engine|npm:.*level/, 'checkpoint and engine'],
   [/^slot\/|^commands\//, 'apply: handlers, records, pool'],
   [/^raft\//, 'Raft'],
   [/^storage\//, 'binlog'],
   [/^rpc\/|^node\/peers\/|npm:@grpc|npm:protobufjs|http2/, 'peers: codec, gRPC, HTTP/2'],
-  [/^node\//, 'node: the rest'],
-  [/^node:(net|internal\/stream|internal\/streams|stream)/, 'sockets of clients, in Node'],
-  [/^node:(fs|internal\/fs)/, 'files, in Node'],
-  [/^node:inspector|profile\/agent|npm:prom-client|npm:tdigest/, 'the profile itself'],
-  [/^node:/, 'Node: the rest'],
+  [/^node\//, 'node: other'],
+  [/^node:(net|internal\/stream|internal\/streams|stream)/, 'client sockets in Node.js'],
+  [/^node:(fs|internal\/fs)/, 'files in Node.js'],
+  [/^node:inspector|profile\/agent|npm:prom-client|npm:tdigest/, 'profiling overhead'],
+  [/^node:/, 'Node.js: other'],
 ];
 
 const V8_STAGES: ReadonlyMap<string, string> = new Map([
@@ -46,11 +49,11 @@ interface Tally {
   readonly functions: Map<string, number>;
 }
 
-/** Microseconds. */
+/** Returns the CPU time per stage and per function, in microseconds. */
 export function cpuCosts({ nodes, samples = [], timeDeltas = [] }: Profiler.Profile): Tally {
   const byId = new Map(nodes.map((node) => [node.id, node]));
   const selfUs = new Map<number, number>();
-  // A sample stands for the time since the one before it.
+  // Each sample represents the time since the previous one.
   for (const [at, id] of samples.entries())
     selfUs.set(id, (selfUs.get(id) ?? 0) + Math.max(0, timeDeltas[at] ?? 0));
   const tally: Tally = { stages: new Map(), functions: new Map() };
@@ -64,7 +67,7 @@ export function cpuCosts({ nodes, samples = [], timeDeltas = [] }: Profiler.Prof
   return tally;
 }
 
-/** Bytes. */
+/** Returns the allocated bytes per stage and per function. */
 export function heapCosts({ head }: HeapProfiler.SamplingHeapProfile): Tally {
   const tally: Tally = { stages: new Map(), functions: new Map() };
   const visit = (node: HeapProfiler.SamplingHeapProfileNode, above: string | undefined): void => {
@@ -84,15 +87,15 @@ export function largest(
   return all.sort((a, b) => b.amount - a.amount || (a.name < b.name ? -1 : 1)).slice(0, count);
 }
 
-/** Node's own frames and native ones stay with the stage above; a frame of ours, or of a package, names its own. */
+/** Node.js frames and native frames inherit the caller's stage. Other frames determine their own. */
 function stageForFrame(frame: Frame, above: string | undefined): string {
-  const place = moduleName(frame.url);
-  // The small files at the root of src serve all stages.
-  const isShared = place === '' || place.startsWith('node:') || /^[\w-]+$/.test(place);
-  // Streams of HTTP/2 and of sockets share code in Node: the first word said decides.
-  if (isShared && above !== undefined && above !== 'Node: the rest') return above;
-  if (place === '') return above ?? 'Node: the rest';
-  return STAGES.find(([pattern]) => pattern.test(place))?.[1] ?? `other: ${place}`;
+  const source = moduleName(frame.url);
+  // All stages use the helpers in src/util and src/runtime.
+  const isShared = source === '' || source.startsWith('node:') || /^(util|runtime)\//.test(source);
+  // HTTP/2 and sockets share Node's stream code, so the outermost specific stage wins.
+  if (isShared && above !== undefined && above !== 'Node.js: other') return above;
+  if (source === '') return above ?? 'Node.js: other';
+  return STAGES.find(([pattern]) => pattern.test(source))?.[1] ?? `other: ${source}`;
 }
 
 function moduleName(url: string): string {
@@ -105,8 +108,8 @@ function moduleName(url: string): string {
 function note({ stages, functions }: Tally, frame: Frame, stage: string, amount: number): void {
   if (amount === 0) return;
   stages.set(stage, (stages.get(stage) ?? 0) + amount);
-  const place = moduleName(frame.url);
-  const line = place === '' || place.startsWith('node:') ? '' : `:${frame.lineNumber + 1}`;
-  const name = `${frame.functionName || '(anonymous)'} ${place}${line}`.trimEnd();
+  const source = moduleName(frame.url);
+  const line = source === '' || source.startsWith('node:') ? '' : `:${frame.lineNumber + 1}`;
+  const name = `${frame.functionName || '(anonymous)'} ${source}${line}`.trimEnd();
   functions.set(name, (functions.get(name) ?? 0) + amount);
 }

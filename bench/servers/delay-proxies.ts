@@ -1,12 +1,11 @@
 /**
- * A slow network between nodes: before each node's peer port stands a TCP proxy, whose port the node advertises, and which holds
- * every byte for a while, both ways.
+ * TCP proxies that simulate a slow network by delaying all data in both directions. Each node advertises its
+ * proxy's port as its peer port.
  *
- *   node dist/bench/delay-proxies.js '[{"port":1,"target":2,"delayMs":1}]'
+ *     node dist/bench/servers/delay-proxies.js '[{"port":1,"target":2,"delayMs":1}]'
  *
- * A process of its own, since a bench that waits for its generator would delay at its own pace. It keeps order and drops nothing; a
- * delay is at least what was asked for, and up to a millisecond more, for Node's timers know no less. What is on its way is bounded:
- * beyond it the sender is not read from.
+ * The proxies run in a separate process, so that the benchmark's own work adds no delay. They never reorder
+ * or drop data. Timer resolution can add up to a millisecond. A full buffer pauses the sender.
  */
 import { connect, createServer, type Socket } from 'node:net';
 
@@ -30,18 +29,18 @@ for (const link of links) {
 console.log('ready');
 
 function forward(from: Socket, to: Socket, delayMs: number): void {
-  // A node that is down: the dialler is to see a broken connection, as it would without the proxy.
+  // If a node is down, the client must see a broken connection, as it would without the proxy.
   from.on('error', () => to.resetAndDestroy());
   if (delayMs === 0) return void from.pipe(to);
-  const line: { readonly dueMs: number; readonly chunk: Buffer | undefined }[] = [];
+  const queue: { readonly dueMs: number; readonly chunk: Buffer | undefined }[] = [];
   let bytes = 0;
   let isScheduled = false;
   const deliver = (): void => {
     isScheduled = false;
     if (to.destroyed) return;
     const nowMs = performance.now();
-    while (line.length > 0 && line[0]!.dueMs <= nowMs) {
-      const { chunk } = line.shift()!;
+    while (queue.length > 0 && queue[0]!.dueMs <= nowMs) {
+      const { chunk } = queue.shift()!;
       if (chunk === undefined) to.end();
       else {
         bytes -= chunk.length;
@@ -49,7 +48,7 @@ function forward(from: Socket, to: Socket, delayMs: number): void {
       }
     }
     if (bytes < BUFFERED_BYTES_MAX) from.resume();
-    if (line.length > 0) wakeIn(line[0]!.dueMs - nowMs);
+    if (queue.length > 0) wakeIn(queue[0]!.dueMs - nowMs);
   };
   const wakeIn = (waitMs: number): void => {
     if (isScheduled) return;
@@ -57,12 +56,12 @@ function forward(from: Socket, to: Socket, delayMs: number): void {
     setTimeout(deliver, Math.max(1, waitMs));
   };
   const take = (chunk: Buffer | undefined): void => {
-    line.push({ dueMs: performance.now() + delayMs, chunk });
+    queue.push({ dueMs: performance.now() + delayMs, chunk });
     bytes += chunk?.length ?? 0;
     if (bytes >= BUFFERED_BYTES_MAX) from.pause();
     wakeIn(delayMs);
   };
   from.on('data', take);
-  // Its end is on its way too: what a closed sender said last must still arrive.
+  // Delay the end of the stream too, so that it arrives after the last data.
   from.on('end', () => take(undefined));
 }

@@ -1,6 +1,4 @@
-/**
- * etcd with three members. Clients go to the member that leads, as they go to the node that leads elsewhere.
- */
+/** A three-member etcd cluster. Clients connect to the leader, as they do for the other systems. */
 import { join } from 'node:path';
 import type { Child } from '../../testkit/child.js';
 import { freePorts } from '../../testkit/ports.js';
@@ -20,7 +18,7 @@ export class EtcdServers implements Servers {
     await this.start(port);
     return {
       name,
-      guarantee: 'on the disks of a majority; linearizable',
+      guarantee: 'on disk on a majority; linearizable',
       protocol: 'etcd',
       supportedCommands: ['set', 'get'],
       wait: false,
@@ -56,7 +54,7 @@ async function isHealthy(url: string): Promise<boolean> {
   }
 }
 
-/** By the members' own word, over etcd's JSON gateway. */
+/** Finds the leader by querying each member through etcd's JSON gateway. */
 async function leaderPort(first: number): Promise<number> {
   for (const member of MEMBERS) {
     const url = `http://127.0.0.1:${first + member}/v3/maintenance/status`;
@@ -66,5 +64,5 @@ async function leaderPort(first: number): Promise<number> {
     };
     if (status.leader === status.header.member_id) return first + member;
   }
-  throw new Error('etcd: no member leads');
+  throw new Error('etcd has no leader');
 }

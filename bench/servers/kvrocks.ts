@@ -1,5 +1,6 @@
 /**
- * Kvrocks with two replicas, syncing its write-ahead log before it answers. Without WAIT: with it a load of 50 connections on Kvrocks 2.14 never ended.
+ * Kvrocks with two replicas. It syncs its write-ahead log before it replies. WAIT is not used, because on
+ * Kvrocks 2.14 a load of 50 connections with WAIT never finished.
  */
 import { join } from 'node:path';
 import { REPLICAS, ReplicatedPrimary } from './replicated-primary.js';
@@ -21,9 +22,7 @@ export class KvrocksServers implements Servers {
   }
 
   async system(name: string): Promise<System | undefined> {
-    return name === 'kvrocks'
-      ? this.primary.system(name, 'on the disk of one; lost when it is', false)
-      : undefined;
+    return name === 'kvrocks' ? this.primary.system(name, "on the primary's disk only", false) : undefined;
   }
 
   stop(): Promise<void> {

@@ -1,6 +1,4 @@
-/**
- * A cluster to measure storage on: probes in its nodes, settings by environment, and the few questions that every line asks.
- */
+/** A three-node cluster with a probe in each node (probes/loop-probe.ts) and a memory monitor. */
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,9 +15,9 @@ import { Probes } from '../probes/probe-client.js';
 
 export interface ProbedClusterOptions {
   readonly slots: number;
-  /** Settings of the nodes, by the names that they have in the environment. */
+  /** Node settings, as environment variables. */
   readonly environment: Readonly<Record<string, string>>;
-  /** Kept by the caller. */
+  /** A data directory that the caller owns. It is not removed. */
   readonly directory?: string;
 }
 
@@ -56,7 +54,7 @@ export class ProbedCluster {
     this.memory = new MemoryMonitor(() => this.nodes.flatMap((node) => this.pidIfAlive(node)));
   }
 
-  /** Runs from the first question on: it would disturb those who don't ask. */
+  /** Starts on first use, so that it does not disturb benchmarks that do not need it. */
   get machine(): MachineMonitor {
     this.machineMonitor ??= new MachineMonitor();
     return this.machineMonitor;
@@ -70,7 +68,7 @@ export class ProbedCluster {
     return this.talus.pidOf(`node-${node}`);
   }
 
-  /** Waits until leaders stay where they are. */
+  /** Waits until leadership is stable, and records the leaders. */
   async refreshLeaders(): Promise<void> {
     const leaders = await settledLeaders(this.talus.addresses[0]!, this.slots);
     this.led = leaders.map((leader) => 1 + this.talus.clusterAddresses.indexOf(leader!));
@@ -104,18 +102,18 @@ export class ProbedCluster {
     return Promise.all(this.nodes.map((node) => this.probe(node)));
   }
 
-  /** Until nothing is dirty anywhere: what follows is not disturbed by what went before, and what was asked for is in the engine. */
-  async written(nodes: readonly number[] = this.nodes): Promise<void> {
+  /** Waits until all dirty data has been written to the storage engine and the nodes are idle. */
+  async waitUntilFlushed(nodes: readonly number[] = this.nodes): Promise<void> {
     const isWritten = async (): Promise<boolean> => {
       const dirty = await Promise.all(nodes.map((node) => this.talus.metric(node, 'talus_dirty_bytes')));
       return dirty.every((bytes) => bytes === 0);
     };
     if (!(await waitUntil(isWritten, WRITTEN_MS_MAX, POLL_MS)))
-      throw new Error('what is dirty is not written');
-    // LevelDB's own work goes on after the last write: minutes, after a long load.
+      throw new Error('timed out waiting for dirty data to be written');
+    // After a long load, LevelDB keeps compacting for minutes.
     const pids = nodes.map((node) => this.pid(node));
     if (!(await waitUntilIdle(pids, IDLE_POLL_MS, IDLE_TIMEOUT_MS)))
-      throw new Error('nodes are still at work behind what was loaded');
+      throw new Error('timed out waiting for the nodes to become idle');
   }
 
   async stop(): Promise<void> {

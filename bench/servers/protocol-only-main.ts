@@ -1,10 +1,8 @@
 /**
- * The ceiling: what a node could answer if commands cost nothing but their words. The project's own RESP server on a Map, without
- * slots, log, disk or peers.
+ * The protocol-only baseline: Talus' RESP server on top of a `Map`, without slots, a log, disks or peers. It
+ * gives an upper bound for a node's throughput, and supports only the commands that the loads need.
  *
- *   node dist/bench/ceiling.js <port>
- *
- * It knows the commands that loads are made of, and no more of them than loads use.
+ *     node dist/bench/servers/protocol-only-main.js <port>
  */
 
 import type { RequestHandler } from '../../src/resp/connection.js';
@@ -18,7 +16,7 @@ const values = new Map<string, Buffer>();
 const counters = new Map<string, number>();
 
 const COMMANDS: Readonly<Record<string, (argv: readonly Buffer[]) => Reply>> = {
-  // A copy: an argument is a view of what a socket read, which would be kept whole.
+  // Copy the value. The argument is a view of the socket's read buffer and would keep all of it alive.
   SET: (argv) => {
     values.set(argv[1]!.toString('latin1'), Buffer.from(argv[2]!));
     return OK;

@@ -1,4 +1,4 @@
-/** The ceiling server (bench/ceiling.ts) as a peer. */
+/** Starts the protocol-only baseline (protocol-only-main.ts). */
 import { fileURLToPath } from 'node:url';
 import type { Child } from '../../testkit/child.js';
 import { freePorts } from '../../testkit/ports.js';
@@ -17,7 +17,7 @@ export class ProtocolOnlyServer implements Servers {
     this.child = child;
     return {
       name,
-      guarantee: 'nothing: our RESP layer on a Map',
+      guarantee: "no guarantee: Talus' RESP layer on a Map",
       protocol: 'resp',
       supportedCommands: ['set', 'get', 'incr'],
       wait: false,

@@ -1,22 +1,24 @@
 /**
- * Redis with two replicas, all three with their append-only file on: `always` (a sync before each answer) or `everysec`.
+ * Redis with two replicas. All three use an append-only file, with `appendfsync` set to `always` or
+ * `everysec`.
  *
- * `WAIT 1` is what Redis has nearest to a quorum, and it is less: it says that one replica has received the write, not that it has
- * it on disk; a fail-over may still choose the other replica; and others have seen the write before WAIT is answered.
+ * `WAIT 1` is Redis' closest equivalent to a quorum write, but it is weaker. The replica has received the
+ * write but may not have synced it, a failover may promote the other replica, and other clients can see the
+ * write before WAIT returns.
  */
 import { join } from 'node:path';
 import { REPLICAS, ReplicatedPrimary } from './replicated-primary.js';
 import type { Servers, System } from './system.js';
 
-const PEERS = {
+const GUARANTEES = {
   always: {
-    'redis-wait': 'on the disk of one, received by a second (WAIT 1); may be lost at a fail-over',
-    'redis-async': 'on the disk of one; lost when it is',
+    'redis-wait': "on the primary's disk and received by one replica (WAIT 1); a failover can lose it",
+    'redis-async': "on the primary's disk only",
   },
-  everysec: { 'redis-everysec': 'in the memory of one; on its disk within a second' },
+  everysec: { 'redis-everysec': "in the primary's memory; on its disk within a second" },
 } as const satisfies Readonly<Record<string, Readonly<Record<string, string>>>>;
 
-type Sync = keyof typeof PEERS;
+type Sync = keyof typeof GUARANTEES;
 
 export class RedisServers implements Servers {
   private readonly primary: ReplicatedPrimary;
@@ -37,7 +39,7 @@ export class RedisServers implements Servers {
   }
 
   async system(name: string): Promise<System | undefined> {
-    const guarantee = (PEERS[this.sync] as Readonly<Record<string, string>>)[name];
+    const guarantee = (GUARANTEES[this.sync] as Readonly<Record<string, string>>)[name];
     return guarantee === undefined ? undefined : this.primary.system(name, guarantee, name === 'redis-wait');
   }
 

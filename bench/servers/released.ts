@@ -1,6 +1,4 @@
-/**
- * A released Talus, built from the repository's own history: today's build may not fall behind it.
- */
+/** An earlier Talus release, built from the Git history, as a baseline for detecting regressions. */
 import { buildReleased, type ReleasedBuild } from '../../testkit/released-build.js';
 import { type Servers, type System, Unavailable } from './system.js';
 import { type TalusOptions, TalusServers } from './talus.js';
@@ -18,7 +16,7 @@ export class ReleasedServers implements Servers {
   async system(name: string): Promise<System | undefined> {
     if (name !== this.name) return undefined;
     this.build ??= buildReleased(this.commit);
-    if (this.build === undefined) throw new Unavailable('the history here does not go back to the release');
+    if (this.build === undefined) throw new Unavailable('the Git history does not contain this release');
     this.servers ??= new TalusServers({ ...this.options, program: this.build.program });
     const system = await this.servers.system('talus');
     return system && { ...system, name };

@@ -1,4 +1,4 @@
-/** A primary and two replicas that speak Redis' protocol, each a process with a folder and a port of its own. */
+/** A primary and two replicas of a Redis-compatible server, each with its own process, directory and port. */
 import { mkdirSync } from 'node:fs';
 import type { Child } from '../../testkit/child.js';
 import { freePorts } from '../../testkit/ports.js';
@@ -12,11 +12,13 @@ const LINKED_MS_MAX = 30_000;
 
 export interface Program {
   readonly name: string;
-  /** Arguments beside port, address and folder. `primaryPort` is undefined for the primary itself. */
+  /**
+   * Returns the arguments other than port, address and directory. `primaryPort` is undefined for the primary.
+   */
   args(primaryPort: number | undefined): readonly string[];
-  /** Matches its output once it takes clients. */
+  /** Matches the server's output once it accepts connections. */
   readonly ready: RegExp;
-  /** Matches the primary's INFO once all replicas follow it. */
+  /** Matches the primary's INFO output once all replicas are connected. */
   readonly linked: RegExp;
 }
 
@@ -24,13 +26,13 @@ export class ReplicatedPrimary {
   private readonly children: Child[] = [];
   private port = 0;
 
-  /** The servers' folders are `directoryPrefix` with a number. */
+  /** Each server's directory is `directoryPrefix` followed by a number. */
   constructor(
     private readonly directoryPrefix: string,
     private readonly program: Program,
   ) {}
 
-  /** Starts the servers when they are first asked for. */
+  /** Starts the servers on first use. */
   async system(name: string, guarantee: string, wait: boolean): Promise<System> {
     if (this.children.length === 0) await this.start();
     return {
@@ -54,12 +56,12 @@ export class ReplicatedPrimary {
     for (const offset of offsets) {
       const directory = `${this.directoryPrefix}-${offset}`;
       mkdirSync(directory);
-      const place = ['--port', `${this.port + offset}`, '--bind', '127.0.0.1', '--dir', directory];
+      const common = ['--port', `${this.port + offset}`, '--bind', '127.0.0.1', '--dir', directory];
       const own = args(offset === 0 ? undefined : this.port);
-      this.children.push(await startServer(name, [...place, ...own], ready));
+      this.children.push(await startServer(name, [...common, ...own], ready));
     }
     if (!(await waitUntil(() => this.isLinked(), LINKED_MS_MAX, 200)))
-      throw new Error(`${name}: the replicas are not linked after ${LINKED_MS_MAX} ms`);
+      throw new Error(`${name}: the replicas did not connect within ${LINKED_MS_MAX} ms`);
   }
 
   private async isLinked(): Promise<boolean> {

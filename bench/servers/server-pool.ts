@@ -1,5 +1,5 @@
 /**
- * The servers of a run: started when their first peer is asked for, stopped together, their data removed.
+ * The servers of a benchmark run. They start on first use and stop together, and their data is then removed.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -20,7 +20,7 @@ export class ServerPool {
   readonly skipped: string[] = [];
   private readonly directory = mkdtempSync(join(tmpdir(), 'talus-bench-'));
   private readonly servers: readonly Servers[];
-  /** Servers in process groups of their own outlive a killed bench; Ctrl-C must not leave them. */
+  /** Stops the servers on Ctrl-C. Those in separate process groups would otherwise keep running. */
   private readonly interrupted = (): void => void this.stop().finally(() => process.exit(1));
 
   constructor(options: TalusOptions) {
@@ -38,7 +38,7 @@ export class ServerPool {
     process.once('SIGINT', this.interrupted).once('SIGTERM', this.interrupted);
   }
 
-  /** Those that can be had, in order; the others are noted as skipped. */
+  /** Returns the available systems in order, and records the others in `skipped`. */
   async systems(names: readonly string[]): Promise<readonly System[]> {
     const systems: System[] = [];
     for (const name of names) {
@@ -66,6 +66,6 @@ export class ServerPool {
       const system = await server.system(name);
       if (system !== undefined) return system;
     }
-    throw new Error(`no servers know the peer ${name}`);
+    throw new Error(`unknown system ${name}`);
   }
 }

@@ -1,7 +1,7 @@
 /**
- * A node on a slow disk: the shipped node, but that each sync of its log takes so many milliseconds more.
+ * A regular node, except that every sync of its log is delayed.
  *
- *   TALUS_SYNC_DELAY_MS=2 node dist/bench/slow-disk-node.js --config node.yaml
+ *     TALUS_SYNC_DELAY_MS=2 node dist/bench/servers/slow-disk-node.js --config node.yaml
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { nodeConfigSchema } from '../../src/node/config/config.js';

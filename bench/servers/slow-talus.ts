@@ -1,8 +1,8 @@
 /**
- * Talus where the world is slow: peers behind proxies that hold every byte for a while, nodes whose syncs take longer.
+ * A Talus cluster with a slow network or slow disks.
  *
- * Started as any cluster, with proxies before the peer ports; for slow syncs each node is then stopped and started again as
- * bench/slow-disk-node.ts, with the same file of settings.
+ * The cluster starts with a delay proxy in front of each peer port. For slow disks, each node is then
+ * restarted as slow-disk-node.ts with the same configuration file.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
@@ -17,7 +17,7 @@ import { startServer } from './start-server.js';
 import { type TalusOptions, TalusServers } from './talus.js';
 
 export interface Delays {
-  /** Of what goes to each node and comes back on the same connections: one number a node. 0: carried at once, by a proxy still. */
+  /** The one-way delay of each node's incoming peer connections. A delay of 0 still goes through a proxy. */
   readonly linkMs: readonly number[];
   readonly syncMs: number;
 }
@@ -51,7 +51,7 @@ export class SlowTalus extends TalusServers {
     for (let node = 1; node <= cluster.nodes; node++) await this.restartWithSlowDisk(cluster, node);
   }
 
-  /** The launcher keeps what it finds in a node's file. */
+  /** Starts the proxies and advertises them in each node.yaml. The launcher preserves existing settings. */
   private async startProxies(cluster: TalusCluster): Promise<void> {
     const { linkMs } = this.delays;
     const port = await freePorts(linkMs.map((_, at) => at));
@@ -70,11 +70,11 @@ export class SlowTalus extends TalusServers {
   private async restartWithSlowDisk(cluster: TalusCluster, node: number): Promise<void> {
     const pid = cluster.pidOf(`node-${node}`);
     signal(pid, 'SIGTERM');
-    if (!(await waitForExit(pid, READY_MS_MAX))) throw new Error(`node-${node} does not stop`);
+    if (!(await waitForExit(pid, READY_MS_MAX))) throw new Error(`node-${node} did not stop`);
     const config = join(cluster.dataDir, `node-${node}`, 'node.yaml');
     const env = { ...process.env, TALUS_SYNC_DELAY_MS: `${this.delays.syncMs}` };
     this.nodes.push(spawn(process.execPath, [SLOW_NODE, '--config', config], { stdio: 'ignore', env }));
     if (!(await waitUntil(() => cluster.isReady(node), READY_MS_MAX, 100)))
-      throw new Error(`node-${node} is not ready on its slow disk`);
+      throw new Error(`node-${node} did not become ready after the restart`);
   }
 }

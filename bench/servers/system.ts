@@ -1,41 +1,45 @@
 /**
- * Who is measured: servers that were started, and how a load reaches them. Several peers may be the same servers asked in different
- * ways: Redis with WAIT and without.
+ * A system under test: running servers and the way that a load uses them. Several systems can share servers,
+ * such as Redis with and without WAIT.
  */
 import type { Target } from '../load/plan.js';
 
 /**
- * Which addresses the clients go to, where a server has more than one: node 1, which leads where one node leads; node 2, which then
- * forwards everything; all in turn; or each key straight to its leader, as a cluster client does.
+ * Which nodes the clients connect to. `one` is node 1, which is normally the leader. `other` is node 2, which
+ * then forwards every command. `all` spreads clients over all nodes. `cluster` sends each key to its leader,
+ * as a cluster client does.
  */
 export const VIAS = ['one', 'other', 'all', 'cluster'] as const;
 export type Via = (typeof VIAS)[number];
 
 export interface System {
   readonly name: string;
-  /** What an answer to a write means, in one line. */
+  /** A one-line description of what an acknowledged write guarantees. */
   readonly guarantee: string;
   readonly protocol: 'resp' | 'etcd';
-  /** The only commands of loads that it knows; absent: all. */
+  /** If set, the system supports only these commands. */
   readonly supportedCommands?: readonly string[];
-  /** WAIT 1 after each command. */
+  /** Whether to send `WAIT 1` after each write. */
   readonly wait: boolean;
-  /** Asked for instead of the load's commands, to compare commands on one server. */
+  /** Overrides the load's mix, in order to compare commands on the same servers. */
   readonly mix?: string;
   readonly setupCommands?: readonly (readonly string[])[];
   targets(via: Via): Promise<readonly Target[]>;
-  /** Of the servers, for what they cost. */
+  /** Returns the process IDs of the servers, for measuring CPU usage. */
   pids(): readonly number[];
 }
 
-/** Servers of one kind, as long as the bench runs. */
+/** The servers of one product. */
 export interface Servers {
-  /** By name; undefined where these servers are no such peer. Rejects with NotHere when they can't be. */
+  /**
+   * Returns undefined if these servers do not provide that system. Rejects with `Unavailable` if they cannot
+   * start.
+   */
   system(name: string): Promise<System | undefined>;
   stop(): Promise<void>;
 }
 
-/** A peer that can't be measured here, and why: skipped, never taken for a figure. */
+/** The system cannot run on this machine, so its measurements are skipped. */
 export class Unavailable extends Error {
   override readonly name = 'NotHere';
 }

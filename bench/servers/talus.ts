@@ -1,6 +1,6 @@
 /**
- * Talus as a user starts it: `talus start`, three nodes, in a folder of its own. `talus` is its default table, `talus-async` a table
- * in async mode beside it.
+ * A cluster started with `talus start`. The system `talus` uses its default table, and `talus-async` uses a
+ * second table in async mode.
  */
 import { hashRangeOfSlot } from '../../src/slot/model/hash-slot.js';
 import { TALUS } from '../../testkit/admin.js';
@@ -13,7 +13,7 @@ import { type Servers, type System, Unavailable, type Via } from './system.js';
 
 export interface TalusOptions extends ClusterOptions {
   readonly slots: number;
-  /** `one`: node 1 leads all slots that it holds; `spread`: as many each. */
+  /** With `one`, node 1 leads all of its slots. With `spread`, leaders are balanced across the nodes. */
   readonly leaders: 'one' | 'spread';
 }
 
@@ -36,7 +36,7 @@ export class TalusServers implements Servers {
     const setupCommands = name === 'talus-async' ? await this.asyncTable() : undefined;
     const guarantee =
       name === 'talus'
-        ? 'on the disks of a majority; linearizable'
+        ? 'on disk on a majority; linearizable'
         : 'applied by the leader; on its disk within a second, then on a majority';
     return {
       name,
@@ -65,7 +65,7 @@ export class TalusServers implements Servers {
     return cluster.launch();
   }
 
-  /** Moving leaders would be measured too. */
+  /** Waits until leadership is stable, so that transfers do not affect the measurement. */
   private async waitForLeaders(): Promise<void> {
     const { leaders, slots } = this.options;
     if (leaders === 'spread') {

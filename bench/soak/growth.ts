@@ -1,11 +1,11 @@
 /**
- * Flat, or not: the rule by which a series of samples is judged.
+ * Decides whether a metric is growing.
  *
- * A straight line through all samples of the run's last half (what it takes to get going left out), and how much that line rises over
- * the half, as a share of the mean. Flat is what rises by no more than FLAT_SHARE_MAX; falling is no fault.
+ * A least-squares line is fitted to the second half of the run, which excludes the ramp-up. The metric is
+ * flat if the line rises by at most `GROWTH_MAX` of the mean over that half.
  *
- * All samples, and not the median of each minute: LevelDB's tables double within one to three minutes until they are merged, in steps,
- * and a median is one step or the next. Chance alone made of them a rise beyond a tenth in one run of six; a mean hardly moves.
+ * The fit uses all samples rather than per-minute medians. LevelDB's tables double in steps over one to three
+ * minutes until they are compacted, and medians of that pattern gave a false alarm in one run out of six.
  */
 export const GROWTH_MAX = 0.1;
 const HALF_SECONDS_MIN = 180;
@@ -15,7 +15,7 @@ export interface Sample {
   readonly value: number;
 }
 
-/** The rise as a share of the mean; NaN where the half is too short for a line. */
+/** Returns the growth as a fraction of the mean, or NaN if the run is too short. */
 export function relativeGrowth(samples: readonly Sample[]): number {
   const endSeconds = samples.at(-1)?.atSeconds ?? 0;
   const half = samples.filter(({ atSeconds }) => atSeconds >= endSeconds / 2);

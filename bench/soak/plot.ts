@@ -1,10 +1,8 @@
-/**
- * Series over time as small charts one below the other, in plain SVG text: nothing to install, and readable in a diff.
- */
+/** Renders time series as a column of small SVG charts. */
 export interface Chart {
   readonly title: string;
   readonly unit: string;
-  /** By name, in the order of the colours; points are [minutes, value]. */
+  /** Colors are assigned in order. Each point is [minutes, value]. */
   readonly series: readonly {
     readonly name: string;
     readonly points: readonly (readonly [number, number])[];
@@ -83,7 +81,7 @@ function downsample<T>(points: readonly T[]): readonly T[] {
   return step <= 1 ? points : points.filter((_, at) => at % step === 0);
 }
 
-/** 1, 2 or 5 times a power of ten, at or above. */
+/** Rounds up to a convenient axis limit. */
 function roundUpAxis(value: number): number {
   if (!(value > 0)) return 1;
   const power = 10 ** Math.floor(Math.log10(value));

@@ -1,14 +1,13 @@
 /**
- * `npm run bench -- soak`: everything at once at full speed, for an hour, on three nodes with pools of 256 MiB; and nothing may
- * grow: memory, file handles, binlog, engine, disk.
+ * `npm run bench -- soak`: runs a mixed workload at full speed, and checks that memory, file handles and disk
+ * usage do not grow.
  *
- *   --minutes 60   how long; from 60 on the plot goes into docs/img, too
- *   --pool-bytes   of each node
- *   --folder       a new one for the nodes' data, which is kept: what has grown can be looked at
+ *     --minutes 60   duration; from 60 minutes on, the plot is also saved in docs/img
+ *     --pool-bytes   buffer pool size of each node
+ *     --directory    keep the nodes' data in this new directory
  *
- * Every few seconds each node is asked for its figures, which go to `bench/out/soak.csv` at once; every minute the plot is drawn anew
- * (`bench/out/soak.svg`) and the verdict written on what there is so far. So a run that is broken off has left its results. SIGINT
- * and SIGTERM end it in order.
+ * Samples are appended to `bench/out/soak.csv` every few seconds, and `bench/out/soak.svg` is redrawn every
+ * minute, so an interrupted run keeps its results. SIGINT and SIGTERM stop the run cleanly.
  */
 import { appendFileSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,7 +26,7 @@ import { SoakLoad } from './workload.js';
 const NODES = [1, 2, 3];
 const SLOTS = 16;
 const POOL_BYTES = 256 << 20;
-/** Small enough to be reached within minutes: flat is what is at its bound. */
+/** Small enough that the binlog reaches its limit, and stops growing, within minutes. */
 const BINLOG_BYTES_MAX = 256 << 20;
 const SAMPLE_MS = 5000;
 const SUMMARY_EVERY = 12;
@@ -36,10 +35,9 @@ const DEPTH = 16;
 const SEED = 4711;
 const FULL_MINUTES = 60;
 
-/** What is looked at; `judged` ones must be flat. */
 const METRICS = [
   { name: 'resident', unit: 'MiB', scale: 2 ** 20, mustBeFlat: true },
-  { name: 'own', unit: 'MiB', scale: 2 ** 20, mustBeFlat: true },
+  { name: 'anonymous', unit: 'MiB', scale: 2 ** 20, mustBeFlat: true },
   { name: 'heap', unit: 'MiB', scale: 2 ** 20, mustBeFlat: true },
   { name: 'external', unit: 'MiB', scale: 2 ** 20, mustBeFlat: true },
   { name: 'handles', unit: 'open files', scale: 1, mustBeFlat: true },
@@ -55,7 +53,7 @@ type Metric = (typeof METRICS)[number]['name'];
 interface Row {
   readonly atSeconds: number;
   readonly perSecond: number;
-  /** By node, from 1. */
+  /** The metrics of each node, starting with node 1. */
   readonly nodes: readonly Readonly<Record<Metric, number>>[];
 }
 
@@ -65,11 +63,11 @@ export async function runSoak(args: readonly string[]): Promise<Verdict> {
     options: {
       minutes: { type: 'string', default: `${FULL_MINUTES}` },
       'pool-bytes': { type: 'string', default: `${POOL_BYTES}` },
-      folder: { type: 'string' },
+      directory: { type: 'string' },
     },
   });
   const minutes = Number(values.minutes);
-  const { folder: directory } = values;
+  const { directory } = values;
   if (directory !== undefined) mkdirSync(directory, { recursive: true });
   const cluster = await TalusCluster.start({
     args: ['--slots', `${SLOTS}`],
@@ -128,7 +126,7 @@ class Soak {
     const endMs = startMs + this.minutes * 60_000;
     let before = { atMs: startMs, done: 0 };
     for (let count = 1; performance.now() < endMs && this.interruptedBy === undefined; count++) {
-      await this.rest(startMs + count * SAMPLE_MS - performance.now());
+      await this.wait(startMs + count * SAMPLE_MS - performance.now());
       const nowMs = performance.now();
       const perSecond = ((load.done - before.done) * 1000) / (nowMs - before.atMs);
       before = { atMs: nowMs, done: load.done };
@@ -138,7 +136,7 @@ class Soak {
     }
   }
 
-  private rest(delayMs: number): Promise<void> {
+  private wait(delayMs: number): Promise<void> {
     return new Promise((resolve) => {
       const timer = setTimeout(resolve, Math.max(0, delayMs));
       this.wake = () => {
@@ -162,7 +160,7 @@ class Soak {
     const engine = directorySize(join(directory, 'engine'));
     return {
       resident: totalBytes,
-      own: anonymousBytes,
+      anonymous: anonymousBytes,
       heap: metric('nodejs_heap_size_used_bytes'),
       external: metric('nodejs_external_memory_bytes'),
       handles: readdirSync(`/proc/${pid}/fd`).length,
@@ -175,7 +173,9 @@ class Soak {
     };
   }
 
-  /** `errors`: all so far, so that the screen tells in which minute one came. */
+  /**
+   * Prints a progress line. `errors` is cumulative, so the output shows in which minute an error occurred.
+   */
   private summarize(errors: string): void {
     const last = this.rows.at(-1)!;
     const resident = last.nodes.map((node) => (node.resident / 2 ** 20).toFixed(0)).join(', ');
@@ -207,7 +207,7 @@ class Soak {
 
   private rates(): Chart {
     const points = this.rows.map(({ atSeconds, perSecond }) => [atSeconds / 60, perSecond] as const);
-    return { title: 'requests', unit: 'a second, all clients', series: [{ name: 'all', points }] };
+    return { title: 'requests', unit: 'per second, all clients', series: [{ name: 'all', points }] };
   }
 
   private finish(load: SoakLoad): Verdict {
@@ -215,7 +215,7 @@ class Soak {
     this.draw();
     const minutes = (this.rows.at(-1)?.atSeconds ?? 0) / 60;
     report.line(`${load.done} requests in ${minutes.toFixed(1)} minutes; errors: ${load.errors || 'none'}`);
-    if (this.interruptedBy !== undefined) report.line(`broken off by ${this.interruptedBy}`);
+    if (this.interruptedBy !== undefined) report.line(`interrupted by ${this.interruptedBy}`);
     const addRow = startTable(report, {
       name: 'soak',
       notes: [
@@ -234,9 +234,9 @@ class Soak {
       const samples = this.rows.map(({ atSeconds, nodes }) => ({ atSeconds, value: nodes[at]![name] }));
       const rise = relativeGrowth(samples);
       const percent = `${(rise * 100).toFixed(1)} %`;
-      const what = `${name} of node-${node} rises by ${percent} in the last half`;
+      const what = `${name} of node-${node} grew by ${percent} in the second half`;
       if (mustBeFlat && Number.isNaN(rise))
-        this.report.skipped(`${name} of node-${node}: too short for a verdict`);
+        this.report.skipped(`${name} of node-${node}: the run is too short to measure growth`);
       else if (mustBeFlat) this.report.check(what, rise <= GROWTH_MAX);
       return `${((samples.at(-1)?.value ?? Number.NaN) / scale).toFixed(0)} (${percent})`;
     });
@@ -244,7 +244,7 @@ class Soak {
   }
 }
 
-/** Files that lie in the folder itself, as far as they are still there. */
+/** Returns the total size of the files in a directory, excluding subdirectories. */
 function directorySize(directory: string): number {
   let bytes = 0;
   for (const name of readdirSync(directory)) {
@@ -252,7 +252,7 @@ function directorySize(directory: string): number {
       const file = statSync(join(directory, name));
       if (file.isFile()) bytes += file.size;
     } catch {
-      // Gone since it was listed.
+      // The file was deleted after it was listed.
     }
   }
   return bytes;

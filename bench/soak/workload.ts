@@ -1,9 +1,9 @@
 /**
- * What the soak asks for: strings, hashes, lists, sets and sorted sets, written, overwritten, read, shortened, deleted and left to
- * expire, at full speed; and now and then a large key that is built and goes.
+ * The soak test's workload. It writes, reads, trims, deletes and expires strings, hashes, lists, sets and
+ * sorted sets, and periodically builds and removes a large key.
  *
- * Every kind has a bounded space of keys and of elements, small enough to be filled within minutes and larger than the pools: so
- * that whatever grows after that should not. Which command comes next is drawn from seeded dice.
+ * The key space is larger than the buffer pool but fills within minutes, so nothing should grow after that.
+ * Commands are chosen by a seeded random generator.
  */
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { type Argument, command, type PipelinedClient, summarizeErrors } from '../load/pipelined-client.js';
@@ -21,14 +21,14 @@ const SORTED_MEMBERS = 500;
 const EXPIRES_SECONDS_MIN = 5;
 const EXPIRES_SECONDS_MAX = 180;
 
-/** Large keys: built in small commands, then deleted, overwritten, or left to expire, in turn. */
+/** The large key is built with small commands, and then deleted, overwritten or expired, in rotation. */
 const LARGE_MEMBERS = 100_000;
 const LARGE_MEMBERS_PER_COMMAND = 200;
 const LARGE_EVERY_MS = 20_000;
 
 /**
- * Random, so that tables can't be made smaller: an alphabet, repeated, went to disk as a tenth of itself, and of the engine's folder
- * most was then what waited to be merged, which comes and goes.
+ * Values are random so that they do not compress. With compressible values, the engine's size is dominated by
+ * data that awaits compaction, which fluctuates.
  */
 const FILLER_CHARACTERS = 1 << 20;
 const FILLER = randomText(FILLER_CHARACTERS);
@@ -71,7 +71,7 @@ const field = (rng: Rng): string => `field:${rng.below(FIELDS)}`;
 const element = (rng: Rng): string => `member:${rng.below(SET_MEMBERS)}`;
 const ranked = (rng: Rng): string => `member:${rng.below(SORTED_MEMBERS)}`;
 
-/** Each with its share of a hundred. */
+/** Each command has a weight. The weights add up to 100. */
 const DRAWS: readonly (readonly [share: number, draw: Draw])[] = [
   [16, (rng) => ['SET', string(rng), rng.text(STRING_BYTES_MAX)]],
   [12, (rng) => ['SET', string(rng), rng.text(STRING_BYTES_MAX), 'EX', rng.seconds()]],
@@ -101,14 +101,14 @@ function draw(rng: Rng): readonly Argument[] {
     if (left < share) return one(rng);
     left -= share;
   }
-  throw new Error('shares that do not add up');
+  throw new Error('the command weights are inconsistent');
 }
 
 export class SoakLoad {
   done = 0;
-  /** Connections that were lost: an hour without one is what a user expects. */
+  /** The number of lost connections, which should be zero. */
   lost = 0;
-  private over = false;
+  private isStopped = false;
   private readonly running: Promise<unknown>;
 
   constructor(
@@ -117,7 +117,7 @@ export class SoakLoad {
     seed: number,
   ) {
     const drives = clients.flatMap((client, at) =>
-      Array.from({ length: depth }, (_, lane) => this.drive(client, new Rng(seededRandom(seed, at, lane)))),
+      Array.from({ length: depth }, (_, loop) => this.drive(client, new Rng(seededRandom(seed, at, loop)))),
     );
     this.running = Promise.all([...drives, this.driveLarge(clients[0]!)]);
   }
@@ -127,14 +127,14 @@ export class SoakLoad {
   }
 
   async stop(): Promise<void> {
-    this.over = true;
+    this.isStopped = true;
     await this.running;
     for (const client of this.clients) client.close();
   }
 
   private async drive(client: PipelinedClient, rng: Rng): Promise<void> {
     try {
-      while (!this.over) {
+      while (!this.isStopped) {
         await client.send(command(...draw(rng)));
         this.done++;
       }
@@ -151,17 +151,17 @@ export class SoakLoad {
     ];
     const rng = new Rng(seededRandom(0));
     try {
-      for (let round = 0; !this.over; round++) {
+      for (let round = 0; !this.isStopped; round++) {
         const startMs = performance.now();
-        // What was overwritten by a string would refuse members.
+        // The key may hold a string from the previous round, which would make SADD fail.
         await client.send(command('DEL', 'large'));
-        for (let at = 0; at < LARGE_MEMBERS && !this.over; at += LARGE_MEMBERS_PER_COMMAND) {
+        for (let at = 0; at < LARGE_MEMBERS && !this.isStopped; at += LARGE_MEMBERS_PER_COMMAND) {
           const some = Array.from({ length: LARGE_MEMBERS_PER_COMMAND }, (_, i) => `member:${at + i}`);
           await client.send(command('SADD', 'large', ...some));
         }
         await client.send(command(...ends[round % ends.length]!(rng)));
         const leftMs = LARGE_EVERY_MS - (performance.now() - startMs);
-        if (leftMs > 0 && !this.over) await new Promise((resolve) => setTimeout(resolve, leftMs));
+        if (leftMs > 0 && !this.isStopped) await new Promise((resolve) => setTimeout(resolve, leftMs));
       }
     } catch {
       this.lost++;

@@ -1,11 +1,9 @@
 /**
- * `cold` and `restart`: 10 million keys of 200 bytes on three nodes, each with all of them, under a pool of 256 MiB.
+ * The `cold` and `restart` scenarios: 10 million keys of 200 bytes on three nodes with 256 MiB buffer pools.
  *
- * Hot: a small range of keys, over and over. Cold: any of them. redis-benchmark asks through node 1, so that two requests of three
- * are forwarded. The data is loaded once for both, in MSETs of keys of one slot; with `--folder` it is there for the next run, too.
- *
- * Restart: from the start of the process to its own word that it is ready (`/readyz`), after SIGTERM and after SIGKILL; before the
- * latter writes were under way that no checkpoint has seen.
+ * `cold` measures GET and SET on a small set of hot keys and on all keys. Clients connect to node 1, so two
+ * thirds of the requests are forwarded. `restart` measures the time from process start until `/readyz`
+ * succeeds, after SIGTERM and after SIGKILL. Each restart follows writes that no checkpoint covers yet.
  */
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -52,7 +50,7 @@ export function runRestart(bench: StorageBench): Promise<void> {
   return withLoadedCluster(bench, (fixture) => measureRestart(bench, fixture));
 }
 
-/** A cluster with the data in it. */
+/** Starts a cluster, loads the data unless the directory already has it, and runs `measure`. */
 async function withLoadedCluster(
   bench: StorageBench,
   measure: (fixture: Fixture) => Promise<void>,
@@ -75,8 +73,13 @@ async function withLoadedCluster(
   }
 }
 
-async function load(bench: StorageBench, cluster: ProbedCluster, keys: number, mark: string): Promise<void> {
-  if (existsSync(mark)) return;
+async function load(
+  bench: StorageBench,
+  cluster: ProbedCluster,
+  keys: number,
+  marker: string,
+): Promise<void> {
+  if (existsSync(marker)) return;
   const startMs = performance.now();
   const clients = await cluster.clients();
   const loader = new Loader(cluster, clients, keys);
@@ -85,16 +88,16 @@ async function load(bench: StorageBench, cluster: ProbedCluster, keys: number, m
   if (errors !== '') throw new Error(`loading: ${errors}`);
   for (const client of clients) client.close();
   const seconds = (performance.now() - startMs) / 1000;
-  await cluster.written();
+  await cluster.waitUntilFlushed();
   const { totalBytes } = cluster.memory.take();
   const rate = `${(keys / seconds).toFixed(0)}/s`;
   bench.report.line(
-    `loaded ${keys} keys in ${seconds.toFixed(0)} s, ${rate}; resident at most ${formatMib(totalBytes)}`,
+    `loaded ${keys} keys in ${seconds.toFixed(0)} s, ${rate}; peak RSS ${formatMib(totalBytes)}`,
   );
-  writeFileSync(mark, '');
+  writeFileSync(marker, '');
 }
 
-/** Each key once, in MSETs of keys of one slot, sent to the slot's leader. */
+/** Writes every key once, with single-slot MSETs that go directly to the slot's leader. */
 class Loader {
   private readonly waiting: string[][];
   private readonly value = 'v'.repeat(VALUE_BYTES);
@@ -117,7 +120,7 @@ class Loader {
       if (this.waiting[slot]!.length > 0) await this.send(slot);
   }
 
-  /** A slot that has enough keys for a command. */
+  /** Generates keys until a slot has enough for one command, and returns that slot. */
   private nextFull(): number | undefined {
     while (this.number < this.keys) {
       const key = benchmarkKey(this.number++);
@@ -162,7 +165,7 @@ async function measureCold(bench: StorageBench, fixture: Fixture): Promise<void>
   );
   let peakBytes = 0;
   for (const one of createLoads(fixture)) {
-    await cluster.written();
+    await cluster.waitUntilFlushed();
     await cluster.probeAll();
     await cluster.machine.take();
     cluster.memory.take();
@@ -182,7 +185,7 @@ async function measureCold(bench: StorageBench, fixture: Fixture): Promise<void>
       report.below(`event-loop delay p99.9, ${one.name}`, loopMs, LOOP_P999_MS_MAX, 'ms');
   }
   const beyond = (peakBytes - poolBytes) / 1e6;
-  report.below('resident memory of a node beyond its pool', beyond, BEYOND_POOL_BYTES_MAX / 1e6, 'MB');
+  report.below('RSS of a node in excess of its buffer pool', beyond, BEYOND_POOL_BYTES_MAX / 1e6, 'MB');
 }
 
 function createLoads({ keys, requests }: Fixture): readonly Measurement[] {
@@ -221,7 +224,7 @@ async function measureRestart(
     }
     const binlogBytes = await cluster.talus.metric(3, 'talus_binlog_bytes');
     bench.report.below(
-      `restart after ${name}, the longest of ${RESTARTS}`,
+      `restart after ${name}, slowest of ${RESTARTS}`,
       Math.max(...times),
       READY_MS_MAX,
       'ms',
@@ -234,11 +237,11 @@ async function restart(cluster: ProbedCluster, node: number, name: 'SIGTERM' | '
   const pid = cluster.pid(node);
   signal(pid, name);
   if (!(await waitUntil(() => !isAlive(pid), RESTART_TIMEOUT_MS)))
-    throw new Error(`node-${node} does not stop`);
+    throw new Error(`node-${node} did not stop`);
   const startMs = performance.now();
   cluster.talus.startAgain(`node-${node}`);
   const isBack = await waitUntil(() => cluster.talus.isReady(node), RESTART_TIMEOUT_MS, 10);
-  if (!isBack) throw new Error(`node-${node} is not back after ${RESTART_TIMEOUT_MS} ms`);
+  if (!isBack) throw new Error(`node-${node} was not ready within ${RESTART_TIMEOUT_MS} ms`);
   const tookMs = performance.now() - startMs;
   await cluster.refreshLeaders();
   return tookMs;

@@ -1,7 +1,6 @@
 /**
- * `drop`: a key with 10 million members is deleted, and what the other clients feel of it until its pages are gone.
- *
- * The others ask at a fixed pace, on every slot, that of the large key included. Redis deletes it in one go, in its only thread.
+ * The `drop` scenario: deletes a set of 10 million members and measures the latency of bystander clients
+ * until its pages have been reclaimed. Redis frees the set synchronously on its main thread.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { waitUntil } from '../../testkit/processes.js';
@@ -18,14 +17,14 @@ const MEMBERS = 10_000_000;
 const SLOTS = 16;
 const KEY = 'large';
 const BEFORE_MS = 10_000;
-/** Until what nodes run for these requests is compiled: p99 is above 40 ms in the first two seconds, and falls for twenty. */
+/** The JIT compiler needs this long: p99 is above 40 ms in the first two seconds and falls for twenty. */
 const WARM_MS = 30_000;
 const RECLAIMED_MS_MAX = 600_000;
-/** Each look is a whole page of metrics of each node. */
+/** Each poll renders all metrics on every node, so poll rarely. */
 const POLL_MS = 1000;
 const BYSTANDER_P99_MS_MAX = 20;
 const CONNECTIONS = 9;
-/** Of Redis, which may be writing its log anew. */
+/** Redis may be rewriting its append-only file after the load. */
 const IDLE_POLL_MS = 2000;
 const IDLE_TIMEOUT_MS = 60_000;
 
@@ -42,13 +41,8 @@ export async function runDrop(bench: StorageBench): Promise<void> {
   const { report } = bench;
   const talusResult = await measureTalus(bench, members);
   const baselineResult = await measureRedis(members);
-  report.line(`event loop p99.9 meanwhile ${talusResult.loopP999Ms} ms`);
-  report.below(
-    "other clients' p99 until the pages are gone",
-    talusResult.during.p99Ms,
-    BYSTANDER_P99_MS_MAX,
-    'ms',
-  );
+  report.line(`event loop p99.9 during reclaiming: ${talusResult.loopP999Ms} ms`);
+  report.below('bystander p99 during reclaiming', talusResult.during.p99Ms, BYSTANDER_P99_MS_MAX, 'ms');
   const addRow = bench.table(
     [
       `A set of ${members} members, three nodes, ${SLOTS} slots. Bystanders send ${BYSTANDER_RATE} requests/s.`,
@@ -76,7 +70,7 @@ async function measureTalus(bench: StorageBench, members: number): Promise<DropR
     const startMs = performance.now();
     await fillSet(cluster.talus.respPort(cluster.leaderOf(KEY)), KEY, members);
     bench.report.line(`built in ${((performance.now() - startMs) / 1000).toFixed(0)} s`);
-    await cluster.written();
+    await cluster.waitUntilFlushed();
     const isReclaimed = async (): Promise<boolean> => {
       const left = await Promise.all(
         cluster.nodes.map((node) => cluster.talus.metric(node, 'talus_reclaiming')),
@@ -127,21 +121,21 @@ async function drop(
   isReclaimed: () => Promise<boolean>,
   onStart: () => Promise<void>,
 ): Promise<Omit<DropResult, 'loopP999Ms'>> {
-  const others = new Bystanders(clients);
+  const bystanders = new Bystanders(clients);
   await sleep(WARM_MS);
-  others.take();
+  bystanders.take();
   await sleep(BEFORE_MS);
-  const before = others.take();
+  const before = bystanders.take();
   await onStart();
   const startMs = performance.now();
   const repliedMs = await client.send(command('DEL', KEY));
-  // Not before the checkpoint that names the pages as garbage.
+  // Reclaiming starts only after a checkpoint has marked the pages as garbage.
   await sleep(BEFORE_MS / 10);
   if (!(await waitUntil(isReclaimed, RECLAIMED_MS_MAX, POLL_MS)))
-    throw new Error('pages are left of a key that is gone');
+    throw new Error('timed out waiting for the pages to be reclaimed');
   const reclaimedMs = performance.now() - startMs;
   await sleep(BEFORE_MS / 10);
-  const during = others.take();
-  await others.stop();
+  const during = bystanders.take();
+  await bystanders.stop();
   return { before, during, repliedMs, reclaimedMs };
 }

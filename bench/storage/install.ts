@@ -1,8 +1,8 @@
 /**
- * `install`: a node that was away for longer than the log is kept is filled by snapshots, while the leaders serve.
+ * The `install` scenario: a node catches up through snapshots while the leaders serve requests.
  *
- * Node 3 is killed, a million keys are written, little log is kept, and node 3 starts again: all of its slots are sent whole. Counted
- * from the first transfer that is under way to the moment when the node holds as many keys as the others.
+ * Node 3 is killed, a million keys are written with a short log retention, and node 3 is restarted. The time
+ * is measured from the start of the first transfer until the node has as many keys as the bystanders.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isAlive, signal, waitUntil } from '../../testkit/processes.js';
@@ -20,7 +20,7 @@ const OFFLINE_NODE = 3;
 const KEYS_PER_SECOND_MIN = 50_000;
 const LOG_TAIL_BYTES = 1 << 20;
 const INSTALLED_MS_MAX = 600_000;
-/** Each look is a whole page of metrics: every 20 ms that was a tenth of the event loop. */
+/** Each poll renders all metrics. Polling every 20 ms used a tenth of the event loop. */
 const POLL_MS = 200;
 const DEPTH = 64;
 const BEFORE_MS = 10_000;
@@ -52,35 +52,37 @@ async function load(cluster: ProbedCluster, keys: number): Promise<void> {
   let number = 0;
   await client.run(DEPTH, () => (number < keys ? command('SET', benchmarkKey(number++), value) : undefined));
   const failed = summarizeErrors([client]);
-  // While the dead node's slots find new leaders some may be refused: they are fewer keys, and no error of the measurement.
+  // Some writes may be rejected while new leaders are elected. That only reduces the number of keys.
   if (failed !== '') process.stdout.write(`while loading: ${failed}\n`);
   client.close();
-  await cluster.written([1, 2]);
+  await cluster.waitUntilFlushed([1, 2]);
 }
 
 async function install(bench: StorageBench, cluster: ProbedCluster, keys: number): Promise<void> {
   const { report } = bench;
   const metric = (node: number, name: string): Promise<number> =>
     cluster.talus.metric(node, name).catch(() => Number.NaN);
-  const others = new Bystanders(await Promise.all([1, 2, 1, 2].map((node) => cluster.client(node))));
-  // They add keys of their own, and then no more.
+  const bystanders = new Bystanders(await Promise.all([1, 2, 1, 2].map((node) => cluster.client(node))));
+  // Wait until the bystanders have created all of their keys.
   await sleep(BEFORE_MS);
-  others.take();
+  bystanders.take();
   await sleep(BEFORE_MS);
-  const before = others.take();
+  const before = bystanders.take();
   const expected = await metric(1, 'talus_keys');
   await Promise.all([1, 2].map((node) => cluster.probe(node)));
   cluster.talus.startAgain(`node-${OFFLINE_NODE}`);
   const hasStarted = async (): Promise<boolean> => (await metric(OFFLINE_NODE, 'talus_snapshots_active')) > 0;
-  if (!(await waitUntil(hasStarted, INSTALLED_MS_MAX, POLL_MS))) throw new Error('no snapshot begins');
+  if (!(await waitUntil(hasStarted, INSTALLED_MS_MAX, POLL_MS)))
+    throw new Error('timed out waiting for a snapshot transfer');
   const startMs = performance.now();
-  others.take();
+  bystanders.take();
   const hasAllKeys = async (): Promise<boolean> => (await metric(OFFLINE_NODE, 'talus_keys')) === expected;
-  if (!(await waitUntil(hasAllKeys, INSTALLED_MS_MAX, POLL_MS))) throw new Error('the node is not filled');
+  if (!(await waitUntil(hasAllKeys, INSTALLED_MS_MAX, POLL_MS)))
+    throw new Error('timed out waiting for the node to catch up');
   const seconds = (performance.now() - startMs) / 1000;
-  const during = others.take();
+  const during = bystanders.take();
   const probes = await Promise.all([1, 2].map((node) => cluster.probe(node)));
-  await others.stop();
+  await bystanders.stop();
   const received = await metric(OFFLINE_NODE, 'talus_snapshots_received_total');
   const bytes = await metric(OFFLINE_NODE, 'talus_snapshot_received_bytes_total');
   const rate = expected / seconds;

@@ -1,7 +1,6 @@
 /**
- * Fills a set, in a process of its own: what it leaves behind there is not collected, or walked by the kernel, while others are timed.
- *
- * The members are added in the order in which a set keeps them, because that is quick; the key is the same.
+ * Fills a large set from a child process, so that the resulting garbage does not disturb the process that
+ * takes the measurements. Members are added in hash order, which is faster and produces the same set.
  */
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -12,11 +11,11 @@ const FILE = fileURLToPath(import.meta.url);
 const MEMBERS_PER_COMMAND = 1000;
 const COMMANDS_IN_FLIGHT = 8;
 
-/** `key` on the server at `port` has `members` more members when it resolves. */
+/** Adds `members` members to `key` on the server at `port`. */
 export async function fillSet(port: number, key: string, members: number): Promise<void> {
   const child = fork(FILE, [`${port}`, key, `${members}`], { execArgv: [] });
   const code = await new Promise((resolve) => child.once('exit', resolve));
-  if (code !== 0) throw new Error(`the set ${key} could not be filled`);
+  if (code !== 0) throw new Error(`failed to fill the set ${key}`);
 }
 
 async function fill(port: number, key: string, members: number): Promise<void> {
@@ -34,13 +33,13 @@ async function fill(port: number, key: string, members: number): Promise<void> {
   if (errors !== '') throw new Error(`SADD: ${errors}`);
 }
 
-/** Above any number of members: the number and the greater part of the hash fit a double together. */
+/** A member's number is below this limit, so it fits into a double together with 28 bits of its hash. */
 const MEMBERS_MAX = 2 ** 24;
 const HASH_DIVISOR = 2 ** 4;
 
 const memberName = (number: number): string => `member:${number}`;
 
-/** Each member's number below its hash. */
+/** Returns sorted values with a member's hash in the high bits and its number in the low bits. */
 function sortByHash(members: number): Float64Array {
   const packed = new Float64Array(members);
   for (let number = 0; number < members; number++) {

@@ -1,8 +1,9 @@
 /**
- * `npm run bench -- ranges`: keys that only grow, written into a new table by range, which splits itself meanwhile; and into a table by hash.
+ * `npm run bench -- ranges`: writes ascending keys to a range-partitioned table, which splits as it grows,
+ * and to a hash-partitioned table.
  *
- * Three nodes, clients at all of them. Both tables are written to in turns, so that whatever disturbs one disturbs the other; the one by hash, which gets
- * slower as it grows, one time in four.
+ * The tables take turns, so that other activity on the machine affects both. The hash-partitioned table slows
+ * down as it grows, so it only takes part in every fourth turn.
  */
 import { randomBytes } from 'node:crypto';
 import { talusOutput } from '../../testkit/admin.js';
@@ -16,9 +17,9 @@ import { fetchSlots } from '../servers/cluster-queries.js';
 const CLIENTS = 24;
 const DEPTH = 50;
 const VALUE_BYTES = 100;
-/** Written in one turn. */
+/** The number of keys written in one turn. */
 const TURN_KEYS = 250_000;
-/** Turns of the table by range for each of the other. */
+/** The number of turns of the range-partitioned table for each turn of the hash-partitioned one. */
 const TURNS = 4;
 const TABLES = ['by-hash', 'by-range'] as const;
 type Name = (typeof TABLES)[number];
@@ -54,11 +55,11 @@ export async function runRanges(args: readonly string[]): Promise<Verdict> {
       }
       const slots = await fetchSlots(cluster, 'by-range');
       const { leaderNodeId } = slots.find(({ keysOf }) => keysOf?.endsWith('the end'))!;
-      // 0: the slot is being handed on.
+      // The ID is 0 during a leadership transfer.
       if (leaderNodeId !== 0) leaders.add(leaderNodeId);
       const rates = TABLES.map((name) => `${name} ${keysPerSecond(written[name]).toFixed(0)}/s`).join(', ');
       report.line(
-        `${written['by-range'].keys} keys: ${rates}; ${slots.length} slots, node ${leaderNodeId} leads the newest`,
+        `${written['by-range'].keys} keys: ${rates}; ${slots.length} slots, node ${leaderNodeId} leads the last slot`,
       );
     }
     const slots = await fetchSlots(cluster, 'by-range');
@@ -66,14 +67,11 @@ export async function runRanges(args: readonly string[]): Promise<Verdict> {
     const counts = await Promise.all(TABLES.map((name) => countKeys(cluster, name)));
     const [hash, range] = TABLES.map((name) => keysPerSecond(written[name])) as [number, number];
     const ratio = { value: range / hash, isUpperBound: false };
-    report.ratioAtLeast('written by range, beside by hash', ratio, 0.5);
-    report.atLeast('slots of the table by range', slots.length, 3, 'slots');
+    report.ratioAtLeast('throughput of range relative to hash partitioning', ratio, 0.5);
+    report.atLeast('size of the range-partitioned table', slots.length, 3, 'slots');
+    report.check('every node leads a slot and has led the last slot', led.size === 3 && leaders.size === 3);
     report.check(
-      'each node leads some of them, and has led the newest',
-      led.size === 3 && leaders.size === 3,
-    );
-    report.check(
-      'all keys are there',
+      'no keys are missing',
       TABLES.every((name, at) => counts[at] === written[name].keys),
     );
     const addRow = startTable(report, {
@@ -111,7 +109,7 @@ async function write(cluster: TalusCluster, name: Name, from: number, report: Re
   await Promise.all(clients.map((client) => client.run(DEPTH, next)));
   const seconds = (performance.now() - startMs) / 1000;
   const errors = summarizeErrors(clients);
-  if (errors !== '') report.check(`${name}: no error (${errors})`, false);
+  if (errors !== '') report.check(`${name}: no errors (${errors})`, false);
   for (const client of clients) client.close();
   return seconds;
 }

@@ -1,9 +1,10 @@
 /**
- * `rank`: what is asked for by rank or by position costs as much in a million as in ten thousand, nearly.
+ * The `rank` scenario: checks that access by rank or position costs about the same in a collection of a
+ * million elements as in one of ten thousand.
  *
- * One client, one call at a time, at the node that leads the key's slot. Two figures of each call: the time that the server spent
- * on it (the handler's run, or the application of the whole entry, by loop-probe.ts), which the goals speak of, and the round trip
- * as the client felt it, beside PING and SET, which cost the same without any collection, and beside redis-server.
+ * One client sends one command at a time to the slot's leader. The thresholds apply to the execution time on
+ * the server (probes/loop-probe.ts). The round-trip time is reported too, along with PING, SET and Redis for
+ * comparison.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Argument, command, type PipelinedClient, summarizeErrors } from '../load/pipelined-client.js';
@@ -17,7 +18,7 @@ const SMALL = 10_000;
 const LARGE = 1_000_000;
 const LARGE_MIN = 20_000;
 const SLOTS = 16;
-/** A slot's share holds the largest key, so that what is measured is warm. */
+/** Large enough that one slot's share of the pool holds the largest key. */
 const POOL_BYTES = 4 * 2 ** 30;
 const WARM_CALLS = 500;
 const CALLS = 5000;
@@ -29,7 +30,7 @@ const GROWTH_MAX = 3;
 
 interface Call {
   readonly name: string;
-  /** By which the server's own time is kept. */
+  /** The name under which the probe records the execution time. */
   readonly command: string;
   words(size: number, at: number): readonly Argument[];
 }
@@ -71,12 +72,12 @@ const REFERENCES: readonly Call[] = [
   { name: 'SET', command: 'SET', words: (size, at) => ['SET', `plain:${size}`, at] },
 ];
 
-/** Where the calls go: for a cluster, to the node that leads the key. */
+/** The server under test. */
 interface Target {
   clientFor(key: string): PipelinedClient;
-  /** The server's own times of that command since they were last asked, in microseconds; undefined where it has none. */
+  /** Returns the command's p99 execution time since the previous call, or undefined if it is not measured. */
   serverP99Us(command: string): Promise<number | undefined>;
-  /** What was built is at rest. */
+  /** Waits until the server has finished its background work. */
   settled(): Promise<void>;
 }
 
@@ -91,7 +92,9 @@ export async function runRank(bench: StorageBench): Promise<void> {
   const calls = Math.max(CALLS_MIN, Math.round(CALLS * bench.scale));
   const startMs = performance.now();
   const talusResult = await measureTalus([SMALL, large], calls);
-  bench.report.line(`talus built and asked in ${((performance.now() - startMs) / 1000).toFixed(0)} s`);
+  bench.report.line(
+    `Talus was loaded and measured in ${((performance.now() - startMs) / 1000).toFixed(0)} s`,
+  );
   const baselineResult = await measureRedis([SMALL, large], calls);
   const addRow = bench.table(
     [
@@ -110,7 +113,7 @@ export async function runRank(bench: StorageBench): Promise<void> {
     addRow([name, server, trips, slowTrips, redisTrips]);
     if (us === undefined || REFERENCES.some((one) => one.name === name)) continue;
     bench.report.below(`${name} in ${large}, p99 at the server`, us / 1000, SERVER_P99_MS_MAX, 'ms');
-    bench.report.below(`${name}: ${large} as a multiple of ${SMALL}`, us / smallUs!, GROWTH_MAX, 'times');
+    bench.report.below(`${name}: ${large} relative to ${SMALL}`, us / smallUs!, GROWTH_MAX, 'times');
   }
 }
 
@@ -122,11 +125,11 @@ async function measureTalus(sizes: readonly number[], calls: number): Promise<Ma
     const timed = await measure(sizes, calls, clients, {
       clientFor: (key) => clients[cluster.leaderOf(key) - 1]!,
       serverP99Us: async (name) => {
-        // Of all nodes: a read runs at the leader, wherever that is by now, an entry on every replica.
+        // Merge all nodes, because reads run on the current leader and writes on every replica.
         const probes = await cluster.probeAll();
         return quantileOfCounts(mergeCounts(probes.map(({ runs }) => runs[name])), 0.99);
       },
-      settled: () => cluster.written(),
+      settled: () => cluster.waitUntilFlushed(),
     });
     for (const client of clients) client.close();
     return timed;
@@ -151,7 +154,7 @@ async function measureRedis(sizes: readonly number[], calls: number): Promise<Ma
   }
 }
 
-/** By `<call> <size>`. */
+/** Returns the results, keyed by `<call> <size>`. */
 async function measure(
   sizes: readonly number[],
   calls: number,

@@ -1,13 +1,9 @@
 /**
- * `npm run bench:storage`: more data than memory, large collections, large keys that go, and members that are filled: each line
- * with its goal, and where Redis has the same call, beside `redis-server`.
+ * `npm run bench -- storage`: data larger than memory, restarts, large collections and snapshots.
  *
- *   --only cold,restart,rank,drop,install   some of the lines
- *   --scale 0.1                             a tenth of the data, and of the pool; the goals stay
- *   --folder F                              keep the data of `cold` and `restart` in F: a second run need not load it again
- *
- * Figures of each line go to `bench/out/storage-<line>.json`, of which `node dist/bench/storage-page.js` makes the tables of
- * bench/README.md.
+ *     --only cold,restart,rank,drop,install   run only these scenarios
+ *     --scale 0.1     scale the data and the buffer pool, but not the thresholds
+ *     --directory D   keep the data of `cold` and `restart` in D for the next run
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -20,11 +16,11 @@ import { runDrop } from './drop.js';
 import { runInstall } from './install.js';
 import { runRank } from './rank.js';
 
-/** What a line needs, and where it leaves its figures. */
+/** The context of a scenario. */
 export interface StorageBench {
   readonly report: Report;
   readonly scale: number;
-  /** For data that several lines share, or several runs. */
+  /** Holds data that several scenarios or runs share. */
   readonly directory: string;
   /** Starts the scenario's result table and returns the function that adds a row. */
   table(notes: readonly string[], columns: readonly string[]): (row: Row) => void;
@@ -44,22 +40,23 @@ export async function runStorage(args: readonly string[]): Promise<Verdict> {
     options: {
       only: { type: 'string', default: Object.keys(SCENARIOS).join() },
       scale: { type: 'string', default: '1' },
-      folder: { type: 'string' },
+      directory: { type: 'string' },
     },
   });
   const report = new Report('storage');
-  const directory = values.folder ?? mkdtempSync(join(tmpdir(), 'talus-storage-'));
-  if (values.folder === undefined)
+  const directory = values.directory ?? mkdtempSync(join(tmpdir(), 'talus-storage-'));
+  if (values.directory === undefined)
     process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
   for (const name of ['SIGINT', 'SIGTERM'] as const) process.once(name, () => process.exit(EXIT.fail));
   for (const name of values.only.split(',')) {
-    const line = SCENARIOS[name];
-    if (line === undefined) throw new Error(`--only ${name}: one of ${Object.keys(SCENARIOS).join(', ')}`);
+    const scenario = SCENARIOS[name];
+    if (scenario === undefined)
+      throw new Error(`--only ${name}: expected one of ${Object.keys(SCENARIOS).join(', ')}`);
     const scale = Number(values.scale);
     report.line(`--- ${name}`);
     const table: StorageBench['table'] = (notes, columns) =>
       startTable(report, { name: `storage-${name}`, notes, columns });
-    await line({ report, scale, directory, table });
+    await scenario({ report, scale, directory, table });
   }
   return report.finish();
 }

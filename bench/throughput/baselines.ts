@@ -1,9 +1,9 @@
 /**
- * `npm run bench`: Talus beside its peers on one machine, the same load on all.
+ * `npm run bench`: runs the same load on Talus and on its baselines, on one machine.
  *
- * Each combination of mix, connections and pipeline is a comparison (comparison.ts); the figures go to the screen as they come, and
- * whole into `bench/out/`. It has no goals: `npm run bench -- lines` has. What each peer promises for an answer is printed beside,
- * because a ratio between unequal promises is no rank.
+ * Each combination of mix, connection count and pipeline depth is one comparison (comparison.ts). There are
+ * no thresholds; see targets.ts for those. Each system's guarantee is printed first, because the systems do
+ * not promise the same.
  */
 
 import { machine, type Verdict } from '../report.js';
@@ -31,7 +31,7 @@ export async function runBaselines(args: readonly string[]): Promise<Verdict> {
     console.log('');
     const comparisons = await compareAll(options, systems);
     const file = await saveRawResults('baselines', { options, comparisons, skipped: pool.skipped });
-    console.log(`written to ${file}`);
+    console.log(`saved ${file}`);
     return pool.skipped.length > 0 ? 'skipped' : 'pass';
   } finally {
     await pool.stop();
@@ -69,8 +69,8 @@ function createLoads(options: BaselineOptions): readonly LoadSpec[] {
 }
 
 /**
- * Where our own generator was used for SET, the same peers once more under `redis-benchmark`, as far as it can serve them, beside
- * our own: so that nobody need take our generator's word.
+ * Validates the built-in generator. If it was used for SET, returns loads that repeat one comparison with
+ * both generators, on the systems that `redis-benchmark` supports.
  */
 function crossChecks(
   comparisons: readonly Comparison[],

@@ -1,9 +1,9 @@
 /**
- * One load on several peers, in turns: a round asks each of them once, and the medians over the rounds are compared. What the machine
- * does meanwhile falls on all alike.
+ * Runs one load on several systems. Each round measures every system once, so that other activity on the
+ * machine affects all of them alike, and the medians over the rounds are compared.
  *
- * All peers of a comparison get the same generator: `redis-benchmark` where it can serve every one of them, else the bench's own. The
- * servers of the others stay up and idle; a turn begins when they have gone quiet.
+ * All systems get the same generator: `redis-benchmark` if it supports all of them, otherwise the built-in
+ * one. All servers keep running, and a measurement starts only when they are idle.
  */
 
 import { parseMix } from '../load/commands.js';
@@ -27,7 +27,9 @@ export interface LoadSpec {
 }
 
 export interface Measurement extends LoadResult {
-  /** Of all of the peer's processes, in cores, warming up included; NaN where the system does not tell. */
+  /**
+   * The CPU usage of all the system's processes in cores, including the warm-up. NaN if there is no /proc.
+   */
   readonly serverCpu: number;
 }
 
@@ -35,7 +37,7 @@ export interface SystemStats {
   readonly name: string;
   readonly guarantee: string;
   readonly rounds: readonly Measurement[];
-  /** Medians. */
+  /** This field and the following ones are medians over the rounds. */
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
@@ -48,7 +50,7 @@ export interface Comparison {
 }
 
 const WARM_UP_SECONDS = 1;
-/** Of a server that has just been started: until its code is compiled and its buffers have grown. */
+/** The time that a new server needs to compile its code and grow its buffers. */
 const INITIAL_WARM_UP_SECONDS = 5;
 const FILL_CONNECTIONS = 50;
 const FILL_PIPELINE = 32;
@@ -80,7 +82,7 @@ export async function compare(
   return { load, generator, systems: capable.map((system) => summarizeRounds(system, results.get(system)!)) };
 }
 
-/** A first load that nobody counts: what is measured is a server that has been at work for a while. */
+/** Runs the load once without measuring it. */
 export async function warmUp(load: LoadSpec, systems: readonly System[]): Promise<void> {
   for (const system of systems) {
     if (supports(system, load))
@@ -88,7 +90,7 @@ export async function warmUp(load: LoadSpec, systems: readonly System[]): Promis
   }
 }
 
-/** Every key once, so that reads find something. */
+/** Writes every key once, so that reads find a value. */
 export async function fill(system: System, keys: number, valueBytes: number): Promise<void> {
   const load = { mix: 'fill', keys, valueBytes, pipeline: FILL_PIPELINE, connections: FILL_CONNECTIONS };
   const targets = (await system.targets('one')).slice(0, 1);
@@ -104,7 +106,7 @@ export async function fill(system: System, keys: number, valueBytes: number): Pr
   });
 }
 
-/** etcd knows no pipelining: its calls are streams, and `connections` counts callers. */
+/** etcd has no pipelining. Its calls are HTTP/2 streams, and `connections` is the number of callers. */
 function supports(system: System, load: LoadSpec): boolean {
   const { supportedCommands, protocol, mix = load.mix } = system;
   const isKnown =
@@ -119,7 +121,7 @@ async function createPlan(load: LoadSpec, system: System): Promise<LoadPlan> {
   return {
     ...{ protocol, mix, connections, pipeline, valueBytes, keys, seconds, warmSeconds: WARM_UP_SECONDS },
     targets: await system.targets(via),
-    // `redis-benchmark` can serve where nothing waits.
+    // Reads need no WAIT, which allows `redis-benchmark` to generate them.
     wait: system.wait && mix !== 'get',
     ...(rate === undefined ? {} : { rate }),
     ...(setupCommands === undefined ? {} : { setupCommands }),
@@ -129,7 +131,7 @@ async function createPlan(load: LoadSpec, system: System): Promise<LoadPlan> {
 function chooseGenerator(load: LoadSpec, plans: readonly LoadPlan[]): Comparison['generator'] {
   const serves = plans.every((plan) => plan.protocol === 'resp' && canServe(plan));
   if (load.generator === 'redis-benchmark' && !serves)
-    throw new Error('--generator redis-benchmark: it knows no WAIT, no etcd, no rate and one address only');
+    throw new Error('--generator redis-benchmark does not support WAIT, etcd, --rate or several addresses');
   if (load.generator !== 'auto') return load.generator;
   return serves ? 'redis-benchmark' : 'own';
 }
@@ -159,7 +161,7 @@ function summarizeRounds(system: System, rounds: readonly Measurement[]): System
   };
 }
 
-/** Processor time of all of the peer's processes for one command: the median of the rounds. */
+/** Returns the median CPU time per command over all of the system's processes. */
 export function cpuUsPerCommand({ rounds }: Pick<SystemStats, 'rounds'>): number {
   return quantile(
     rounds.map(({ serverCpu, perSecond }) => (serverCpu * 1e6) / perSecond),
@@ -167,15 +169,15 @@ export function cpuUsPerCommand({ rounds }: Pick<SystemStats, 'rounds'>): number
   );
 }
 
-/** A generator that is busy for more than this share of a core bounds what can be seen. */
+/** A generator that uses more than this share of a core may be the bottleneck. */
 const BUSY_CORES = 0.9;
 
-/** In one round or more the generator may have been the limit: the peer does as much at least. */
+/** Returns true if the generator may have limited the system's throughput in any round. */
 export function isLowerBound({ rounds }: Pick<SystemStats, 'rounds'>): boolean {
   return rounds.some(({ generatorCpu }) => generatorCpu > BUSY_CORES);
 }
 
-/** How fast the first is in units of the second; NaN where one was not measured. */
+/** Returns the throughput of `of` divided by that of `to`. The value is NaN if either was not measured. */
 export function ratio({ systems }: Pick<Comparison, 'systems'>, of: string, to: string): Ratio {
   const find = (name: string): SystemStats | undefined => systems.find((system) => system.name === name);
   const other = find(to);

@@ -1,4 +1,4 @@
-/** A comparison as lines for the screen. */
+/** Formats a comparison for the terminal. */
 
 import { quantile } from '../report.js';
 import {
@@ -19,7 +19,7 @@ export function formatLoad({ mix, connections, pipeline, rate, via }: LoadSpec):
 
 export function formatComparison(comparison: Comparison): string[] {
   const [talusResult] = comparison.systems;
-  const head = `${formatLoad(comparison.load)} (${comparison.generator === 'own' ? 'own generator' : 'redis-benchmark'})`;
+  const head = `${formatLoad(comparison.load)} (${comparison.generator === 'own' ? 'built-in generator' : 'redis-benchmark'})`;
   return [head, ...comparison.systems.map((system) => formatSystem(system, talusResult!)), ''];
 }
 
@@ -30,9 +30,9 @@ function formatSystem(system: SystemStats, talusResult: SystemStats): string {
   const words = [
     `  ${system.name.padEnd(15)}`,
     `${Math.round(system.perSecond)}/s`.padStart(10),
-    isFirst ? ''.padEnd(14) : `  ours ${(talusResult.perSecond / system.perSecond).toFixed(2)}x`.padEnd(14),
+    isFirst ? ''.padEnd(14) : ` ratio ${(talusResult.perSecond / system.perSecond).toFixed(2)}x`.padEnd(14),
     `p50 ${system.p50Ms.toFixed(2)} ms, p99 ${system.p99Ms.toFixed(2)} ms`.padEnd(34),
-    `CPU: servers ${median((one) => one.serverCpu)} (${cpuUsPerCommand(system).toFixed(1)} us a command), generator ${median((one) => one.generatorCpu)}`,
+    `CPU: servers ${median((one) => one.serverCpu)} (${cpuUsPerCommand(system).toFixed(1)} us per command), generator ${median((one) => one.generatorCpu)}`,
   ];
   return words.join('') + warnings(system);
 }
@@ -42,6 +42,6 @@ function warnings(system: SystemStats): string {
   const errors = rounds.reduce((sum, round) => sum + round.errors, 0);
   const first = rounds.find(({ firstError }) => firstError !== undefined)?.firstError;
   const words = errors > 0 ? [`${errors} ERRORS, first ${first}`] : [];
-  if (isLowerBound(system)) words.push('the generator was busy: a lower bound');
+  if (isLowerBound(system)) words.push('lower bound, because the generator was saturated');
   return words.length === 0 ? '' : `; ${words.join('; ')}`;
 }

@@ -1,4 +1,4 @@
-/** The options of `npm run bench`, checked: each refusal names the option, the value and what was expected. */
+/** Parses the options of the `baselines` benchmark. Each error names the option and the expected values. */
 import { parseArgs } from '../arguments.js';
 import { parseMix } from '../load/commands.js';
 import { VIAS, type Via } from '../servers/system.js';
@@ -23,7 +23,7 @@ export interface BaselineOptions {
   readonly mix: readonly string[];
   readonly slots: number;
   readonly nodes: number;
-  /** Pretended; undefined: nodes are as on hosts of their own. */
+  /** The number of simulated hosts. If undefined, each node counts as a separate host. */
   readonly hosts: number | undefined;
   readonly via: Via;
   readonly leaders: 'one' | 'spread';
@@ -84,13 +84,13 @@ export function parseBaselineOptions(args: readonly string[]): BaselineOptions {
   };
 }
 
-/** Of more nodes than replicas none holds all slots, and so none can lead all. */
+/** With more nodes than replicas, no node has every slot, so no node can lead them all. */
 function parseLeaders(text: string | undefined, via: Via, nodes: number): 'one' | 'spread' {
   const canLeadAll = nodes <= REPLICAS;
   if (text === undefined) return canLeadAll && (via === 'one' || via === 'other') ? 'one' : 'spread';
   const leaders = oneOf('leaders', text, ['one', 'spread'] as const);
   if (leaders === 'one' && !canLeadAll)
-    throw new Error(`--leaders: one of ${nodes} nodes holds no replica of some slots, expected spread`);
+    throw new Error(`--leaders: with ${nodes} nodes, no node can lead all slots; use spread`);
   return leaders;
 }
 

@@ -1,8 +1,6 @@
 /**
- * `npm run bench -- reads`: GET by lease beside GET by read index.
- *
- * Two clusters alike but for the setting `reads`, side by side, one loaded at a time and in turn: what the machine does meanwhile
- * then falls on both. What counts is the ratio of the medians.
+ * `npm run bench -- reads`: compares GET with lease reads and with read index reads. Two clusters that differ
+ * only in the `reads` setting take turns, and the medians are compared.
  */
 import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { parseArgs } from '../arguments.js';

@@ -22,9 +22,9 @@ test('what cannot be is refused with what was expected', () => {
     assert.throws(() => parseBaselineOptions(args), words);
   rejects(['--peers', 'redis'], /--baselines: "redis" is not valid, expected redis-wait, redis-async/);
   rejects(['--conns', '50,many'], /--conns: "many" is not valid, expected an integer from 1 to 10000/);
-  rejects(['--mix', '90/20'], /mix: "90\/20" is none of set, get/);
+  rejects(['--mix', '90/20'], /mix: "90\/20" is not one of set, get/);
   rejects(['--via', 'two'], /--via: "two" is not valid, expected one, other, all, cluster/);
   rejects(['--rate', '0'], /--rate: "0" is not valid, expected an integer from 1/);
   rejects(['--round', '1'], /--round/);
-  rejects(['--nodes', '6', '--leaders', 'one'], /--leaders: one of 6 nodes holds no replica of some slots/);
+  rejects(['--nodes', '6', '--leaders', 'one'], /--leaders: with 6 nodes, no node can lead all slots/);
 });

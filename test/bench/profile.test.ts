@@ -15,7 +15,7 @@ test("Node's frames count for the caller that is ours, and the collector for its
     { id: 4, callFrame: frame('onStreamRead', 'node:internal/stream_base_commons'), children: [6] },
     { id: 5, callFrame: frame('writev', 'node:internal/fs/promises') },
     { id: 6, callFrame: frame('constructor', 'file:///t/dist/src/raft/raft.js'), children: [7] },
-    { id: 7, callFrame: frame('concat', 'file:///t/dist/src/bytes.js') },
+    { id: 7, callFrame: frame('concat', 'file:///t/dist/src/util/bytes.js') },
   ];
   const samples = [2, 5, 3, 4, 6, 7];
   const { stages } = cpuCosts({
@@ -28,7 +28,7 @@ test("Node's frames count for the caller that is ours, and the collector for its
   assert.deepEqual(Object.fromEntries(stages), {
     binlog: 20,
     'garbage collection': 10,
-    'sockets of clients, in Node': 10,
+    'client sockets in Node.js': 10,
     Raft: 20,
   });
 });
