@@ -6,7 +6,6 @@ import { runStability } from './availability/stability.js';
 import { runDashboard } from './clients/dashboard.js';
 import { runWaitingClients } from './clients/waiting-clients.js';
 import { ALL_SUITES, runSuites, type SuiteName } from './compare/runner.js';
-import { runSimulated } from './compare/simulated.js';
 import { runProfile } from './profile/profile.js';
 import { EXIT, type Verdict } from './report.js';
 import { updateReadme } from './results.js';
@@ -24,6 +23,8 @@ const suite =
   (name: SuiteName): Benchmark =>
   (args) =>
     runSuites([name], args);
+/** Loaded on demand, because the simulator instruments classes that other benchmarks measure. */
+const runSimulated: Benchmark = async (args) => (await import('./compare/simulated.js')).runSimulated(args);
 const AVAILABILITY = ['idle', 'failover', 'drops', 'stability', 'reads'];
 
 const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description: string]>> = {

@@ -65,8 +65,8 @@ export class Report {
   }
 
   /** Records a check that has no numeric threshold. */
-  check(what: string, isSo: boolean): void {
-    this.checks.push({ verdict: isSo ? 'pass' : 'fail', text: what });
+  check(what: string, hasPassed: boolean): void {
+    this.checks.push({ verdict: hasPassed ? 'pass' : 'fail', text: what });
   }
 
   skipped(reason: string): void {

@@ -125,8 +125,8 @@ class Idle {
   private async restart(victim: number): Promise<void> {
     const startMs = performance.now();
     this.cluster.startAgain(`node-${victim}`);
-    const isBack = await waitUntil(() => this.cluster.isReady(victim), READY_MS_MAX, 100);
+    const isRestarted = await waitUntil(() => this.cluster.isReady(victim), READY_MS_MAX, 100);
     this.report.line(`node-${victim} was ready after ${(performance.now() - startMs).toFixed(0)} ms`);
-    this.report.check(`node-${victim} restarts`, isBack);
+    this.report.check(`node-${victim} restarts`, isRestarted);
   }
 }

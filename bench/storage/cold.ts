@@ -240,8 +240,8 @@ async function restart(cluster: ProbedCluster, node: number, name: 'SIGTERM' | '
     throw new Error(`node-${node} did not stop`);
   const startMs = performance.now();
   cluster.talus.startAgain(`node-${node}`);
-  const isBack = await waitUntil(() => cluster.talus.isReady(node), RESTART_TIMEOUT_MS, 10);
-  if (!isBack) throw new Error(`node-${node} was not ready within ${RESTART_TIMEOUT_MS} ms`);
+  const isRestarted = await waitUntil(() => cluster.talus.isReady(node), RESTART_TIMEOUT_MS, 10);
+  if (!isRestarted) throw new Error(`node-${node} was not ready within ${RESTART_TIMEOUT_MS} ms`);
   const tookMs = performance.now() - startMs;
   await cluster.refreshLeaders();
   return tookMs;
