@@ -112,7 +112,7 @@ const THREE_MACHINES = section(
   type('redis-cli -h 10.0.0.2 -p 9221 get greeting | grep -c DENIED', { prints: /^1$/m }),
   // `script` provides the terminal. Each line is typed when its prompt has appeared.
   type(
-    `for prompt in password: again:; do until grep -qs $prompt screen; do sleep 0.1; done; echo ${PASSWORD}; done |
+    `for prompt in Password: Confirm; do until grep -qs $prompt screen; do sleep 0.1; done; echo ${PASSWORD}; done |
       script -qefc 'npx talus table password default --password-prompt' screen`,
     { prints: /new password set/ },
   ),
