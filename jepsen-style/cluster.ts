@@ -1,10 +1,12 @@
 /**
- * A cluster as users have it: `talus start` in a process of its own, faults applied to real pids, and a killed
- * process started again with the configuration file that the launcher wrote for it.
+ * Runs a real Talus cluster for the fault-injection harness. It starts `talus start` as a child process,
+ * injects faults by pid, and restarts killed processes with the configuration files that the launcher wrote.
  *
- * The harness stands outside: it knows the command line, the pid files, the RESP ports and nothing else.
- * Invariant: `expected` holds exactly the processes that should be running; one of them that is gone without
- * the harness having ended it is a crash, and is reported.
+ * The harness treats the cluster as a black box: it only uses the command line, the pid files and the RESP
+ * ports.
+ *
+ * Invariant: `expected` holds exactly the processes that should be running. If one of them exits without the
+ * harness stopping it, that is reported as a crash.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,28 +17,28 @@ import { type Address, RespClient } from '../testkit/resp-client.js';
 import { PORT_OFFSETS, TalusCluster } from '../testkit/talus-cluster.js';
 import { Disks } from './disks.js';
 import { PeerProxies } from './peer-proxies.js';
-import { ownerOf } from './socket-owners.js';
-import { knowsTable, leadersOf, serves } from './topology.js';
+import { findSocketOwner } from './socket-owners.js';
+import { isServing, knowsTable, queryLeaders } from './topology.js';
 
 export interface ClusterOptions {
-  /** Data, logs and everything else of this cluster go below it. */
+  /** Directory for the cluster's data and logs. */
   readonly directory: string;
   readonly nodes: number;
-  /** Of the default table. */
+  /** Number of slots of the default table. */
   readonly slots?: number;
   /** As in `--metadata`; undefined for the embedded store. */
   readonly metadata: string | undefined;
-  /** The talus.js to start; undefined for this checkout's. */
+  /** Path of the `talus.js` to start. Defaults to the one in this checkout. */
   readonly program: string | undefined;
-  /** Lines of every node's configuration file, beside those that the launcher writes. */
+  /** Lines to add to every node's configuration file. */
   readonly nodeSettings?: readonly string[];
-  /** Peers reach each other through proxies, whose streams can be reset. */
+  /** Routes peer traffic through proxies, so that connections can be reset. */
   readonly withPeerProxies?: boolean;
-  /** Each node keeps its data on a disk of its own, whose power can be cut. Needs root. */
+  /** Gives each node its own disk, on which a power failure can be simulated. Requires root. */
   readonly withDisks?: boolean;
 }
 
-/** Of table default: each node leads some, and transactions go over several. */
+/** Default number of slots: enough that each node leads some, and that transactions span several. */
 const SLOTS = 16;
 const READY_MS_MAX = 120_000;
 const REPLY_MS_MAX = 90_000;
@@ -44,18 +46,20 @@ const STOP_MS_MAX = 20_000;
 const WATCH_MS = 250;
 /** Enough for a node's data at the default limits. The images are sparse. */
 const DISK_MIB = 4096;
-/** A blocked node answers late, at the earliest when it wakes. */
+/** Extra time to wait for a blocked node's reply after the block ends. */
 const WAKE_MS_MAX = 10_000;
 
 export class Cluster {
   readonly nodes: readonly Address[];
   private readonly expected = new Map<string, number>();
   private readonly crashed: string[] = [];
-  /** Under load: faults are for its leaders. */
+  /** The table under load. Faults target its leaders. */
   private table = 'default';
   private watch: NodeJS.Timeout | undefined;
 
-  /** Prepares the ports, disks and proxies. The cluster can be stopped from now on, and used after `start`. */
+  /**
+   * Prepares the ports, disks and proxies. The cluster can be stopped from now on, and used after `start`.
+   */
   static async prepare(options: ClusterOptions): Promise<Cluster> {
     const { directory, nodes, slots = SLOTS, metadata, program = TALUS } = options;
     const logDirectory = join(directory, 'logs');
@@ -66,7 +70,9 @@ export class Cluster {
       ...{ useDefaultSettings: true, readyMsMax: READY_MS_MAX },
     });
     const directories = base.numbers.map((node) => base.nodeDirectory(node));
-    const disks = options.withDisks ? Disks.make(join(directory, 'disks'), directories, DISK_MIB) : undefined;
+    const disks = options.withDisks
+      ? Disks.create(join(directory, 'disks'), directories, DISK_MIB)
+      : undefined;
     prepareNodes(options, base);
     const proxies = options.withPeerProxies ? await startProxies(base) : undefined;
     return new Cluster(base, directories, proxies, disks);
@@ -89,59 +95,65 @@ export class Cluster {
       if (pid === undefined) throw new Error(`no pid in ${join(this.base.dataDir, name, 'pid')}`);
       this.expected.set(name, pid);
     }
-    this.disks?.settle();
-    this.watch = setInterval(() => this.noticeCrashes(), WATCH_MS);
+    this.disks?.sync();
+    this.watch = setInterval(() => this.detectCrashes(), WATCH_MS);
   }
 
-  /** In async mode, and the one whose leaders count from now on; resolves when every node knows it. */
+  /** Creates an async table and makes it the target of faults. Resolves when every node knows the table. */
   async createTable(name: string, slots: number): Promise<void> {
-    const words = ['table', 'create', name, '--mode', 'async', '--slots', `${slots}`];
-    if (!(await this.talus(...words))) throw new Error(`table ${name} was not made`);
+    const args = ['table', 'create', name, '--mode', 'async', '--slots', `${slots}`];
+    if (!(await this.talus(...args))) throw new Error(`could not create table ${name}`);
     const isKnown = async (): Promise<boolean> =>
       (await Promise.all(this.nodes.map((node) => knowsTable(node, name)))).every(Boolean);
     if (!(await waitUntil(isKnown, REPLY_MS_MAX, 100))) throw new Error(`not every node knows table ${name}`);
     this.table = name;
   }
 
-  /** Runs an operator's command against this cluster; resolves with whether it was done. */
-  async talus(...words: readonly string[]): Promise<boolean> {
-    return (await this.talusOutput(...words)) !== undefined;
+  /** Runs an admin command against this cluster. Resolves with true if it succeeded. */
+  async talus(...args: readonly string[]): Promise<boolean> {
+    return (await this.talusOutput(...args)) !== undefined;
   }
 
-  /** The output of an admin command; undefined if it failed. */
-  async talusOutput(...words: readonly string[]): Promise<string | undefined> {
+  /** Returns the output of an admin command, or undefined if it failed. */
+  async talusOutput(...args: readonly string[]): Promise<string | undefined> {
     const { program, pmAddress } = this.base;
-    const { code, stdout } = await run(process.execPath, [program, ...words, '--pm', pmAddress], {
+    const { code, stdout } = await run(process.execPath, [program, ...args, '--pm', pmAddress], {
       cwd: '.',
     });
     return code === 0 ? stdout : undefined;
   }
 
-  /** Processes that ended although nobody ended them. */
+  /** Processes that exited without being stopped by the harness. */
   get crashes(): readonly string[] {
     return this.crashed;
   }
 
-  /** What nodes took for damage. No fault of this harness is one, so what is here is a mistake of theirs. */
-  get putAside(): readonly string[] {
+  /**
+   * Engine directories that nodes quarantined as corrupt. The harness never corrupts data, so any entry
+   * indicates a bug.
+   */
+  get quarantinedEngines(): readonly string[] {
     const names = this.nodeDirectories.flatMap((directory) =>
       readdirSync(directory).map((name) => join(directory, name)),
     );
     return names.filter((name) => /\.damaged-\d+$/.test(name));
   }
 
-  /** Numbers of nodes that should be running, 1 first. */
+  /** Numbers of the nodes that should be running, starting at 1. */
   get running(): number[] {
     return this.nodes.flatMap((_, index) => (this.expected.has(nodeName(index + 1)) ? [index + 1] : []));
   }
 
-  /** How many hash slots of the table under load each node leads, by node number, as a running node tells it. */
+  /**
+   * Returns the number of hash slots that each node leads in the table under load, as reported by a running
+   * node.
+   */
   async leaders(): Promise<Map<number, number>> {
     const running = this.running.map((node) => this.nodes[node - 1]!);
-    const slots = await leadersOf(running, this.table);
+    const slots = await queryLeaders(running, this.table);
     const counts = new Map<number, number>();
     for (const [port, count] of slots) {
-      // Cluster ports are advertised; a RESP port would do as well.
+      // Nodes advertise their cluster ports, but RESP ports are accepted too.
       const node = ((port - this.base.port) % PORT_OFFSETS.cluster) + 1;
       if (node >= 1 && node <= this.nodes.length) counts.set(node, count);
     }
@@ -152,14 +164,14 @@ export class Cluster {
     await this.killAll([name]);
   }
 
-  /** The power of these nodes and of their disks goes, at once and for all of them. */
+  /** Simulates a simultaneous power failure of these nodes and their disks. */
   async cutPower(nodes: readonly number[]): Promise<void> {
-    await this.killAll(nodes.map(nodeName), () => this.disks!.cut(nodes));
+    await this.killAll(nodes.map(nodeName), () => this.disks!.cutPower(nodes));
   }
 
-  /** The disks are what the cut has left, and the nodes start on them. */
+  /** Remounts the disks after a power failure and restarts the nodes. */
   async powerUp(nodes: readonly number[]): Promise<void> {
-    await this.disks!.renew(nodes);
+    await this.disks!.remount(nodes);
     for (const node of nodes) this.restart(nodeName(node));
   }
 
@@ -171,7 +183,7 @@ export class Cluster {
     signal(this.pidOf(name), 'SIGCONT');
   }
 
-  /** Blocks the node's event loop; resolves when it answers again. */
+  /** Blocks the node's event loop. Resolves when the node replies again. */
   async block(node: number, forMs: number): Promise<void> {
     const client = await RespClient.connect(this.nodes[node - 1]!, WAKE_MS_MAX + forMs);
     const outcome = await client.call('DEBUG', 'SLEEP', `${forMs / 1000}`);
@@ -179,25 +191,27 @@ export class Cluster {
     if (outcome.kind !== 'ok') throw new Error(`${nodeName(node)} was not blocked: ${outcome.error}`);
   }
 
-  /** Resets the peers' connections that lead to these nodes. */
+  /** Resets the peer connections to these nodes. */
   resetStreams(nodes: readonly number[]): void {
     this.proxies?.reset(nodes);
   }
 
-  /** Until `rejoin`, the node and its peers hear nothing of each other; clients reach all of them. */
+  /** Partitions the node from its peers until `rejoin`. Clients can still reach all nodes. */
   isolate(node: number): void {
     const pids = new Map(this.running.map((one) => [this.expected.get(nodeName(one))!, one]));
     this.proxies!.isolate(node, (port, proxyPort) =>
-      pids.get(ownerOf(port, proxyPort, [...pids.keys()]) ?? 0),
+      pids.get(findSocketOwner(port, proxyPort, [...pids.keys()]) ?? 0),
     );
   }
 
-  /** `isLost`: what they said to each other meanwhile never arrives. */
+  /**
+   * Heals the partition. If `isLost` is true, the traffic that was held back is dropped instead of delivered.
+   */
   rejoin(isLost: boolean): void {
     this.proxies!.heal(isLost);
   }
 
-  /** Peers' connections that were reset; undefined without proxies. */
+  /** Number of peer connections that were reset, or undefined without proxies. */
   get resetCount(): number | undefined {
     return this.proxies?.resetCount;
   }
@@ -207,10 +221,13 @@ export class Cluster {
     this.expected.set(name, this.base.startAgain(name).pid);
   }
 
-  /** Waits until every running node serves; the numbers of those that never did. */
-  async silentNodes(): Promise<number[]> {
+  /**
+   * Waits until every running node serves requests. Returns the numbers of the nodes that did not do so in
+   * time.
+   */
+  async unresponsiveNodes(): Promise<number[]> {
     const replies = await Promise.all(
-      this.running.map((node) => waitUntil(() => serves(this.nodes[node - 1]!), REPLY_MS_MAX, 100)),
+      this.running.map((node) => waitUntil(() => isServing(this.nodes[node - 1]!), REPLY_MS_MAX, 100)),
     );
     return this.running.filter((_, index) => !replies[index]);
   }
@@ -221,7 +238,7 @@ export class Cluster {
     this.disks?.remove();
   }
 
-  /** Ends every process and leaves the disks; the pids of those that had to be killed. Safe to call twice. */
+  /** Stops every process but keeps the disks. Returns the pids that needed SIGKILL. Safe to call twice. */
   async halt(): Promise<readonly number[]> {
     clearInterval(this.watch);
     const pids = new Set(this.expected.values());
@@ -236,25 +253,25 @@ export class Cluster {
     }
     this.expected.clear();
     await waitUntil(() => ![...pids].some(isAlive), STOP_MS_MAX, 50);
-    const left = [...pids].filter((pid) => isAlive(pid) && this.isOurs(pid));
+    const left = [...pids].filter((pid) => isAlive(pid) && this.isOwnProcess(pid));
     for (const pid of left) signal(pid, 'SIGKILL');
     return left;
   }
 
-  /** Where the nodes keep their state, node 1 first. */
+  /** The nodes' storage engine directories, in node order. */
   get engineDirectories(): readonly string[] {
     return this.nodeDirectories.map((directory) => join(directory, 'engine'));
   }
 
-  private noticeCrashes(): void {
+  private detectCrashes(): void {
     for (const [name, pid] of this.expected) {
       if (isAlive(pid)) continue;
       this.expected.delete(name);
-      this.crashed.push(`${name} (pid ${pid}) ended by itself; its last words:\n${this.lastWords(name)}`);
+      this.crashed.push(`${name} (pid ${pid}) exited unexpectedly; end of its log:\n${this.logTail(name)}`);
     }
   }
 
-  private lastWords(name: string): string {
+  private logTail(name: string): string {
     const file = existsSync(this.logFile(name)) ? this.logFile(name) : this.logFile('launcher');
     return existsSync(file) ? readFileSync(file, 'utf8').slice(-2000) : '(none)';
   }
@@ -272,12 +289,12 @@ export class Cluster {
   private pidOf(name: string): number {
     const pid = this.expected.get(name);
     if (pid === undefined) throw new Error(`${name} is not running`);
-    if (!this.isOurs(pid)) throw new Error(`pid ${pid} of ${name} belongs to another program`);
+    if (!this.isOwnProcess(pid)) throw new Error(`pid ${pid} of ${name} belongs to another program`);
     return pid;
   }
 
-  /** Its title or its configuration file names it. */
-  private isOurs(pid: number): boolean {
+  /** Checks that the process's title or configuration path identifies it as part of this cluster. */
+  private isOwnProcess(pid: number): boolean {
     return mayBeOurs(pid, ['talus', this.base.directory]);
   }
 
@@ -295,7 +312,10 @@ export class Cluster {
 export const PM_NAME = 'pm-1';
 export const nodeName = (node: number): string => `node-${node}`;
 
-/** The launcher keeps what it finds in a configuration file beside its own keys. */
+/**
+ * Writes the extra settings to each node's configuration file. The launcher preserves them when it adds its
+ * own.
+ */
 function prepareNodes({ nodeSettings = [], withPeerProxies }: ClusterOptions, base: TalusCluster): void {
   for (const node of base.numbers) {
     const lines = [...nodeSettings];

@@ -1,10 +1,12 @@
 /**
- * A disk of its own for each node: an ext4 image, mounted where the node keeps its data, whose power can be cut.
+ * Disks with simulated power failures: one ext4 image per node, mounted at the node's data directory.
  *
- * The cut is the kernel's own (EXT4_IOC_SHUTDOWN without a flush of the journal): from one moment on nothing reaches the
- * image any more, what was only in memory is gone, and a name or a length that was not synced is as it was before. Unmounted
- * and mounted again it is what a machine finds that comes back. Node has no ioctl; perl has, and every Debian has perl.
- * Needs root. Whatever happens, `remove` leaves no mount behind.
+ * A power failure is the kernel's EXT4_IOC_SHUTDOWN without a journal flush. Nothing reaches the image
+ * afterward, so cached data is lost, as are unsynced file names and lengths. After a remount, the file system
+ * looks as it would after a reboot. The ioctl is issued from Perl, because Node has no ioctl and every Debian
+ * system has Perl.
+ *
+ * Requires root. `remove` always unmounts all disks.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, rmSync } from 'node:fs';
@@ -14,8 +16,11 @@ import { findProgram, runSync } from '../testkit/child.js';
 import { temporaryDirectory } from '../testkit/directories.js';
 
 const PROGRAMS = ['mkfs.ext4', 'mount', 'umount', 'perl', 'truncate', 'sync'];
-/** 2 is EXT4_GOING_FLAGS_NOLOGFLUSH. All disks in one process: their power goes within a millisecond. */
-const CUT = `
+/**
+ * 2 is EXT4_GOING_FLAGS_NOLOGFLUSH. One process shuts down all disks, so that they fail within a millisecond
+ * of each other.
+ */
+const SHUTDOWN_SCRIPT = `
 for my $folder (@ARGV) {
   open(my $handle, '<', $folder) or die "$folder: $!\\n";
   my $flags = pack('L', 2);
@@ -23,25 +28,25 @@ for my $folder (@ARGV) {
 }`;
 const UNMOUNT_ATTEMPTS_MAX = 50;
 const UNMOUNT_PAUSE_MS = 100;
-const TRIAL_MIB = 16;
+const PROBE_MIB = 16;
 
-/** Why there can be no such disks here; undefined where there can. */
-export function reasonNoDisks(): string | undefined {
+/** Returns why this machine cannot provide such disks, or undefined if it can. */
+export function disksUnavailableReason(): string | undefined {
   if (process.platform !== 'linux') return 'not Linux';
-  if (process.getuid?.() !== 0) return 'not root';
+  if (process.getuid?.() !== 0) return 'not running as root';
   for (const program of PROGRAMS) {
     if (findProgram(program) === undefined) return `${program} is not installed`;
   }
   const directory = temporaryDirectory();
-  const trial = new Disk(join(directory, 'image'), join(directory, 'mount'));
+  const probe = new Disk(join(directory, 'image'), join(directory, 'mount'));
   try {
-    trial.make(TRIAL_MIB);
-    cutAll([trial]);
+    probe.create(PROBE_MIB);
+    cutPowerToAll([probe]);
     return undefined;
   } catch (error) {
-    return `the kernel refuses: ${(error as Error).message}`;
+    return `the kernel does not allow it: ${(error as Error).message}`;
   } finally {
-    trial.unmountNow();
+    probe.unmountNow();
     rmSync(directory, { recursive: true, force: true });
   }
 }
@@ -52,16 +57,16 @@ export class Disk {
     readonly directory: string,
   ) {}
 
-  /** A new and empty one, mounted. The image takes no more room than what is written to it. */
-  make(mib: number): void {
+  /** Creates and mounts an empty disk. The image is sparse. */
+  create(mib: number): void {
     mkdirSync(this.directory, { recursive: true });
     runSync('truncate', ['-s', `${mib}M`, this.image]);
     runSync('mkfs.ext4', ['-q', '-F', '-m', '0', this.image]);
     this.mount();
   }
 
-  /** As after a reboot. No process may hold a file of it any more. */
-  async renew(): Promise<void> {
+  /** Unmounts and mounts the disk, as a reboot would. No process may have a file open on it. */
+  async remount(): Promise<void> {
     await this.unmount();
     this.mount();
   }
@@ -75,7 +80,7 @@ export class Disk {
     }
   }
 
-  /** Out of the way, whoever still uses it. */
+  /** Unmounts lazily, even if the disk is still in use. */
   unmountNow(): void {
     spawnSync('umount', ['-l', this.directory]);
   }
@@ -85,49 +90,49 @@ export class Disk {
   }
 }
 
-/** Nothing that is not on these disks by now ever will be. */
-export function cutAll(disks: readonly Disk[]): void {
-  runSync('perl', ['-e', CUT, ...disks.map(({ directory }) => directory)]);
+/** Shuts down the file systems. Data that has not reached the disks is lost. */
+export function cutPowerToAll(disks: readonly Disk[]): void {
+  runSync('perl', ['-e', SHUTDOWN_SCRIPT, ...disks.map(({ directory }) => directory)]);
 }
 
-/** The disks of a cluster's nodes, node 1 first. */
+/** The disks of a cluster's nodes, in node order. */
 export class Disks {
   private constructor(private readonly disks: readonly Disk[]) {}
 
-  /** `directories`: where the nodes keep their data. */
-  static make(imageDirectory: string, directories: readonly string[], mib: number): Disks {
+  /** Creates one disk for each of the nodes' data `directories`. */
+  static create(imageDirectory: string, directories: readonly string[], mib: number): Disks {
     mkdirSync(imageDirectory, { recursive: true });
     const disks = directories.map(
       (directory, i) => new Disk(join(imageDirectory, `disk-${i + 1}`), directory),
     );
-    const made = new Disks(disks);
+    const created = new Disks(disks);
     try {
-      for (const disk of disks) disk.make(mib);
+      for (const disk of disks) disk.create(mib);
     } catch (error) {
-      made.remove();
+      created.remove();
       throw error;
     }
-    return made;
+    return created;
   }
 
-  /** All that was written so far is on them: what an operator has set up is not what a cut is to take. */
-  settle(): void {
+  /** Syncs everything written so far, so that a power failure cannot lose the initial setup. */
+  sync(): void {
     for (const { directory } of this.disks) runSync('sync', ['-f', directory]);
   }
 
-  cut(nodes: readonly number[]): void {
-    cutAll(this.of(nodes));
+  cutPower(nodes: readonly number[]): void {
+    cutPowerToAll(this.disksOf(nodes));
   }
 
-  async renew(nodes: readonly number[]): Promise<void> {
-    for (const disk of this.of(nodes)) await disk.renew();
+  async remount(nodes: readonly number[]): Promise<void> {
+    for (const disk of this.disksOf(nodes)) await disk.remount();
   }
 
   remove(): void {
     for (const disk of this.disks) disk.unmountNow();
   }
 
-  private of(nodes: readonly number[]): Disk[] {
+  private disksOf(nodes: readonly number[]): Disk[] {
     return nodes.map((node) => this.disks[node - 1]!);
   }
 }

@@ -1,9 +1,10 @@
 /**
- * What happened, as the recorder wrote it: one JSON object a line, in one total order.
+ * The history format and its parser. The recorder writes one JSON event per line, in one total order.
  *
- * `seq` is that order and what the checkers go by; `t` is for readers. An operation is an `invoke` and at most
- * one completion of the same process: `ok` it happened, `fail` it certainly did not, `info` nobody knows. A
- * process whose operation is unknown is never used again, because that operation may still be under way.
+ * `seq` is the position in that order, which the checkers use; `t` is only for human readers. An operation
+ * consists of an `invoke` and at most one completion by the same process: `ok` (it took effect), `fail` (it
+ * definitely did not) or `info` (the outcome is unknown). A process is never reused after an unknown outcome,
+ * because its operation may still be in flight.
  */
 import { createReadStream } from 'node:fs';
 import { createInterface } from 'node:readline';
@@ -12,7 +13,7 @@ export type Value = string | number | null;
 
 export interface HistoryEvent {
   readonly seq: number;
-  /** NEMESIS_PROCESS for faults, which are events of their own and no operations. */
+  /** `NEMESIS_PROCESS` for faults, which are single events rather than operations. */
   readonly process: number;
   readonly f: string;
   readonly key: string | null;
@@ -20,7 +21,7 @@ export interface HistoryEvent {
   readonly type: 'invoke' | 'ok' | 'fail' | 'info';
   /** Milliseconds since the recorder started, monotonic. */
   readonly t: number;
-  /** 1, 2, ...; 0 for none. */
+  /** Node number, starting at 1, or 0 for none. */
   readonly node: number;
   readonly err?: string;
 }
@@ -64,7 +65,7 @@ export async function readHistory(path: string): Promise<History> {
   return builder.finish();
 }
 
-export function historyOf(events: Iterable<HistoryEvent>): History {
+export function buildHistory(events: Iterable<HistoryEvent>): History {
   const builder = new HistoryBuilder();
   for (const event of events) builder.add(event);
   return builder.finish();
@@ -74,7 +75,7 @@ function parseLine(line: string, number: number): HistoryEvent {
   try {
     return JSON.parse(line) as HistoryEvent;
   } catch {
-    throw new HistoryError(`line ${number} is no event: ${line.slice(0, 80)}`);
+    throw new HistoryError(`line ${number} is not a valid event: ${line.slice(0, 80)}`);
   }
 }
 
@@ -102,7 +103,9 @@ class HistoryBuilder {
 
   private invoke(event: HistoryEvent): void {
     if (this.open.has(event.process) || this.retired.has(event.process)) {
-      throw new HistoryError(`process ${event.process} invokes at seq ${event.seq} and is not free`);
+      throw new HistoryError(
+        `process ${event.process} invokes at seq ${event.seq}, but its previous operation may still be in flight`,
+      );
     }
     this.open.set(event.process, event);
   }

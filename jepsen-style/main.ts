@@ -1,11 +1,11 @@
 /**
- * `npm run jepsen`: reads the options, makes one run a workload, prints a line a check, and says it all again
- * in the exit code: 0 passed, 1 failed, 2 invalid.
+ * Entry point of `npm run jepsen`. Parses the options, runs each workload, and prints one line per check. The
+ * exit code is 0 (passed), 1 (failed) or 2 (invalid).
  *
- * The process that records and the clients live here, in one thread: one clock, one order.
+ * The recorder and all clients run on one thread, so that they share one clock and one order of events.
  */
 import { resolve } from 'node:path';
-import { reasonNoDisks } from './disks.js';
+import { disksUnavailableReason } from './disks.js';
 import { readHistory } from './history.js';
 import { OptionError, type Options, parseOptions, USAGE } from './options.js';
 import { type CheckResult, EXIT_CODES, formatResult, overallVerdict } from './report.js';
@@ -19,15 +19,16 @@ async function main(args: readonly string[]): Promise<number> {
     print(USAGE);
     return EXIT_CODES.pass;
   }
-  const noDisks = options.nemesis === 'power' && options.check === undefined ? reasonNoDisks() : undefined;
+  const noDisks =
+    options.nemesis === 'power' && options.check === undefined ? disksUnavailableReason() : undefined;
   if (noDisks !== undefined) {
-    print(`SKIPPED: no disks here whose power could be cut: ${noDisks}`);
+    print(`SKIPPED: cannot simulate power failures on this machine: ${noDisks}`);
     return EXIT_CODES.invalid;
   }
   const results =
-    options.check === undefined ? await runAll(options) : await judgeAgain(options, options.check);
+    options.check === undefined ? await runAll(options) : await checkRecordedHistory(options, options.check);
   const verdict = overallVerdict(results);
-  print(verdict === 'pass' ? 'passed' : verdict === 'fail' ? 'FAILED' : 'INVALID: nothing was shown');
+  print(verdict === 'pass' ? 'passed' : verdict === 'fail' ? 'FAILED' : 'INVALID: the run was inconclusive');
   return EXIT_CODES[verdict];
 }
 
@@ -38,7 +39,7 @@ async function runAll(options: Options): Promise<CheckResult[]> {
     const directory = resolve(options.directory, `${stamp}-${name}-seed-${options.seed}`);
     const run = new Run(options, newWorkload(name), directory, print);
     const release = stopOnSignal(run);
-    const found = await run.judge();
+    const found = await run.runAndCheck();
     release();
     printResults(found);
     if (overallVerdict(found) !== 'pass' || options.keep) print(`history, logs and data: ${directory}`);
@@ -47,12 +48,12 @@ async function runAll(options: Options): Promise<CheckResult[]> {
   return results;
 }
 
-async function judgeAgain(options: Options, path: string): Promise<CheckResult[]> {
+async function checkRecordedHistory(options: Options, path: string): Promise<CheckResult[]> {
   const history = await readHistory(path);
-  const isCounted = history.operations.some((operation) => operation.f === 'increment');
+  const hasIncrements = history.operations.some((operation) => operation.f === 'increment');
   const name =
-    options.workloads.length === 1 ? options.workloads[0]! : isCounted ? 'set-counter' : 'register';
-  const results = newWorkload(name).judge(history);
+    options.workloads.length === 1 ? options.workloads[0]! : hasIncrements ? 'set-counter' : 'register';
+  const results = newWorkload(name).check(history);
   printResults(results);
   return results;
 }
@@ -64,7 +65,7 @@ function printResults(results: readonly CheckResult[]): void {
   }
 }
 
-/** Ctrl-C leaves no process behind; the history stays. */
+/** Stops all child processes on Ctrl-C. The history is kept. */
 function stopOnSignal(run: Run): () => void {
   const stop = (): void => {
     run.stop().finally(() => process.exit(EXIT_CODES.invalid));
@@ -76,7 +77,7 @@ function stopOnSignal(run: Run): () => void {
 }
 
 try {
-  // Left to end by itself, Node 20 may wait for ever, with a busy core, for connections that were reset.
+  // Exit explicitly. Otherwise Node 20 may spin forever, waiting for connections that were reset.
   process.exit(await main(process.argv.slice(2)));
 } catch (error) {
   console.error(error instanceof OptionError ? `${error.message}\n\n${USAGE}` : error);

@@ -1,6 +1,4 @@
-/**
- * The command line, checked: every combination that could not mean what it says is refused with a reason.
- */
+/** Parses and validates the command line of the fault-injection harness. */
 import { parseArgs } from 'node:util';
 import type { Address } from '../testkit/resp-client.js';
 import { OPERATIONS_MIN, TRANSACTIONS_MIN } from './checkers/validity.js';
@@ -19,36 +17,39 @@ export const WORKLOADS = [
 export type WorkloadName = (typeof WORKLOADS)[number];
 
 export interface Options {
-  /** Of faults, for each workload; reading back and checking come on top. */
+  /** Duration of the load and faults for each workload. Final reads and checking take extra time. */
   readonly timeMs: number;
   readonly workloads: readonly WorkloadName[];
   readonly nemesis: NemesisName;
-  /** undefined: as many as the nemesis sees fit. */
+  /** Number of faults that target a leader. The default depends on the nemesis. */
   readonly strikes: number | undefined;
   readonly seed: number;
   readonly nodes: number;
-  /** Of the default table. */
+  /** Number of slots of the default table. */
   readonly slots: number;
-  /** They are split, merged and moved all along. */
+  /** Keeps splitting, merging and moving slots during the run. */
   readonly reshape: boolean;
   readonly clients: number;
   readonly timeoutMs: number;
-  /** undefined: as many as the workload asks for. */
+  /** Minimum number of acknowledged operations for a valid run. The default depends on the workload. */
   readonly operationsMin: number | undefined;
   readonly directory: string;
   readonly keep: boolean;
-  /** The talus.js that starts the cluster; undefined for this checkout's. */
+  /** Path of the `talus.js` that starts the cluster. Defaults to the one in this checkout. */
   readonly program: string | undefined;
-  /** More lines for every node's configuration file: `key: value`. */
+  /** Lines of the form `key: value` to add to every node's configuration file. */
   readonly nodeSettings: readonly string[];
   readonly withoutPm: boolean;
-  /** `etcd` starts one, `etcd://host:port` uses one, undefined is the embedded store. */
+  /**
+   * `etcd` starts an etcd server, `etcd://host:port` uses an existing one, and undefined selects the embedded
+   * store.
+   */
   readonly metadata: string | undefined;
   readonly etcdStopHalf: boolean;
   readonly plantStaleRead: boolean;
-  /** Servers that run already; empty to start a cluster. */
+  /** Addresses of servers that are already running. If empty, the harness starts a cluster. */
   readonly against: readonly Address[];
-  /** A history to judge again instead of a run. */
+  /** Path of a recorded history to check instead of starting a run. */
   readonly check: string | undefined;
   readonly help: boolean;
 }
@@ -58,56 +59,58 @@ export class OptionError extends Error {
 }
 
 export const USAGE = `npm run jepsen -- [options]
-  --time S              seconds of faults for each workload (60)
+  --time S              seconds of load and faults for each workload (default: 60)
   --workload W          register, set-counter, wake-read, async, queue, append, bank, moves or all
-                        (all: the first two; the third where nodes sleep)
-  --nemesis N           kill, sever, pause, block, reset, part, mixed, power or none (kill; none with --against); power needs root
-  --strikes N           how many times a leader is struck (as many as the nemesis sees fit)
-  --seed N              decides faults and operations (from the clock)
-  --program FILE        the talus.js to start (that of this checkout)
-  --set KEY=VALUE       a setting for every node's file, e.g. reads=index; may be given again
-  --nodes N             nodes of the cluster (3)
-  --slots N             slots of the default table (8)
-  --reshape             these are split, merged and moved all along
-  --clients N           clients, spread over the nodes (20)
-  --timeout-ms N        for one operation (3000)
-  --operations-min N    acknowledged operations of a valid run (${OPERATIONS_MIN}; transactions: ${TRANSACTIONS_MIN})
-  --without-pm          the placement manager is killed before the workload
-  --metadata M          etcd (start /usr/bin/etcd) or etcd://host:port
-  --etcd-stop-half      that etcd is stopped at half time, for good
-  --plant stale-read    one GET is answered falsely: the run must fail (also --stale-read-plant)
-  --against H:P,H:P     judge servers that run already
-  --check FILE          judge a history again
-  --dir DIR             where runs are kept (./data-jepsen)
-  --keep                keep a passed run too
-exit code 0 passed, 1 failed, 2 invalid`;
+                        (default: all, which runs the first two, plus wake-read with pause or block)
+  --nemesis N           kill, sever, pause, block, reset, part, mixed, power or none
+                        (default: kill, or none with --against); power requires root
+  --strikes N           number of faults that target a leader (default: depends on the nemesis)
+  --seed N              random seed for faults and operations (default: from the clock)
+  --program FILE        talus.js to start (default: the one in this checkout)
+  --set KEY=VALUE       setting for every node, e.g. reads=index; can be repeated
+  --nodes N             number of nodes (default: 3)
+  --slots N             number of slots of the default table (default: 8)
+  --reshape             keep splitting, merging and moving slots during the run
+  --clients N           number of clients, spread over the nodes (default: 20)
+  --timeout-ms N        timeout of one operation (default: 3000)
+  --operations-min N    acknowledged operations required for a valid run
+                        (default: ${OPERATIONS_MIN}, or ${TRANSACTIONS_MIN} for transactions)
+  --without-pm          kill the placement manager before the workload starts
+  --metadata M          etcd (starts /usr/bin/etcd) or etcd://host:port
+  --etcd-stop-half      stop that etcd permanently halfway through the run
+  --plant stale-read    inject one stale GET reply, so the run must fail (alias: --stale-read-plant)
+  --against H:P,H:P     test servers that are already running
+  --check FILE          check a recorded history instead of starting a run
+  --dir DIR             directory for histories, logs and data (default: ./data-jepsen)
+  --keep                keep the files of a run that passed
+exit code: 0 passed, 1 failed, 2 invalid`;
 
 const TEXT = { type: 'string' } as const;
 const FLAG = { type: 'boolean' } as const;
 
-export function parseOptions(args: readonly string[], seedByDefault: number): Options {
-  const values = parsed(args);
-  const against = (values.against ?? '').split(',').filter(Boolean).map(addressOf);
-  const nemesis = nemesisOf(values.nemesis ?? (against.length > 0 ? 'none' : 'kill'));
+export function parseOptions(args: readonly string[], defaultSeed: number): Options {
+  const values = parseFlags(args);
+  const against = (values.against ?? '').split(',').filter(Boolean).map(parseAddress);
+  const nemesis = parseNemesis(values.nemesis ?? (against.length > 0 ? 'none' : 'kill'));
   const options: Options = {
-    timeMs: numberOf('time', values.time ?? '60', 1) * 1000,
-    workloads: workloadsOf(values.workload ?? 'all', nemesis),
+    timeMs: parseInteger('time', values.time ?? '60', 1) * 1000,
+    workloads: parseWorkloads(values.workload ?? 'all', nemesis),
     nemesis,
-    strikes: values.strikes === undefined ? undefined : numberOf('strikes', values.strikes, 1),
-    seed: numberOf('seed', values.seed ?? `${seedByDefault}`, 0),
-    nodes: numberOf('nodes', values.nodes ?? '3', 1),
-    slots: numberOf('slots', values.slots ?? '8', 1),
+    strikes: values.strikes === undefined ? undefined : parseInteger('strikes', values.strikes, 1),
+    seed: parseInteger('seed', values.seed ?? `${defaultSeed}`, 0),
+    nodes: parseInteger('nodes', values.nodes ?? '3', 1),
+    slots: parseInteger('slots', values.slots ?? '8', 1),
     reshape: values.reshape === true,
-    clients: numberOf('clients', values.clients ?? '20', 1),
-    timeoutMs: numberOf('timeout-ms', values['timeout-ms'] ?? '3000', 1),
+    clients: parseInteger('clients', values.clients ?? '20', 1),
+    timeoutMs: parseInteger('timeout-ms', values['timeout-ms'] ?? '3000', 1),
     operationsMin:
       values['operations-min'] === undefined
         ? undefined
-        : numberOf('operations-min', values['operations-min'], 1),
+        : parseInteger('operations-min', values['operations-min'], 1),
     directory: values.dir ?? 'data-jepsen',
     keep: values.keep === true,
     program: values.program,
-    nodeSettings: (values.set ?? []).map(settingOf),
+    nodeSettings: (values.set ?? []).map(parseSetting),
     withoutPm: values['without-pm'] === true,
     metadata: values.metadata,
     etcdStopHalf: values['etcd-stop-half'] === true,
@@ -117,12 +120,12 @@ export function parseOptions(args: readonly string[], seedByDefault: number): Op
     help: values.help === true,
   };
   if (values.plant !== undefined && values.plant !== 'stale-read')
-    throw new OptionError('--plant takes stale-read');
-  rejectContradictions(options);
+    throw new OptionError('--plant only accepts stale-read');
+  rejectConflicts(options);
   return options;
 }
 
-function parsed(args: readonly string[]) {
+function parseFlags(args: readonly string[]) {
   try {
     return parseArgs({
       args: [...args],
@@ -157,62 +160,64 @@ function parsed(args: readonly string[]) {
   }
 }
 
-function rejectContradictions(options: Options): void {
+function rejectConflicts(options: Options): void {
   if (options.nemesis === 'power' && options.etcdStopHalf)
-    throw new OptionError('--nemesis power has no half time at which etcd could stop');
+    throw new OptionError('--etcd-stop-half cannot be combined with --nemesis power');
   if (options.etcdStopHalf && options.metadata !== 'etcd') {
     throw new OptionError(
-      '--etcd-stop-half needs --metadata etcd: an etcd of somebody else is not ours to stop',
+      '--etcd-stop-half requires --metadata etcd: the harness only stops an etcd that it started',
     );
   }
   if (options.reshape && (options.withoutPm || options.etcdStopHalf || options.nemesis === 'power'))
-    throw new OptionError('--reshape needs a placement manager all along, and no --nemesis power');
-  if (options.against.length > 0 && isOurs(options)) {
     throw new OptionError(
-      '--against takes no faults, no settings and no metadata: those servers are not ours',
+      '--reshape cannot be combined with --without-pm, --etcd-stop-half or --nemesis power',
+    );
+  if (options.against.length > 0 && needsOwnCluster(options)) {
+    throw new OptionError(
+      '--against cannot be combined with a nemesis, --reshape, --without-pm, --set or --metadata',
     );
   }
   if (options.against.length > 0 && options.workloads.includes('async')) {
-    throw new OptionError('--workload async makes a table: --against takes servers as they are');
+    throw new OptionError('--workload async creates a table, so it cannot be combined with --against');
   }
   if (options.plantStaleRead && !options.workloads.includes('register')) {
-    throw new OptionError('--plant stale-read needs --workload register');
+    throw new OptionError('--plant stale-read requires --workload register');
   }
 }
 
-/** What only a cluster that the harness starts can have. */
-function isOurs({ nemesis, reshape, withoutPm, metadata, nodeSettings }: Options): boolean {
+/** Returns true if any option requires a cluster that the harness starts itself. */
+function needsOwnCluster({ nemesis, reshape, withoutPm, metadata, nodeSettings }: Options): boolean {
   return nemesis !== 'none' || reshape || withoutPm || metadata !== undefined || nodeSettings.length > 0;
 }
 
-function workloadsOf(text: string, nemesis: NemesisName): readonly WorkloadName[] {
-  const isSleepy = nemesis === 'pause' || nemesis === 'block';
-  if (text === 'all') return WORKLOADS.slice(0, isSleepy ? 3 : 2);
+function parseWorkloads(text: string, nemesis: NemesisName): readonly WorkloadName[] {
+  const pausesNodes = nemesis === 'pause' || nemesis === 'block';
+  if (text === 'all') return WORKLOADS.slice(0, pausesNodes ? 3 : 2);
   const known = WORKLOADS.find((name) => name === text);
-  if (!known) throw new OptionError(`--workload ${text}: ${WORKLOADS.join(', ')} or all`);
+  if (!known) throw new OptionError(`--workload ${text}: expected ${WORKLOADS.join(', ')} or all`);
   return [known];
 }
 
-function nemesisOf(text: string): NemesisName {
+function parseNemesis(text: string): NemesisName {
   const known = NEMESES.find((name) => name === text);
-  if (!known) throw new OptionError(`--nemesis ${text}: ${NEMESES.join(', ')}`);
+  if (!known) throw new OptionError(`--nemesis ${text}: expected one of ${NEMESES.join(', ')}`);
   return known;
 }
 
-function settingOf(text: string): string {
+function parseSetting(text: string): string {
   const [, key, value] = /^([a-z][a-z-]*)=(.+)$/.exec(text) ?? [];
-  if (key === undefined) throw new OptionError(`--set ${text}: key=value`);
+  if (key === undefined) throw new OptionError(`--set ${text}: expected key=value`);
   return `${key}: ${value}`;
 }
 
-function numberOf(name: string, text: string, min: number): number {
+function parseInteger(name: string, text: string, min: number): number {
   const value = /^\d+$/.test(text) ? Number(text) : Number.NaN;
   if (!Number.isSafeInteger(value) || value < min)
-    throw new OptionError(`--${name} ${text}: a whole number from ${min}`);
+    throw new OptionError(`--${name} ${text}: expected an integer of at least ${min}`);
   return value;
 }
 
-function addressOf(text: string): Address {
+function parseAddress(text: string): Address {
   const colon = text.lastIndexOf(':');
-  return { host: text.slice(0, colon), port: numberOf('against', text.slice(colon + 1), 1) };
+  return { host: text.slice(0, colon), port: parseInteger('against', text.slice(colon + 1), 1) };
 }

@@ -1,58 +1,62 @@
 /**
- * The way from node to node, where it can be broken: before each node's peer port stands a TCP proxy, whose port the node advertises.
+ * TCP proxies for injecting network faults between nodes. Each node advertises a proxy's port instead of its
+ * own peer port.
  *
- * A reset is a real one (RST to both ends, what was on its way is lost), and the next attempt gets through at once: what breaks is the stream,
- * never the node and never the network. A partition holds all that goes to a node or comes from it, in silence, new connections too; when it
- * ends, what was held arrives late, or is lost. All peers of a node dial the one address that it advertises, so whence a connection comes is
- * asked of the kernel.
+ * A reset sends RST to both ends and drops the data in flight, but the next connection attempt succeeds
+ * immediately. A partition silently holds back all traffic to and from one node, including new connections.
+ * When the partition heals, that traffic is either delivered late or dropped. All peers dial the same
+ * advertised address, so the origin of a connection is looked up in the kernel's socket table.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 
 interface Link {
-  readonly near: Socket;
-  readonly far: Socket;
-  /** Its node, from 1 on. */
-  readonly leadsTo: number;
+  readonly incoming: Socket;
+  readonly outgoing: Socket;
+  /** Number of the node behind the proxy, starting at 1. */
+  readonly targetNode: number;
   isHeld: boolean;
 }
 
-/** Answers the number of the node at the other end of a dialler's port; undefined: it is gone. */
-export type WhoDials = (port: number, proxyPort: number) => number | undefined;
+/**
+ * Returns the number of the node that opened the connection from `port`, or undefined if the connection is
+ * gone.
+ */
+export type DialerLookup = (port: number, proxyPort: number) => number | undefined;
 
 export class PeerProxies {
   private readonly servers: Server[] = [];
   private readonly links = new Set<Link>();
   private isolated: number | undefined;
-  private whoDials: WhoDials = () => undefined;
+  private findDialer: DialerLookup = () => undefined;
   private resets = 0;
 
-  /** Node 1 is reached through the first port, and so on. */
+  /** Starts one proxy per node, in node order. */
   static async start(
-    ways: readonly { readonly port: number; readonly target: number }[],
+    routes: readonly { readonly port: number; readonly target: number }[],
   ): Promise<PeerProxies> {
     const proxies = new PeerProxies();
-    await Promise.all(ways.map(({ port, target }, at) => proxies.listen(port, target, at + 1)));
+    await Promise.all(routes.map(({ port, target }, at) => proxies.listen(port, target, at + 1)));
     return proxies;
   }
 
-  /** Connections that were reset since the start. */
+  /** Number of connections that were reset so far. */
   get resetCount(): number {
     return this.resets;
   }
 
-  /** Resets every connection that leads to one of these nodes. */
+  /** Resets every connection to one of these nodes. */
   reset(nodes: readonly number[]): void {
-    for (const link of this.links) if (nodes.includes(link.leadsTo)) this.resetOne(link);
+    for (const link of this.links) if (nodes.includes(link.targetNode)) this.resetOne(link);
   }
 
-  /** Until `heal`, the node and the others hear nothing of each other. */
-  isolate(node: number, whoDials: WhoDials): void {
+  /** Partitions the node from all others until `heal` is called. */
+  isolate(node: number, findDialer: DialerLookup): void {
     this.isolated = node;
-    this.whoDials = whoDials;
-    for (const link of this.links) this.holdIfCut(link);
+    this.findDialer = findDialer;
+    for (const link of this.links) this.holdIfPartitioned(link);
   }
 
-  /** `isLost`: what was held is lost with its connections. */
+  /** Heals the partition. If `isLost` is true, the held connections are reset instead of resumed. */
   heal(isLost: boolean): void {
     this.isolated = undefined;
     for (const link of [...this.links].filter(({ isHeld }) => isHeld)) {
@@ -64,36 +68,38 @@ export class PeerProxies {
 
   close(): void {
     for (const server of this.servers) server.close();
-    for (const { near, far } of this.links) for (const socket of [near, far]) socket.destroy();
+    for (const { incoming, outgoing } of this.links)
+      for (const socket of [incoming, outgoing]) socket.destroy();
   }
 
-  private resetOne({ near, far }: Link): void {
+  private resetOne({ incoming, outgoing }: Link): void {
     this.resets += 1;
-    near.resetAndDestroy();
-    far.resetAndDestroy();
+    incoming.resetAndDestroy();
+    outgoing.resetAndDestroy();
   }
 
-  private holdIfCut(link: Link): void {
-    const { near, far, leadsTo } = link;
+  private holdIfPartitioned(link: Link): void {
+    const { incoming, outgoing, targetNode } = link;
     if (this.isolated === undefined) return;
-    const isOurs =
-      leadsTo === this.isolated || this.whoDials(near.remotePort!, near.localPort!) === this.isolated;
-    if (!isOurs) return;
+    const isAffected =
+      targetNode === this.isolated ||
+      this.findDialer(incoming.remotePort!, incoming.localPort!) === this.isolated;
+    if (!isAffected) return;
     link.isHeld = true;
-    near.unpipe(far);
-    far.unpipe(near);
+    incoming.unpipe(outgoing);
+    outgoing.unpipe(incoming);
   }
 
-  private listen(port: number, target: number, leadsTo: number): Promise<void> {
-    const server = createServer({ allowHalfOpen: true, noDelay: true }, (near) => {
-      const far = connect({ host: '127.0.0.1', port: target, allowHalfOpen: true, noDelay: true });
-      const link: Link = { near, far, leadsTo, isHeld: false };
+  private listen(port: number, target: number, targetNode: number): Promise<void> {
+    const server = createServer({ allowHalfOpen: true, noDelay: true }, (incoming) => {
+      const outgoing = connect({ host: '127.0.0.1', port: target, allowHalfOpen: true, noDelay: true });
+      const link: Link = { incoming, outgoing, targetNode, isHeld: false };
       this.links.add(link);
       for (const [from, to] of [
-        [near, far],
-        [far, near],
+        [incoming, outgoing],
+        [outgoing, incoming],
       ] as const) {
-        // A node that is down: the dialler is to see a broken connection, as it would without the proxy.
+        // If the node is down, the dialer must see a broken connection, as it would without the proxy.
         from.on('error', () => to.resetAndDestroy());
         from.on('close', () => {
           this.links.delete(link);
@@ -101,7 +107,7 @@ export class PeerProxies {
         });
       }
       join(link);
-      this.holdIfCut(link);
+      this.holdIfPartitioned(link);
     });
     this.servers.push(server);
     return new Promise((resolve, reject) => {
@@ -111,7 +117,7 @@ export class PeerProxies {
   }
 }
 
-function join({ near, far }: Link): void {
-  near.pipe(far);
-  far.pipe(near);
+function join({ incoming, outgoing }: Link): void {
+  incoming.pipe(outgoing);
+  outgoing.pipe(incoming);
 }

@@ -1,9 +1,9 @@
 /**
- * A client as a cautious program would be: it talks to one node, has one command under way per lane, and after
- * an outcome that it can't know goes on as somebody else.
+ * A client that is pinned to one node and records its operations in the history.
  *
- * Lanes share the connection (a pipeline). Each lane is a process of the history: sequential, and retired at
- * its first unknown outcome. Only the *connection* is tried again, never a command.
+ * Several logical processes share the connection by pipelining. Each one has at most one command in flight,
+ * and continues under a new process number after an unknown outcome. The client reconnects when needed, but
+ * never retries a command.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, RespClient } from '../testkit/resp-client.js';
@@ -15,51 +15,57 @@ export interface Request {
   readonly f: string;
   readonly key: string;
   readonly value: Value;
-  /** Sent right before: a transaction up to its EXEC. What is wrong with one of these the last answer says, too. */
+  /**
+   * Commands sent just before `args`, such as a transaction up to its EXEC. An error in any of them also
+   * shows in the last reply.
+   */
   readonly before?: readonly (readonly string[])[];
   readonly args: readonly string[];
-  /** What the reply says, or undefined when it is no reply to this command. */
+  /** Extracts the value from a reply. Returns undefined if the reply is impossible for this command. */
   readonly valueOf: (reply: RespReply) => Value | undefined;
 }
 
 export type Result =
   | { readonly kind: 'ok'; readonly value: Value }
   | { readonly kind: 'fail' | 'unknown' }
-  /** No connection, so that nothing was invoked. */
+  /** There was no connection, so nothing was invoked. */
   | { readonly kind: 'unreachable' };
 
-export interface Lane {
+export interface LogicalProcess {
   process: number;
 }
 
-/** A node in trouble refuses fast and often: it is asked again a little later. */
+/** Pause after an error, because a degraded node rejects requests very quickly. */
 const PAUSE_MS = 50;
 
 export class PinnedClient {
   private connection: RespClient | undefined;
   private connecting: Promise<void> | undefined;
 
-  /** `node` is the number in the history; `onAnomaly` hears of replies that no command here can have. */
+  /**
+   * `node` is the node's number in the history. `onAnomaly` is called for replies that are impossible for
+   * their command.
+   */
   constructor(
     private readonly recorder: Recorder,
     private readonly node: number,
     private readonly address: Address,
     private readonly timeoutMs: number,
     private readonly onAnomaly: (text: string) => void,
-    /** Selected on each new connection; undefined: the default one. */
+    /** Table to select on each new connection, or undefined for the default table. */
     private readonly table?: string,
   ) {}
 
-  lane(): Lane {
+  newProcess(): LogicalProcess {
     return { process: this.recorder.newProcess() };
   }
 
-  async perform(lane: Lane, request: Request): Promise<Result> {
+  async perform(worker: LogicalProcess, request: Request): Promise<Result> {
     const connection = await this.connected();
     if (!connection) return { kind: 'unreachable' };
     const { f, key, value, args } = request;
-    const invoked = { process: lane.process, node: this.node, f, key };
-    this.recorder.invoke(lane.process, this.node, f, key, value);
+    const invoked = { process: worker.process, node: this.node, f, key };
+    this.recorder.invoke(worker.process, this.node, f, key, value);
     for (const earlier of request.before ?? []) void connection.call(...earlier);
     const outcome = await connection.call(...args);
     if (outcome.kind === 'fail') {
@@ -73,10 +79,12 @@ export class PinnedClient {
       return { kind: 'ok', value: output };
     }
     const error =
-      outcome.kind === 'ok' ? `no reply to ${args[0]}: ${JSON.stringify(outcome.reply)}` : outcome.error;
+      outcome.kind === 'ok'
+        ? `unexpected reply to ${args[0]}: ${JSON.stringify(outcome.reply)}`
+        : outcome.error;
     if (outcome.kind === 'ok' || error.startsWith('protocol:')) this.onAnomaly(`node ${this.node}: ${error}`);
     this.recorder.complete('info', invoked, value, error);
-    lane.process = this.recorder.newProcess();
+    worker.process = this.recorder.newProcess();
     await sleep(PAUSE_MS);
     return { kind: 'unknown' };
   }
@@ -97,11 +105,12 @@ export class PinnedClient {
   private async connect(): Promise<void> {
     try {
       const connection = await RespClient.connect(this.address, this.timeoutMs);
-      // Nothing may go to another table: a node that does not know this one yet is as good as down.
-      const isHome = this.table === undefined || (await connection.call('SELECT', this.table)).kind === 'ok';
-      if (!isHome) connection.close();
-      this.connection = isHome ? connection : undefined;
-      if (!isHome) await sleep(PAUSE_MS);
+      // No command may go to the wrong table, so a node that does not know the table yet is treated as down.
+      const isSelected =
+        this.table === undefined || (await connection.call('SELECT', this.table)).kind === 'ok';
+      if (!isSelected) connection.close();
+      this.connection = isSelected ? connection : undefined;
+      if (!isSelected) await sleep(PAUSE_MS);
     } catch {
       this.connection = undefined;
       await sleep(PAUSE_MS);

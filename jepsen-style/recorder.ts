@@ -1,11 +1,13 @@
 /**
- * Writes the history: the one clock and the one order of a run.
+ * Records the history of a run.
  *
- * Everything that observes the cluster calls it from one thread, so `seq` is real time: an operation that ended
- * before another began has the smaller numbers. An `invoke` is recorded before its bytes reach the socket and a
- * completion after its reply was parsed, so that intervals are only ever too wide, which is safe.
- * Lines leave in large chunks, written synchronously: a chunk costs less than the bookkeeping of doing it
- * asynchronously would, and nothing is lost when the harness itself fails.
+ * All clients call the recorder from one thread, so `seq` follows real time: an operation that ended before
+ * another began has the smaller numbers. An `invoke` is recorded before its bytes reach the socket, and a
+ * completion after its reply was parsed. Intervals can therefore only be too wide, which never causes a false
+ * violation.
+ *
+ * Events are written synchronously in large chunks. That is cheaper than asynchronous writes, and loses
+ * nothing if the harness itself fails.
  */
 import { closeSync, openSync, writeSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
@@ -38,12 +40,12 @@ export class Recorder {
     return { invoked: invoke, acknowledged: ok, failed: fail, unknown: info };
   }
 
-  /** How often each kind of error ended an operation, by its first word, most frequent first. */
+  /** Number of errors by their first word, most frequent first. */
   get errorCounts(): readonly (readonly [kind: string, count: number])[] {
     return [...this.errors].sort((a, b) => b[1] - a[1]);
   }
 
-  /** A process number that was never used before. */
+  /** Returns an unused process number. */
   newProcess(): number {
     return this.processes++;
   }

@@ -1,15 +1,15 @@
 /**
- * What a check says, and what a run says when its checks have spoken.
+ * Results of checks, and the overall verdict of a run.
  *
- * `invalid` is the third answer: the run was too thin, or the harness could not do its part, so nothing was
- * shown. It is never counted as passed.
+ * Besides `pass` and `fail`, a verdict can be `invalid`: the run did too little work, or the harness itself
+ * had a problem. An invalid run never counts as passed.
  */
 export interface CheckResult {
   readonly check: string;
   readonly verdict: 'pass' | 'fail' | 'invalid';
   /** One line. */
   readonly summary: string;
-  /** What a reader of a failure needs, over many lines. */
+  /** Multi-line explanation of a failure. */
   readonly detail?: string;
 }
 
@@ -26,7 +26,7 @@ export const fail = (check: string, summary: string, detail?: string): CheckResu
   ...(detail === undefined ? {} : { detail }),
 });
 
-/** A failure outweighs a lack of evidence, and both outweigh any number of passes. */
+/** Combines the results. `fail` takes precedence over `invalid`, and both take precedence over `pass`. */
 export function overallVerdict(results: readonly CheckResult[]): CheckResult['verdict'] {
   if (results.some((result) => result.verdict === 'fail')) return 'fail';
   if (results.length === 0 || results.some((result) => result.verdict === 'invalid')) return 'invalid';

@@ -1,8 +1,9 @@
 /**
- * One run: a fresh cluster, a workload under faults, healing, reading back, and the verdicts.
+ * One run of the harness: starts a cluster, runs a workload under faults, heals the cluster, reads all keys
+ * back, and runs the checkers.
  *
- * Order matters: the history is closed before it is judged, and it is judged from the file, so that what a
- * reader is handed is what was judged. Whatever happens, what was started is stopped.
+ * The history file is closed first and then read back for checking, so the saved history is exactly the one
+ * that was checked. All started processes are stopped, whatever the result.
  */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,16 +12,16 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { seededRandom } from '../src/runtime/random.js';
 import { Etcd } from '../testkit/etcd.js';
 import { freePorts } from '../testkit/ports.js';
-import { BETWEEN_FAULTS_MIN, checkValidity, DRIVEN, OPERATIONS_MIN } from './checkers/validity.js';
+import { BETWEEN_FAULTS_MIN, checkValidity, LOAD_ENDED, OPERATIONS_MIN } from './checkers/validity.js';
 import { Cluster, PM_NAME } from './cluster.js';
-import { runCuts } from './cuts.js';
 import { readHistory } from './history.js';
-import { formatStrike, Nemesis, planStrikes, type Strike } from './nemesis.js';
+import { type Fault, formatFault, Nemesis, planFaults } from './nemesis.js';
 import type { Options, WorkloadName } from './options.js';
+import { runPowerFailures } from './power-failures.js';
 import { Recorder } from './recorder.js';
 import { compareDisks } from './replicas.js';
 import { type CheckResult, fail, formatResult, invalid, overallVerdict, pass } from './report.js';
-import { Reshaper } from './reshaper.js';
+import { SlotChanger } from './slot-changer.js';
 import { StaleReadProxy } from './stale-read-proxy.js';
 import { AppendWorkload } from './workloads/append.js';
 import { AsyncWorkload } from './workloads/async.js';
@@ -32,13 +33,13 @@ import { SetCounterWorkload } from './workloads/set-counter.js';
 import { WakeReadWorkload } from './workloads/wake-read.js';
 import { readBack, type Workload, type WorkloadContext } from './workloads/workload.js';
 
-/** After the last operation ended, before anything is read back: what still travels lands or is lost. */
+/** Time between the last operation and the final reads, for in-flight requests to be applied or dropped. */
 const SETTLE_MS = 2000;
 
 export type Print = (line: string) => void;
 
-/** What a run holds that must be given back, in the order of giving back. */
-interface Held {
+/** Resources that a run must release, in the order of release. */
+interface Resources {
   proxy?: StaleReadProxy;
   cluster?: Cluster;
   etcd?: Etcd;
@@ -55,9 +56,9 @@ export function newWorkload(name: WorkloadName): Workload {
 }
 
 export class Run {
-  private readonly held: Held = {};
+  private readonly resources: Resources = {};
   private readonly anomalies: string[] = [];
-  private readonly strikes: readonly Strike[];
+  private readonly schedule: readonly Fault[];
 
   constructor(
     private readonly options: Options,
@@ -65,11 +66,14 @@ export class Run {
     private readonly directory: string,
     private readonly print: Print,
   ) {
-    this.strikes = planStrikes(options.nemesis, options.seed, options.timeMs, options.strikes);
+    this.schedule = planFaults(options.nemesis, options.seed, options.timeMs, options.strikes);
   }
 
-  /** Every check's result; the folder is gone afterwards when all passed and nobody asked to keep it. */
-  async judge(): Promise<CheckResult[]> {
+  /**
+   * Executes the run and returns all check results. Deletes the run's directory if all checks passed, unless
+   * `--keep` is set.
+   */
+  async runAndCheck(): Promise<CheckResult[]> {
     mkdirSync(this.directory, { recursive: true });
     const results = await this.execute().catch((error: Error) => [
       fail('run', error.message.split('\n')[0]!, error.stack ?? error.message),
@@ -84,7 +88,7 @@ export class Run {
 
   /** Safe to call twice, and from a signal handler. */
   async stop(): Promise<void> {
-    const { proxy, cluster, etcd } = this.held;
+    const { proxy, cluster, etcd } = this.resources;
     proxy?.close();
     await cluster?.stop();
     await etcd?.kill('SIGTERM');
@@ -92,43 +96,46 @@ export class Run {
 
   private async execute(): Promise<CheckResult[]> {
     this.print(this.title());
-    for (const strike of this.strikes) this.print(`  ${formatStrike(strike)}`);
+    for (const fault of this.schedule) this.print(`  ${formatFault(fault)}`);
     const recorder = new Recorder(join(this.directory, 'history.ndjson'));
     const results: CheckResult[] = [];
     try {
-      const isCut = this.options.nemesis === 'power';
-      results.push(...(await (isCut ? this.observeCuts(recorder) : this.observe(recorder))));
+      const isPowerTest = this.options.nemesis === 'power';
+      results.push(
+        ...(await (isPowerTest ? this.runWithPowerFailures(recorder) : this.runWithFaults(recorder))),
+      );
     } finally {
       recorder.close();
     }
     const history = await readHistory(recorder.path);
-    results.push(...this.workload.judge(history), ...this.ownResults());
+    results.push(...this.workload.check(history), ...this.harnessResults());
     results.push(
       checkValidity(history, {
         acknowledgedMin: this.options.operationsMin ?? this.workload.operationsMin ?? OPERATIONS_MIN,
         betweenFaultsMin: this.betweenFaultsMin(),
-        faultsPlanned: this.strikes.length,
+        faultsPlanned: this.schedule.length,
       }),
     );
     return results;
   }
 
-  /** Where a workload's operations count for more, fewer of them show as much between two faults, too. */
+  /** Scales the minimum between two faults in proportion to the workload's total minimum. */
   private betweenFaultsMin(): number {
     const { operationsMin = OPERATIONS_MIN } = this.workload;
     return Math.ceil((BETWEEN_FAULTS_MIN * operationsMin) / OPERATIONS_MIN);
   }
 
-  private async observe(recorder: Recorder): Promise<CheckResult[]> {
+  private async runWithFaults(recorder: Recorder): Promise<CheckResult[]> {
     const context = await this.prepare(recorder);
     const lag = monitorEventLoopDelay({ resolution: 10 });
     lag.enable();
     const faults = this.applyFaults(recorder);
     let isOver = false;
-    const reshaper = this.newReshaper(recorder);
-    const changes = reshaper?.run(() => isOver);
+    const slotChanger = this.newSlotChanger(recorder);
+    const changes = slotChanger?.run(() => isOver);
     const clients = this.workload.drive(context, () => isOver);
-    // It is awaited below; until then a failure must not end the process before the cluster is stopped.
+    // The promise is awaited below. Until then, a rejection must not terminate the process before the cluster
+    // is stopped.
     clients.catch(() => {});
     const startMs = performance.now();
     const problem = await faults.then(
@@ -139,45 +146,46 @@ export class Run {
     isOver = true;
     await clients;
     await changes;
-    recorder.fault(DRIVEN, null);
+    recorder.fault(LOAD_ENDED, null);
     if (recorder.counts.unknown > 0) await sleep(SETTLE_MS);
     lag.disable();
     this.printCounts(recorder, Math.round(lag.max / 1e6));
-    const ended = await reshaper?.checkOperationsEnd();
-    const back = await readBack(context, this.workload.keys());
+    const ended = await slotChanger?.checkOperationsEnd();
+    const readResult = await readBack(context, this.workload.keys());
     const concluded = (await this.workload.conclude?.(context)) ?? [];
     return [
-      problem === undefined ? pass('recovery', 'every node came back') : fail('recovery', problem),
-      back,
+      problem === undefined ? pass('recovery', 'every node recovered') : fail('recovery', problem),
+      readResult,
       ...concluded,
       ...(ended === undefined ? [] : [ended]),
-      ...(reshaper === undefined ? [] : [reshaper.judge(this.options.timeMs)]),
+      ...(slotChanger === undefined ? [] : [slotChanger.checkProgress(this.options.timeMs)]),
     ];
   }
 
-  private newReshaper(recorder: Recorder): Reshaper | undefined {
-    const { cluster } = this.held;
+  private newSlotChanger(recorder: Recorder): SlotChanger | undefined {
+    const { cluster } = this.resources;
     const { reshape, seed, slots } = this.options;
-    return reshape ? new Reshaper(cluster!, recorder, seededRandom(seed, 3), slots) : undefined;
+    return reshape ? new SlotChanger(cluster!, recorder, seededRandom(seed, 3), slots) : undefined;
   }
 
-  /** Load comes and goes with the cuts: what each has left is looked at in stillness. */
-  private async observeCuts(recorder: Recorder): Promise<CheckResult[]> {
+  /** Runs in rounds, so that the data can be verified without load after each power failure. */
+  private async runWithPowerFailures(recorder: Recorder): Promise<CheckResult[]> {
     const context = await this.prepare(recorder);
     const random = seededRandom(this.options.seed, 2);
-    const nemesis = new Nemesis(this.held.cluster!, recorder, this.print, random);
+    const nemesis = new Nemesis(this.resources.cluster!, recorder, this.print, random);
     const { workload, print } = this;
-    const results = await runCuts({ workload, context, nemesis, random, print }, this.strikes);
-    recorder.fault(DRIVEN, null);
+    const results = await runPowerFailures({ workload, context, nemesis, random, print }, this.schedule);
+    recorder.fault(LOAD_ENDED, null);
     this.printCounts(recorder, 0);
-    return [...results, await this.stoppedDisks()];
+    return [...results, await this.stopAndCompareDisks()];
   }
 
-  /** After a cut's run nobody needs the nodes any more. */
-  private async stoppedDisks(): Promise<CheckResult> {
-    const cluster = this.held.cluster!;
+  /** Stops the nodes and compares their disks. This is the last step of a power failure run. */
+  private async stopAndCompareDisks(): Promise<CheckResult> {
+    const cluster = this.resources.cluster!;
     const killed = await cluster.halt();
-    if (killed.length > 0) return fail('disks', `had to be killed: ${killed.join(', ')}`);
+    if (killed.length > 0)
+      return fail('disks', `these processes did not stop and had to be killed: ${killed.join(', ')}`);
     return compareDisks(cluster.engineDirectories);
   }
 
@@ -192,8 +200,8 @@ export class Run {
   private async prepare(recorder: Recorder): Promise<WorkloadContext> {
     const nodes = [...(this.options.against.length > 0 ? this.options.against : await this.startCluster())];
     if (this.options.plantStaleRead && this.workload.name === 'register') {
-      this.held.proxy = await StaleReadProxy.start(nodes[0]!);
-      nodes[0] = this.held.proxy.address;
+      this.resources.proxy = await StaleReadProxy.start(nodes[0]!);
+      nodes[0] = this.resources.proxy.address;
     }
     return {
       recorder,
@@ -210,9 +218,9 @@ export class Run {
     const { program } = this.options;
     let { metadata } = this.options;
     if (metadata === 'etcd') {
-      this.held.etcd = new Etcd('/usr/bin/etcd', this.directory, await freePorts([0, 1]));
-      await this.held.etcd.start();
-      metadata = `etcd://${this.held.etcd.address}`;
+      this.resources.etcd = new Etcd('/usr/bin/etcd', this.directory, await freePorts([0, 1]));
+      await this.resources.etcd.start();
+      metadata = `etcd://${this.resources.etcd.address}`;
     }
     const cluster = await Cluster.prepare({
       directory: this.directory,
@@ -224,14 +232,14 @@ export class Run {
       withPeerProxies: ['sever', 'reset', 'pause', 'block', 'part', 'mixed'].includes(this.options.nemesis),
       withDisks: this.options.nemesis === 'power',
     });
-    this.held.cluster = cluster;
+    this.resources.cluster = cluster;
     await cluster.start();
     this.print(`cluster ready: ${cluster.nodes.map(({ host, port }) => `${host}:${port}`).join(' ')}`);
     const { table } = this.workload;
     if (table !== undefined) await cluster.createTable(table.name, table.slots);
     if (this.options.withoutPm) {
       await cluster.kill(PM_NAME);
-      this.print(`${PM_NAME} is dead for the whole run`);
+      this.print(`${PM_NAME} is down for the whole run`);
     }
     return cluster.nodes;
   }
@@ -242,36 +250,39 @@ export class Run {
   }
 
   private async applyFaults(recorder: Recorder): Promise<void> {
-    const { cluster, etcd } = this.held;
+    const { cluster, etcd } = this.resources;
     if (!cluster) return;
     const stopEtcd = async (): Promise<void> => {
       if (!etcd || !this.options.etcdStopHalf) return;
       await sleep(this.options.timeMs / 2);
-      this.print('etcd stops for good');
+      this.print('stopping etcd permanently');
       recorder.fault('stop-etcd', null);
       await etcd.kill('SIGTERM');
     };
     const random = seededRandom(this.options.seed, 2);
     const nemesis = new Nemesis(cluster, recorder, this.print, random);
-    await Promise.all([nemesis.run(this.strikes, this.betweenFaultsMin()), stopEtcd()]);
+    await Promise.all([nemesis.run(this.schedule, this.betweenFaultsMin()), stopEtcd()]);
   }
 
-  private ownResults(): CheckResult[] {
+  private harnessResults(): CheckResult[] {
     const results: CheckResult[] = [];
-    const crashes = this.held.cluster?.crashes ?? [];
+    const crashes = this.resources.cluster?.crashes ?? [];
     if (crashes.length > 0)
-      results.push(fail('crashes', `${crashes.length} processes ended`, crashes.join('\n')));
-    const putAside = this.held.cluster?.putAside ?? [];
-    if (putAside.length > 0)
-      results.push(fail('damage', `${putAside.length} engines were taken for damaged`, putAside.join('\n')));
+      results.push(fail('crashes', `${crashes.length} processes exited unexpectedly`, crashes.join('\n')));
+    const quarantined = this.resources.cluster?.quarantinedEngines ?? [];
+    if (quarantined.length > 0)
+      results.push(
+        fail('damage', `${quarantined.length} engines were quarantined as corrupt`, quarantined.join('\n')),
+      );
     const [anomaly] = this.anomalies;
     if (anomaly) results.push(fail('replies', `${this.anomalies.length} impossible replies`, anomaly));
-    const resets = this.held.cluster?.resetCount;
+    const resets = this.resources.cluster?.resetCount;
     if (resets !== undefined) {
       const summary = `${resets} connections between peers were reset`;
       results.push(resets > 0 ? pass('resets', summary) : invalid('resets', summary));
     }
-    if (this.held.proxy?.planted === 0) results.push(invalid('plant', 'no chance to answer falsely came up'));
+    if (this.resources.proxy?.injectedCount === 0)
+      results.push(invalid('plant', 'there was no opportunity to inject a stale read'));
     return results;
   }
 
@@ -284,7 +295,7 @@ export class Run {
       `${timeMs / 1000} s`,
     ];
     parts.push(...this.options.nodeSettings);
-    if (reshape) parts.push(`${slots} slots, reshaped all along`);
+    if (reshape) parts.push(`${slots} slots, with continuous splits, merges and moves`);
     if (withoutPm) parts.push('without pm');
     if (metadata) parts.push(`metadata ${metadata}`);
     return parts.join(', ');

@@ -1,17 +1,21 @@
 /**
- * A lie on purpose: a TCP proxy before one node that answers one GET with a value that was overwritten.
+ * A TCP proxy in front of one node that deliberately replies to one GET with an overwritten value (`--plant
+ * stale-read`).
  *
- * It proves the harness, not the cluster: a run with the plant must fail. The lie is certain to be one: the
- * value's SET was acknowledged, then another SET of the key was sent and acknowledged, all through this proxy,
- * and only a GET that is sent after that is answered falsely. Values are unique, so nobody wrote it again.
+ * It tests the harness rather than the cluster: a run with this proxy must fail. The reply is guaranteed to
+ * be stale. The value's SET was acknowledged, then another SET of the same key was sent and acknowledged, and
+ * only then was the GET sent. Values are unique, so the old value cannot have been written again.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { listen } from '../testkit/ports.js';
 import { type Address, encodeCommand } from '../testkit/resp-client.js';
 import { RespParser, type RespReply } from '../testkit/resp-parser.js';
 
-interface KeyMemory {
-  /** Acknowledged first, and whatever was acknowledged after having been sent later than that. */
+interface KeyState {
+  /**
+   * The first acknowledged value. `isOverwritten` is set once a SET that was sent after that acknowledgment
+   * has been acknowledged too.
+   */
   old: string | undefined;
   isOverwritten: boolean;
 }
@@ -20,26 +24,26 @@ interface Command {
   readonly name: string;
   readonly key: string;
   readonly value: string;
-  /** What the proxy knew of the key when the command passed. */
+  /** The state of the key when the command passed through the proxy. */
   readonly hadOld: boolean;
   readonly wasOverwritten: boolean;
 }
 
 export class StaleReadProxy {
-  private readonly memory = new Map<string, KeyMemory>();
+  private readonly memory = new Map<string, KeyState>();
   private readonly sockets = new Set<Socket>();
   private readonly server: Server;
-  private lies = 0;
+  private staleReplies = 0;
 
-  static async start(target: Address, liesMax = 1): Promise<StaleReadProxy> {
-    const proxy = new StaleReadProxy(target, liesMax);
+  static async start(target: Address, staleRepliesMax = 1): Promise<StaleReadProxy> {
+    const proxy = new StaleReadProxy(target, staleRepliesMax);
     await listen(proxy.server);
     return proxy;
   }
 
   private constructor(
     private readonly target: Address,
-    private readonly liesMax: number,
+    private readonly staleRepliesMax: number,
   ) {
     this.server = createServer({ noDelay: true }, (client) => this.serve(client));
   }
@@ -50,9 +54,9 @@ export class StaleReadProxy {
     return { host: '127.0.0.1', port: bound.port };
   }
 
-  /** How many replies were false. */
-  get planted(): number {
-    return this.lies;
+  /** Number of stale replies sent so far. */
+  get injectedCount(): number {
+    return this.staleReplies;
   }
 
   close(): void {
@@ -76,7 +80,7 @@ export class StaleReadProxy {
     }
     client.on('data', (chunk) => {
       commands.push(chunk);
-      for (let next = commands.next(); next; next = commands.next()) waiting.push(this.passing(next));
+      for (let next = commands.next(); next; next = commands.next()) waiting.push(this.trackCommand(next));
       upstream.write(chunk);
     });
     upstream.on('data', (chunk) => {
@@ -87,9 +91,9 @@ export class StaleReadProxy {
     });
   }
 
-  private passing(request: RespReply): Command {
-    const words = request.kind === 'array' ? request.items : [];
-    const [name = '', key = '', value = ''] = words.map((word) => (word.kind === 'bulk' ? word.text : ''));
+  private trackCommand(request: RespReply): Command {
+    const args = request.kind === 'array' ? request.items : [];
+    const [name = '', key = '', value = ''] = args.map((arg) => (arg.kind === 'bulk' ? arg.text : ''));
     const memory = this.memory.get(key);
     return {
       name: name.toUpperCase(),
@@ -102,8 +106,8 @@ export class StaleReadProxy {
 
   private reply(command: Command | undefined, reply: RespReply): string {
     if (command?.name === 'SET' && reply.kind === 'simple') this.remember(command);
-    if (command?.name === 'GET' && command.wasOverwritten && this.lies < this.liesMax) {
-      this.lies++;
+    if (command?.name === 'GET' && command.wasOverwritten && this.staleReplies < this.staleRepliesMax) {
+      this.staleReplies++;
       return encodeReply({ kind: 'bulk', text: this.memory.get(command.key)?.old ?? '' });
     }
     return encodeReply(reply);
@@ -117,7 +121,10 @@ export class StaleReadProxy {
   }
 }
 
-/** RESP2. Nulls become `$-1`: the commands of the harness have no null arrays. */
+/**
+ * Encodes a RESP2 reply. Null is always encoded as `$-1`, because the harness's commands never return null
+ * arrays.
+ */
 function encodeReply(reply: RespReply): string {
   switch (reply.kind) {
     case 'simple':

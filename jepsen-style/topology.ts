@@ -1,36 +1,43 @@
 /**
- * Who leads and who serves, asked of the nodes themselves in Redis Cluster's words: that works with the placement manager dead.
+ * Queries the nodes for leadership and readiness with Redis Cluster commands, which also works while the
+ * placement manager is down.
  */
 import { type Address, callOnce } from '../testkit/resp-client.js';
 import type { RespReply } from '../testkit/resp-parser.js';
 
 const TIMEOUT_MS = 2000;
 
-/** Hash slots led of a table, by the port that each leader advertises, from the first of `nodes` that answers. */
-export async function leadersOf(nodes: readonly Address[], table: string): Promise<Map<number, number>> {
+/**
+ * Returns the number of hash slots that each leader has in a table, by advertised port. Uses the first of
+ * `nodes` that replies.
+ */
+export async function queryLeaders(nodes: readonly Address[], table: string): Promise<Map<number, number>> {
   for (const node of nodes) {
-    const reply = await ask(node, ['SELECT', table], ['CLUSTER', 'SLOTS']);
+    const reply = await query(node, ['SELECT', table], ['CLUSTER', 'SLOTS']);
     if (reply?.kind === 'array' && reply.items.length > 0) return countLeaders(reply.items);
   }
   return new Map();
 }
 
-/** True when the node executes commands; one that is still loading answers too, with an error. */
-export async function serves(node: Address): Promise<boolean> {
-  return (await ask(node, ['GET', 'jepsen-probe'])) !== undefined;
+/** Returns true if the node executes commands. A node that is still loading replies with an error. */
+export async function isServing(node: Address): Promise<boolean> {
+  return (await query(node, ['GET', 'jepsen-probe'])) !== undefined;
 }
 
 export async function knowsTable(node: Address, name: string): Promise<boolean> {
-  return (await ask(node, ['SELECT', name])) !== undefined;
+  return (await query(node, ['SELECT', name])) !== undefined;
 }
 
-/** The last command's reply; undefined unless all were done. */
-async function ask(node: Address, ...commands: (readonly string[])[]): Promise<RespReply | undefined> {
+/** Returns the last command's reply, or undefined if any command failed. */
+async function query(node: Address, ...commands: (readonly string[])[]): Promise<RespReply | undefined> {
   const outcome = await callOnce(node, TIMEOUT_MS, ...commands);
   return outcome.kind === 'ok' ? outcome.reply : undefined;
 }
 
-/** Each item: first slot, last slot, then [host, port, ...] of the leader and of the replicas. */
+/**
+ * Parses a CLUSTER SLOTS reply. Each item holds the first and last hash slot, then [host, port, ...] for the
+ * leader and for each follower.
+ */
 export function countLeaders(ranges: readonly RespReply[]): Map<number, number> {
   const counts = new Map<number, number>();
   for (const range of ranges) {

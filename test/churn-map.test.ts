@@ -1,17 +1,17 @@
-/** A map for what comes and goes answers as any map does, however often it begins anew. */
+/** Checks that `ChurnMap` behaves like a `Map`, no matter how often it replaces its backing map. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../src/runtime/random.js';
 import { ChurnMap } from '../src/util/churn-map.js';
 
-test('whatever comes and goes, it holds what a map holds, in the order of coming', () => {
+test('after random insertions and deletions, a ChurnMap has the same entries in the same order as a Map', () => {
   for (let seed = 1; seed <= 50; seed++) {
     const random = seededRandom(seed);
-    const kept = 1 << random.below(9);
+    const typicalSize = 1 << random.below(9);
     const model = new Map<number, number>();
     const churning = new ChurnMap<number, number>();
     for (let step = 0; step < 3000; step++) {
-      const key = random.below(2 * kept);
+      const key = random.below(2 * typicalSize);
       if (random.below(2) === 0) {
         model.set(key, step);
         churning.set(key, step);

@@ -1,6 +1,6 @@
 /**
- * The pages lead where they say: each relative link to a file and a heading that exist, each path or file name in backticks to a file of
- * the repository.
+ * Checks the references in the docs. Every relative link must point to an existing file and heading, and
+ * every path or file name in backticks to a file in the repository.
  */
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
@@ -23,31 +23,34 @@ const PAGES = [
     .filter((name) => name.endsWith('.md'))
     .map((name) => join(ROOT, directory, name)),
 );
-/** Paths are written from the root or from src; what begins otherwise is no file of ours (a data folder, a key, a URL). */
+/**
+ * Paths are relative to the root or to src. Anything else, such as a data directory, a key or a URL, is not a
+ * repository path.
+ */
 const SOURCE_DIRECTORIES = ['src', 'test', 'bench', 'docs', 'proto', 'jepsen-style', 'testkit'];
 const OUTPUT = /^bench\/out\b/;
 
-test('links between pages lead to a file, and to a heading where they name one', () => {
+test('links between pages point to existing files and headings', () => {
   const broken = PAGES.flatMap((page) =>
     [...proseOf(page).matchAll(/\]\(([^)\s]+)\)/g)]
       .map(([, target]) => target!)
-      .filter((target) => !/^[a-z]+:/.test(target) && !leadsSomewhere(page, target))
+      .filter((target) => !/^[a-z]+:/.test(target) && !linkResolves(page, target))
       .map((target) => `${relative(ROOT, page)} -> ${target}`),
   );
   assert.deepEqual(broken, []);
 });
 
-test('paths in backticks are files of the repository', () => {
+test('paths in backticks exist in the repository', () => {
   const broken = PAGES.flatMap((page) =>
     [...proseOf(page).matchAll(/`([\w.-]+\/[\w./*-]*)`/g)]
       .map(([, path]) => path!)
-      .filter((path) => !OUTPUT.test(path) && isOurs(path) && !isThere(path))
+      .filter((path) => !OUTPUT.test(path) && isRepositoryPath(path) && !pathExists(path))
       .map((path) => `${relative(ROOT, page)}: ${path}`),
   );
   assert.deepEqual(broken, []);
 });
 
-test('files that are called by name alone are there, too', () => {
+test('file names in backticks exist in the repository', () => {
   const names = new Set(
     SOURCE_DIRECTORIES.flatMap(
       (directory) => readdirSync(join(ROOT, directory), { recursive: true }) as string[],
@@ -61,14 +64,14 @@ test('files that are called by name alone are there, too', () => {
   assert.deepEqual(broken, []);
 });
 
-function leadsSomewhere(page: string, target: string): boolean {
+function linkResolves(page: string, target: string): boolean {
   const [path = '', heading] = target.split('#');
   const file = path === '' ? page : join(dirname(page), path);
   if (!existsSync(file)) return false;
   return heading === undefined || anchorsOf(file).includes(heading);
 }
 
-/** As GitHub makes them of headings. */
+/** Returns the anchors that GitHub generates for the page's headings. */
 function anchorsOf(page: string): readonly string[] {
   return [...proseOf(page).matchAll(/^#+ (.+)$/gm)].map(([, heading]) =>
     heading!
@@ -78,18 +81,18 @@ function anchorsOf(page: string): readonly string[] {
   );
 }
 
-function isOurs(path: string): boolean {
+function isRepositoryPath(path: string): boolean {
   const first = path.split('/')[0]!;
   return SOURCE_DIRECTORIES.includes(first) || (first !== '.' && existsSync(join(ROOT, 'src', first)));
 }
 
-/** With or without its ending; a star stands for some files of a folder. */
-function isThere(path: string): boolean {
+/** The extension is optional, and a wildcard only requires its directory to exist. */
+function pathExists(path: string): boolean {
   const plain = path.includes('*') ? dirname(path) : path;
   return ['', 'src'].some((base) => ['', '.ts'].some((end) => existsSync(join(ROOT, base, plain + end))));
 }
 
-/** Without blocks of code. */
+/** Returns the page without its code blocks. */
 function proseOf(page: string): string {
   return readFileSync(page, 'utf8').replace(/^```[\s\S]*?^```/gm, '');
 }

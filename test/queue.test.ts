@@ -1,11 +1,11 @@
-/** A queue is an array to its users, and only quicker. */
+/** Checks that `Queue` behaves like an array. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { Queue } from '../src/util/queue.js';
 
-test('what goes in comes out in its order, whatever came and went before', () => {
-  // Pushes so many, or takes so many out.
+test('items come out in FIFO order after any sequence of pushes and shifts', () => {
+  // A positive count pushes that many items, and a negative count removes them.
   const steps = fc.array(fc.integer({ min: -200, max: 200 }), { maxLength: 30 });
   fc.assert(
     fc.property(steps, (counts) => {

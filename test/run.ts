@@ -1,8 +1,9 @@
 /**
- * Runs the compiled tests: `node dist/test/run.js [--long] [folder ...]`.
+ * Runs the compiled tests: `node dist/test/run.js [--long] [directory ...]`.
  *
- * Two passes: three files side by side, since each waits for much of its time; then those that break clusters of processes and measure them
- * against time-outs, two at a time. `--long` runs the *.long.js files instead, one after the other.
+ * Most files run three at a time, since they spend much of their time waiting. The timing-sensitive tests,
+ * which inject faults into real clusters, then run two at a time. `--long` runs the *.long.js files instead,
+ * one at a time.
  */
 import { spawnSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
@@ -11,9 +12,9 @@ import { fileURLToPath } from 'node:url';
 import { requireDebian } from '../testkit/debian.js';
 
 const here = dirname(fileURLToPath(import.meta.url));
-const words = process.argv.slice(2);
-const suffix = words.includes('--long') ? '.long.js' : '.test.js';
-const directories = words.filter((word) => !word.startsWith('--'));
+const cliArgs = process.argv.slice(2);
+const suffix = cliArgs.includes('--long') ? '.long.js' : '.test.js';
+const directories = cliArgs.filter((word) => !word.startsWith('--'));
 
 const files = (readdirSync(here, { recursive: true }) as string[])
   .filter((name) => name.endsWith(suffix))
@@ -25,8 +26,9 @@ const TIMED = ['async-failover', 'drain', 'hostile', 'kill', 'snapshot'].map(
 const isLong = suffix === '.long.js';
 const isTimed = (name: string): boolean => TIMED.includes(name) || isLong;
 
-// Here and not first in the tests: files side by side would all want the package manager.
-const browser = files.some((name) => name.startsWith('board/')) ? (['chromium'] as const) : [];
+// Install the packages here, because test files that run in parallel would compete for the package manager's
+// lock.
+const browser = files.some((name) => name.startsWith('dashboard/')) ? (['chromium'] as const) : [];
 for (const name of ['redis-server', 'redis-tools', 'etcd-server', ...browser] as const) {
   try {
     requireDebian(name);
@@ -47,7 +49,8 @@ process.exit(failed ? 1 : 0);
 function run(names: readonly string[], concurrency: number): void {
   if (names.length === 0) return;
   const paths = names.map((name) => join(here, name));
-  // With V8's default the simulator and the models spend much of their time collecting young objects.
+  // With V8's default semi-space size, the simulator and the models spend much of their time in minor garbage
+  // collections.
   const args = [
     '--max-semi-space-size=64',
     '--test',

@@ -1,14 +1,14 @@
 /**
- * Programs that tests compare with or run beside: found, installed from Debian where that is allowed, or asked for.
+ * Finds the external programs that tests need, and installs them from Debian where that is allowed.
  *
- * A comparison that can't run fails and says what is missing; it never passes by not running.
+ * A comparison that cannot run fails and names the missing program. It never passes silently.
  */
 import { spawnSync } from 'node:child_process';
 import { findProgram } from './child.js';
 
 export type DebianPackage = 'redis-server' | 'redis-tools' | 'etcd-server' | 'chromium';
 
-/** Debian's name of the program that a package is wanted for. */
+/** The program that each package provides. */
 const PROGRAMS: Readonly<Record<DebianPackage, string>> = {
   'redis-server': 'redis-server',
   'redis-tools': 'redis-cli',
@@ -16,7 +16,10 @@ const PROGRAMS: Readonly<Record<DebianPackage, string>> = {
   chromium: 'chromium',
 };
 
-/** Client libraries: the packages that bring one with what runs it, and a command that succeeds where it is there. */
+/**
+ * For each client library, the packages that provide it and its runtime, and a command that succeeds if it is
+ * installed.
+ */
 const LIBRARIES = {
   'python3-redis': { packages: ['python3-redis'], probe: ['/usr/bin/python3', '-c', 'import redis'] },
   'ruby-redis': { packages: ['ruby-redis'], probe: ['ruby', '-e', 'require "redis"'] },
@@ -67,18 +70,19 @@ const LIBRARIES = {
 
 export type DebianLibrary = keyof typeof LIBRARIES;
 
-/** Throws an Error that says what to install. */
+/** Ensures that the library is installed. Otherwise throws an error that says what to install. */
 export function requireLibrary(name: DebianLibrary): void {
   const { packages, probe } = LIBRARIES[name];
   const [program, ...args] = probe;
-  const isThere = (): boolean => spawnSync(program, args, { stdio: 'ignore' }).status === 0;
-  if (isThere()) return;
+  const isInstalled = (): boolean => spawnSync(program, args, { stdio: 'ignore' }).status === 0;
+  if (isInstalled()) return;
   const problem = install(...packages);
-  if (!isThere()) throw new Error(`${name} is missing (${problem}): apt-get install ${packages.join(' ')}`);
+  if (!isInstalled())
+    throw new Error(`${name} is missing (${problem}): apt-get install ${packages.join(' ')}`);
 }
 
-/** Why a library can't be had; undefined when it is there. */
-export function missing(name: DebianLibrary): string | undefined {
+/** Returns the reason why a library is not available, or undefined if it is. */
+export function reasonMissing(name: DebianLibrary): string | undefined {
   try {
     requireLibrary(name);
     return undefined;
@@ -87,7 +91,7 @@ export function missing(name: DebianLibrary): string | undefined {
   }
 }
 
-/** The path of the package's program. Throws an Error that says what to install. */
+/** Returns the path of the package's program. Throws an error that says what to install if it is missing. */
 export function requireDebian(name: DebianPackage): string {
   const program = PROGRAMS[name];
   const found = findProgram(program);
@@ -98,7 +102,10 @@ export function requireDebian(name: DebianPackage): string {
   throw new Error(`${program} is needed and missing (${problem}): apt-get install ${name}`);
 }
 
-/** Answers why it could not. RUNLEVEL=1 keeps the package from starting a service of its own. */
+/**
+ * Installs the packages, and returns the reason to report if the program is still missing. RUNLEVEL=1
+ * prevents a package from starting its service.
+ */
 function install(...names: readonly string[]): string {
   if (process.getuid?.() !== 0) return 'not root, so nothing was installed';
   const env = { ...process.env, DEBIAN_FRONTEND: 'noninteractive', RUNLEVEL: '1' };

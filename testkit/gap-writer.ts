@@ -1,32 +1,32 @@
 /**
- * Clients that write to every slot all the time, and what they notice of a fault: for each slot the longest time without an
- * acknowledged write.
+ * Measures write unavailability during a fault. Clients write to every slot continuously, and record each
+ * slot's longest time without an acknowledged write (the gap).
  *
- * Each writer has a connection of its own to one node and one key, so that a slot in trouble holds up nobody's writes but its own.
- * It is a client in a hurry: an uncertain outcome, a refusal, a lost connection or too long a silence, and it goes on with the
- * next write at once. Gaps are counted over all writers of a slot.
+ * Each writer has its own connection and its own key, so an unavailable slot delays only its own writers.
+ * After an uncertain outcome, a rejection, a lost connection or a timeout, a writer moves on to its next
+ * write. Gaps are measured over all writers of a slot.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hash14, slotOfHash } from '../src/slot/model/hash-slot.js';
 import { type Address, RespClient } from './resp-client.js';
 
-export interface WriterHabits {
-  /** Writers of each slot through each node. */
+export interface GapWriterOptions {
+  /** Number of writers per slot and node. */
   readonly writers: number;
-  /** Between an acknowledgement and the next write. */
+  /** Pause between an acknowledgment and the next write. */
   readonly pauseMs: number;
-  /** A write unanswered for so long is given up, and its connection with it. */
-  readonly patienceMs: number;
+  /** A write without a reply for this long is abandoned, and its connection is closed. */
+  readonly timeoutMs: number;
 }
 
-export const HURRIED: WriterHabits = { writers: 1, pauseMs: 8, patienceMs: 250 };
+export const FAST_RETRY: GapWriterOptions = { writers: 1, pauseMs: 8, timeoutMs: 250 };
 
 const RECONNECT_MS = 20;
 
 interface SlotStats {
   lastAtMs: number;
   longestGapMs: number;
-  /** Acknowledged since the mark. */
+  /** Number of writes acknowledged since the last `mark`. */
   count: number;
 }
 
@@ -34,10 +34,10 @@ export class GapWriter {
   private readonly slots: SlotStats[];
   private readonly outcomes = new Map<string, number>();
   private readonly running: Promise<unknown>;
-  private isOver = false;
+  private isStopped = false;
 
-  /** Begins to write through all of `nodes`. */
-  constructor(nodes: readonly Address[], slots: number, habits = HURRIED) {
+  /** Starts writing through all of `nodes`. */
+  constructor(nodes: readonly Address[], slots: number, options = FAST_RETRY) {
     const nowMs = performance.now();
     this.slots = Array.from({ length: slots }, () => ({
       lastAtMs: nowMs,
@@ -46,8 +46,8 @@ export class GapWriter {
     }));
     const writers = nodes.flatMap((node, at) =>
       this.slots.flatMap((_, slot) =>
-        Array.from({ length: habits.writers }, (_, number) =>
-          this.write(node, slot, keyOfSlot(slot, slots, `gap:${at}:${number}`), habits),
+        Array.from({ length: options.writers }, (_, number) =>
+          this.write(node, slot, keyOfSlot(slot, slots, `gap:${at}:${number}`), options),
         ),
       ),
     );
@@ -58,7 +58,7 @@ export class GapWriter {
     return this.slots.length;
   }
 
-  /** Gaps are counted from here on; one that began before counts whole. */
+  /** Starts a new measurement. A gap that is already in progress counts in full. */
   mark(): void {
     this.outcomes.clear();
     for (const stats of this.slots) {
@@ -67,42 +67,42 @@ export class GapWriter {
     }
   }
 
-  /** Since the mark, the present silence included. */
+  /** Returns the slot's longest gap since the last `mark`, including an ongoing one. */
   longestGapMs(slot: number): number {
     const { longestGapMs, lastAtMs } = this.slots[slot]!;
     return Math.max(longestGapMs, performance.now() - lastAtMs);
   }
 
-  /** For how long no write of the slot has been acknowledged. */
+  /** Returns the time since the slot's last acknowledged write. */
   silenceMs(slot: number): number {
     return performance.now() - this.slots[slot]!.lastAtMs;
   }
 
-  /** Acknowledged since the mark. */
+  /** Returns the number of the slot's writes acknowledged since the last `mark`. */
   count(slot: number): number {
     return this.slots[slot]!.count;
   }
 
-  /** How writes that were not acknowledged ended, since the mark. */
+  /** A summary of the failed writes since the last `mark`. */
   get failures(): string {
     const sorted = [...this.outcomes].sort((a, b) => b[1] - a[1]);
     return sorted.map(([what, count]) => `${count} ${what}`).join(', ') || 'none';
   }
 
   async stop(): Promise<void> {
-    this.isOver = true;
+    this.isStopped = true;
     await this.running;
   }
 
-  private async write(node: Address, slot: number, key: string, habits: WriterHabits): Promise<void> {
+  private async write(node: Address, slot: number, key: string, options: GapWriterOptions): Promise<void> {
     let connection: RespClient | undefined;
-    for (let number = 0; !this.isOver; number++) {
-      connection = connection?.isOpen ? connection : await this.connect(node, habits.patienceMs);
+    for (let number = 0; !this.isStopped; number++) {
+      connection = connection?.isOpen ? connection : await this.connect(node, options.timeoutMs);
       if (connection === undefined) continue;
       const outcome = await connection.call('SET', key, `${number}`);
       if (outcome.kind === 'ok') this.acknowledge(slot);
       else this.failed(outcome.error);
-      if (outcome.kind !== 'unknown') await sleep(habits.pauseMs);
+      if (outcome.kind !== 'unknown') await sleep(options.pauseMs);
     }
     connection?.close();
   }
@@ -134,7 +134,7 @@ export class GapWriter {
   }
 }
 
-/** A key that lies in the slot. */
+/** Returns a key that belongs to the slot. */
 export function keyOfSlot(slot: number, slots: number, prefix: string): string {
   for (let number = 0; ; number++) {
     const key = `${prefix}:${number}`;

@@ -1,6 +1,4 @@
-/**
- * Who leads which slot, as nodes tell it to Redis Cluster clients.
- */
+/** Helpers that find the leader of each slot with `CLUSTER SLOTS`. */
 
 import { slotOfHash } from '../src/slot/model/hash-slot.js';
 import { waitUntil } from './processes.js';
@@ -12,7 +10,7 @@ const SETTLED_POLLS = 6;
 const SETTLE_POLL_MS = 500;
 const SETTLE_MS_MAX = 60_000;
 
-/** By slot, the leader's advertised address as `host:clusterPort`; undefined while `node` knows none. */
+/** Returns each slot's leader as `host:clusterPort`, or undefined if `node` knows of no leader. */
 export async function leadersBySlot(node: Address, slots: number): Promise<(string | undefined)[]> {
   const client = await RespClient.connect(node, TIMEOUT_MS);
   const outcome = await client.call('CLUSTER', 'SLOTS');
@@ -28,7 +26,10 @@ export async function leadersBySlot(node: Address, slots: number): Promise<(stri
   return leaders;
 }
 
-/** As leadersBySlot, once every slot has had the same leader for a while: at first the placement manager spreads them. */
+/**
+ * Like `leadersBySlot`, but waits until the leaders have been stable for a while, because PM rebalances them
+ * after startup.
+ */
 export async function settledLeaders(node: Address, slots: number): Promise<(string | undefined)[]> {
   let last: (string | undefined)[] = [];
   let same = 0;
@@ -48,7 +49,10 @@ function addressOf(reply: RespReply | undefined): string | undefined {
   return host?.kind === 'bulk' && port?.kind === 'integer' ? `${host.text}:${port.value}` : undefined;
 }
 
-/** The node that leads most, the first among equals; `addresses` as leaders are told. */
+/**
+ * Returns the number of the node that leads the most slots. Ties go to the first. `addresses` are in the same
+ * format as `leaders`.
+ */
 export function busiestOf(leaders: readonly (string | undefined)[], addresses: readonly string[]): number {
   const led = addresses.map((address) => leaders.filter((leader) => leader === address).length);
   return 1 + led.indexOf(Math.max(...led));

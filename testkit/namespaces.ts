@@ -1,9 +1,10 @@
 /**
- * Nodes on a network of their own, whose packets can be dropped without a word: no reset, no refusal, nothing to notice but silence.
+ * A virtual network for nodes, in which packets can be dropped silently, without a reset or an ICMP error.
  *
- * The whole network lives in namespaces: this process must have been started in a fresh one (`unshare --net`), which holds the
- * bridge and the clients, and each node gets one with one leg on the bridge. When the processes and the names are gone, so is
- * everything. Needs root and iproute2, and nftables to drop packets.
+ * The network is built from Linux network namespaces. This process must be started in a new one (`unshare
+ * --net`), which holds the bridge and the clients. Each node gets its own namespace, attached to the bridge
+ * by a veth pair. Nothing remains once the processes have exited and the namespace names are deleted.
+ * Requires root and iproute2, and nftables to drop packets.
  */
 import { spawnSync } from 'node:child_process';
 import { findProgram, runSync } from './child.js';
@@ -12,28 +13,31 @@ const BRIDGE = 'talus-bridge';
 const CLIENTS_HOST = 254;
 const TABLE = 'talus_cut';
 
-/** Why there can be no such network here; undefined where there can. `isCut`: packets shall be dropped. */
-export function reasonNoNamespaces(isCut = true): string | undefined {
+/**
+ * Returns the reason why this network cannot be created here, or undefined if it can. With `needsPacketDrop`,
+ * nftables is checked too.
+ */
+export function reasonNoNamespaces(needsPacketDrop = true): string | undefined {
   if (process.getuid?.() !== 0) return 'not root';
-  for (const program of ['ip', 'unshare', ...(isCut ? ['nft'] : [])]) {
+  for (const program of ['ip', 'unshare', ...(needsPacketDrop ? ['nft'] : [])]) {
     if (findProgram(program) === undefined) return `${program} is not installed`;
   }
-  const trials = [
+  const probeCommands = [
     'ip link add trial0 type bridge',
     'ip link add trial1 type veth peer name trial2',
-    ...(isCut ? ['nft add table inet trial'] : []),
+    ...(needsPacketDrop ? ['nft add table inet trial'] : []),
   ];
-  const { status, stderr } = spawnSync('unshare', ['--net', 'sh', '-c', trials.join(' && ')], {
+  const { status, stderr } = spawnSync('unshare', ['--net', 'sh', '-c', probeCommands.join(' && ')], {
     encoding: 'utf8',
   });
-  return status === 0 ? undefined : `the kernel refuses: ${stderr.trim().split('\n').at(-1)}`;
+  return status === 0 ? undefined : `the kernel rejected the setup: ${stderr.trim().split('\n').at(-1)}`;
 }
 
 export class Namespaces {
-  /** Of the clients and of whatever else runs in this process's namespace. */
+  /** The address of the clients, and of anything else in this process's namespace. */
   readonly host: string;
 
-  /** `network`: the first three numbers of all addresses. */
+  /** Creates the network. `network` is the first three octets of all addresses. */
   static create(nodes: number, network = '10.77.0'): Namespaces {
     const namespaces = new Namespaces(nodes, network);
     try {
@@ -56,20 +60,20 @@ export class Namespaces {
     return `${this.network}.${node}`;
   }
 
-  /** The words before a command that make it run in the node's namespace. */
+  /** Returns the command prefix that runs a command in the node's namespace. */
   prefix(node: number): readonly string[] {
     return ['ip', 'netns', 'exec', this.nameOf(node)];
   }
 
-  /** Nothing passes between the node and the others any more; each end drops what comes in from the other. */
-  cut(node: number): void {
+  /** Partitions the node from all other nodes. Each side drops the packets that arrive from the other. */
+  partition(node: number): void {
     for (const other of this.others(node)) {
       this.drop(node, other);
       this.drop(other, node);
     }
   }
 
-  /** The node's cable is pulled, for good: nothing reaches it, and nothing comes from it. */
+  /** Permanently takes the node's link down in both directions. */
   unplug(node: number): void {
     runSync('ip', ['link', 'set', `talus-leg-${node}`, 'down']);
   }
@@ -95,16 +99,16 @@ export class Namespaces {
 
   private addNode(node: number): void {
     const name = this.nameOf(node);
-    const leg = `talus-leg-${node}`;
+    const veth = `talus-leg-${node}`;
     runSync('ip', ['netns', 'add', name]);
-    runSync('ip', ['link', 'add', leg, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', name]);
-    runSync('ip', ['link', 'set', leg, 'master', BRIDGE, 'up']);
-    this.inside(node, 'ip', 'address', 'add', `${this.hostOf(node)}/24`, 'dev', 'eth0');
-    this.inside(node, 'ip', 'link', 'set', 'eth0', 'up');
-    this.inside(node, 'ip', 'link', 'set', 'lo', 'up');
+    runSync('ip', ['link', 'add', veth, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', name]);
+    runSync('ip', ['link', 'set', veth, 'master', BRIDGE, 'up']);
+    this.runInNamespace(node, 'ip', 'address', 'add', `${this.hostOf(node)}/24`, 'dev', 'eth0');
+    this.runInNamespace(node, 'ip', 'link', 'set', 'eth0', 'up');
+    this.runInNamespace(node, 'ip', 'link', 'set', 'lo', 'up');
   }
 
-  /** On the way in and not on the way out: the sender's kernel would tell its process. */
+  /** Drops packets on ingress, because the sender's kernel would report a drop on egress to the process. */
   private drop(at: number, from: number): void {
     const rules = [
       `table inet ${TABLE} {`,
@@ -112,18 +116,18 @@ export class Namespaces {
       '}',
       `add rule inet ${TABLE} input ip saddr ${this.hostOf(from)} drop`,
     ];
-    this.inside(at, 'nft', rules.join('\n'));
+    this.runInNamespace(at, 'nft', rules.join('\n'));
   }
 
   private others(node: number): number[] {
     return Array.from({ length: this.nodes }, (_, at) => at + 1).filter((other) => other !== node);
   }
 
-  private inside(node: number, ...command: readonly string[]): void {
+  private runInNamespace(node: number, ...command: readonly string[]): void {
     runSync('ip', [...this.prefix(node).slice(1), ...command]);
   }
 
-  /** Names are the machine's, not the namespace's. */
+  /** Namespace names are global to the machine, so they include the process ID. */
   private nameOf(node: number): string {
     return `talus-${process.pid}-${node}`;
   }

@@ -1,8 +1,9 @@
 /**
- * Free TCP ports on loopback for a whole cluster, whose ports lie at fixed distances from a first one.
+ * Finds free loopback TCP ports for a cluster, whose ports are at fixed offsets from a base port.
  *
- * Below the range that kernels give to outgoing connections, or a killed node's port may be taken while it is
- * down. Another program may still come first between this and the start; the start then fails and says so.
+ * The ports are below the ephemeral range, so that no outgoing connection takes a killed node's port while
+ * the node is down. Another program can still take a port before the cluster binds it; the start then fails
+ * with an error.
  */
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server } from 'node:net';
@@ -12,21 +13,24 @@ const BLOCKS = 20;
 const BLOCK_PORTS = 1000;
 const ATTEMPTS_MAX = 200;
 
-/** The ports from this one on are this process's while it lives: clusters are made side by side, and bind seconds after they have looked. */
+/**
+ * First port of the block that this process has reserved. Clusters start concurrently, and bind their ports
+ * seconds after probing them.
+ */
 let block: Promise<number> | undefined;
 
-/** A port P such that P + each offset is free; offsets are below `BLOCK_PORTS` - 1. */
+/** Returns a port P such that P + offset is free for each offset. Offsets must be below `BLOCK_PORTS` - 1. */
 export async function freePorts(offsets: readonly number[]): Promise<number> {
   block ??= claimBlock();
   const from = await block;
-  // The last one is the claim.
+  // The block's last port holds the reservation.
   const choices = BLOCK_PORTS - 1 - Math.max(...offsets);
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const first = from + Math.floor(Math.random() * choices);
     const free = await Promise.all(offsets.map((offset) => isFree(first + offset)));
     if (free.every(Boolean)) return first;
   }
-  throw new Error(`no ${offsets.length} free ports at the wanted distances`);
+  throw new Error(`could not find ${offsets.length} free ports at the required offsets`);
 }
 
 async function claimBlock(): Promise<number> {
@@ -37,7 +41,7 @@ async function claimBlock(): Promise<number> {
     claim.unref();
     return from;
   }
-  throw new Error(`each of ${BLOCKS} blocks of ports is taken`);
+  throw new Error(`all ${BLOCKS} port blocks are in use`);
 }
 
 async function isFree(port: number): Promise<boolean> {

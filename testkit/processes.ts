@@ -1,8 +1,8 @@
 /**
- * Processes as the operating system sees them: started, signalled by pid, waited for.
+ * Helpers to start, signal and wait for operating system processes.
  *
- * A signal goes only to a process that the harness started or that a process of its own wrote a pid file for,
- * and, where /proc can tell, only while that pid still belongs to such a process: pids are used again.
+ * The harness only signals processes that it started, or for which one of its processes wrote a pid file.
+ * Pids are reused, so where /proc is available it first checks that the pid still belongs to such a process.
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -18,16 +18,16 @@ export function isAlive(pid: number): boolean {
   return !isZombie(pid);
 }
 
-/** Dead, and only waiting for its parent to ask how it ended. */
+/** Returns true if the process has exited but has not been reaped by its parent. */
 function isZombie(pid: number): boolean {
   const stat = readProcessFile(pid, 'stat');
   return stat?.slice(stat.lastIndexOf(')') + 2, stat.lastIndexOf(')') + 3) === 'Z';
 }
 
-/** True unless /proc says that the pid belongs to a program with none of `marks` in its command line. */
-export function mayBeOurs(pid: number, marks: readonly string[]): boolean {
+/** Returns true unless /proc shows that the process's command line contains none of `markers`. */
+export function mayBeOurs(pid: number, markers: readonly string[]): boolean {
   const commandLine = readProcessFile(pid, 'cmdline');
-  return commandLine === undefined || marks.some((mark) => commandLine.includes(mark));
+  return commandLine === undefined || markers.some((marker) => commandLine.includes(marker));
 }
 
 function readProcessFile(pid: number, name: string): string | undefined {
@@ -38,7 +38,7 @@ function readProcessFile(pid: number, name: string): string | undefined {
   }
 }
 
-/** False when it is already gone. */
+/** Sends a signal. Returns false if the process no longer exists. */
 export function signal(pid: number, name: NodeJS.Signals): boolean {
   try {
     return process.kill(pid, name);
@@ -52,14 +52,14 @@ export async function waitForExit(pid: number, timeoutMs: number): Promise<boole
   return waitUntil(() => !isAlive(pid), timeoutMs);
 }
 
-/** Asks until the answer is yes; false when the time is over. */
+/** Polls until the condition holds. Returns false on timeout. */
 export async function waitUntil(
-  question: () => boolean | Promise<boolean>,
+  condition: () => boolean | Promise<boolean>,
   timeoutMs: number,
   pollMs = POLL_MS,
 ): Promise<boolean> {
   const deadlineMs = performance.now() + timeoutMs;
-  while (!(await question())) {
+  while (!(await condition())) {
     if (performance.now() > deadlineMs) return false;
     await sleep(pollMs);
   }

@@ -1,5 +1,6 @@
 /**
- * A released version, built from the repository's own history, to run beside today's.
+ * Builds a released version from the repository's history, so that tests can run it alongside the current
+ * one.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
@@ -12,16 +13,19 @@ export const SECOND_RELEASE = '859279b';
 export const THIRD_RELEASE = '55e83d6f';
 
 export interface ReleasedBuild {
-  /** Its `bin/talus.js`. */
+  /** The path of the build's `bin/talus.js`. */
   readonly program: string;
   remove(): void;
 }
 
-/** Undefined where the history doesn't reach so far: a shallow clone, or no repository at all. */
+/**
+ * Builds the commit. Returns undefined if the commit is not available, as in a shallow clone or outside a
+ * repository.
+ */
 export function buildReleased(commit: string = FIRST_RELEASE): ReleasedBuild | undefined {
   const root = packageRoot();
-  const git = (...words: string[]) =>
-    execFileSync('git', ['-C', root, ...words], { stdio: ['ignore', 'pipe', 'ignore'], maxBuffer: 1 << 28 });
+  const git = (...args: string[]) =>
+    execFileSync('git', ['-C', root, ...args], { stdio: ['ignore', 'pipe', 'ignore'], maxBuffer: 1 << 28 });
   let archive: Buffer;
   try {
     archive = git('archive', commit);
@@ -30,7 +34,7 @@ export function buildReleased(commit: string = FIRST_RELEASE): ReleasedBuild | u
   }
   const directory = mkdtempSync(join(tmpdir(), 'talus-released-'));
   execFileSync('tar', ['x', '-C', directory], { input: archive });
-  // What it is built with and runs on has only grown since.
+  // Reuse the current node_modules. Dependencies have only been added since the release.
   const packages = join(root, 'node_modules');
   if (!existsSync(packages)) throw new Error(`${packages} is missing`);
   symlinkSync(packages, join(directory, 'node_modules'));

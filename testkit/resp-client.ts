@@ -1,13 +1,14 @@
 /**
- * One RESP2 connection that hides nothing: no retry, no reconnect, no redirect.
+ * A minimal RESP2 client that never retries, reconnects or follows redirects.
  *
- * Every command ends in one of three ways, and the difference is what the whole harness rests on:
- *  - `ok`: a reply came;
- *  - `fail`: it certainly did not happen: an error reply, or the bytes never left;
- *  - `unknown`: it may have happened or may yet: a time-out, an end of the stream or a reset after sending, or a
- *    server that says so itself with `-UNCERTAIN`.
- * After a time-out the connection is closed, since replies carry no number and a late one would be taken for
- * the next one's. Commands may be pipelined; what is sent in one turn of the event loop leaves in one write.
+ * Every command has one of three outcomes, and the checkers depend on the distinction:
+ * - `ok`: the server replied successfully.
+ * - `fail`: the command definitely had no effect, because the server returned an error or it was never sent.
+ * - `unknown`: the command may have taken effect, or still may. This covers a timeout, a connection that
+ *   closed after sending, and `-UNCERTAIN`.
+ *
+ * A timeout closes the connection, because replies carry no ID and a late reply would be attributed to the
+ * next command. Commands can be pipelined. Those issued in one event loop iteration are sent in one write.
  */
 import { connect, type Socket } from 'node:net';
 import { RespParser, type RespReply } from './resp-parser.js';
@@ -33,13 +34,13 @@ interface Pending {
 export class RespClient {
   private readonly parser = new RespParser();
   private readonly pending: Pending[] = [];
-  /** Settled entries at the front of `pending`, dropped in bulk. */
+  /** Number of settled entries at the front of `pending`. They are removed in bulk. */
   private settled = 0;
   private outgoing = '';
   private timer: NodeJS.Timeout | undefined;
   private endedBy: string | undefined;
 
-  /** Rejects when no connection came about within `timeoutMs`: then nothing was sent. */
+  /** Rejects if the connection is not established within `timeoutMs`. In that case nothing was sent. */
   static connect(address: Address, timeoutMs: number): Promise<RespClient> {
     return new Promise((resolve, reject) => {
       const socket = connect({ host: address.host, port: address.port, noDelay: true });
@@ -120,7 +121,7 @@ export class RespClient {
 
   private settleNext(reply: RespReply): void {
     const pending = this.pending[this.settled];
-    if (!pending?.isSent) throw new Error('a reply that nobody asked for');
+    if (!pending?.isSent) throw new Error('received a reply without a pending command');
     this.settled++;
     if (this.settled >= 64 || this.settled === this.pending.length) {
       this.pending.splice(0, this.settled);
@@ -129,7 +130,7 @@ export class RespClient {
     pending.settle(outcomeOf(reply));
   }
 
-  /** All wait equally long, so that the oldest is the first to be late. */
+  /** All commands have the same timeout, so only the oldest one needs to be checked. */
   private checkDeadline(): void {
     this.timer = undefined;
     const oldest = this.pending[this.settled];
@@ -152,7 +153,10 @@ export class RespClient {
   }
 }
 
-/** Sends commands one after the other on a new connection. Returns the first outcome that is not `ok`, or the last. */
+/**
+ * Sends commands one after the other on a new connection. Returns the first outcome that is not `ok`, or the
+ * last.
+ */
 export async function callOnce(
   address: Address,
   timeoutMs: number,

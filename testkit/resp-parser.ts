@@ -1,9 +1,9 @@
 /**
- * Reads RESP2 replies from chunks of bytes.
+ * Incremental parser for RESP2 replies.
  *
- * The harness judges the server, so it shares no code with it. A reply that is not whole yet is read again from
- * its first byte when more has come: replies here are small. Malformed bytes throw RespProtocolError and the
- * connection is of no further use.
+ * It shares no code with the server, because the harness tests the server. An incomplete reply is parsed
+ * again from its first byte when more data arrives, which is cheap because replies are small. Malformed input
+ * throws `RespProtocolError`, after which the connection is unusable.
  */
 export type RespReply =
   | { readonly kind: 'simple'; readonly text: string }
@@ -32,7 +32,7 @@ export class RespParser {
     this.position = 0;
   }
 
-  /** The next whole reply, or undefined until more bytes come. */
+  /** Returns the next complete reply, or undefined if more bytes are needed. */
   next(): RespReply | undefined {
     const start = this.position;
     const reply = this.read(0);
@@ -56,7 +56,7 @@ export class RespParser {
       case '*':
         return this.array(integerOf(rest, -1), depth);
       default:
-        throw new RespProtocolError(`no reply begins so: ${JSON.stringify(line.slice(0, 40))}`);
+        throw new RespProtocolError(`unknown reply type: ${JSON.stringify(line.slice(0, 40))}`);
     }
   }
 
@@ -97,8 +97,8 @@ export class RespParser {
 function integerOf(text: string, min: number): number {
   const value = /^[+-]?\d+$/.test(text) ? Number(text) : Number.NaN;
   if (!(value >= min && value <= Number.MAX_SAFE_INTEGER)) {
-    throw new RespProtocolError(`no number: ${JSON.stringify(text.slice(0, 40))}`);
+    throw new RespProtocolError(`not a valid integer: ${JSON.stringify(text.slice(0, 40))}`);
   }
-  if (min === -1 && value > LENGTH_MAX) throw new RespProtocolError(`a length of ${value}`);
+  if (min === -1 && value > LENGTH_MAX) throw new RespProtocolError(`length ${value} is too large`);
   return value;
 }

@@ -5,7 +5,7 @@
  * that node and its peers instead, which needs network namespaces. The node recovers before the next fault.
  */
 import { spawnSync } from 'node:child_process';
-import { HURRIED } from '../../testkit/gap-writer.js';
+import { FAST_RETRY } from '../../testkit/gap-writer.js';
 import { NamespaceCluster } from '../../testkit/namespace-cluster.js';
 import { reasonNoNamespaces } from '../../testkit/namespaces.js';
 import { signal } from '../../testkit/processes.js';
@@ -23,8 +23,8 @@ export async function runFailover(args: readonly string[]): Promise<Verdict> {
     args: [...args],
     options: {
       kills: { type: 'string', default: '20' },
-      writers: { type: 'string', default: `${HURRIED.writers}` },
-      'pause-ms': { type: 'string', default: `${HURRIED.pauseMs}` },
+      writers: { type: 'string', default: `${FAST_RETRY.writers}` },
+      'pause-ms': { type: 'string', default: `${FAST_RETRY.pauseMs}` },
     },
   });
   const report = new Report('failover');
@@ -32,7 +32,7 @@ export async function runFailover(args: readonly string[]): Promise<Verdict> {
   const gaps = await measureWriteGaps(report, cluster, {
     name: 'kill',
     count: Number(values.kills),
-    writers: { ...HURRIED, writers: Number(values.writers), pauseMs: Number(values['pause-ms']) },
+    writers: { ...FAST_RETRY, writers: Number(values.writers), pauseMs: Number(values['pause-ms']) },
     inject: (node) => void signal(cluster.pidOf(`node-${node}`), 'SIGKILL'),
     heal: (node) => cluster.startAgain(`node-${node}`),
     hasRecovered: (node) => cluster.isReady(node),
@@ -66,8 +66,8 @@ export async function runDrops(args: readonly string[]): Promise<Verdict> {
   const gaps = await measureWriteGaps(report, cluster, {
     name: 'drop',
     count: Number(values.drops),
-    writers: HURRIED,
-    inject: (node) => cluster.network.cut(node),
+    writers: FAST_RETRY,
+    inject: (node) => cluster.network.partition(node),
     heal: () => cluster.network.heal(),
     hasRecovered: (node) => cluster.knowsLeaders(node),
   }).finally(() => cluster.stop());

@@ -6,7 +6,7 @@
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { GapWriter, type WriterHabits } from '../../testkit/gap-writer.js';
+import { GapWriter, type GapWriterOptions } from '../../testkit/gap-writer.js';
 import { busiestOf, leadersBySlot, settledLeaders, slotsLedBy } from '../../testkit/leaders.js';
 import { waitUntil } from '../../testkit/processes.js';
 import type { TalusCluster } from '../../testkit/talus-cluster.js';
@@ -28,7 +28,7 @@ type Cluster = Pick<TalusCluster, 'addresses' | 'clusterAddresses'>;
 export interface Faults {
   readonly name: string;
   readonly count: number;
-  readonly writers: WriterHabits;
+  readonly writers: GapWriterOptions;
   inject(node: number): void | Promise<void>;
   heal(node: number): void;
   hasRecovered(node: number): Promise<boolean>;

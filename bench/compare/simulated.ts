@@ -5,9 +5,9 @@
  */
 
 import { nodeConfigSchema, toNodeSettings } from '../../src/node/config/config.js';
-import { runWorld } from '../../test/sim/simulate.js';
-import { type Scenario, scenarioOf } from '../../test/sim/swarm.js';
-import type { World } from '../../test/sim/world.js';
+import { generateScenario, type Scenario } from '../../test/sim/scenario.js';
+import type { SimCluster } from '../../test/sim/sim-cluster.js';
+import { runSimulation } from '../../test/sim/simulate.js';
 import { parseArgs } from '../arguments.js';
 import { Report, type Verdict } from '../report.js';
 import { startTable } from '../results.js';
@@ -59,7 +59,7 @@ export async function runSimulated(args: readonly string[]): Promise<Verdict> {
 
 async function measure(load: ThroughputCase, seconds: number): Promise<Measurement> {
   let measured: Measurement | undefined;
-  await runWorld({ seed: SEED, scenario: faultFreeScenario() }, async (world) => {
+  await runSimulation({ seed: SEED, scenario: faultFreeScenario() }, async (world) => {
     await world.start();
     const clients = Array.from({ length: load.clients }, (_, at) => new SimulatedClient(world, at, load));
     await world.scheduler.runUntil(world.scheduler.nowUs + WARM_US);
@@ -78,23 +78,23 @@ async function measure(load: ThroughputCase, seconds: number): Promise<Measureme
 
 function faultFreeScenario(): Scenario {
   return {
-    ...scenarioOf(SEED),
+    ...generateScenario(SEED),
     ...{ machines: NODES, slots: SLOTS, replicas: NODES, balanceLeaders: true },
     node: toNodeSettings(nodeConfigSchema.parse({})),
     network: {
       delayUsMin: DELAY_US.least,
       delayUsMax: DELAY_US.most,
       ...{ slowEvery: 0, slowUsMax: 0, reconnectUsMax: 20_000, keepaliveUsMax: 100_000 },
-      laneBytesMax: 1 << 24,
-      harsh: undefined,
+      streamBytesMax: 1 << 24,
+      unreliable: undefined,
     },
     disk: { operationUsMax: 50, syncUsMax: SYNC_MS_MAX * 1000, slowSyncEvery: 0, slowSyncUsMax: 0 },
-    ...{ clients: [], asyncTable: undefined, queues: undefined, units: undefined, faults: [], bursts: [] },
-    ...{ driftMax: 0, wallOffsetMsMax: 0, clocksStandStill: false },
+    ...{ clients: [], asyncTable: undefined, queues: undefined, distTxns: undefined, faults: [], bursts: [] },
+    ...{ driftMax: 0, wallOffsetMsMax: 0, hasSuspends: false },
   };
 }
 
-function countEntries(world: World): number {
+function countEntries(world: SimCluster): number {
   const logs = world.groupIds().map((groupId) => world.replicasOf(groupId).find((slot) => slot.isLeader));
   return logs.reduce((sum, slot) => sum + (slot?.status.lastIndex ?? 0), 0);
 }
@@ -107,7 +107,7 @@ class SimulatedClient {
   private sinceUs = 0;
 
   constructor(
-    private readonly world: World,
+    private readonly world: SimCluster,
     at: number,
     private readonly load: ThroughputCase,
   ) {

@@ -1,18 +1,21 @@
 /**
- * The memo of the search: which configurations (what is placed, and the state it led to) were tried already.
+ * Memoization table of the linearizability search: the set of configurations (linearized operations and
+ * resulting state) that were already explored.
  *
- * A configuration is a short run of 32-bit words. The hash only finds the bucket; words are always compared
- * whole, because a wrong "seen" would turn a legal history into an illegal one. All records live in one flat
- * array: millions of them cost no objects.
+ * A configuration is a short sequence of 32-bit words. The hash only selects the bucket. Words are always
+ * compared in full, because a false match would make a linearizable history look like a violation. All
+ * records are stored in one flat array, so millions of them allocate no objects.
  */
-const SLOTS_AT_START = 1024;
-const WORDS_AT_START = 8192;
+const INITIAL_BUCKETS = 1024;
+const INITIAL_WORDS = 8192;
 
 export class ConfigurationSet {
-  /** Index of a record in `words` plus one; 0 is a free slot. Length is a power of two. */
-  private slots = new Int32Array(SLOTS_AT_START);
+  /**
+   * Each bucket holds a record's index in `words` plus one, or 0 if it is free. The length is a power of two.
+   */
+  private buckets = new Int32Array(INITIAL_BUCKETS);
   /** Records: length, hash, then the configuration itself. */
-  private words = new Int32Array(WORDS_AT_START);
+  private words = new Int32Array(INITIAL_WORDS);
   private wordsUsed = 0;
   private count = 0;
 
@@ -20,17 +23,17 @@ export class ConfigurationSet {
     return this.count;
   }
 
-  /** Adds the first `length` words of `key`; false when they are there already. */
+  /** Adds the first `length` words of `key`. Returns false if they were already in the set. */
   add(key: Int32Array, length: number): boolean {
-    if (this.count * 2 >= this.slots.length) this.rehash();
+    if (this.count * 2 >= this.buckets.length) this.rehash();
     const hash = hashOf(key, length);
-    const mask = this.slots.length - 1;
-    let slot = hash & mask;
-    for (let at = this.slots[slot]!; at !== 0; at = this.slots[slot]!) {
+    const mask = this.buckets.length - 1;
+    let bucket = hash & mask;
+    for (let at = this.buckets[bucket]!; at !== 0; at = this.buckets[bucket]!) {
       if (this.equals(at - 1, hash, key, length)) return false;
-      slot = (slot + 1) & mask;
+      bucket = (bucket + 1) & mask;
     }
-    this.slots[slot] = this.append(hash, key, length) + 1;
+    this.buckets[bucket] = this.append(hash, key, length) + 1;
     this.count++;
     return true;
   }
@@ -59,14 +62,14 @@ export class ConfigurationSet {
   }
 
   private rehash(): void {
-    const slots = new Int32Array(this.slots.length * 2);
-    const mask = slots.length - 1;
+    const buckets = new Int32Array(this.buckets.length * 2);
+    const mask = buckets.length - 1;
     for (let at = 0; at < this.wordsUsed; at += this.words[at]! + 2) {
-      let slot = this.words[at + 1]! & mask;
-      while (slots[slot] !== 0) slot = (slot + 1) & mask;
-      slots[slot] = at + 1;
+      let bucket = this.words[at + 1]! & mask;
+      while (buckets[bucket] !== 0) bucket = (bucket + 1) & mask;
+      buckets[bucket] = at + 1;
     }
-    this.slots = slots;
+    this.buckets = buckets;
   }
 }
 

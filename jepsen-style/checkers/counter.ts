@@ -1,20 +1,24 @@
 /**
- * Counters that only INCR touches, from zero: every acknowledged one counts once, and none of unknown fate
- * more than once.
+ * Checker for counters that start at zero and are only changed by INCR. Every acknowledged increment must
+ * count exactly once, and an increment with an unknown outcome at most once.
  *
- * The results of increments are unique, and with them the whole order is known, so linear time is enough:
- *  - an observed value is at least the increments that were acknowledged before it was asked for, and at most
- *    those that had been sent before it was answered;
- *  - values respect real time: what ends before another begins shows the smaller number (a read may show the
- *    same).
- * With the reads at the end: acknowledged <= final <= acknowledged + unknown.
+ * The results of increments are unique and reveal their order, so no search is needed:
+ * - An observed value is at least the number of increments acknowledged before the request, and at most the
+ *   number sent before the reply.
+ * - Values respect real time. An operation that starts after another has ended sees a greater value (a read
+ *   may see the same value).
+ *
+ * For the final reads this means: acknowledged <= final <= acknowledged + unknown.
  */
 import type { Operation } from '../history.js';
 import { type CheckResult, fail, invalid, pass } from '../report.js';
 
 const SHOWN_MAX = 10;
 
-/** `increment` (the counter afterwards) and `read` (the counter, null for absent) operations. */
+/**
+ * Checks a history of `increment` operations (the output is the new value) and `read` operations (the output
+ * is the value, or null if the key is absent).
+ */
 export function checkCounter(operations: readonly Operation[]): CheckResult[] {
   const counters = new Map<string, Operation[]>();
   for (const operation of operations) {
@@ -55,40 +59,43 @@ function repeatedResults(key: string, list: readonly Operation[]): string[] {
   const problems: string[] = [];
   for (const operation of list) {
     if (operation.f !== 'increment' || operation.outcome !== 'ok') continue;
-    const result = shownValue(operation);
+    const result = observedValue(operation);
     if (results.has(result))
-      problems.push(`${key}: two increments answered ${result}, again ${place(operation)}`);
+      problems.push(`${key}: two increments returned ${result}, the second ${formatOrigin(operation)}`);
     results.add(result);
   }
   return problems;
 }
 
-/** One walk over the events: how many increments were surely in, and how many may be. */
+/**
+ * Checks each value against the number of increments that were definitely applied and the number that may
+ * have been.
+ */
 function outOfBounds(key: string, list: readonly Operation[]): string[] {
   const problems: string[] = [];
-  const leastAtStart = new Map<Operation, number>();
+  const minAtStart = new Map<Operation, number>();
   let sent = 0;
   let acknowledged = 0;
   for (const { operation, isStart } of eventsOf(list)) {
     const isIncrement = operation.f === 'increment';
     if (isStart) {
-      leastAtStart.set(operation, acknowledged + (isIncrement ? 1 : 0));
+      minAtStart.set(operation, acknowledged + (isIncrement ? 1 : 0));
       if (isIncrement && operation.outcome !== 'fail') sent++;
       continue;
     }
     if (operation.outcome !== 'ok') continue;
     if (isIncrement) acknowledged++;
-    const value = shownValue(operation);
-    const least = leastAtStart.get(operation)!;
-    // Written so that what is no number is out of bounds too.
-    if (!(value >= least && value <= sent)) {
-      problems.push(`${key}: ${value} seen, ${least}..${sent} possible, ${place(operation)}`);
+    const value = observedValue(operation);
+    const min = minAtStart.get(operation)!;
+    // The negated comparison also rejects NaN.
+    if (!(value >= min && value <= sent)) {
+      problems.push(`${key}: ${value} seen, ${min}..${sent} possible, ${formatOrigin(operation)}`);
     }
   }
   return problems;
 }
 
-/** What was answered before an operation began is the least that it may show. */
+/** Checks that no operation sees less than a value that was returned before it started. */
 function outOfOrder(key: string, list: readonly Operation[]): string[] {
   const problems: string[] = [];
   const greatestAtStart = new Map<Operation, number>();
@@ -99,10 +106,10 @@ function outOfOrder(key: string, list: readonly Operation[]): string[] {
       continue;
     }
     if (operation.outcome !== 'ok') continue;
-    const value = shownValue(operation);
+    const value = observedValue(operation);
     const before = greatestAtStart.get(operation)!;
     if (value < before || (value === before && operation.f === 'increment')) {
-      problems.push(`${key}: ${value} answered after ${before} had been, ${place(operation)}`);
+      problems.push(`${key}: ${value} returned after ${before} was already seen, ${formatOrigin(operation)}`);
     }
     greatest = Math.max(greatest, value);
   }
@@ -117,10 +124,10 @@ function eventsOf(list: readonly Operation[]): { operation: Operation; isStart: 
   return events.filter((event) => event.at !== Infinity).sort((a, b) => a.at - b.at);
 }
 
-function shownValue(operation: Operation): number {
+function observedValue(operation: Operation): number {
   return operation.output === null ? 0 : Number(operation.output);
 }
 
-function place(operation: Operation): string {
+function formatOrigin(operation: Operation): string {
   return `by process ${operation.process} through node ${operation.node} [${operation.start}..${operation.end}]`;
 }

@@ -1,6 +1,6 @@
 /**
- * Conservation of list elements. Elements are only pushed and moved, never removed, so each one is accounted for exactly, however many moves
- * had an unknown outcome.
+ * Conservation of list elements. Elements are only pushed and moved, never removed, so each one is accounted
+ * for exactly, however many moves had an unknown outcome.
  */
 import type { Operation } from '../history.js';
 import { type CheckResult, fail, invalid, pass } from '../report.js';
@@ -11,8 +11,9 @@ const SHOWN_MAX = 10;
 type Lists = Readonly<Record<string, readonly string[]>>;
 
 /**
- * Operations: `push` (its elements, separated by spaces, are pushed atomically), `start` and `finish` (the output is the moved element, or null;
- * `finish` moves it to its final list, which is the operation's key), and `list` (the output is all lists as JSON, read after the faults).
+ * Operations: `push` (its elements, separated by spaces, are pushed atomically), `start` and `finish` (the
+ * output is the moved element, or null; `finish` moves it to its final list, which is the operation's key),
+ * and `list` (the output is all lists as JSON, read after the faults).
  */
 export function checkElements(operations: readonly Operation[]): CheckResult[] {
   const acknowledged = operations.filter(({ outcome }) => outcome === 'ok');

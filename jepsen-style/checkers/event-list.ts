@@ -1,16 +1,20 @@
 /**
- * Calls and returns of completed operations in real-time order, as a doubly linked list in flat arrays.
+ * The call and return events of completed operations in real-time order, as a doubly linked list in flat
+ * arrays. Used by the linearizability search.
  *
- * Operations are numbered by their start. An operation leaves the list when it is placed and comes back when it
- * is taken back; `restore` must undo `remove` in the reverse order, as a stack does, because a removed event
- * keeps the neighbours that it had.
+ * Operations are numbered by start time. An operation is removed when the search linearizes it, and restored
+ * when the search backtracks. Calls of `restore` must undo calls of `remove` in reverse order, because a
+ * removed event keeps its links to its former neighbors.
  */
 export class EventList {
   /** The sentinel after the last event and before the first. */
   readonly end: number;
   private readonly next: Int32Array;
   private readonly previous: Int32Array;
-  /** The operation that an event calls, or its complement for a return and for the sentinel. */
+  /**
+   * For a call event, the operation's number. For a return event, its bitwise complement. For the sentinel,
+   * -1.
+   */
   private readonly operations: Int32Array;
   private readonly callEvent: Int32Array;
   private readonly returnEvent: Int32Array;
@@ -38,12 +42,12 @@ export class EventList {
     });
   }
 
-  /** `end` when the list is empty. */
+  /** Returns the first event, or `end` if the list is empty. */
   first(): number {
     return this.next[this.end]!;
   }
 
-  /** Right after its removal, an event still knows what follows it. */
+  /** Returns the next event. Also works for an event that was just removed. */
   after(event: number): number {
     return this.next[event]!;
   }
@@ -52,7 +56,7 @@ export class EventList {
     return this.next[this.callEvent[operation]!]!;
   }
 
-  /** The operation called at `event`; negative for a return and for `end`. */
+  /** Returns the operation called at `event`, or a negative number for a return event and for `end`. */
   calledAt(event: number): number {
     return this.operations[event]!;
   }
@@ -63,14 +67,14 @@ export class EventList {
     return event;
   }
 
-  /** How many events, removed or not, are earlier than `time`. */
+  /** Returns the number of events before `time`, including removed ones. */
   countBefore(time: number): number {
     const later = this.times.findIndex((at) => at > time);
     return later < 0 ? this.end : later;
   }
 
   remove(operation: number): void {
-    // The return first: then the call's own `next` still points into the list.
+    // Unlink the return event first, so that the call event's `next` still points into the list.
     this.unlink(this.returnEvent[operation]!);
     this.unlink(this.callEvent[operation]!);
   }

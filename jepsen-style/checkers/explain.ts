@@ -1,10 +1,12 @@
 /**
- * Why a history is not linearizable, for a reader: the longest order that works, the operations that must come
- * next and can't, and the same history with everything taken away that the contradiction doesn't need.
+ * Explains why a history is not linearizable. The report shows the longest linearizable prefix, the
+ * operations that would have to come next but cannot, and a minimized history that still contains the
+ * violation.
  *
- * Only changes that keep legal histories legal are tried (Model.mayDrop, Model.weaken, and cutting off the end,
- * where what was under way becomes unknown), so the small history is proof against the large one. It is minimal
- * only with regard to those changes and to the step budget.
+ * Minimization only applies changes that preserve linearizability: `Model.mayDrop`, `Model.weaken`, and
+ * truncation, which turns in-flight operations into operations with an unknown outcome. A violation in the
+ * minimized history therefore proves a violation in the original. The result is minimal only with respect to
+ * these changes and the step budget.
  */
 import { checkLinearizable, type TimedAction } from './linearizable.js';
 import type { Model, State } from './models.js';
@@ -12,51 +14,54 @@ import type { Model, State } from './models.js';
 const STEPS_MAX = 100_000;
 const PREFIX_LINES_MAX = 12;
 
-/** An action with the words that name it in a report, e.g. its process and node. */
-export interface LabelledAction<Action> extends TimedAction<Action> {
+/** An action with a label for reports, such as its process and node. */
+export interface LabeledAction<Action> extends TimedAction<Action> {
   readonly label: string;
 }
 
 export function explain<Action>(
   model: Model<Action>,
-  history: readonly LabelledAction<Action>[],
+  history: readonly LabeledAction<Action>[],
   prefix: readonly number[],
 ): string {
   const lines: string[] = [];
   const shown = prefix.slice(-PREFIX_LINES_MAX);
   lines.push(`longest linearizable prefix: ${prefix.length} of ${history.length} operations`);
-  if (shown.length < prefix.length) lines.push(`  ... ${prefix.length - shown.length} before these`);
+  if (shown.length < prefix.length) lines.push(`  ... ${prefix.length - shown.length} earlier operations`);
   for (const index of shown) lines.push(`  ${describe(model, history[index]!)}`);
   const state = stateAfter(model, history, prefix);
   lines.push(
     `then the state is ${state === null ? 'nil' : JSON.stringify(state)}, and none of these can follow:`,
   );
-  for (const operation of mustFollow(history, prefix)) lines.push(`  ${describe(model, operation)}`);
-  const small = minimise(model, history);
-  lines.push(`minimised to ${small.length} operations, still not linearizable:`);
+  for (const operation of nextCandidates(history, prefix)) lines.push(`  ${describe(model, operation)}`);
+  const small = minimize(model, history);
+  lines.push(`minimized to ${small.length} operations, still not linearizable:`);
   for (const operation of small) lines.push(`  ${describe(model, operation)}`);
   return lines.join('\n');
 }
 
-/** The smallest history that the allowed changes lead to; the given one must be illegal. */
-export function minimise<Action, Timed extends TimedAction<Action>>(
+/**
+ * Returns the smallest non-linearizable history that the allowed changes produce. `history` must not be
+ * linearizable.
+ */
+export function minimize<Action, Timed extends TimedAction<Action>>(
   model: Model<Action>,
   history: readonly Timed[],
 ): readonly Timed[] {
   const inOrder = [...history].sort((a, b) => a.start - b.start);
-  let kept = weakened(model, shortestIllegalStart(model, inOrder));
-  let chunk = Math.ceil(kept.length / 2);
+  let current = weakened(model, shortestIllegalPrefix(model, inOrder));
+  let chunk = Math.ceil(current.length / 2);
   while (chunk >= 1) {
-    const smaller = withoutChunks(model, kept, chunk);
-    if (chunk === 1 && smaller.length === kept.length) break;
-    if (smaller.length === kept.length || chunk > smaller.length) chunk = Math.ceil(chunk / 2);
-    kept = smaller;
+    const smaller = withoutChunks(model, current, chunk);
+    if (chunk === 1 && smaller.length === current.length) break;
+    if (smaller.length === current.length || chunk > smaller.length) chunk = Math.ceil(chunk / 2);
+    current = smaller;
   }
-  return kept;
+  return current;
 }
 
-/** Cuts the end off: later operations go, and those under way at the cut have an unknown fate. */
-function shortestIllegalStart<Action, Timed extends TimedAction<Action>>(
+/** Finds the earliest point at which the history can be truncated and still not be linearizable. */
+function shortestIllegalPrefix<Action, Timed extends TimedAction<Action>>(
   model: Model<Action>,
   history: readonly Timed[],
 ): readonly Timed[] {
@@ -66,18 +71,21 @@ function shortestIllegalStart<Action, Timed extends TimedAction<Action>>(
   let high = ends.length - 1;
   while (low < high) {
     const middle = (low + high) >> 1;
-    if (isIllegal(model, cutAfter(history, ends[middle]!))) high = middle;
+    if (isIllegal(model, truncateAfter(history, ends[middle]!))) high = middle;
     else low = middle + 1;
   }
-  const cut = cutAfter(history, ends[high] ?? Infinity);
-  return isIllegal(model, cut) ? cut : history;
+  const truncated = truncateAfter(history, ends[high] ?? Infinity);
+  return isIllegal(model, truncated) ? truncated : history;
 }
 
-/** A recorded result may stay: if what never ended is placed at all, it is placed as the full history had it. */
-function cutAfter<Timed extends TimedAction<unknown>>(history: readonly Timed[], cut: number): Timed[] {
+/**
+ * Drops operations that start after `time`, and marks those in flight as unknown. They can keep their
+ * recorded results: if they are linearized at all, they behave as in the full history.
+ */
+function truncateAfter<Timed extends TimedAction<unknown>>(history: readonly Timed[], time: number): Timed[] {
   return history
-    .filter((operation) => operation.start < cut)
-    .map((operation) => (operation.end <= cut ? operation : { ...operation, end: Infinity }));
+    .filter((operation) => operation.start < time)
+    .map((operation) => (operation.end <= time ? operation : { ...operation, end: Infinity }));
 }
 
 function weakened<Action, Timed extends TimedAction<Action>>(
@@ -90,59 +98,64 @@ function weakened<Action, Timed extends TimedAction<Action>>(
   };
   const all = history.map(weaker);
   if (isIllegal(model, all)) return all;
-  return history.reduce<readonly Timed[]>((kept, operation, index) => {
+  return history.reduce<readonly Timed[]>((current, operation, index) => {
     const one = weaker(operation);
-    const changed = kept.with(index, one);
-    return one !== operation && isIllegal(model, changed) ? changed : kept;
+    const changed = current.with(index, one);
+    return one !== operation && isIllegal(model, changed) ? changed : current;
   }, history);
 }
 
-/** One walk over the history, trying to do without each run of `chunk` operations. */
+/** Makes one pass over the history, and tries to remove each group of `chunk` consecutive operations. */
 function withoutChunks<Action, Timed extends TimedAction<Action>>(
   model: Model<Action>,
   history: readonly Timed[],
   chunk: number,
 ): readonly Timed[] {
-  let kept = history;
-  for (let from = 0; from < kept.length; ) {
-    const rest = dropWhatMayGo(model, kept, from, from + chunk);
-    if (rest.length < kept.length && isIllegal(model, rest)) kept = rest;
+  let current = history;
+  for (let from = 0; from < current.length; ) {
+    const remaining = dropRemovable(model, current, from, from + chunk);
+    if (remaining.length < current.length && isIllegal(model, remaining)) current = remaining;
     else from += chunk;
   }
-  return kept;
+  return current;
 }
 
-/** One after the other, because whether an operation may go depends on who is still there. */
-function dropWhatMayGo<Action, Timed extends TimedAction<Action>>(
+/**
+ * Drops operations one at a time, because whether an operation may be dropped depends on the remaining ones.
+ */
+function dropRemovable<Action, Timed extends TimedAction<Action>>(
   model: Model<Action>,
   history: readonly Timed[],
   from: number,
   to: number,
 ): readonly Timed[] {
-  let rest = history;
+  let remaining = history;
   for (const operation of history.slice(from, to)) {
-    const others = rest.filter((other) => other !== operation);
+    const others = remaining.filter((other) => other !== operation);
     const mayDrop = model.mayDrop(
       operation.action,
       others.map((other) => other.action),
     );
-    if (mayDrop) rest = others;
+    if (mayDrop) remaining = others;
   }
-  return rest;
+  return remaining;
 }
 
 function isIllegal<Action>(model: Model<Action>, history: readonly TimedAction<Action>[]): boolean {
   return checkLinearizable(model, history, STEPS_MAX).kind === 'illegal';
 }
 
-/** Completed, not in the prefix, and called before anything else outside the prefix returned. */
-function mustFollow<Action>(
-  history: readonly LabelledAction<Action>[],
+/**
+ * Returns the completed operations outside the prefix that were called before any other operation outside the
+ * prefix returned.
+ */
+function nextCandidates<Action>(
+  history: readonly LabeledAction<Action>[],
   prefix: readonly number[],
-): LabelledAction<Action>[] {
+): LabeledAction<Action>[] {
   const placed = new Set(prefix);
   const left = history.filter((operation, index) => !placed.has(index) && operation.end !== Infinity);
-  const firstEnd = left.reduce((least, operation) => Math.min(least, operation.end), Infinity);
+  const firstEnd = left.reduce((min, operation) => Math.min(min, operation.end), Infinity);
   return left.filter((operation) => operation.start < firstEnd);
 }
 
@@ -157,7 +170,7 @@ function stateAfter<Action>(
   );
 }
 
-function describe<Action>(model: Model<Action>, operation: LabelledAction<Action>): string {
+function describe<Action>(model: Model<Action>, operation: LabeledAction<Action>): string {
   const end = operation.end === Infinity ? '?' : operation.end;
   return `[${operation.start}..${end}] ${operation.label}: ${model.describe(operation.action)}`;
 }

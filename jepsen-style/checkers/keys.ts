@@ -1,10 +1,10 @@
 /**
- * One verdict over many objects: a history is linearizable exactly when each key's part is, so every key is
- * searched by itself (locality, Herlihy and Wing 1990).
+ * Checks linearizability key by key. A history is linearizable if and only if the history of each key is
+ * (locality, Herlihy and Wing 1990).
  *
- * Small parts come first, and every part gets a small budget before any gets a large one: an illegal key is
- * then found before time goes into a hard one. The first illegal key ends it; those left over are undecided
- * and say so.
+ * Short histories are checked first, and every key gets a small step budget before any key gets the full one.
+ * A violation is therefore found before time is spent on a hard key. The check stops at the first violation.
+ * Keys that exhaust the budget are reported as undecided.
  */
 import { checkLinearizable, STEPS_MAX, type TimedAction, type Verdict } from './linearizable.js';
 import type { Model } from './models.js';
@@ -17,7 +17,7 @@ export type KeysVerdict =
       readonly verdict: Verdict & { readonly kind: 'illegal' };
     };
 
-/** A key's history must stay below this share of undecided keys, or the run says nothing. */
+/** A run is invalid if a larger fraction of its keys is undecided. */
 export const UNDECIDED_SHARE_MAX = 0.01;
 
 const FIRST_STEPS_MAX = 100_000;

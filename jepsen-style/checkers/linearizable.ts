@@ -1,19 +1,23 @@
 /**
- * Is this history linearizable? The search of Wing and Gong with Lowe's memo, over one object.
+ * Linearizability checker for a single object: the search of Wing and Gong, with Lowe's memoization.
  *
- * Completed operations stand in a doubly linked list of call and return events, in real-time order. A call
- * that no return precedes may go next; when it is placed, both its events leave the list. A return at the head
- * says that its operation should have been placed by now: go back. Configurations once tried are not tried
- * again. Four reductions keep it fast, each sound:
- *  1. Reads of unknown fate are dropped: they oblige nobody.
- *  2. Operations that never returned are optional: the search ends when all completed ones are placed, never
- *     places one that would change nothing, and of several with the same input only the earliest called.
- *  3. A completed pure operation (see Model.isPure) that is legal is placed at once, without a branch: any
- *     order that places it later stays legal with it here. This holds for no other state-preserving operation.
- *  4. Of the placed set only what lies past the oldest unplaced operation is hashed (frontier and window).
+ * The call and return events of completed operations form a doubly linked list in real-time order. Any call
+ * that no return precedes can be placed next in the linearization, which removes both of its events from the
+ * list. A return at the head of the list means that its operation should already have been placed, so the
+ * search backtracks. No configuration is explored twice. Four sound reductions keep the search fast:
+ * 1. Reads with an unknown outcome are dropped, because they constrain nothing.
+ * 2. Operations that never returned are optional. The search ends when all completed operations are placed.
+ *    It never places an optional operation that would change nothing, and among those with the same input it
+ *    only tries the earliest.
+ * 3. A completed pure operation (see `Model.isPure`) is placed as soon as it is legal, without branching. Any
+ *    order that places it later remains legal if it is moved here. This does not hold for other operations
+ *    that happen to preserve the state.
+ * 4. Only the part of the placed set after the oldest unplaced operation is hashed.
  *
  * Invariant: `events`, `placed`, `frontier`, `highest` and `state` are a function of the stack alone.
- * A spent budget answers `unknown`, never `legal`. The caller splits a history by key (checkers/keys.ts).
+ *
+ * If the step budget runs out, the verdict is `unknown`, never `legal`. The caller splits a history by key
+ * (`keys.ts`).
  */
 import { ConfigurationSet } from './configuration-set.js';
 import { EventList } from './event-list.js';
@@ -21,15 +25,15 @@ import type { Model, State } from './models.js';
 
 export interface TimedAction<Action> {
   readonly action: Action;
-  /** Positions in one total order, no two equal; `end` is Infinity when the fate is unknown. */
+  /** Distinct positions in one total order. `end` is Infinity if the outcome is unknown. */
   readonly start: number;
   readonly end: number;
 }
 
 export type Verdict =
-  /** `order`: indexes into the history; operations of unknown fate may be missing. */
+  /** `order` holds indexes into the history. Operations with an unknown outcome may be missing. */
   | { readonly kind: 'legal'; readonly order: readonly number[] }
-  /** `prefix`: the longest order that was legal; nothing that must come next can follow it. */
+  /** `prefix` is the longest legal order. None of the operations that must come next can follow it. */
   | { readonly kind: 'illegal'; readonly prefix: readonly number[] }
   | { readonly kind: 'unknown'; readonly steps: number };
 
@@ -45,28 +49,34 @@ export function checkLinearizable<Action>(
 }
 
 class Search<Action> {
-  /** Numbers of operations: completed ones first, by start, then the optional ones, by start. */
+  /**
+   * Maps operation numbers to history indexes. Completed operations come first, then optional ones, each
+   * sorted by start.
+   */
   private readonly indexes: readonly number[];
   private readonly actions: readonly Action[];
   private readonly completedCount: number;
 
   private readonly events: EventList;
   private readonly pure: Uint8Array;
-  /** Of each optional operation: how many completed events precede its call. */
+  /** For each optional operation, the number of events of completed operations that precede its call. */
   private readonly optionalAfter: Int32Array;
   /** The optional operation called before this one with the same input, or -1. */
   private readonly optionalTwin: Int32Array;
 
   private readonly states: State[] = [];
   private readonly stateNumbers = new Map<State, number>();
-  /** Number of a state times operations, plus operation -> number of the state afterwards, or ILLEGAL. */
+  /**
+   * Cache of model transitions. Maps `state * operation count + operation` to the next state's number, or to
+   * `ILLEGAL`.
+   */
   private readonly transitions = new Map<number, number>();
   private readonly seen = new ConfigurationSet();
   private readonly key: Int32Array;
 
   private state: number;
   private readonly placed: Int32Array;
-  /** The oldest unplaced completed operation, and the youngest placed one. */
+  /** `frontier` is the oldest unplaced completed operation, and `highest` the newest placed one. */
   private frontier = 0;
   private highest = -1;
   private completedPlaced = 0;
@@ -75,7 +85,7 @@ class Search<Action> {
   private readonly stackState: Int32Array;
   private readonly stackForced: Uint8Array;
   private depth = 0;
-  /** Where to look for the next candidate: an event, or past the sentinel an optional operation. */
+  /** Position of the next candidate: an event, or an optional operation if it is beyond the sentinel. */
   private cursor = 0;
   private targetState = 0;
 
@@ -114,24 +124,27 @@ class Search<Action> {
 
   run(): Verdict {
     this.placePure();
-    this.remember();
+    this.markVisited();
     this.cursor = this.events.first();
     while (this.completedPlaced < this.completedCount) {
       if (this.steps > this.stepsMax) return { kind: 'unknown', steps: this.steps };
       const operation = this.candidate();
       if (operation >= 0) this.advance(operation);
-      else if (!this.retreat()) return { kind: 'illegal', prefix: this.longest };
+      else if (!this.backtrack()) return { kind: 'illegal', prefix: this.longest };
     }
     return { kind: 'legal', order: this.order() };
   }
 
-  /** The next operation worth placing here, its outcome in `targetState`; -1 when all were tried. */
+  /**
+   * Returns the next operation to try and stores its resulting state in `targetState`. Returns -1 if all were
+   * tried.
+   */
   private candidate(): number {
     while (this.cursor < this.events.end) {
       const operation = this.events.calledAt(this.cursor);
       if (operation < 0) break;
       this.cursor = this.events.after(this.cursor);
-      // A pure one that was legal is placed already.
+      // Legal pure operations have already been placed.
       if (this.pure[operation] !== 1 && this.stepTo(operation) !== ILLEGAL) return operation;
     }
     return this.optionalCandidate();
@@ -158,11 +171,13 @@ class Search<Action> {
     this.state = this.targetState;
     this.placePure();
     if (this.completedPlaced === this.completedCount) return;
-    if (this.remember()) this.cursor = this.events.first();
-    else this.retreat();
+    if (this.markVisited()) this.cursor = this.events.first();
+    else this.backtrack();
   }
 
-  /** Places what is pure and legal now; the state stays, so one walk finds all. */
+  /**
+   * Places all pure operations that are legal now. They do not change the state, so one pass finds them all.
+   */
   private placePure(): void {
     let event = this.events.first();
     while (event !== this.events.end) {
@@ -173,8 +188,11 @@ class Search<Action> {
     }
   }
 
-  /** Takes back the last choice, with what it forced; false when there is none left. */
-  private retreat(): boolean {
+  /**
+   * Undoes the last choice and the placements that it forced. Returns false if there is no choice left to
+   * undo.
+   */
+  private backtrack(): boolean {
     if (this.completedPlaced > this.longestCompleted) {
       this.longestCompleted = this.completedPlaced;
       this.longest = this.order();
@@ -215,8 +233,8 @@ class Search<Action> {
     return operation;
   }
 
-  /** False when this configuration was here before. */
-  private remember(): boolean {
+  /** Records the current configuration. Returns false if it was visited before. */
+  private markVisited(): boolean {
     const key = this.key;
     let length = 0;
     key[length++] = this.state;
@@ -229,7 +247,7 @@ class Search<Action> {
     return this.seen.add(key, length);
   }
 
-  /** 32 bits of `placed`, those at `end` and beyond cleared. */
+  /** Returns 32 bits of `placed` starting at `from`, with the bits at `end` and beyond cleared. */
   private bitsFrom(from: number, end: number): number {
     const shift = from & 31;
     const word = from >>> 5;
@@ -242,7 +260,7 @@ class Search<Action> {
     return (this.placed[operation >>> 5]! & (1 << (operation & 31))) !== 0;
   }
 
-  /** The number of the state after `operation`, remembered; also left in `targetState`. */
+  /** Returns the number of the state after `operation`, and also stores it in `targetState`. */
   private stepTo(operation: number): number {
     this.steps++;
     const edge = this.state * this.actions.length + operation;

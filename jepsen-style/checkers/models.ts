@@ -1,32 +1,39 @@
 /**
- * The sequential objects that histories are judged against: a register with read, write, compare-and-set and
+ * Sequential specifications for the linearizability checker: a register with read, write, compare-and-set and
  * delete, and a string with get, put and append.
  *
- * An action carries its recorded result; `undefined` means that nobody knows it, and then `step` answers what
- * the action does if it takes effect at all. Models are pure and hold no state of their own.
- * Left out on purpose: time (TTL) and collections, which have linear-time checkers of their own.
+ * An action includes its recorded result. If the result is `undefined` (unknown), `step` returns the state
+ * that the action produces if it takes effect. Models are pure and stateless. They do not cover TTLs or
+ * collections, which have their own linear-time checkers.
  */
 
-/** What the object holds; `null` is absent. Compared with `===`. */
+/** The object's value, or `null` if it is absent. States are compared with `===`. */
 export type State = string | null;
 
 export interface Model<Action> {
   readonly initial: State;
-  /** The state afterwards, or undefined when the recorded result is impossible in `state`. */
+  /** Returns the next state, or undefined if the recorded result is impossible in `state`. */
   step(state: State, action: Action): State | undefined;
   /**
-   * True when the action, with this result, changes nothing in *any* state where it is legal. A write of the
-   * value that happens to be there is not pure: elsewhere it would change something.
+   * Returns true if the action, with this result, changes nothing in *any* state where it is legal. A write
+   * of the current value is not pure, because it would change other states.
    */
   isPure(action: Action): boolean;
-  /** Equal texts: two such actions of unknown fate can stand in for each other. */
+  /**
+   * Returns a string that identifies the input. Two actions with an unknown outcome and the same input are
+   * interchangeable.
+   */
   inputOf(action: Action): string;
   /**
-   * True when a legal history that holds the action and `others` is legal without it too. Only such actions
-   * may go from a failing history, or the small one would prove nothing about the large one.
+   * Returns true if every linearizable history of the action and `others` stays linearizable without the
+   * action. Minimization may only drop such actions; otherwise the minimized history would prove nothing
+   * about the original.
    */
   mayDrop(action: Action, others: readonly Action[]): boolean;
-  /** The same action asking for less, legal wherever the given one is and with the same effect, if there is one. */
+  /**
+   * Returns a less constrained action that has the same effect and is legal wherever the given one is, or
+   * undefined if there is none.
+   */
   weaken(action: Action): Action | undefined;
   describe(action: Action): string;
 }
@@ -90,8 +97,8 @@ function stepRegister(state: State, action: RegisterAction): State | undefined {
 }
 
 /**
- * A blind write or delete may go when nobody needs what it leaves behind, nor that the register held something
- * or something else: whoever was legal right after it must be legal right before it.
+ * A blind write or delete may be dropped if no other action depends on the value that it leaves or on the
+ * fact that the value changed. Any action that was legal right after it must also be legal right before it.
  */
 function mayDropFromRegister(action: RegisterAction, others: readonly RegisterAction[]): boolean {
   if (registerModel.isPure(action)) return true;

@@ -1,25 +1,28 @@
 /**
- * The register workload's history, key by key, before the linearizability search.
+ * Checker for the `register` workload: splits the history by key and runs the linearizability search on each
+ * key.
  */
 import type { Operation } from '../history.js';
 import { type CheckResult, fail, invalid, pass } from '../report.js';
-import { explain, type LabelledAction } from './explain.js';
+import { explain, type LabeledAction } from './explain.js';
 import { checkKeys, UNDECIDED_SHARE_MAX } from './keys.js';
 import { type RegisterAction, registerModel } from './models.js';
 
-/** `read`, `write` and `delete` operations; those that certainly did not happen oblige nobody and go. */
+/**
+ * Checks a history of `read`, `write` and `delete` operations. Operations that definitely failed are ignored.
+ */
 export function checkRegisters(operations: readonly Operation[]): CheckResult[] {
-  const histories = new Map<string, LabelledAction<RegisterAction>[]>();
+  const histories = new Map<string, LabeledAction<RegisterAction>[]>();
   for (const operation of operations) {
     if (operation.outcome === 'fail') continue;
     const list = histories.get(operation.key) ?? [];
     if (list.length === 0) histories.set(operation.key, list);
-    list.push(labelled(operation));
+    list.push(toLabeledAction(operation));
   }
   const verdict = checkKeys(registerModel, histories);
   if (verdict.kind === 'illegal') {
     const detail = explain(registerModel, histories.get(verdict.key)!, verdict.verdict.prefix);
-    return [fail('linearizable', `key ${verdict.key} is not`, `key ${verdict.key}\n${detail}`)];
+    return [fail('linearizable', `key ${verdict.key} is not linearizable`, `key ${verdict.key}\n${detail}`)];
   }
   const summary = `${verdict.keys} keys, ${verdict.undecided.length} undecided`;
   if (verdict.keys === 0) return [invalid('linearizable', 'no operations')];
@@ -29,7 +32,7 @@ export function checkRegisters(operations: readonly Operation[]): CheckResult[] 
   return [pass('linearizable', summary)];
 }
 
-function labelled(operation: Operation): LabelledAction<RegisterAction> {
+function toLabeledAction(operation: Operation): LabeledAction<RegisterAction> {
   const { start, end, process, node } = operation;
   return { start, end, action: actionOf(operation), label: `process ${process} through node ${node}` };
 }
@@ -44,7 +47,7 @@ function actionOf({ f, input, output, outcome }: Operation): RegisterAction {
     case 'read':
       return { kind: 'read', found: isKnown ? foundOf(output) : undefined };
     default:
-      throw new Error(`no register operation: ${f}`);
+      throw new Error(`not a register operation: ${f}`);
   }
 }
 

@@ -1,9 +1,10 @@
 /**
- * Unique keys, each written once: nothing acknowledged is lost, nothing refused appears, nothing is invented.
+ * Checker for unique keys that are each written once. No acknowledged write may be lost, no rejected write
+ * may appear, and no read may return a value that was never written.
  *
- * A key is a register that is written once, so linear time is enough: from the moment that its write was
- * acknowledged, or a read found it, every later read must find it, through every node. A write of unknown fate
- * may appear at any time or never, but not appear and vanish. A refused write (`fail`) must never be seen.
+ * Each key is a write-once register, so the check takes linear time. Once a write was acknowledged or a read
+ * has seen it, every later read through any node must see it. A write with an unknown outcome may appear at
+ * any time or never, but must not disappear again.
  */
 import type { Operation } from '../history.js';
 import { type CheckResult, fail, invalid, pass } from '../report.js';
@@ -15,13 +16,16 @@ interface Element {
 
 const SHOWN_MAX = 10;
 
-/** `write` (key, value) and `read` (key, value or null) operations of unique keys. */
+/**
+ * Checks a history of `write` and `read` operations on unique keys. A read of an absent key has the output
+ * null.
+ */
 export function checkSet(operations: readonly Operation[]): CheckResult[] {
   const elements = elementsOf(operations);
   const problems: string[] = [];
   const tally = { acknowledged: 0, unknown: 0, unknownSeen: 0, unread: 0 };
   for (const [key, element] of elements) {
-    const found = problemOf(key, element);
+    const found = findProblem(key, element);
     if (found) problems.push(found);
     count(tally, element);
   }
@@ -29,7 +33,7 @@ export function checkSet(operations: readonly Operation[]): CheckResult[] {
   if (problems.length > 0) return [failure(problems, summary)];
   if (tally.unread > 0)
     return [invalid('set', `${tally.unread} acknowledged keys were never read; ${summary}`)];
-  return [pass('set', `none lost, none invented: ${summary}`)];
+  return [pass('set', `no lost or unexpected values: ${summary}`)];
 }
 
 function elementsOf(operations: readonly Operation[]): Map<string, Element> {
@@ -43,16 +47,16 @@ function elementsOf(operations: readonly Operation[]): Map<string, Element> {
   return elements;
 }
 
-function problemOf(key: string, { written, reads }: Element): string | undefined {
+function findProblem(key: string, { written, reads }: Element): string | undefined {
   const seen = reads.filter((read) => read.output !== null);
   for (const read of seen) {
     const where = `${key} = ${read.output} through node ${read.node} [${read.start}..${read.end}]`;
-    if (!written || read.output !== written.input) return `invented: ${where}`;
-    if (written.outcome === 'fail') return `refused (${written.error}), yet there: ${where}`;
+    if (!written || read.output !== written.input) return `never written: ${where}`;
+    if (written.outcome === 'fail') return `rejected (${written.error}) but present: ${where}`;
     if (read.end < written.start) return `read before it was written: ${where}`;
   }
   const acknowledgedAt = written?.outcome === 'ok' ? written.end : Infinity;
-  const certainFrom = seen.reduce((least, read) => Math.min(least, read.end), acknowledgedAt);
+  const certainFrom = seen.reduce((min, read) => Math.min(min, read.end), acknowledgedAt);
   const missing = reads.find((read) => read.output === null && read.start > certainFrom);
   if (!missing) return undefined;
   const reason = certainFrom === acknowledgedAt ? 'acknowledged' : 'seen';

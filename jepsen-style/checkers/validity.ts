@@ -1,8 +1,9 @@
 /**
- * Did the run show anything? A cluster that answers nothing violates nothing.
+ * Checks that a run did enough work to be meaningful. A cluster that never replies would pass every safety
+ * check.
  *
- * Enough operations must have been acknowledged in all, and some before, between and after any two faults; the
- * faults must be those that were planned.
+ * The run needs a minimum number of acknowledged operations in total, and also before, between and after the
+ * faults. All planned faults must have been injected.
  */
 import type { History } from '../history.js';
 import { type CheckResult, invalid, pass } from '../report.js';
@@ -10,49 +11,61 @@ import { type CheckResult, invalid, pass } from '../report.js';
 export interface ValidityRules {
   readonly acknowledgedMin: number;
   readonly betweenFaultsMin: number;
-  /** How many times the nemesis was to strike. */
+  /** Number of faults that the nemesis planned to inject. */
   readonly faultsPlanned: number;
 }
 
 export const OPERATIONS_MIN = 50_000;
-/** Of transactions over several slots: each holds several operations, and is judged against all others. */
+/**
+ * Minimum for workloads of cross-slot transactions. It is lower because each transaction has several
+ * operations and is checked against all others.
+ */
 export const TRANSACTIONS_MIN = 5000;
 export const BETWEEN_FAULTS_MIN = 100;
 
-/** The event after which nothing counts: what is read back says nothing about the time of the faults. */
-export const DRIVEN = 'driven';
+/**
+ * Event that marks the end of the load. Later operations do not count, because the final reads say nothing
+ * about availability during faults.
+ */
+export const LOAD_ENDED = 'driven';
 
-/** Faults of this name end one interval and begin the next. */
-export const STRIKE = 'strike';
+/** Event that marks the injection of a fault. These events divide the run into intervals. */
+export const FAULT_INJECTED = 'strike';
 
 export function checkValidity(history: History, rules: ValidityRules): CheckResult {
-  const strikes = history.faults.filter((fault) => fault.f === STRIKE).map((fault) => fault.seq);
-  const end = history.faults.find((fault) => fault.f === DRIVEN)?.seq ?? Infinity;
+  const faultSeqs = history.faults.filter((fault) => fault.f === FAULT_INJECTED).map((fault) => fault.seq);
+  const end = history.faults.find((fault) => fault.f === LOAD_ENDED)?.seq ?? Infinity;
   const acknowledged = history.acknowledged.filter((seq) => seq < end);
   const total = acknowledged.length;
-  const thinnest = Math.min(...acknowledgedBetween(acknowledged, strikes));
-  const summary = `${total} acknowledged, ${strikes.length} faults, at least ${thinnest} between them`;
-  if (strikes.length < rules.faultsPlanned)
+  const fewest = Math.min(...acknowledgedBetween(acknowledged, faultSeqs));
+  const summary = `${total} acknowledged, ${faultSeqs.length} faults, at least ${fewest} between them`;
+  if (faultSeqs.length < rules.faultsPlanned)
     return invalid('valid-run', `${rules.faultsPlanned} faults planned; ${summary}`);
   if (total < rules.acknowledgedMin)
-    return invalid('valid-run', `fewer than ${rules.acknowledgedMin}: ${summary}`);
-  if (thinnest < rules.betweenFaultsMin) {
-    return invalid('valid-run', `fewer than ${rules.betweenFaultsMin} between two faults: ${summary}`);
+    return invalid('valid-run', `fewer than ${rules.acknowledgedMin} operations: ${summary}`);
+  if (fewest < rules.betweenFaultsMin) {
+    return invalid(
+      'valid-run',
+      `fewer than ${rules.betweenFaultsMin} operations between two faults: ${summary}`,
+    );
   }
   return pass('valid-run', summary);
 }
 
-/** Also before the first strike and after the last. */
-function acknowledgedBetween(acknowledged: readonly number[], strikes: readonly number[]): number[] {
+/**
+ * Counts the acknowledged operations in each interval, including those before the first fault and after the
+ * last.
+ */
+function acknowledgedBetween(acknowledged: readonly number[], faultSeqs: readonly number[]): number[] {
   const counts = [0];
-  let strike = 0;
+  let faultIndex = 0;
   for (const seq of acknowledged) {
-    while (strike < strikes.length && seq > strikes[strike]!) {
+    while (faultIndex < faultSeqs.length && seq > faultSeqs[faultIndex]!) {
       counts.push(0);
-      strike++;
+      faultIndex++;
     }
     counts[counts.length - 1]!++;
   }
-  while (counts.length <= strikes.length) counts.push(0);
+  while (counts.length <= faultSeqs.length) counts.push(0);
   return counts;
 }

@@ -1,55 +1,56 @@
 /**
- * Were there reads that a leader who had slept could have answered falsely? A run without any shows nothing of zombies.
+ * Checks that a run contained reads for which a paused leader could have returned stale data. Without such
+ * reads, the run does not test deposed leaders.
  *
- * A read counts when it was sent to the struck node while that one slept, was answered after it woke, and some write of its key
- * had been acknowledged, through whatever node, between the strike and the sending: what the sleeper remembers of that key is
- * then too old for this read. Whether it was answered so is for the linearizability check to say.
+ * A read counts if it was sent to the node while the node was paused, got its reply after the node resumed,
+ * and a write to its key was acknowledged through any node between the pause and the read. The paused node's
+ * value of that key is then stale. The linearizability checker decides whether the node actually returned it.
  */
 import type { History, HistoryEvent, Operation } from '../history.js';
 import { type CheckResult, invalid, pass } from '../report.js';
-import { STRIKE } from './validity.js';
+import { FAULT_INJECTED } from './validity.js';
 
-/** The event of a struck node that runs again, its memory as it was. */
-export const WOKE = 'woke';
+/** Event that marks a paused node resuming with its memory intact. */
+export const NODE_RESUMED = 'woke';
 
-interface Sleep {
+interface Pause {
   readonly node: number;
   readonly from: number;
   readonly until: number;
 }
 
-/** Nothing is said of a run whose faults put nobody to sleep. */
+/** Returns no result if no fault paused a node. */
 export function checkWakeReads(history: History): CheckResult[] {
-  const sleeps = sleepsOf(history.faults);
-  if (sleeps.length === 0) return [];
+  const pauses = findPauses(history.faults);
+  if (pauses.length === 0) return [];
   const writes = writesByKey(history.operations);
   let waited = 0;
-  let telling = 0;
-  for (const sleep of sleeps) {
+  let atRisk = 0;
+  for (const pause of pauses) {
     for (const read of history.operations) {
-      if (!waitedThrough(read, sleep)) continue;
+      if (!waitedThrough(read, pause)) continue;
       waited++;
-      const isOverwritten = (write: Operation): boolean => write.start > sleep.from && write.end < read.start;
-      if (writes.get(read.key)?.some(isOverwritten)) telling++;
+      const isOverwritten = (write: Operation): boolean => write.start > pause.from && write.end < read.start;
+      if (writes.get(read.key)?.some(isOverwritten)) atRisk++;
     }
   }
-  const summary = `${waited} reads waited for a sleeper to wake, ${telling} of them of keys written meanwhile`;
-  return [telling > 0 ? pass('wake-reads', summary) : invalid('wake-reads', summary)];
+  const summary = `${waited} reads waited for a paused node, ${atRisk} of them for keys that were written during the pause`;
+  return [atRisk > 0 ? pass('wake-reads', summary) : invalid('wake-reads', summary)];
 }
 
-function sleepsOf(faults: readonly HistoryEvent[]): Sleep[] {
-  const sleeps: Sleep[] = [];
+function findPauses(faults: readonly HistoryEvent[]): Pause[] {
+  const pauses: Pause[] = [];
   faults.forEach((fault, at) => {
-    if (fault.f !== STRIKE) return;
-    const woke = faults.slice(at + 1).find(({ f }) => f === WOKE || f === STRIKE);
-    if (woke?.f === WOKE) sleeps.push({ node: fault.node, from: fault.seq, until: woke.seq });
+    if (fault.f !== FAULT_INJECTED) return;
+    const resumed = faults.slice(at + 1).find(({ f }) => f === NODE_RESUMED || f === FAULT_INJECTED);
+    if (resumed?.f === NODE_RESUMED) pauses.push({ node: fault.node, from: fault.seq, until: resumed.seq });
   });
-  return sleeps;
+  return pauses;
 }
 
-function waitedThrough({ f, node, outcome, start, end }: Operation, sleep: Sleep): boolean {
-  const wasSent = f === 'read' && node === sleep.node && start > sleep.from && start < sleep.until;
-  return wasSent && outcome === 'ok' && end > sleep.until;
+function waitedThrough({ f, node, outcome, start, end }: Operation, pause: Pause): boolean {
+  const wasSent = f === 'read' && node === pause.node && start > pause.from && start < pause.until;
+  return wasSent && outcome === 'ok' && end > pause.until;
 }
 
 function writesByKey(operations: readonly Operation[]): Map<string, Operation[]> {

@@ -1,7 +1,8 @@
 /**
- * Transactions over several lists, which lie in different slots: words are appended to some, others are read whole.
+ * The `append` workload: transactions that append unique values to some lists and read other lists in full.
+ * The lists belong to different slots.
  *
- * Lists are new ones after a while, so that reading them stays cheap.
+ * The workload regularly switches to new lists, so that reads stay cheap.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RespReply } from '../../testkit/resp-parser.js';
@@ -10,19 +11,19 @@ import { TRANSACTIONS_MIN } from '../checkers/validity.js';
 import type { History, Operation } from '../history.js';
 import type { Request } from '../pinned-client.js';
 import { type CheckResult, fail, invalid, pass } from '../report.js';
-import { clientOf, driveLanes, type Workload, type WorkloadContext } from './workload.js';
+import { createClient, driveClients, type Workload, type WorkloadContext } from './workload.js';
 
 const LISTS = 6;
-const WORDS_A_LIST = 100;
+const VALUES_PER_LIST = 100;
 const KEYS_MAX = 4;
-const LANES_A_CLIENT = 2;
+const PROCESSES_PER_CLIENT = 2;
 const READ_MS_MAX = 60_000;
 const RETRY_MS = 200;
-/** Read at a time in the end. */
-const LAST_LISTS = 60;
+/** Number of lists read per transaction in the final reads. */
+const FINAL_READ_BATCH = 60;
 
-/** What an operation's value says, as JSON. */
-interface Asked {
+/** The contents of a transaction. It is recorded as JSON in the operation's value. */
+interface TxnSpec {
   readonly appends: AppendTransaction['appends'];
   readonly reads: readonly string[];
 }
@@ -30,35 +31,38 @@ interface Asked {
 export class AppendWorkload implements Workload {
   readonly name = 'append';
   readonly operationsMin = TRANSACTIONS_MIN;
-  private words = 0;
+  private valueCount = 0;
   private readonly lists = new Set<string>();
 
   drive(context: WorkloadContext, isOver: () => boolean): Promise<void> {
-    return driveLanes(context, LANES_A_CLIENT, isOver, () => requestOf(this.next(context)));
+    return driveClients(context, PROCESSES_PER_CLIENT, isOver, () => requestOf(this.next(context)));
   }
 
-  /** Not strings: `conclude` reads them. */
+  /** The keys are lists, which `conclude` reads. */
   keys(): readonly string[] {
     return [];
   }
 
   async conclude(context: WorkloadContext): Promise<CheckResult[]> {
     const deadlineMs = performance.now() + READ_MS_MAX;
-    const client = clientOf(context, 1);
-    const lane = client.lane();
+    const client = createClient(context, 1);
+    const worker = client.newProcess();
     const left = [...this.lists];
     while (left.length > 0) {
-      const result = await client.perform(lane, requestOf({ appends: [], reads: left.slice(0, LAST_LISTS) }));
-      if (result.kind === 'ok') left.splice(0, LAST_LISTS);
+      const result = await client.perform(
+        worker,
+        requestOf({ appends: [], reads: left.slice(0, FINAL_READ_BATCH) }),
+      );
+      if (result.kind === 'ok') left.splice(0, FINAL_READ_BATCH);
       else await sleep(RETRY_MS);
       if (performance.now() > deadlineMs)
-        return [fail('read-back', `${left.length} lists are not read in time`)];
+        return [fail('read-back', `timed out with ${left.length} lists unread`)];
     }
     client.close();
     return [pass('lists read', `${this.lists.size}`)];
   }
 
-  judge({ operations }: History): CheckResult[] {
+  check({ operations }: History): CheckResult[] {
     const transactions = operations.filter(({ outcome }) => outcome !== 'fail').map(transactionOf);
     const summary = `${transactions.length} transactions`;
     const [first, ...others] = checkAppends(transactions);
@@ -66,24 +70,27 @@ export class AppendWorkload implements Workload {
     return [transactions.length > 0 ? pass('one order', summary) : invalid('one order', summary)];
   }
 
-  private next({ prefix, random }: WorkloadContext): Asked {
-    const epoch = Math.floor(this.words / (LISTS * WORDS_A_LIST));
+  private next({ prefix, random }: WorkloadContext): TxnSpec {
+    const epoch = Math.floor(this.valueCount / (LISTS * VALUES_PER_LIST));
     const keys = Array.from({ length: 1 + random.below(KEYS_MAX) }, () => {
       return `${prefix}:list:${epoch}-${random.below(LISTS)}`;
     });
     const [reads, written] = [new Set<string>(), new Set<string>()];
     for (const key of keys) (random.below(2) === 0 ? reads : written).add(key);
     for (const key of written) this.lists.add(key);
-    return { appends: [...written].map((key) => ({ key, value: `${++this.words}` })), reads: [...reads] };
+    return {
+      appends: [...written].map((key) => ({ key, value: `${++this.valueCount}` })),
+      reads: [...reads],
+    };
   }
 }
 
-function requestOf(asked: Asked): Request {
-  const { appends, reads } = asked;
+function requestOf(spec: TxnSpec): Request {
+  const { appends, reads } = spec;
   return {
     f: 'append',
     key: appends[0]?.key ?? reads[0]!,
-    value: JSON.stringify(asked),
+    value: JSON.stringify(spec),
     before: [
       ['MULTI'],
       ...appends.map(({ key, value }) => ['RPUSH', key, value]),
@@ -93,17 +100,17 @@ function requestOf(asked: Asked): Request {
     valueOf: (reply) => {
       const count = appends.length + reads.length;
       if (reply.kind !== 'array' || reply.items.length !== count) return undefined;
-      return JSON.stringify(reply.items.slice(appends.length).map(wordsOf));
+      return JSON.stringify(reply.items.slice(appends.length).map(listValues));
     },
   };
 }
 
-function wordsOf(reply: RespReply): readonly string[] {
+function listValues(reply: RespReply): readonly string[] {
   return reply.kind === 'array' ? reply.items.map((item) => (item.kind === 'bulk' ? item.text : '?')) : ['?'];
 }
 
 function transactionOf({ node, input, output, start, end }: Operation): AppendTransaction {
-  const { appends, reads } = JSON.parse(String(input)) as Asked;
+  const { appends, reads } = JSON.parse(String(input)) as TxnSpec;
   const found = output === null ? [] : (JSON.parse(String(output)) as readonly (readonly string[])[]);
   return {
     ...{ label: `[${start}..${end}] through node ${node}`, start, end, appends },

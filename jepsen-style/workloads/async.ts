@@ -1,10 +1,11 @@
 /**
- * An async table under the loss of its leaders: words pushed to lists, each once, so that the answer names its place.
+ * The `async` workload: tests what an async table loses when its leaders fail. Clients push unique values to
+ * lists, and each reply gives the value's position.
  *
- * At each node somebody beside the clients pushes to a list of its own, and asks by WAIT after each word whether a majority has it.
+ * One extra client per node pushes to its own list, and follows each push with WAIT for a majority.
  *
- * The table is made by the harness. While it runs, nodes are asked now and then what they count as cut: the figure is that of
- * one process's life, so each life's last one is added up. In the end every node reads every list from its own replica.
+ * The workload polls each node's count of lost writes. That count resets on restart, so the last sample of
+ * each process is summed. At the end, every list is read from every node's local replica.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { callOnce, RespClient } from '../../testkit/resp-client.js';
@@ -13,18 +14,18 @@ import { checkAsyncLog, type FinalLists } from '../checkers/async-log.js';
 import type { History } from '../history.js';
 import { integerReply, type PinnedClient, type Request } from '../pinned-client.js';
 import { type CheckResult, fail } from '../report.js';
-import { clientOf, type Workload, type WorkloadContext } from './workload.js';
+import { createClient, type Workload, type WorkloadContext } from './workload.js';
 
-const LANES_A_CLIENT = 4;
+const PROCESSES_PER_CLIENT = 4;
 const LISTS = 8;
-/** Then it is left, and a new one is begun. */
-const PUSHES_A_LIST = 400;
+/** A list is replaced by a new one after this many pushes. */
+const PUSHES_PER_LIST = 400;
 const SAMPLE_EVERY_MS = 100;
-/** A node that came back counts what it lost when its group has a leader again. */
+/** A restarted node counts its lost writes only after its group has a leader again. */
 const READ_MS_MAX = 60_000;
 const RETRY_MS = 200;
 const WAIT_MS = 1000;
-/** So that its list stays one that is read at once. */
+/** Paces the WAIT client, so that its list stays small enough to read in one request. */
 const CONFIRMED_EVERY_MS = 20;
 
 export class AsyncWorkload implements Workload {
@@ -32,24 +33,24 @@ export class AsyncWorkload implements Workload {
   readonly table = { name: 'quick', slots: 8 };
   private readonly lists: string[] = [];
   private readonly active: { key: string; pushes: number }[] = [];
-  private words = 0;
-  /** Writes cut, by `node/process id`. */
+  private valueCount = 0;
+  /** Number of lost writes, by `node/process id`. */
   private readonly counts = new Map<string, number>();
   private final: FinalLists | undefined;
 
   async drive(context: WorkloadContext, isOver: () => boolean): Promise<void> {
-    for (let i = 0; i < LISTS; i++) this.active.push(this.begin(context));
+    for (let i = 0; i < LISTS; i++) this.active.push(this.newList(context));
     const clients = Array.from({ length: context.clients }, (_, index) =>
       this.driveClient(context, 1 + (index % context.nodes.length), isOver),
     );
     await Promise.all([
       ...clients,
       ...context.nodes.map((_, index) => this.sample(context, index + 1, isOver)),
-      ...context.nodes.map((_, index) => this.confirm(context, index + 1, isOver)),
+      ...context.nodes.map((_, index) => this.pushAndWait(context, index + 1, isOver)),
     ]);
   }
 
-  /** Not strings: they are read back by `conclude`. */
+  /** The keys are lists, which `conclude` reads. */
   keys(): readonly string[] {
     return [];
   }
@@ -59,44 +60,49 @@ export class AsyncWorkload implements Workload {
     const byNode = new Map<number, ReadonlyMap<string, readonly string[]>>();
     for (let node = 1; node <= context.nodes.length; node++) {
       const lists = await this.readAll(context, node, deadlineMs);
-      if (lists === undefined) return [fail('read-back', `node ${node} never answered for every list`)];
+      if (lists === undefined) return [fail('read-back', `timed out reading the lists from node ${node}`)];
       byNode.set(node, lists);
     }
-    for (let node = 1; node <= context.nodes.length; node++) await this.look(context, node);
-    this.final = { byNode, counted: [...this.counts.values()].reduce((sum, count) => sum + count, 0) };
+    for (let node = 1; node <= context.nodes.length; node++) await this.pollLostWrites(context, node);
+    this.final = { byNode, reportedLost: [...this.counts.values()].reduce((sum, count) => sum + count, 0) };
     return [];
   }
 
-  judge(history: History): CheckResult[] {
-    return checkAsyncLog(history.operations, this.final ?? { byNode: new Map(), counted: 0 });
+  check(history: History): CheckResult[] {
+    return checkAsyncLog(history.operations, this.final ?? { byNode: new Map(), reportedLost: 0 });
   }
 
-  private begin({ prefix, random }: WorkloadContext): { key: string; pushes: number } {
+  private newList({ prefix, random }: WorkloadContext): { key: string; pushes: number } {
     const key = `${prefix}:async:${this.lists.length}:${random.below(1e6)}`;
     this.lists.push(key);
     return { key, pushes: 0 };
   }
 
   private async driveClient(context: WorkloadContext, node: number, isOver: () => boolean): Promise<void> {
-    const client = clientOf(context, node, this.table.name);
-    await Promise.all(Array.from({ length: LANES_A_CLIENT }, () => this.driveLane(context, client, isOver)));
+    const client = createClient(context, node, this.table.name);
+    await Promise.all(
+      Array.from({ length: PROCESSES_PER_CLIENT }, () => this.driveProcess(context, client, isOver)),
+    );
     client.close();
   }
 
-  private async driveLane(
+  private async driveProcess(
     context: WorkloadContext,
     client: PinnedClient,
     isOver: () => boolean,
   ): Promise<void> {
-    const lane = client.lane();
-    while (!isOver()) await client.perform(lane, this.nextRequest(context));
+    const worker = client.newProcess();
+    while (!isOver()) await client.perform(worker, this.nextRequest(context));
   }
 
-  /** WAIT speaks of a connection's last write: so one connection, one list, and both commands in one pipeline. */
-  private async confirm(context: WorkloadContext, node: number, isOver: () => boolean): Promise<void> {
-    const client = clientOf(context, node, this.table.name);
-    const [pusher, waiter] = [client.lane(), client.lane()];
-    const { key } = this.begin(context);
+  /**
+   * WAIT refers to the connection's last write, so each push and its WAIT are pipelined on a dedicated
+   * connection.
+   */
+  private async pushAndWait(context: WorkloadContext, node: number, isOver: () => boolean): Promise<void> {
+    const client = createClient(context, node, this.table.name);
+    const [pusher, waiter] = [client.newProcess(), client.newProcess()];
+    const { key } = this.newList(context);
     const others = String(Math.floor(context.nodes.length / 2));
     while (!isOver()) {
       const push = this.pushOf(key);
@@ -110,25 +116,25 @@ export class AsyncWorkload implements Workload {
 
   private nextRequest(context: WorkloadContext): Request {
     const at = context.random.below(LISTS);
-    if (this.active[at]!.pushes++ >= PUSHES_A_LIST) this.active[at] = this.begin(context);
+    if (this.active[at]!.pushes++ >= PUSHES_PER_LIST) this.active[at] = this.newList(context);
     return this.pushOf(this.active[at]!.key);
   }
 
   private pushOf(key: string): Request {
-    const value = `w${this.words++}`;
+    const value = `w${this.valueCount++}`;
     return { f: 'push', key, value, args: ['RPUSH', key, value], valueOf: integerReply };
   }
 
   private async sample(context: WorkloadContext, node: number, isOver: () => boolean): Promise<void> {
     while (!isOver()) {
-      await this.look(context, node);
+      await this.pollLostWrites(context, node);
       await sleep(SAMPLE_EVERY_MS);
     }
   }
 
-  /** A node that is down has told all that it will tell. */
-  private async look(context: WorkloadContext, node: number): Promise<void> {
-    const text = await ask(context, node, ['INFO', 'server', 'async']);
+  /** Samples the node's count of lost writes. If the node is down, its last sample is kept. */
+  private async pollLostWrites(context: WorkloadContext, node: number): Promise<void> {
+    const text = await query(context, node, ['INFO', 'server', 'async']);
     if (text?.kind !== 'bulk') return;
     const field = (name: string): string =>
       new RegExp(`^${name}:(\\d+)\\r$`, 'm').exec(text.text)?.[1] ?? '0';
@@ -150,7 +156,7 @@ export class AsyncWorkload implements Workload {
     return lists;
   }
 
-  /** From the node's own replica where it can; what is not answered is left out. */
+  /** Reads lists from the node's local replicas where possible. Stops at the first error. */
   private async readSome(
     { nodes, timeoutMs }: WorkloadContext,
     node: number,
@@ -172,8 +178,8 @@ export class AsyncWorkload implements Workload {
   }
 }
 
-/** undefined: no answer. */
-async function ask(
+/** Returns undefined if the command fails. */
+async function query(
   { nodes, timeoutMs }: WorkloadContext,
   node: number,
   args: readonly string[],

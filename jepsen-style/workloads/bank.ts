@@ -1,13 +1,16 @@
-/** Money moves between accounts in different slots, and all accounts are read at once: together they always hold what they began with. */
+/**
+ * The `bank` workload: transactions transfer money between accounts in different slots, or read all accounts
+ * at once. The total must never change.
+ */
 import { TRANSACTIONS_MIN } from '../checkers/validity.js';
 import type { History } from '../history.js';
 import type { Request } from '../pinned-client.js';
 import { type CheckResult, fail, invalid, pass } from '../report.js';
-import { clientOf, driveLanes, type Workload, type WorkloadContext } from './workload.js';
+import { createClient, driveClients, type Workload, type WorkloadContext } from './workload.js';
 
 const ACCOUNTS = 12;
 const AMOUNT_MAX = 9;
-const LANES_A_CLIENT = 2;
+const PROCESSES_PER_CLIENT = 2;
 const SHOWN_MAX = 10;
 
 export class BankWorkload implements Workload {
@@ -15,7 +18,7 @@ export class BankWorkload implements Workload {
   readonly operationsMin = TRANSACTIONS_MIN;
 
   drive(context: WorkloadContext, isOver: () => boolean): Promise<void> {
-    return driveLanes(context, LANES_A_CLIENT, isOver, () => nextOf(context));
+    return driveClients(context, PROCESSES_PER_CLIENT, isOver, () => nextRequest(context));
   }
 
   keys(): readonly string[] {
@@ -23,16 +26,16 @@ export class BankWorkload implements Workload {
   }
 
   async conclude(context: WorkloadContext): Promise<CheckResult[]> {
-    const client = clientOf(context, context.nodes.length);
-    const last = await client.perform(client.lane(), totalOf(context));
+    const client = createClient(context, context.nodes.length);
+    const last = await client.perform(client.newProcess(), totalRequest(context));
     client.close();
     return [
-      last.kind === 'ok' ? pass('last total', 'read') : fail('last total', 'not answered after healing'),
+      last.kind === 'ok' ? pass('last total', 'read') : fail('last total', 'no reply after the faults ended'),
     ];
   }
 
-  /** Nobody brought any money: what one owes another has. */
-  judge({ operations }: History): CheckResult[] {
+  /** All accounts start at zero and may go negative, so every total must be zero. */
+  check({ operations }: History): CheckResult[] {
     const totals = operations.filter(({ f, outcome }) => f === 'total' && outcome === 'ok');
     const wrong = totals.filter(({ output }) => sumOf(String(output)) !== 0);
     const shown = wrong.slice(0, SHOWN_MAX).map(({ output, start, end }) => `[${start}..${end}] ${output}`);
@@ -42,28 +45,28 @@ export class BankWorkload implements Workload {
   }
 }
 
-function nextOf(context: WorkloadContext): Request {
+function nextRequest(context: WorkloadContext): Request {
   const { random } = context;
-  if (random.below(3) === 0) return totalOf(context);
+  if (random.below(3) === 0) return totalRequest(context);
   const from = random.below(ACCOUNTS);
   const to = (from + 1 + random.below(ACCOUNTS - 1)) % ACCOUNTS;
   const amount = `${1 + random.below(AMOUNT_MAX)}`;
   return {
     f: 'transfer',
-    key: accountOf(context, from),
+    key: accountKey(context, from),
     value: `${amount} to ${to}`,
     before: [
       ['MULTI'],
-      ['DECRBY', accountOf(context, from), amount],
-      ['INCRBY', accountOf(context, to), amount],
+      ['DECRBY', accountKey(context, from), amount],
+      ['INCRBY', accountKey(context, to), amount],
     ],
     args: ['EXEC'],
     valueOf: (reply) => (reply.kind === 'array' && reply.items.length === 2 ? 'done' : undefined),
   };
 }
 
-function totalOf(context: WorkloadContext): Request {
-  const accounts = Array.from({ length: ACCOUNTS }, (_, at) => accountOf(context, at));
+function totalRequest(context: WorkloadContext): Request {
+  const accounts = Array.from({ length: ACCOUNTS }, (_, at) => accountKey(context, at));
   return {
     f: 'total',
     key: accounts[0]!,
@@ -77,7 +80,7 @@ function totalOf(context: WorkloadContext): Request {
   };
 }
 
-function accountOf({ prefix }: WorkloadContext, at: number): string {
+function accountKey({ prefix }: WorkloadContext, at: number): string {
   return `${prefix}:account:${at}`;
 }
 

@@ -1,6 +1,7 @@
 /**
- * A reliable queue across slots. Producers push unique elements, in pipelines and in cross-slot transactions. Workers move them from waiting
- * lists to running lists and on to finished lists, with BLMOVE or with LMOVE in a transaction. In the end every element must be accounted for.
+ * A reliable queue across slots. Producers push unique elements, in pipelines and in cross-slot transactions.
+ * Workers move them from waiting lists to running lists and on to finished lists, with BLMOVE or with LMOVE
+ * in a transaction. In the end every element must be accounted for.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { waitUntil } from '../../testkit/processes.js';
@@ -10,7 +11,7 @@ import { TRANSACTIONS_MIN } from '../checkers/validity.js';
 import type { History, Value } from '../history.js';
 import { integerReply, type Request, readReply } from '../pinned-client.js';
 import { type CheckResult, fail, pass } from '../report.js';
-import { clientOf, type Workload, type WorkloadContext } from './workload.js';
+import { createClient, type Workload, type WorkloadContext } from './workload.js';
 
 const STAGES = ['waiting', 'running', 'finished'] as const;
 type Stage = (typeof STAGES)[number];
@@ -31,12 +32,12 @@ export class MovesWorkload implements Workload {
 
   async drive(context: WorkloadContext, isOver: () => boolean): Promise<void> {
     const drivers = Array.from({ length: context.clients }, async (_, index) => {
-      const client = clientOf(context, 1 + (index % context.nodes.length));
+      const client = createClient(context, 1 + (index % context.nodes.length));
       const isProducer = index % PRODUCER_EVERY === 0;
       const drive = async (): Promise<void> => {
-        const lane = client.lane();
+        const worker = client.newProcess();
         while (!isOver()) {
-          await client.perform(lane, isProducer ? this.nextPush(context) : nextMove(context));
+          await client.perform(worker, isProducer ? this.nextPush(context) : nextMove(context));
           if (isProducer) await sleep(PUSH_PAUSE_MS);
         }
       };
@@ -52,17 +53,21 @@ export class MovesWorkload implements Workload {
     return [];
   }
 
-  /** Through every node, a client that blocks on an empty list must get its reply, and all lists must be readable. */
+  /**
+   * Through every node, a client that blocks on an empty list must get its reply, and all lists must be
+   * readable.
+   */
   async conclude(context: WorkloadContext): Promise<CheckResult[]> {
     const empty = Array.from({ length: LISTS_PER_STAGE }, (_, at) => `${context.prefix}:empty:${at}`);
     const waits = empty.map((key, at) => blockingMove('wait', key, listKey(context, 'waiting', at)));
     const failures = await Promise.all(
       context.nodes.map(async (_, index) => {
-        const client = clientOf(context, index + 1);
-        const lane = client.lane();
+        const client = createClient(context, index + 1);
+        const worker = client.newProcess();
         const failed: string[] = [];
         for (const request of [...waits, readAllLists(context)]) {
-          const succeeds = async (): Promise<boolean> => (await client.perform(lane, request)).kind === 'ok';
+          const succeeds = async (): Promise<boolean> =>
+            (await client.perform(worker, request)).kind === 'ok';
           if (!(await waitUntil(succeeds, RECOVERY_MS_MAX))) failed.push(`${request.f} on node ${index + 1}`);
         }
         client.close();
@@ -75,7 +80,7 @@ export class MovesWorkload implements Workload {
     return [pass('served', 'every node serves every list, and blocked clients get their reply')];
   }
 
-  judge(history: History): CheckResult[] {
+  check(history: History): CheckResult[] {
     return checkElements(history.operations);
   }
 

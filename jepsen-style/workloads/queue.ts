@@ -1,7 +1,8 @@
 /**
- * Queues: half of the clients push words, each once, the others wait for them at several queues at a time.
+ * The `queue` workload: half of the clients push unique values, and the others block on several queues at a
+ * time with BLPOP.
  *
- * When all is healed, what is left is taken out through the nodes in turn, until there is nothing.
+ * After the faults have ended, the queues are drained through all nodes.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RespReply } from '../../testkit/resp-parser.js';
@@ -9,22 +10,22 @@ import { checkQueue } from '../checkers/queue.js';
 import type { History, Value } from '../history.js';
 import { integerReply, type Request } from '../pinned-client.js';
 import { type CheckResult, fail, pass } from '../report.js';
-import { clientOf, type Workload, type WorkloadContext } from './workload.js';
+import { createClient, type Workload, type WorkloadContext } from './workload.js';
 
 const QUEUES = 12;
-const QUEUES_A_POP = 3;
-const LANES_A_PUSHER = 2;
+const QUEUES_PER_POP = 3;
+const PROCESSES_PER_PUSHER = 2;
 const WAIT_SECONDS = '1';
-/** So that clients wait for words more than words for clients. */
+/** Producers are paced, so that consumers often have to block. */
 const PUSH_EVERY_MS = 5;
 const DRAINED_MS_MAX = 60_000;
-/** At each node, for what was left. */
+/** Number of clients per node that drain the queues at the end. */
 const DRAINERS = 8;
 const RETRY_MS = 200;
 
 export class QueueWorkload implements Workload {
   readonly name = 'queue';
-  private words = 0;
+  private valueCount = 0;
 
   async drive(context: WorkloadContext, isOver: () => boolean): Promise<void> {
     const drivers = Array.from({ length: context.clients }, (_, index) => {
@@ -34,7 +35,7 @@ export class QueueWorkload implements Workload {
     await Promise.all(drivers);
   }
 
-  /** Not strings: they are emptied by `conclude`. */
+  /** The keys are lists, which `conclude` drains. */
   keys(): readonly string[] {
     return [];
   }
@@ -43,18 +44,18 @@ export class QueueWorkload implements Workload {
     const deadlineMs = performance.now() + DRAINED_MS_MAX;
     const nodes = context.nodes.flatMap((_, at) => Array<number>(DRAINERS).fill(at + 1));
     const emptied = await Promise.all(nodes.map((node) => this.drain(context, node, deadlineMs)));
-    if (emptied.includes(false)) return [fail('read-back', 'the queues are not emptied in time')];
+    if (emptied.includes(false)) return [fail('read-back', 'timed out draining the queues')];
     return [pass('emptied', `${QUEUES} queues, through every node`)];
   }
 
-  /** Until nothing is left as this node sees it. */
+  /** Pops until this node reports that all queues are empty. */
   private async drain(context: WorkloadContext, node: number, deadlineMs: number): Promise<boolean> {
-    const all = Array.from({ length: QUEUES }, (_, at) => queueOf(context, at));
-    const client = clientOf(context, node);
-    const lane = client.lane();
+    const all = Array.from({ length: QUEUES }, (_, at) => queueKey(context, at));
+    const client = createClient(context, node);
+    const worker = client.newProcess();
     let isEmpty = false;
     while (!isEmpty && performance.now() < deadlineMs) {
-      const result = await client.perform(lane, popOf(all, '0.1'));
+      const result = await client.perform(worker, popRequest(all, '0.1'));
       isEmpty = result.kind === 'ok' && result.value === null;
       if (result.kind !== 'ok') await sleep(RETRY_MS);
     }
@@ -62,49 +63,49 @@ export class QueueWorkload implements Workload {
     return isEmpty;
   }
 
-  judge(history: History): CheckResult[] {
+  check(history: History): CheckResult[] {
     return checkQueue(history.operations);
   }
 
   private async push(context: WorkloadContext, node: number, isOver: () => boolean): Promise<void> {
-    const client = clientOf(context, node);
+    const client = createClient(context, node);
     const drive = async (): Promise<void> => {
-      const lane = client.lane();
+      const worker = client.newProcess();
       while (!isOver()) {
-        const key = queueOf(context, context.random.below(QUEUES));
-        const value = `word ${++this.words}`;
+        const key = queueKey(context, context.random.below(QUEUES));
+        const value = `word ${++this.valueCount}`;
         const args = ['RPUSH', key, value];
-        await client.perform(lane, { f: 'push', key, value, args, valueOf: integerReply });
+        await client.perform(worker, { f: 'push', key, value, args, valueOf: integerReply });
         await sleep(PUSH_EVERY_MS);
       }
     };
-    await Promise.all(Array.from({ length: LANES_A_PUSHER }, drive));
+    await Promise.all(Array.from({ length: PROCESSES_PER_PUSHER }, drive));
     client.close();
   }
 
-  /** One connection each: who waits holds up what is sent behind. */
+  /** Each consumer has its own connection, because a blocked command holds up the commands behind it. */
   private async pop(context: WorkloadContext, node: number, isOver: () => boolean): Promise<void> {
-    const client = clientOf(context, node);
-    const lane = client.lane();
+    const client = createClient(context, node);
+    const worker = client.newProcess();
     while (!isOver()) {
       const from = context.random.below(QUEUES);
-      const keys = Array.from({ length: QUEUES_A_POP }, (_, at) => queueOf(context, (from + at) % QUEUES));
-      await client.perform(lane, popOf(keys, WAIT_SECONDS));
+      const keys = Array.from({ length: QUEUES_PER_POP }, (_, at) => queueKey(context, (from + at) % QUEUES));
+      await client.perform(worker, popRequest(keys, WAIT_SECONDS));
     }
     client.close();
   }
 }
 
-function queueOf({ prefix }: WorkloadContext, at: number): string {
+function queueKey({ prefix }: WorkloadContext, at: number): string {
   return `${prefix}:queue:${at}`;
 }
 
-function popOf(keys: readonly string[], seconds: string): Request {
-  return { f: 'pop', key: keys[0]!, value: null, args: ['BLPOP', ...keys, seconds], valueOf: wordIn };
+function popRequest(keys: readonly string[], seconds: string): Request {
+  return { f: 'pop', key: keys[0]!, value: null, args: ['BLPOP', ...keys, seconds], valueOf: poppedValue };
 }
 
-function wordIn(reply: RespReply): Value | undefined {
+function poppedValue(reply: RespReply): Value | undefined {
   if (reply.kind === 'null') return null;
-  const word = reply.kind === 'array' ? reply.items[1] : undefined;
-  return word?.kind === 'bulk' ? word.text : undefined;
+  const value = reply.kind === 'array' ? reply.items[1] : undefined;
+  return value?.kind === 'bulk' ? value.text : undefined;
 }

@@ -1,22 +1,23 @@
 /**
- * Many small registers, each shared by five clients on different nodes, and each left alone after some 300
- * operations: the search for a linearization is exponential in width and in unknown outcomes, not in keys.
+ * The `register` workload: reads, writes and deletes on many registers. Each is shared by five clients on
+ * different nodes and retired after about 300 operations, because the linearizability search is exponential
+ * in concurrency and in unknown outcomes, but not in the number of keys.
  *
- * Every value is written once, so that a read names its write. A key that faults hit often is left earlier:
- * each unknown outcome counts as several operations.
+ * Every value is written only once, so that a read identifies its write. An unknown outcome counts as several
+ * operations, so a key that is hit by faults is retired sooner.
  */
 import { checkRegisters } from '../checkers/register.js';
 import type { History } from '../history.js';
 import { integerReply, okReply, type PinnedClient, type Request, readRequest } from '../pinned-client.js';
 import type { CheckResult } from '../report.js';
-import { clientOf, type Workload, type WorkloadContext } from './workload.js';
+import { createClient, type Workload, type WorkloadContext } from './workload.js';
 
-const CLIENTS_A_KEY = 5;
-const OPERATIONS_A_KEY_MAX = 300;
+const CLIENTS_PER_KEY = 5;
+const OPERATIONS_PER_KEY_MAX = 300;
 const COST_OF_UNKNOWN = 15;
 
-/** What five clients share: the key of the moment. */
-interface Group {
+/** The key that five clients currently share. */
+interface SharedKey {
   key: string;
   cost: number;
 }
@@ -24,17 +25,20 @@ interface Group {
 export class RegisterWorkload implements Workload {
   readonly name = 'register';
   private readonly written: string[] = [];
-  private readonly groups: Group[] = [];
+  private readonly sharedKeys: SharedKey[] = [];
   private values = 0;
 
-  /** A pipeline, each lane on a key of its own: one client never has two operations on one key under way. */
-  constructor(private readonly lanesAClient = 4) {}
+  /**
+   * Each of a client's pipelined processes uses a different key, so a client never has two operations in
+   * flight on one key.
+   */
+  constructor(private readonly processesPerClient = 4) {}
 
   async drive(context: WorkloadContext, isOver: () => boolean): Promise<void> {
-    const teams: Group[][] = [];
+    const teams: SharedKey[][] = [];
     const clients = Array.from({ length: context.clients }, (_, index) => {
-      if (index % CLIENTS_A_KEY === 0) {
-        teams.push(Array.from({ length: this.lanesAClient }, () => this.newGroup(context)));
+      if (index % CLIENTS_PER_KEY === 0) {
+        teams.push(Array.from({ length: this.processesPerClient }, () => this.newSharedKey(context)));
       }
       return this.driveClient(context, teams.at(-1)!, 1 + (index % context.nodes.length), isOver);
     });
@@ -45,60 +49,60 @@ export class RegisterWorkload implements Workload {
     return this.written;
   }
 
-  /** What the clients work on at this moment. */
+  /** Returns the keys that the clients are currently using. */
   activeKeys(): readonly string[] {
-    return this.groups.map(({ key }) => key);
+    return this.sharedKeys.map(({ key }) => key);
   }
 
-  judge(history: History): CheckResult[] {
+  check(history: History): CheckResult[] {
     return checkRegisters(history.operations);
   }
 
-  private newGroup(context: WorkloadContext): Group {
-    const group = { key: '', cost: 0 };
-    this.rotate(context, group);
-    this.groups.push(group);
-    return group;
+  private newSharedKey(context: WorkloadContext): SharedKey {
+    const shared = { key: '', cost: 0 };
+    this.rotate(context, shared);
+    this.sharedKeys.push(shared);
+    return shared;
   }
 
-  private rotate(context: WorkloadContext, group: Group): void {
-    // Numbers alone would fall into a few slots at a time.
-    group.key = `${context.prefix}:register:${this.written.length}:${context.random.below(1e6)}`;
-    group.cost = 0;
-    this.written.push(group.key);
+  private rotate(context: WorkloadContext, shared: SharedKey): void {
+    // Sequential numbers alone would map to only a few slots at a time.
+    shared.key = `${context.prefix}:register:${this.written.length}:${context.random.below(1e6)}`;
+    shared.cost = 0;
+    this.written.push(shared.key);
   }
 
   private async driveClient(
     context: WorkloadContext,
-    groups: readonly Group[],
+    sharedKeys: readonly SharedKey[],
     node: number,
     isOver: () => boolean,
   ): Promise<void> {
-    const client = clientOf(context, node);
-    await Promise.all(groups.map((group) => this.driveLane(context, client, group, isOver)));
+    const client = createClient(context, node);
+    await Promise.all(sharedKeys.map((shared) => this.driveProcess(context, client, shared, isOver)));
     client.close();
   }
 
-  private async driveLane(
+  private async driveProcess(
     context: WorkloadContext,
     client: PinnedClient,
-    group: Group,
+    shared: SharedKey,
     isOver: () => boolean,
   ): Promise<void> {
-    const lane = client.lane();
+    const worker = client.newProcess();
     while (!isOver()) {
-      if (group.cost >= OPERATIONS_A_KEY_MAX) this.rotate(context, group);
-      group.cost++;
-      const { kind } = await client.perform(lane, this.nextRequest(context, group.key));
-      if (kind === 'unreachable') group.cost--;
-      if (kind === 'unknown') group.cost += COST_OF_UNKNOWN;
+      if (shared.cost >= OPERATIONS_PER_KEY_MAX) this.rotate(context, shared);
+      shared.cost++;
+      const { kind } = await client.perform(worker, this.nextRequest(context, shared.key));
+      if (kind === 'unreachable') shared.cost--;
+      if (kind === 'unknown') shared.cost += COST_OF_UNKNOWN;
     }
   }
 
   private nextRequest(context: WorkloadContext, key: string): Request {
-    const die = context.random.below(20);
-    if (die < 10) return readRequest(key);
-    if (die < 12) return { f: 'delete', key, value: null, args: ['DEL', key], valueOf: integerReply };
+    const roll = context.random.below(20);
+    if (roll < 10) return readRequest(key);
+    if (roll < 12) return { f: 'delete', key, value: null, args: ['DEL', key], valueOf: integerReply };
     const value = `v${this.values++}`;
     return { f: 'write', key, value, args: ['SET', key, value], valueOf: okReply };
   }

@@ -1,5 +1,6 @@
 /**
- * What a workload is, and the part that all share: reading every key back through every node.
+ * The workload interface, and helpers that all workloads share: driving the clients, and reading every key
+ * back through every node.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Random } from '../../src/runtime/random.js';
@@ -11,60 +12,63 @@ import { type CheckResult, fail, pass } from '../report.js';
 
 export interface WorkloadContext {
   readonly recorder: Recorder;
-  /** The clients' way to node 1, 2, ... */
+  /** Addresses that clients use, in node order. */
   readonly nodes: readonly Address[];
   readonly random: Random;
   readonly clients: number;
   readonly timeoutMs: number;
-  /** Before every key, so that a server with other data can be used. */
+  /** Prefix of every key, so that the harness can run against a server that holds other data. */
   readonly prefix: string;
   readonly onAnomaly: (text: string) => void;
 }
 
 export interface Workload {
   readonly name: string;
-  /** Keeps the clients busy until `isOver`; no operation is under way when it resolves. */
+  /** Runs the clients until `isOver` returns true. No operation is in flight when it resolves. */
   drive(context: WorkloadContext, isOver: () => boolean): Promise<void>;
-  /** Every key that was ever written to. */
+  /** Returns every string key that was written, for the final reads. */
   keys(): readonly string[];
-  judge(history: History): CheckResult[];
-  /** Acknowledged operations of a valid run, where it is not the common number. */
+  check(history: History): CheckResult[];
+  /** Minimum number of acknowledged operations for a valid run, if it differs from the default. */
   readonly operationsMin?: number;
-  /** In async mode, made beforehand; undefined: the default one. */
+  /** An async table that the harness creates for this workload. If undefined, the default table is used. */
   readonly table?: { readonly name: string; readonly slots: number };
-  /** Called when everything is healed, after reading back. */
+  /** Called after the faults are healed and the keys were read back. */
   conclude?(context: WorkloadContext): Promise<CheckResult[]>;
 }
 
-export function clientOf(context: WorkloadContext, node: number, table?: string): PinnedClient {
+export function createClient(context: WorkloadContext, node: number, table?: string): PinnedClient {
   const { recorder, nodes, timeoutMs, onAnomaly } = context;
   return new PinnedClient(recorder, node, nodes[node - 1]!, timeoutMs, onAnomaly, table);
 }
 
-/** Each client sends, on every one of its lanes, one request after the other. */
-export async function driveLanes(
+/** Runs `processesPerClient` pipelined processes on each client. Each process sends one request at a time. */
+export async function driveClients(
   context: WorkloadContext,
-  lanesAClient: number,
+  processesPerClient: number,
   isOver: () => boolean,
   next: () => Request,
 ): Promise<void> {
   const drivers = Array.from({ length: context.clients }, async (_, index) => {
-    const client = clientOf(context, 1 + (index % context.nodes.length));
+    const client = createClient(context, 1 + (index % context.nodes.length));
     const drive = async (): Promise<void> => {
-      const lane = client.lane();
-      while (!isOver()) await client.perform(lane, next());
+      const worker = client.newProcess();
+      while (!isOver()) await client.perform(worker, next());
     };
-    await Promise.all(Array.from({ length: lanesAClient }, drive));
+    await Promise.all(Array.from({ length: processesPerClient }, drive));
     client.close();
   });
   await Promise.all(drivers);
 }
 
-const READ_BACK_LANES = 64;
+const READ_BACK_CONCURRENCY = 64;
 const READ_BACK_MS_MAX = 60_000;
 const RETRY_PAUSE_MS = 200;
 
-/** A cluster whose faults are healed must answer for all it holds; what it says is judged with the history. */
+/**
+ * Reads every key through every node, which must succeed once the faults are healed. The reads are recorded,
+ * so the checkers verify their values.
+ */
 export async function readBack(context: WorkloadContext, keys: readonly string[]): Promise<CheckResult> {
   const deadlineMs = performance.now() + READ_BACK_MS_MAX;
   const unread = await Promise.all(
@@ -75,7 +79,7 @@ export async function readBack(context: WorkloadContext, keys: readonly string[]
   if (missing === 0) return pass('read-back', summary);
   return fail(
     'read-back',
-    `${missing} reads never answered after healing: ${summary}, by node ${unread.join(', ')}`,
+    `${missing} reads got no reply after the faults ended: ${summary}; per node: ${unread.join(', ')}`,
   );
 }
 
@@ -85,14 +89,14 @@ async function readAllThrough(
   keys: readonly string[],
   deadlineMs: number,
 ): Promise<number> {
-  const client = clientOf(context, node);
+  const client = createClient(context, node);
   const queue = [...keys];
   let unread = 0;
   const drain = async (): Promise<void> => {
-    const lane = client.lane();
+    const worker = client.newProcess();
     for (let key = queue.pop(); key !== undefined; key = queue.pop()) {
       const request = readRequest(key);
-      while ((await client.perform(lane, request)).kind !== 'ok') {
+      while ((await client.perform(worker, request)).kind !== 'ok') {
         if (performance.now() > deadlineMs) {
           unread++;
           break;
@@ -101,7 +105,7 @@ async function readAllThrough(
       }
     }
   };
-  await Promise.all(Array.from({ length: READ_BACK_LANES }, drain));
+  await Promise.all(Array.from({ length: READ_BACK_CONCURRENCY }, drain));
   client.close();
   return unread;
 }

@@ -1,23 +1,26 @@
-/** An application at work on a cluster, as a user of it sees it: it has begun, it ends, and then it is judged. */
+/**
+ * The interface of a third-party application that a test starts against a cluster, waits for, and then
+ * checks.
+ */
 import type { TestContext } from 'node:test';
 import type { DebianLibrary } from '../../testkit/debian.js';
 
 export interface Application {
   readonly name: string;
   readonly library?: DebianLibrary;
-  begin(place: Place): Running;
+  start(target: Target): RunningApplication;
 }
 
-export interface Place {
-  /** Of two nodes that live on. */
+export interface Target {
+  /** The URLs of two nodes that are not killed. */
   readonly urls: readonly [string, string];
   readonly directory: string;
 }
 
-export interface Running {
-  /** It has done some of its work, and most is still to come. */
-  readonly isUnderWay: boolean;
-  /** Nothing more is to come, for good or ill. */
+export interface RunningApplication {
+  /** True once the application has done a small part of its work. */
+  readonly isInProgress: boolean;
+  /** True once the application has finished or failed. */
   readonly hasEnded: boolean;
   check(context: TestContext): void;
   stop(): Promise<void>;

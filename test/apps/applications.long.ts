@@ -1,9 +1,10 @@
 /**
- * Applications as their users have them: default options but host and port, default table, no hash tags. They work through two nodes while
- * the third dies, which leads a third of their keys; a few at a time, so that the machine is not what they wait for.
+ * Runs real applications with default options, the default table and no hash tags. They use two nodes while
+ * the third, which leads a third of their keys, is killed. Only a few run at a time, so that the machine is
+ * not the bottleneck.
  */
 import { test } from 'node:test';
-import { missing } from '../../testkit/debian.js';
+import { reasonMissing } from '../../testkit/debian.js';
 import { clusterForFile } from '../../testkit/fixtures.js';
 import { signal, waitUntil } from '../../testkit/processes.js';
 import { SEVERAL_SLOTS } from '../../testkit/talus-cluster.js';
@@ -12,29 +13,35 @@ import { WEB_FRAMEWORKS } from './frameworks.js';
 import { JOB_QUEUES } from './job-queues.js';
 
 const APPLICATIONS = [...JOB_QUEUES, ...WEB_FRAMEWORKS];
-const DEATHS = 3;
+const KILLS = 3;
 const VICTIM = 3;
 const WORK_MS_MAX = 120_000;
 
 const cluster = await clusterForFile({ args: SEVERAL_SLOTS });
 
-for (let death = 0; death < DEATHS; death++) {
-  test(`a node dies, time ${death + 1}`, { timeout: 300_000 }, async (context) => {
-    await within('all nodes are there', () => cluster.isReady(VICTIM));
+for (let round = 0; round < KILLS; round++) {
+  test(`applications survive the loss of a node (round ${round + 1})`, {
+    timeout: 300_000,
+  }, async (context) => {
+    await within('all nodes are ready', () => cluster.isReady(VICTIM));
     const [first, second] = [1, 2].map((node) => `redis://127.0.0.1:${cluster.respPort(node)}`);
-    const place = { urls: [first!, second!], directory: cluster.directory } as const;
-    const all = APPLICATIONS.filter((_, at) => at % DEATHS === death).map(({ name, library, begin }) => {
-      const reason = library && missing(library);
-      return { name, reason, running: reason === undefined ? begin(place) : undefined };
+    const target = { urls: [first!, second!], directory: cluster.directory } as const;
+    const all = APPLICATIONS.filter((_, at) => at % KILLS === round).map(({ name, library, start }) => {
+      const reason = library && reasonMissing(library);
+      return { name, reason, running: reason === undefined ? start(target) : undefined };
     });
-    const running = all.flatMap((one) => one.running ?? []);
-    context.after(() => Promise.all(running.map((one) => one.stop())));
-    await within('all are at work', () => running.every((one) => one.isUnderWay || one.hasEnded));
+    const running = all.flatMap((app) => app.running ?? []);
+    context.after(() => Promise.all(running.map((app) => app.stop())));
+    await within('all applications are running', () =>
+      running.every((app) => app.isInProgress || app.hasEnded),
+    );
     signal(cluster.pidOf(`node-${VICTIM}`), 'SIGKILL');
     context.after(() => cluster.startAgain(`node-${VICTIM}`));
-    // Who has not ended by then is judged by what he has done.
-    await waitUntil(() => running.every((one) => one.hasEnded), WORK_MS_MAX);
+    // An application that has not finished by then is checked on the work done so far.
+    await waitUntil(() => running.every((app) => app.hasEnded), WORK_MS_MAX);
     for (const { name, reason, running } of all)
-      await context.test(name, (own) => (running === undefined ? own.skip(reason) : running.check(own)));
+      await context.test(name, (subtest) =>
+        running === undefined ? subtest.skip(reason) : running.check(subtest),
+      );
   });
 }

@@ -1,19 +1,25 @@
-/** What web frameworks keep in a Redis and say through it: caches, locks, sessions, channels; each through one node and then another. */
+/**
+ * Web frameworks that use Redis for caches, locks, sessions and channels. Each program uses one node and then
+ * another.
+ */
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import type { DebianLibrary } from '../../testkit/debian.js';
-import type { Application, Place, Running } from './application.js';
+import type { Application, RunningApplication, Target } from './application.js';
 import { compiled, Program } from './program.js';
 
 interface Framework {
   readonly name: string;
   readonly library?: DebianLibrary;
-  /** Does all that it can in rounds and says `round 7`, or `again WHY` where one failed; at the end it looks at what all rounds have kept. */
+  /**
+   * The command of a program that works in rounds. It prints `round 7` after a round, or `again REASON` after
+   * a failed one. At the end it verifies the data of all rounds.
+   */
   readonly program: readonly string[];
 }
 
 const ROUNDS = 16;
-/** What docs/reference/guarantees.md lets a client hear while a leader is replaced. */
+/** The errors that docs/reference/guarantees.md allows during a leader failover. */
 const ALLOWED = /UNCERTAIN|TRYAGAIN|CLUSTERDOWN|closed|Timeout/;
 
 const FRAMEWORKS: readonly Framework[] = [
@@ -40,17 +46,17 @@ const FRAMEWORKS: readonly Framework[] = [
 
 export const WEB_FRAMEWORKS: readonly Application[] = FRAMEWORKS.map((framework) => ({
   ...framework,
-  begin: (place) => new RunningRounds(framework, place),
+  start: (target) => new RunningRounds(framework, target),
 }));
 
-class RunningRounds implements Running {
+class RunningRounds implements RunningApplication {
   private readonly program: Program;
 
-  constructor({ program }: Framework, { urls: [here, there] }: Place) {
-    this.program = new Program(program, { REDIS_URL: here, OTHER_URL: there, ROUNDS: `${ROUNDS}` });
+  constructor({ program }: Framework, { urls: [firstUrl, secondUrl] }: Target) {
+    this.program = new Program(program, { REDIS_URL: firstUrl, OTHER_URL: secondUrl, ROUNDS: `${ROUNDS}` });
   }
 
-  get isUnderWay(): boolean {
+  get isInProgress(): boolean {
     return this.program.lines.length >= ROUNDS / 8;
   }
 
@@ -59,11 +65,11 @@ class RunningRounds implements Running {
   }
 
   check(context: TestContext): void {
-    const { lines, code, lastWords } = this.program;
-    const again = lines.filter((line) => line.startsWith('again'));
-    context.diagnostic(`${lines.length - again.length} rounds, ${again.length} begun again`);
-    assert.equal(code, 0, lastWords);
-    for (const line of again) assert.match(line, ALLOWED);
+    const { lines, code, stderrTail } = this.program;
+    const retries = lines.filter((line) => line.startsWith('again'));
+    context.diagnostic(`${lines.length - retries.length} rounds, ${retries.length} retried`);
+    assert.equal(code, 0, stderrTail);
+    for (const line of retries) assert.match(line, ALLOWED);
   }
 
   stop(): Promise<void> {

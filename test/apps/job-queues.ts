@@ -1,135 +1,140 @@
 /**
- * Job queues. One program adds numbered jobs through one node, two workers do them through two. A job leaves a line in a file, so that
- * everything is counted: what was lost, and what was done again.
+ * Job queue libraries. A producer adds numbered jobs through one node, and two workers process them through
+ * two nodes. Each job appends a line to a file, so that lost and duplicated jobs can be counted.
  */
 import assert from 'node:assert/strict';
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import type { DebianLibrary } from '../../testkit/debian.js';
-import type { Application, Place, Running } from './application.js';
+import type { Application, RunningApplication, Target } from './application.js';
 import { compiled, Program } from './program.js';
 
 interface JobQueue {
   readonly name: string;
   readonly library?: DebianLibrary;
-  /** Adds the jobs 0 to JOBS - 1 and says `added 7`, or `again 7 WHY` before it repeats one whose addition failed. */
-  readonly adder: readonly string[];
-  /** Appends the number of each job that it does to the file DONE. */
+  /**
+   * The command that adds jobs 0 to JOBS - 1. It prints `added 7`, or `again 7 REASON` before it retries a
+   * failed addition.
+   */
+  readonly producer: readonly string[];
+  /** The command of a worker, which appends the number of each processed job to the file DONE. */
   readonly worker: readonly string[];
-  /** How many jobs two workers have in hand at a time: its docs allow that these are done again. */
-  readonly atOnce: number;
-  /** How many its docs allow to get lost on their way to the workers. */
-  readonly mayLose: number;
+  /**
+   * Number of jobs that two workers process at a time. The library's documentation allows these to run twice.
+   */
+  readonly concurrency: number;
+  /** Number of jobs that the library's documentation allows to be lost on their way to the workers. */
+  readonly lossesMax: number;
 }
 
 const JOBS = 24;
-/** What hasn't come by then is lost. */
+/** A job that has not run after this much inactivity is considered lost. */
 const QUIET_MS = 10_000;
 
 const QUEUES: readonly JobQueue[] = [
   {
     name: 'Bull',
-    adder: [...compiled('bull'), 'add'],
+    producer: [...compiled('bull'), 'add'],
     worker: [...compiled('bull'), 'work'],
-    ...{ atOnce: 2, mayLose: 0 },
+    ...{ concurrency: 2, lossesMax: 0 },
   },
   {
     name: 'Resque for Node',
-    adder: [...compiled('resque'), 'add'],
+    producer: [...compiled('resque'), 'add'],
     worker: [...compiled('resque'), 'work'],
-    ...{ atOnce: 2, mayLose: 2 },
+    ...{ concurrency: 2, lossesMax: 2 },
   },
   {
     name: 'Celery',
     library: 'python3-celery',
-    adder: ['/usr/bin/python3', 'celery_jobs.py'],
+    producer: ['/usr/bin/python3', 'celery_jobs.py'],
     worker: ['/usr/bin/python3', '-m', 'celery', '-A', 'celery_jobs', 'worker'],
-    ...{ atOnce: 16, mayLose: 2 },
+    ...{ concurrency: 16, lossesMax: 2 },
   },
   {
     name: 'RQ',
     library: 'python3-rq',
-    adder: ['/usr/bin/python3', 'rq_jobs.py'],
+    producer: ['/usr/bin/python3', 'rq_jobs.py'],
     worker: ['rq', 'worker', '--path', '.'],
-    ...{ atOnce: 2, mayLose: 2 },
+    ...{ concurrency: 2, lossesMax: 2 },
   },
   {
     name: 'Sidekiq',
     library: 'ruby-sidekiq',
-    adder: ['ruby', 'sidekiq_jobs.rb'],
+    producer: ['ruby', 'sidekiq_jobs.rb'],
     worker: ['sidekiq', '-r', './sidekiq_jobs.rb'],
-    ...{ atOnce: 20, mayLose: 20 },
+    ...{ concurrency: 20, lossesMax: 20 },
   },
   {
     name: "Laravel's queue",
     library: 'php-laravel',
-    adder: ['php', 'laravel_jobs.php', 'add'],
+    producer: ['php', 'laravel_jobs.php', 'add'],
     worker: ['php', 'laravel_jobs.php', 'work'],
-    ...{ atOnce: 2, mayLose: 2 },
+    ...{ concurrency: 2, lossesMax: 2 },
   },
 ];
 
 export const JOB_QUEUES: readonly Application[] = QUEUES.map((queue) => ({
   ...queue,
-  begin: (place) => new RunningQueue(queue, place),
+  start: (target) => new RunningQueue(queue, target),
 }));
 
-class RunningQueue implements Running {
-  private readonly adder: Program;
+class RunningQueue implements RunningApplication {
+  private readonly producer: Program;
   private readonly workers: readonly Program[];
   private readonly file: string;
 
   constructor(
     private readonly queue: JobQueue,
-    { urls, directory }: Place,
+    { urls, directory }: Target,
   ) {
     this.file = join(directory, `${queue.name}.done`);
     writeFileSync(this.file, '');
-    const around = (url: string): Readonly<Record<string, string>> => ({
+    const environmentFor = (url: string): Readonly<Record<string, string>> => ({
       ...{ REDIS_URL: url, RQ_REDIS_URL: url },
       ...{ JOBS: `${JOBS}`, DONE: this.file },
     });
-    this.workers = urls.map((url) => new Program(queue.worker, around(url), 'supervised'));
-    this.adder = new Program(queue.adder, around(urls[0]));
+    this.workers = urls.map((url) => new Program(queue.worker, environmentFor(url), 'supervised'));
+    this.producer = new Program(queue.producer, environmentFor(urls[0]));
   }
 
-  /** The number of each job, as often as it was done. */
+  /** The job numbers, one entry per execution. */
   private get done(): readonly string[] {
     return readFileSync(this.file, 'utf8').split('\n').slice(0, -1);
   }
 
-  private get left(): number {
+  private get remaining(): number {
     return JOBS - new Set(this.done).size;
   }
 
-  get isUnderWay(): boolean {
+  get isInProgress(): boolean {
     return this.done.length >= JOBS / 8;
   }
 
   get hasEnded(): boolean {
-    if (this.adder.code !== 0) return this.adder.hasFailed;
+    if (this.producer.code !== 0) return this.producer.hasFailed;
     const isQuiet = Date.now() - statSync(this.file).mtimeMs > QUIET_MS;
-    return this.left === 0 || (this.left <= this.queue.mayLose && isQuiet);
+    return this.remaining === 0 || (this.remaining <= this.queue.lossesMax && isQuiet);
   }
 
   check(context: TestContext): void {
-    const { adder, done, left, queue, workers } = this;
-    const again = adder.lines.filter((line) => line.startsWith('again')).length;
+    const { producer, done, remaining, queue, workers } = this;
+    const retries = producer.lines.filter((line) => line.startsWith('again')).length;
     const starts = workers.reduce((sum, worker) => sum + worker.starts, 0);
     context.diagnostic(
-      `${left} of ${JOBS} lost, ${done.length} runs, ${again} added again, ${starts} starts`,
+      `${remaining} of ${JOBS} lost, ${done.length} runs, ${retries} added again, ${starts} starts`,
     );
-    assert.equal(adder.code, 0, `the adder: ${adder.lastWords}`);
+    assert.equal(producer.code, 0, `the adder: ${producer.stderrTail}`);
     assert.ok(
-      left <= queue.mayLose,
-      `${left} are lost: ${workers.map(({ lastWords }) => lastWords).join('\n')}`,
+      remaining <= queue.lossesMax,
+      `${remaining} are lost: ${workers.map(({ stderrTail }) => stderrTail).join('\n')}`,
     );
-    const extra = done.length - new Set(done).size;
-    assert.ok(extra <= queue.atOnce + again, `${extra} were done again: ${done.join(' ')}`);
+    const duplicates = done.length - new Set(done).size;
+    assert.ok(duplicates <= queue.concurrency + retries, `${duplicates} were done again: ${done.join(' ')}`);
   }
 
   async stop(): Promise<void> {
-    await Promise.all([this.adder, ...this.workers].map((program) => program.stop()));
+    await Promise.all([this.producer, ...this.workers].map((program) => program.stop()));
   }
 }

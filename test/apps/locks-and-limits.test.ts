@@ -1,4 +1,7 @@
-/** Libraries that live on scripts, as people install them: locks by redlock, limits by rate-limiter-flexible, through all nodes. */
+/**
+ * Tests two script-based libraries through all nodes: redlock for locks and rate-limiter-flexible for rate
+ * limits.
+ */
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
 import { after, before, test } from 'node:test';
@@ -10,7 +13,7 @@ interface Lock {
   release(): Promise<unknown>;
 }
 
-/** What is used of both; their own types don't resolve here. */
+/** The parts of both libraries that the tests use. Their own type declarations do not resolve here. */
 interface Libraries {
   readonly Redlock: new (
     clients: readonly Redis[],
@@ -40,7 +43,7 @@ after(async () => {
   await cluster?.stop();
 });
 
-test('a lock has one owner, whichever node it is asked of', async () => {
+test('a lock has one owner, regardless of the node through which it is requested', async () => {
   const locks = clients.map((client) => new Redlock([client], { retryCount: 0 }));
   const held = await locks[0]!.acquire(['{order}:1', '{order}:2'], 30_000);
   for (const other of locks) await assert.rejects(other.acquire(['{order}:2'], 1_000));
@@ -48,10 +51,10 @@ test('a lock has one owner, whichever node it is asked of', async () => {
   await (await locks[1]!.acquire(['{order}:2'], 1_000)).release();
 });
 
-test('what a lock guards is done by one after the other', async () => {
-  const patient = { retryCount: 1_000, retryDelay: 5 };
-  const counted = async (client: Redis): Promise<void> => {
-    const locks = new Redlock([client], patient);
+test('a lock serializes the work that it guards', async () => {
+  const retryOptions = { retryCount: 1_000, retryDelay: 5 };
+  const incrementUnderLock = async (client: Redis): Promise<void> => {
+    const locks = new Redlock([client], retryOptions);
     for (let round = 0; round < 5; round++) {
       const lock = await locks.acquire(['lock'], 30_000);
       const before = Number(await client.get('count'));
@@ -59,11 +62,11 @@ test('what a lock guards is done by one after the other', async () => {
       await lock.release();
     }
   };
-  await Promise.all(clients.map(counted));
+  await Promise.all(clients.map(incrementUnderLock));
   assert.equal(await clients[0]!.get('count'), '15');
 });
 
-test('a limit counts the calls through all nodes together, for each of many keys', async () => {
+test('a rate limit counts the calls through all nodes, separately for each key', async () => {
   const limits = clients.map(
     (storeClient) => new RateLimiterRedis({ storeClient, points: 5, duration: 600 }),
   );

@@ -1,4 +1,7 @@
-/** An application's own program, in its own language, as its users run it: the lines that it says, and its last words. */
+/**
+ * Runs an application's program, in any language, and collects its output lines and the end of its standard
+ * error.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -6,33 +9,33 @@ import { fileURLToPath } from 'node:url';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { waitUntil } from '../../testkit/processes.js';
 
-const LAST_WORDS_MAX = 4000;
-const END_MS_MAX = 30_000;
-/** Between the end of a program and its next start, as supervisors wait. */
-const PAUSE_MS = 500;
+const STDERR_TAIL_MAX = 4000;
+const EXIT_MS_MAX = 30_000;
+/** Delay before a supervised program is restarted. */
+const RESTART_DELAY_MS = 500;
 
 const PROGRAMS = join(packageRoot(), 'test', 'apps', 'programs');
 
-/** One of them that is written in TypeScript. */
+/** Returns the command for a program that is written in TypeScript. */
 export function compiled(name: string): readonly string[] {
   return [process.execPath, join(dirname(fileURLToPath(import.meta.url)), 'programs', `${name}.js`)];
 }
 
 export class Program {
   readonly lines: string[] = [];
-  /** The end of what it said on its standard error. */
-  lastWords = '';
-  /** Undefined while it runs; -1 when a signal ended it. */
+  /** The end of the program's standard error. */
+  stderrTail = '';
+  /** The exit code: undefined while the program runs, and -1 if a signal ended it. */
   code: number | undefined;
   starts = 0;
   private child: ChildProcess;
-  private isWanted = true;
+  private shouldRun = true;
 
-  /** A supervised one is started again whenever it ends, as systemd and its like do with workers. */
+  /** A supervised program is restarted whenever it exits, as systemd does with workers. */
   constructor(
-    private readonly words: readonly string[],
+    private readonly command: readonly string[],
     private readonly environment: Readonly<Record<string, string>>,
-    private readonly care: 'supervised' | 'alone' = 'alone',
+    private readonly supervision: 'supervised' | 'alone' = 'alone',
   ) {
     this.child = this.start();
   }
@@ -41,17 +44,17 @@ export class Program {
     return this.code !== undefined && this.code !== 0;
   }
 
-  /** Asks it to end; kills it when it doesn't. */
+  /** Sends SIGTERM, and kills the program if it does not exit. */
   async stop(): Promise<void> {
-    this.isWanted = false;
+    this.shouldRun = false;
     this.child.kill('SIGTERM');
-    if (await waitUntil(() => this.code !== undefined, END_MS_MAX)) return;
+    if (await waitUntil(() => this.code !== undefined, EXIT_MS_MAX)) return;
     this.child.kill('SIGKILL');
-    throw new Error(`had to be killed: ${this.words.join(' ')}: ${this.lastWords}`);
+    throw new Error(`had to be killed: ${this.command.join(' ')}: ${this.stderrTail}`);
   }
 
   private start(): ChildProcess {
-    const [program, ...args] = this.words;
+    const [program, ...args] = this.command;
     this.code = undefined;
     this.starts++;
     const child = spawn(program!, args, {
@@ -61,20 +64,21 @@ export class Program {
     });
     createInterface({ input: child.stdout }).on('line', (line) => void this.lines.push(line));
     child.stderr.on('data', (chunk: Buffer) => {
-      this.lastWords = (this.lastWords + chunk.toString()).slice(-LAST_WORDS_MAX);
+      this.stderrTail = (this.stderrTail + chunk.toString()).slice(-STDERR_TAIL_MAX);
     });
     child.once('error', (error) => {
-      this.lastWords += error.message;
+      this.stderrTail += error.message;
       this.code = -1;
     });
     child.once('exit', (code) => {
       this.code = code ?? -1;
-      if (this.care === 'supervised' && this.isWanted) setTimeout(() => this.startAgain(), PAUSE_MS);
+      if (this.supervision === 'supervised' && this.shouldRun)
+        setTimeout(() => this.restart(), RESTART_DELAY_MS);
     });
     return child;
   }
 
-  private startAgain(): void {
-    if (this.isWanted) this.child = this.start();
+  private restart(): void {
+    if (this.shouldRun) this.child = this.start();
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Programs that listen, as people install them: client libraries with a subscriber on one node and a publisher on another, a client-side
- * cache, and rooms of socket.io over several servers.
+ * Tests Pub/Sub with real libraries: clients that subscribe on one node and publish on another, a client-side
+ * cache, and socket.io rooms that span servers.
  */
 import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
@@ -28,38 +28,38 @@ const cluster = await clusterForFile({ args: SEVERAL_SLOTS });
 
 const urlOf = (node: number): string => `redis://127.0.0.1:${cluster.respPort(node)}`;
 
-async function heardAll(heard: readonly string[], expected: readonly string[]): Promise<void> {
-  await waitUntil(() => heard.length >= expected.length, WAIT_MS_MAX);
-  assert.deepEqual(heard, expected);
+async function assertReceived(received: readonly string[], expected: readonly string[]): Promise<void> {
+  await waitUntil(() => received.length >= expected.length, WAIT_MS_MAX);
+  assert.deepEqual(received, expected);
 }
 
 for (const [name, library] of [
   ['ioredis 5', ioredis5 as unknown as typeof ioredis6],
   ['ioredis 6', ioredis6],
 ] as const) {
-  test(`${name}: channels and patterns`, async () => {
-    const ear = new library.Redis(cluster.respPort(1), '127.0.0.1');
-    const mouth = new library.Redis(cluster.respPort(2), '127.0.0.1');
+  test(`${name} subscribes to channels and patterns`, async () => {
+    const subscriber = new library.Redis(cluster.respPort(1), '127.0.0.1');
+    const publisher = new library.Redis(cluster.respPort(2), '127.0.0.1');
     const [messages, matched]: [string[], string[]] = [[], []];
-    ear.on('message', (channel, text) => void messages.push(`${channel} ${text}`));
-    ear.on('pmessage', (pattern, channel, text) => void matched.push(`${pattern} ${channel} ${text}`));
-    assert.equal(await ear.subscribe(name), 1);
-    assert.equal(await ear.psubscribe(`${name.slice(0, -1)}*`), 2);
-    const counts = await Promise.all(texts.map((text) => mouth.publish(name, text)));
+    subscriber.on('message', (channel, text) => void messages.push(`${channel} ${text}`));
+    subscriber.on('pmessage', (pattern, channel, text) => void matched.push(`${pattern} ${channel} ${text}`));
+    assert.equal(await subscriber.subscribe(name), 1);
+    assert.equal(await subscriber.psubscribe(`${name.slice(0, -1)}*`), 2);
+    const counts = await Promise.all(texts.map((text) => publisher.publish(name, text)));
     assert.deepEqual(new Set(counts), new Set([2]));
-    await heardAll(
+    await assertReceived(
       messages,
       texts.map((text) => `${name} ${text}`),
     );
-    await heardAll(
+    await assertReceived(
       matched,
       texts.map((text) => `${name.slice(0, -1)}* ${name} ${text}`),
     );
-    assert.equal(await ear.unsubscribe(name), 1);
-    assert.equal(await ear.punsubscribe(), 0);
-    assert.equal(await ear.get('free again'), null);
-    ear.disconnect();
-    mouth.disconnect();
+    assert.equal(await subscriber.unsubscribe(name), 1);
+    assert.equal(await subscriber.punsubscribe(), 0);
+    assert.equal(await subscriber.get('free again'), null);
+    subscriber.disconnect();
+    publisher.disconnect();
   });
 }
 
@@ -68,27 +68,27 @@ for (const [name, library] of [
   ['node-redis 5', redis5 as unknown as typeof redis6],
   ['node-redis 6', redis6],
 ] as const) {
-  test(`${name}: channels, patterns, sharded channels`, async () => {
-    const ear = library.createClient({ url: urlOf(3) });
-    const mouth = library.createClient({ url: urlOf(1) });
-    await Promise.all([ear.connect(), mouth.connect()]);
+  test(`${name} subscribes to channels, patterns and sharded channels`, async () => {
+    const subscriber = library.createClient({ url: urlOf(3) });
+    const publisher = library.createClient({ url: urlOf(1) });
+    await Promise.all([subscriber.connect(), publisher.connect()]);
     const [messages, matched, sharded]: [string[], string[], string[]] = [[], [], []];
-    await ear.subscribe(name, (text) => void messages.push(text));
-    await ear.pSubscribe(`${name}*`, (text) => void matched.push(text));
-    await ear.sSubscribe(name, (text) => void sharded.push(text));
-    for (const text of texts) await mouth.publish(name, text);
-    await Promise.all(texts.map((text) => mouth.sPublish(name, text)));
-    for (const heard of [messages, matched, sharded]) await heardAll(heard, texts);
-    // node-redis 4 waits forever where it names none, also at Redis.
-    await ear.unsubscribe(name);
-    await ear.pUnsubscribe(`${name}*`);
-    await ear.sUnsubscribe(name);
-    assert.equal(await mouth.publish(name, 'nobody'), 0);
-    for (const client of [ear, mouth]) await (client.destroy ?? client.disconnect).call(client);
+    await subscriber.subscribe(name, (text) => void messages.push(text));
+    await subscriber.pSubscribe(`${name}*`, (text) => void matched.push(text));
+    await subscriber.sSubscribe(name, (text) => void sharded.push(text));
+    for (const text of texts) await publisher.publish(name, text);
+    await Promise.all(texts.map((text) => publisher.sPublish(name, text)));
+    for (const received of [messages, matched, sharded]) await assertReceived(received, texts);
+    // node-redis 4 hangs if no channel is named, even against Redis.
+    await subscriber.unsubscribe(name);
+    await subscriber.pUnsubscribe(`${name}*`);
+    await subscriber.sUnsubscribe(name);
+    assert.equal(await publisher.publish(name, 'nobody'), 0);
+    for (const client of [subscriber, publisher]) await (client.destroy ?? client.disconnect).call(client);
   });
 }
 
-test('node-redis 6 keeps a cache of its own, which is never old for long', async () => {
+test('the client-side cache of node-redis 6 is invalidated after each write', async () => {
   const clientSideCache = { ttl: 0, maxEntries: 0, evictPolicy: 'LRU' } as const;
   const reader = redis6.createClient({ url: urlOf(1), RESP: 3, clientSideCache });
   const writer = redis6.createClient({ url: urlOf(2) });
@@ -101,41 +101,41 @@ test('node-redis 6 keeps a cache of its own, which is never old for long', async
   writer.destroy();
 });
 
-test('redis-cli listens', async () => {
+test('redis-cli receives published messages', async () => {
   requireDebian('redis-tools');
-  const mouth = new ioredis6.Redis(cluster.respPort(2), '127.0.0.1');
-  const heard = run('timeout', ['5', 'redis-cli', '-p', `${cluster.respPort(1)}`, 'subscribe', 'cli']);
-  assert.ok(await waitUntil(async () => (await mouth.publish('cli', 'hello')) === 1, WAIT_MS_MAX));
-  assert.match((await heard).stdout, /subscribe\ncli\n1\nmessage\ncli\nhello\n/);
-  mouth.disconnect();
+  const publisher = new ioredis6.Redis(cluster.respPort(2), '127.0.0.1');
+  const received = run('timeout', ['5', 'redis-cli', '-p', `${cluster.respPort(1)}`, 'subscribe', 'cli']);
+  assert.ok(await waitUntil(async () => (await publisher.publish('cli', 'hello')) === 1, WAIT_MS_MAX));
+  assert.match((await received).stdout, /subscribe\ncli\n1\nmessage\ncli\nhello\n/);
+  publisher.disconnect();
 });
 
-for (const [name, make] of [
+for (const [name, adapterFactory] of [
   ['the adapter', createAdapter],
   ['the sharded adapter', createShardedAdapter],
 ] as const) {
-  test(`socket.io over servers on different nodes, by ${name}`, async () => {
+  test(`socket.io broadcasts across servers on different nodes with ${name}`, async () => {
     const open: (() => unknown)[] = [];
     const servers = await Promise.all(
       [1, 2].map(async (node) => {
-        const [mouth, ear] = [1, 2].map(() => redis4.createClient({ url: urlOf(node) }));
-        await Promise.all([mouth!.connect(), ear!.connect()]);
+        const [publisher, subscriber] = [1, 2].map(() => redis4.createClient({ url: urlOf(node) }));
+        await Promise.all([publisher!.connect(), subscriber!.connect()]);
         const http = createServer();
         await listen(http);
-        const server = new Server(http, { adapter: make(mouth, ear) });
+        const server = new Server(http, { adapter: adapterFactory(publisher, subscriber) });
         server.on('connection', (socket) => void socket.join('room'));
         open.push(
           () => server.close(),
-          () => mouth!.quit(),
-          () => ear!.quit(),
+          () => publisher!.quit(),
+          () => subscriber!.quit(),
         );
         return { server, port: portOf(http) };
       }),
     );
-    const heard: string[][] = [[], []];
+    const received: string[][] = [[], []];
     const clients = servers.map(({ port }, at) => {
       const client = io(`http://127.0.0.1:${port}`);
-      client.on('news', (text: string) => void heard[at]!.push(text));
+      client.on('news', (text: string) => void received[at]!.push(text));
       return client;
     });
     const first = servers[0]!.server;
@@ -144,7 +144,7 @@ for (const [name, make] of [
       'each server knows of the sockets of the other',
     );
     for (const text of texts) first.to('room').emit('news', text);
-    for (const own of heard) await heardAll(own, texts);
+    for (const messagesOfClient of received) await assertReceived(messagesOfClient, texts);
     for (const client of clients) client.close();
     for (const close of open) await close();
   });

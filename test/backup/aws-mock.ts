@@ -1,6 +1,6 @@
 /**
- * What AWS has around S3, on loopback: an instance's and a container's metadata, web identities, and a bucket with Object Lock that takes one
- * pair of keys at a time.
+ * A loopback mock of S3 and its credential sources: instance metadata, container metadata, web identities,
+ * and a bucket with Object Lock that accepts one key pair at a time.
  */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
@@ -16,13 +16,13 @@ function element(name: string, content: string): string {
   return `<${name}>${content}</${name}>`;
 }
 
-export function s3Error(code: string, message: string, more = ''): string {
-  return element('Error', element('Code', code) + element('Message', message) + more);
+export function s3Error(code: string, message: string, extraXml = ''): string {
+  return element('Error', element('Code', code) + element('Message', message) + extraXml);
 }
 
 /**
- * Replaces all AWS variables of this process, which is where the SDK reads them. Unless `variables` name a mock, the metadata service is
- * disabled, so that no test reaches a real one. Call it before each use of S3.
+ * Replaces all AWS variables of this process, which is where the SDK reads them. Unless `variables` name a
+ * mock, the metadata service is disabled, so that no test reaches a real one. Call it before each use of S3.
  */
 export function setAwsVariables(variables: Readonly<Record<string, string>>): void {
   assert.match(variables.AWS_ENDPOINT_URL ?? '', /^http:\/\/127\.0\.0\.1:/);
@@ -36,11 +36,11 @@ export function setAwsVariables(variables: Readonly<Record<string, string>>): vo
 }
 
 export class AwsMock {
-  /** Number of the pair that is handed out and taken now. */
+  /** The number of the key pair that is currently issued and accepted. */
   pair = 1;
-  lifeMs = 3_600_000;
-  /** What was asked for keys, in order. */
-  readonly asked: string[] = [];
+  credentialTtlMs = 3_600_000;
+  /** The requests for credentials, in order. */
+  readonly credentialRequests: string[] = [];
   readonly objects = new Map<string, Buffer>();
   /** This many of the next requests for credentials fail with status 503. */
   outages = 0;
@@ -49,7 +49,7 @@ export class AwsMock {
   region = 'us-east-1';
   url = '';
 
-  /** All that a program must find in its environment to ask this server, and nothing else. */
+  /** The environment variables that direct a program to this server and to no other. */
   get variables(): Readonly<Record<string, string>> {
     return {
       AWS_ENDPOINT_URL: this.url,
@@ -75,9 +75,9 @@ export class AwsMock {
     const end = (status: number, text: string | Buffer = ''): void =>
       void response.writeHead(status).end(text);
     if (pathname.startsWith('/kept/')) return this.replyBucket(request, pathname, body, end);
-    this.asked.push(`${request.method} ${pathname}`);
+    this.credentialRequests.push(`${request.method} ${pathname}`);
     if (this.outages-- > 0) return end(503);
-    const expiration = new Date(Date.now() + this.lifeMs).toISOString();
+    const expiration = new Date(Date.now() + this.credentialTtlMs).toISOString();
     const pair = { AccessKeyId: `KEY${this.pair}`, SecretAccessKey: 'secret', Expiration: expiration };
     if (pathname === '/latest/api/token' && request.method === 'PUT') return end(200, TOKEN);
     if (pathname.startsWith('/latest/meta-data/')) {

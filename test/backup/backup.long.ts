@@ -1,4 +1,7 @@
-/** A minute of 5,000 writes a second with transactions over slots, backed up to S3 all the while; then every process is killed. */
+/**
+ * Backs up to S3 continuously during a minute of 5,000 writes per second that include cross-slot
+ * transactions. Then kills every process and restores the backup.
+ */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import test from 'node:test';
@@ -7,15 +10,15 @@ import { spawnTalus } from '../../testkit/admin.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { signal } from '../../testkit/processes.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
-import { Bank, checkBank, restored } from './bank.js';
+import { Bank, checkBank, withRestoredCluster } from './bank.js';
 import { startS3 } from './s3-server.js';
 
 const WRITES_PER_SECOND = 5000;
 const LOAD_MS = 60_000;
 const MOMENTS = 3;
-const WHERE = 's3://kept/cluster';
+const BACKUP_URL = 's3://kept/cluster';
 
-test('any moment of a minute under load can be restored after all nodes are lost', async (context) => {
+test('any point in time of a minute under load can be restored after all nodes are lost', async (context) => {
   Object.assign(process.env, await startS3(context));
   const directory = temporaryDirectory(context);
   const cluster = await TalusCluster.start({ args: SEVERAL_SLOTS });
@@ -24,8 +27,8 @@ test('any moment of a minute under load can be restored after all nodes are lost
     [1, 2, 3].map((node) => cluster.respPort(node)),
     1.25 * WRITES_PER_SECOND,
   );
-  const words = ['--pm', cluster.pmAddress, '--cluster-token-file', token, '--every', '3'];
-  const backups = spawnTalus('backup', WHERE, ...words);
+  const args = ['--pm', cluster.pmAddress, '--cluster-token-file', token, '--every', '3'];
+  const backups = spawnTalus('backup', BACKUP_URL, ...args);
   const startedMs = performance.now();
   const moments: { readonly atMs: number; readonly acknowledged: readonly number[] }[] = [];
   for (let at = 0; at < MOMENTS; at++) {
@@ -44,10 +47,12 @@ test('any moment of a minute under load can be restored after all nodes are lost
   await cluster.stop();
   for (const [at, { atMs, acknowledged }] of moments.entries()) {
     const to = ['--to', new Date(atMs).toISOString()];
-    await restored(WHERE, join(directory, `moment-${at}`), to, (client) => checkBank(client, acknowledged));
+    await withRestoredCluster(BACKUP_URL, join(directory, `moment-${at}`), to, (client) =>
+      checkBank(client, acknowledged),
+    );
   }
-  await restored(WHERE, join(directory, 'newest'), [], (client) =>
+  await withRestoredCluster(BACKUP_URL, join(directory, 'newest'), [], (client) =>
     checkBank(client, moments.at(-1)!.acknowledged),
   );
-  assert.ok(perSecond > WRITES_PER_SECOND / 2, 'the load was what it was meant to be');
+  assert.ok(perSecond > WRITES_PER_SECOND / 2, 'the load reached at least half of its target rate');
 });

@@ -1,4 +1,7 @@
-/** A cluster is backed up while transactions run over its slots, lost, and restored elsewhere: as of the last backup, and of a moment. */
+/**
+ * Backs up a cluster during cross-slot transactions, and restores it elsewhere, both to the latest backup and
+ * to a point in time.
+ */
 import assert from 'node:assert/strict';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -8,21 +11,21 @@ import { runTalus } from '../../testkit/admin.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { realEnv } from '../../testkit/real-env.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
-import { clientOf } from '../transfer/servers.js';
-import { Bank, checkBank, restored } from './bank.js';
+import { clientOf } from '../import-export/servers.js';
+import { Bank, checkBank, withRestoredCluster } from './bank.js';
 
 const WRITES_PER_SECOND = 500;
-/** More members than stand in one record. */
+/** More members than fit in one record. */
 const LARGE = Array.from({ length: 1000 }, (_, at) => `member-${at}`);
 
-test('what was backed up under load is restored whole, with the money of every transaction', async (context) => {
+test('a backup taken under load is restored completely, with no partial transactions', async (context) => {
   const directory = temporaryDirectory(context);
-  const where = join(directory, 'backup');
+  const backupPath = join(directory, 'backup');
   const cluster = await TalusCluster.start({ args: SEVERAL_SLOTS });
   const token = join(cluster.dataDir, 'cluster-token');
   const backUp = async (): Promise<void> => {
-    const words = ['--pm', cluster.pmAddress, '--cluster-token-file', token];
-    const { code, stderr } = await runTalus('backup', where, ...words);
+    const args = ['--pm', cluster.pmAddress, '--cluster-token-file', token];
+    const { code, stderr } = await runTalus('backup', backupPath, ...args);
     assert.equal(code, 0, stderr);
   };
   let first: readonly number[] = [];
@@ -42,16 +45,16 @@ test('what was backed up under load is restored whole, with the money of every t
     first = bank.acknowledged;
     await backUp();
     momentMs = Date.now();
-    // Clocks of slots and that of this test need not agree to the millisecond.
+    // The slots' clocks may differ slightly from the test's clock.
     await new Promise((resolve) => setTimeout(resolve, 100));
     await sendWithRetries(client, realEnv, [
       ['SET', 'word', 'late'],
       ['DEL', 'gone'],
     ]);
     await backUp();
-    const talus = async (...words: readonly string[]): Promise<void> => {
+    const talus = async (...args: readonly string[]): Promise<void> => {
       const { code, stderr } = await runTalus(
-        ...words,
+        ...args,
         '--pm',
         cluster.pmAddress,
         '--cluster-token-file',
@@ -76,9 +79,9 @@ test('what was backed up under load is restored whole, with the money of every t
   } finally {
     await cluster.stop();
   }
-  const packs = await readdir(join(where, 'packs'));
-  assert.equal(packs.length, 3, 'the second backup holds only what is new, the third the new slots');
-  await restored(where, join(directory, 'newest'), [], async (client) => {
+  const packs = await readdir(join(backupPath, 'packs'));
+  assert.equal(packs.length, 3, 'the second backup contains only new data, and the third the new slots');
+  await withRestoredCluster(backupPath, join(directory, 'newest'), [], async (client) => {
     await checkBank(client, last);
     const [word, gone] = await sendWithRetries(client, realEnv, [
       ['GET', 'word'],
@@ -104,7 +107,7 @@ test('what was backed up under load is restored whole, with the money of every t
     assert.deepEqual(members, { kind: 'integer', value: LARGE.length });
   });
   const to = ['--to', new Date(momentMs).toISOString()];
-  await restored(where, join(directory, 'moment'), to, async (client) => {
+  await withRestoredCluster(backupPath, join(directory, 'moment'), to, async (client) => {
     await checkBank(client, first);
     const [word, gone] = await sendWithRetries(client, realEnv, [
       ['GET', 'word'],
@@ -119,15 +122,22 @@ test('what was backed up under load is restored whole, with the money of every t
     );
   });
   for (const pack of packs) {
-    const bytes = await readFile(join(where, 'packs', pack));
+    const bytes = await readFile(join(backupPath, 'packs', pack));
     bytes[bytes.length >> 1]! ^= 1;
-    await writeFile(join(where, 'packs', pack), bytes);
+    await writeFile(join(backupPath, 'packs', pack), bytes);
   }
-  const corrupt = await runTalus('restore', where, '--data-dir', join(directory, 'damaged'));
+  const corrupt = await runTalus('restore', backupPath, '--data-dir', join(directory, 'damaged'));
   assert.match(corrupt.stderr, /backup object .* is corrupt/);
   assert.deepEqual(await readdir(join(directory, 'damaged')).catch(() => []), []);
-  const again = await runTalus('restore', where, '--data-dir', directory);
+  const again = await runTalus('restore', backupPath, '--data-dir', directory);
   assert.match(again.stderr, /is not empty/);
-  const early = await runTalus('restore', where, '--data-dir', join(directory, 'no'), '--to', '2020-01-01');
+  const early = await runTalus(
+    'restore',
+    backupPath,
+    '--data-dir',
+    join(directory, 'no'),
+    '--to',
+    '2020-01-01',
+  );
   assert.match(early.stderr, /the earliest restorable time is/);
 });

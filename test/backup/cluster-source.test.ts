@@ -1,4 +1,7 @@
-/** Why a backup can't read the cluster is said in words that help: a node of another version, or a missing token, is neither "no answer". */
+/**
+ * Checks the errors for a cluster that a backup cannot read. An older node or a missing token must not be
+ * reported as an unreachable node.
+ */
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { Server } from '@grpc/grpc-js';
@@ -8,7 +11,7 @@ import { RemoteSlotReader } from '../../src/rpc/services/backup-service.js';
 import { topologyHandlers, topologyService } from '../../src/rpc/services/topology-service.js';
 import { realEnv } from '../../testkit/real-env.js';
 
-test('a missing token and a node without backups are named', async (context) => {
+test('a missing token and a node without backup support have specific error messages', async (context) => {
   const guarded = loadSecurity({ clusterToken: 'sesame' });
   const open = loadSecurity({});
   const server = new Server();

@@ -1,4 +1,4 @@
-/** What runs of a backup are found by, and what is left when old ones are forgotten. */
+/** Tests how backup manifests are found, and what remains after old backups are pruned. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { DirectoryStore } from '../../src/backup/directory-store.js';
@@ -17,7 +17,7 @@ import { realEnv } from '../../testkit/real-env.js';
 const fail = (text: string): never => assert.fail(text);
 const START_MS = Date.parse('2026-12-21T10:20:30.400Z');
 
-test('old runs go with the packs that only they name, and each moment is found in the first run that knows it', async (context) => {
+test('pruning removes old backups and the packs that only they use, and a time maps to the first backup that covers it', async (context) => {
   const store = new DirectoryStore(temporaryDirectory(context));
   const runs = [['packs/a'], ['packs/a', 'packs/b'], ['packs/b', 'packs/c']];
   for (const [at, packs] of runs.entries()) {
@@ -31,7 +31,7 @@ test('old runs go with the packs that only they name, and each moment is found i
       slots: [slot],
     });
   }
-  // Of a run that is under way.
+  // This pack belongs to a backup in progress.
   await store.put('packs/d', Buffer.from('d'));
   const foundAt = async (timeMs: number) =>
     (await findManifestCovering(store, START_MS + timeMs, fail))?.slots[0]?.settledIndex;
@@ -43,10 +43,10 @@ test('old runs go with the packs that only they name, and each moment is found i
   assert.deepEqual(await store.list('packs/'), ['packs/b', 'packs/c', 'packs/d']);
   assert.equal((await store.list('runs/')).length, 1);
   await pruneBackupsBefore(store, START_MS + 9000, fail);
-  assert.equal((await store.list('runs/')).length, 1, 'the newest stays');
+  assert.equal((await store.list('runs/')).length, 1, 'the newest backup is kept');
 });
 
-test('a manifest that was cut off, as by a copy of the backup that broke off, is named, and the one before it counts', async (context) => {
+test('a truncated manifest is reported, and the previous one is used', async (context) => {
   const store = new DirectoryStore(temporaryDirectory(context));
   const manifest: Manifest = { format: 1, throughMs: START_MS, topology: {} as Topology, slots: [] };
   await writeManifest(store, manifest);
@@ -60,24 +60,24 @@ test('a manifest that was cut off, as by a copy of the backup that broke off, is
   );
 });
 
-test('packs of a run that failed go at once, those of a killed one a day later, and no others', async (context) => {
+test('packs of a failed backup are removed at once, packs of a killed one after a day, and all others are kept', async (context) => {
   const store = new DirectoryStore(temporaryDirectory(context));
   let nowMs = START_MS;
   const env = { random: realEnv.random, wallMs: () => nowMs };
   const packs = async (): Promise<number> =>
     (await store.list('packs/')).filter((name) => !name.endsWith('.tmp')).length;
-  const begun = async (): Promise<PackWriter> => {
+  const startWriter = async (): Promise<PackWriter> => {
     const writer = new PackWriter(store, env);
     await writer.add(Buffer.alloc(9 << 20));
     await writer.add(Buffer.from('more'));
     return writer;
   };
-  await (await begun()).finish();
+  await (await startWriter()).finish();
   assert.equal(await packs(), 2);
-  await (await begun()).discard();
+  await (await startWriter()).discard();
   assert.deepEqual([await packs(), await store.list('unfinished/')], [2, []]);
-  const stopped = await begun();
-  // Its first pack is on its way when `add` resolves.
+  const stopped = await startWriter();
+  // The first pack is still being uploaded when `add` resolves.
   while ((await packs()) < 3) await new Promise((resolve) => setImmediate(resolve));
   await removeAbandoned(store, nowMs + 3_600_000);
   assert.equal(await packs(), 3);
@@ -87,7 +87,7 @@ test('packs of a run that failed go at once, those of a killed one a day later, 
   await assert.rejects(stopped.finish(), /another backup has deleted its data/);
 });
 
-test('the last run is the newest, even if the clock was set back before it', async (context) => {
+test('the most recently written backup is the latest, even if the clock was set back', async (context) => {
   const store = new DirectoryStore(temporaryDirectory(context));
   for (const throughMs of [START_MS + 7_200_000, START_MS, START_MS + 1000]) {
     await writeManifest(store, { format: 1, throughMs, topology: {} as Topology, slots: [] });

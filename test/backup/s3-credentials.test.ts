@@ -1,6 +1,6 @@
 /**
- * Keys for S3 are found where AWS' own tools find them, and read again when they expire. All of it is asked of a server on loopback: each test
- * hands in its address in place of the real ones.
+ * Checks that S3 credentials are found where the AWS tools look for them, and are refreshed when they expire.
+ * Every test replaces the real endpoints with a mock server on loopback.
  */
 import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
@@ -30,53 +30,57 @@ async function fileWith(context: TestContext, content: string | Buffer): Promise
   return path;
 }
 
-async function keep(variables: Readonly<Record<string, string>>): Promise<void> {
+async function putAndGet(variables: Readonly<Record<string, string>>): Promise<void> {
   const store = open(variables);
   await store.put('runs/x', BYTES);
   assert.deepEqual(await store.get('runs/x'), BYTES);
 }
 
-test("an instance's role serves where nothing else is set, and a bucket with Object Lock gets its checksum", async (context) => {
+test('the instance role is used if nothing else is configured, and uploads carry the checksum that Object Lock requires', async (context) => {
   const aws = await AwsMock.start(context);
-  await keep(aws.variables);
-  assert.deepEqual(aws.asked, [
+  await putAndGet(aws.variables);
+  assert.deepEqual(aws.credentialRequests, [
     'PUT /latest/api/token',
     'GET /latest/meta-data/iam/security-credentials/',
     'GET /latest/meta-data/iam/security-credentials/backup-role',
   ]);
 });
 
-test('nobody is asked for keys that the environment has', async (context) => {
+test('no credentials service is contacted if the environment has keys', async (context) => {
   const aws = await AwsMock.start(context);
-  await keep({ ...aws.variables, AWS_ACCESS_KEY_ID: 'KEY1', AWS_SECRET_ACCESS_KEY: 'secret' });
-  assert.deepEqual(aws.asked, []);
+  await putAndGet({ ...aws.variables, AWS_ACCESS_KEY_ID: 'KEY1', AWS_SECRET_ACCESS_KEY: 'secret' });
+  assert.deepEqual(aws.credentialRequests, []);
 });
 
-test('without any keys the message says what to set', async (context) => {
+test('without credentials, the error says what to set', async (context) => {
   const aws = await AwsMock.start(context);
   const none = { ...aws.variables, AWS_EC2_METADATA_DISABLED: 'true' };
-  await assert.rejects(keep(none), /no S3 credentials found: set AWS_ACCESS_KEY_ID/);
-  await assert.rejects(keep({ ...none, AWS_ACCESS_KEY_ID: 'KEY1' }), /AWS_SECRET_ACCESS_KEY is not/);
-  assert.deepEqual(aws.asked, []);
+  await assert.rejects(putAndGet(none), /no S3 credentials found: set AWS_ACCESS_KEY_ID/);
+  await assert.rejects(putAndGet({ ...none, AWS_ACCESS_KEY_ID: 'KEY1' }), /AWS_SECRET_ACCESS_KEY is not/);
+  assert.deepEqual(aws.credentialRequests, []);
 });
 
-test('a container and a web identity have keys of their own', async (context) => {
+test('credentials are obtained from container metadata and from a web identity', async (context) => {
   const aws = await AwsMock.start(context);
   const token = join(temporaryDirectory(context), 'token');
   await writeFile(token, 'a-token\n');
-  await keep({
+  await putAndGet({
     ...aws.variables,
     AWS_CONTAINER_CREDENTIALS_FULL_URI: `${aws.url}/container`,
     AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: token,
   });
-  await keep({ ...aws.variables, AWS_WEB_IDENTITY_TOKEN_FILE: token, AWS_ROLE_ARN: 'arn:aws:iam::1:role/x' });
-  assert.deepEqual(aws.asked, ['GET /container', 'POST /']);
+  await putAndGet({
+    ...aws.variables,
+    AWS_WEB_IDENTITY_TOKEN_FILE: token,
+    AWS_ROLE_ARN: 'arn:aws:iam::1:role/x',
+  });
+  assert.deepEqual(aws.credentialRequests, ['GET /container', 'POST /']);
 });
 
-test('keys are read again before they expire, and when S3 takes them no longer', async (context) => {
+test('credentials are refreshed before they expire, and when S3 rejects them', async (context) => {
   const aws = await AwsMock.start(context);
   const store = open(aws.variables);
-  aws.lifeMs = 1000;
+  aws.credentialTtlMs = 1000;
   await store.put('a', BYTES);
   aws.pair = 2;
   await store.put('b', BYTES);
@@ -96,16 +100,19 @@ test('the region comes from the environment, or else from the selected profile',
   const aws = await AwsMock.start(context);
   const config = '[default]\nregion = eu-west-1\n[profile backup]\nregion = ap-south-1\n';
   const variables = { ...aws.variables, ...STATIC_KEYS, AWS_CONFIG_FILE: await fileWith(context, config) };
-  for (const [region, more] of [
+  for (const [region, extraVariables] of [
     ['eu-west-1', {}],
     ['ap-south-1', { AWS_PROFILE: 'backup' }],
     ['us-west-1', { AWS_DEFAULT_REGION: 'us-west-1' }],
     ['us-west-2', { AWS_DEFAULT_REGION: 'us-west-1', AWS_REGION: 'us-west-2' }],
   ] as const) {
     aws.region = region;
-    await keep({ ...variables, ...more });
+    await putAndGet({ ...variables, ...extraVariables });
   }
-  await assert.rejects(keep(variables), /Wrong region \(the bucket is in us-west-2, not in eu-west-1: set/);
+  await assert.rejects(
+    putAndGet(variables),
+    /Wrong region \(the bucket is in us-west-2, not in eu-west-1: set/,
+  );
 });
 
 test('a profile can hold keys, assume a role or run a program, and must exist', async (context) => {
@@ -119,10 +126,13 @@ test('a profile can hold keys, assume a role or run a program, and must exist', 
     AWS_CONFIG_FILE: await fileWith(context, config),
     AWS_SHARED_CREDENTIALS_FILE: await fileWith(context, utf16),
   };
-  for (const AWS_PROFILE of ['plain', 'role', 'program']) await keep({ ...variables, AWS_PROFILE });
-  await assert.rejects(keep({ ...variables, AWS_PROFILE: 'typo' }), /AWS_PROFILE=typo is not defined in/);
-  await keep({ ...variables, ...STATIC_KEYS, AWS_PROFILE: 'typo' });
-  assert.deepEqual(aws.asked, ['POST /']);
+  for (const AWS_PROFILE of ['plain', 'role', 'program']) await putAndGet({ ...variables, AWS_PROFILE });
+  await assert.rejects(
+    putAndGet({ ...variables, AWS_PROFILE: 'typo' }),
+    /AWS_PROFILE=typo is not defined in/,
+  );
+  await putAndGet({ ...variables, ...STATIC_KEYS, AWS_PROFILE: 'typo' });
+  assert.deepEqual(aws.credentialRequests, ['POST /']);
 });
 
 test('every credentials service is retried after a 503', async (context) => {
@@ -140,23 +150,23 @@ test('every credentials service is retried after a 503', async (context) => {
     { AWS_WEB_IDENTITY_TOKEN_FILE: token, AWS_ROLE_ARN: 'arn:aws:iam::1:role/x' },
   ]) {
     aws.outages = 3;
-    await keep({ ...aws.variables, ...source });
+    await putAndGet({ ...aws.variables, ...source });
     assert.ok(aws.outages < 0);
   }
   aws.outages = 1000;
-  await assert.rejects(keep(aws.variables), /the instance metadata service returned none/);
+  await assert.rejects(putAndGet(aws.variables), /the instance metadata service returned none/);
 });
 
 test('a rejected web identity fails at once, with the reason', async (context) => {
   const aws = await AwsMock.start(context);
   const identity = { AWS_WEB_IDENTITY_TOKEN_FILE: await fileWith(context, 'forged'), AWS_ROLE_ARN: 'arn:x' };
-  await assert.rejects(keep({ ...aws.variables, ...identity }), /InvalidIdentityToken.*Unknown issuer/);
-  assert.deepEqual(aws.asked, ['POST /']);
+  await assert.rejects(putAndGet({ ...aws.variables, ...identity }), /InvalidIdentityToken.*Unknown issuer/);
+  assert.deepEqual(aws.credentialRequests, ['POST /']);
 });
 
 test('keys that are still valid stay in use while they cannot be renewed', async (context) => {
   const aws = await AwsMock.start(context);
-  aws.lifeMs = 200_000;
+  aws.credentialTtlMs = 200_000;
   const store = open(aws.variables);
   await store.put('a', BYTES);
   aws.outages = 1000;
@@ -176,7 +186,7 @@ test("transient errors of S3 are retried, and the others keep S3's explanation",
   await assert.rejects(store.get('a'), /404 NoSuchBucket: It was deleted$/);
 });
 
-test("a bucket's name goes into the host's only where a certificate covers it", () => {
+test('the bucket name is part of the host name only if the TLS certificate covers it', () => {
   const at = (bucket: string, region = 'eu-west-1'): string =>
     bucketUrl({ bucket, region, endpoint: undefined }).href;
   assert.equal(at('plain'), 'https://plain.s3.eu-west-1.amazonaws.com/');

@@ -1,4 +1,4 @@
-/** A server that speaks S3's protocol, as a process of its own. */
+/** Runs an S3-compatible server as a child process. */
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
@@ -7,11 +7,11 @@ import { temporaryDirectory } from '../../testkit/directories.js';
 
 export interface S3Server {
   readonly process: Child;
-  /** What a program finds in its environment. */
+  /** The environment variables that direct a program to this server. */
   readonly variables: Readonly<Record<string, string>>;
 }
 
-/** With a bucket `kept`, until the test ends. */
+/** Starts a server with a bucket named `kept`, and stops it when the test ends. */
 export async function startS3(context: TestContext): Promise<S3Server['variables']> {
   const server = await spawnS3(temporaryDirectory(context), 'kept');
   context.after(() => server.process.signal('SIGTERM'));
@@ -20,10 +20,10 @@ export async function startS3(context: TestContext): Promise<S3Server['variables
 
 export async function spawnS3(directory: string, bucket: string): Promise<S3Server> {
   const program = join(packageRoot(), 'node_modules', 's3rver', 'bin', 's3rver.js');
-  const place = ['--directory', directory, '--address', '127.0.0.1', '--port', '0'];
-  // Its marks for the next page are made with a cipher that OpenSSL has retired.
-  const words = ['--openssl-legacy-provider', program, ...place, '--configure-bucket', bucket];
-  const child = new Child([process.execPath, ...words], { showStderr: true });
+  const locationArgs = ['--directory', directory, '--address', '127.0.0.1', '--port', '0'];
+  // The server's continuation tokens use a cipher that OpenSSL has deprecated.
+  const args = ['--openssl-legacy-provider', program, ...locationArgs, '--configure-bucket', bucket];
+  const child = new Child([process.execPath, ...args], { showStderr: true });
   const listening = /listening on .*:(\d+)\D*\n/;
   const [, port] = listening.exec(await child.waitFor(listening))!;
   const keys = { AWS_ACCESS_KEY_ID: 'S3RVER', AWS_SECRET_ACCESS_KEY: 'S3RVER' };

@@ -1,4 +1,7 @@
-/** One exam for all places where backups may lie; S3 is a server that speaks its protocol and checks signatures. */
+/**
+ * Runs the same tests against every kind of backup store. The S3 tests use an S3-compatible server that
+ * verifies signatures.
+ */
 import assert from 'node:assert/strict';
 import { mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -12,21 +15,25 @@ import { realEnv } from '../../testkit/real-env.js';
 import { setAwsVariables } from './aws-mock.js';
 import { startS3 } from './s3-server.js';
 
-/** More than a listing answers at once. */
+/** More objects than one page of a listing. */
 const MANY = 1050;
 
-async function s3(context: TestContext, more: Readonly<Record<string, string>> = {}): Promise<BackupStore> {
-  setAwsVariables({ ...(await startS3(context)), ...more });
+async function s3(
+  context: TestContext,
+  extraVariables: Readonly<Record<string, string>> = {},
+): Promise<BackupStore> {
+  setAwsVariables({ ...(await startS3(context)), ...extraVariables });
   return openBackupStore('s3://kept/some/where', realEnv);
 }
 
-const PLACES: Readonly<Record<string, (context: TestContext) => Promise<BackupStore>>> = {
-  'a folder': async (context) => openBackupStore(join(temporaryDirectory(context), 'some', 'where'), realEnv),
+const STORES: Readonly<Record<string, (context: TestContext) => Promise<BackupStore>>> = {
+  'a directory': async (context) =>
+    openBackupStore(join(temporaryDirectory(context), 'some', 'where'), realEnv),
   S3: (context) => s3(context),
 };
 
-for (const [place, open] of Object.entries(PLACES)) {
-  test(`${place} keeps what is put there, whole, by its name`, async (context) => {
+for (const [storeName, open] of Object.entries(STORES)) {
+  test(`${storeName} stores, lists and removes objects by name`, async (context) => {
     const store = await open(context);
     assert.equal(await store.get('runs/none'), undefined);
     assert.deepEqual(await store.list('runs/'), []);
@@ -49,12 +56,12 @@ for (const [place, open] of Object.entries(PLACES)) {
   });
 }
 
-test('a key that the server does not know is refused at once, with its word', async (context) => {
+test("an unknown access key fails immediately with the server's error code", async (context) => {
   const store = await s3(context, { AWS_ACCESS_KEY_ID: 'GUESSED' });
   await assert.rejects(store.put('runs/x', Buffer.from('x')), /403 InvalidAccessKeyId/);
 });
 
-test("calls are signed as in the examples of AWS' documentation", () => {
+test('request signatures match the examples in the AWS documentation', () => {
   const credentials = {
     region: 'us-east-1',
     accessKeyId: 'AKIAIOSFODNN7EXAMPLE',
@@ -75,20 +82,20 @@ test("calls are signed as in the examples of AWS' documentation", () => {
   );
 });
 
-test('a place that is none is told at once', () => {
+test('an unsupported location is rejected immediately', () => {
   assert.throws(() => openBackupStore('gs://bucket/x', realEnv), /expected a directory or s3:/);
 });
 
-test('a folder that can not be synced, as on network shares, is as good as one that can', async () => {
-  // Linux answers EINVAL there, as it does for many a share.
+test('a directory that does not support sync, as on network shares, is accepted', async () => {
+  // Linux returns EINVAL for /proc, as it does for many network shares.
   await syncDirectory('/proc');
   await assert.rejects(syncDirectory('/proc/nothing'), /ENOENT/);
 });
 
-test('a file that finds no room leaves nothing behind, and the message names it', async (context) => {
+test('a file that cannot be written leaves nothing behind, and the error names it', async (context) => {
   const directory = temporaryDirectory(context);
   const store = openBackupStore(directory, realEnv);
-  // A folder stands where the file is to be.
+  // A directory occupies the file's path.
   await mkdir(join(directory, 'packs', 'a', 'b'), { recursive: true });
   await assert.rejects(store.put('packs/a', Buffer.from('x')), /failed to write .*packs\/a: E/);
   assert.deepEqual(await readdir(join(directory, 'packs')), ['a']);

@@ -1,4 +1,7 @@
-/** The slow network of the bench: late by what was asked for, in order, nothing lost; and an end is an end. */
+/**
+ * Tests of the benchmark's delay proxies: they add the configured latency, preserve order and data, and
+ * propagate connection errors.
+ */
 import assert from 'node:assert/strict';
 import { connect, createServer, type Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
@@ -10,7 +13,7 @@ import { freePorts, listen } from '../../testkit/ports.js';
 const PROXIES = fileURLToPath(new URL('../../bench/servers/delay-proxies.js', import.meta.url));
 const DELAY_MS = 40;
 
-/** A server that echoes, and the port of a proxy before it. */
+/** Starts an echo server behind a proxy, and returns the proxy's port. */
 async function delayedEcho(context: TestContext, delayMs: number): Promise<number> {
   const server = createServer({ allowHalfOpen: true }, (socket) => socket.pipe(socket));
   const target = await listen(server);
@@ -32,7 +35,7 @@ function dial(context: TestContext, port: number): Socket {
 }
 
 for (const delayMs of [0, DELAY_MS]) {
-  test(`a megabyte comes back as it was sent, ${delayMs} ms each way`, async (context) => {
+  test(`a megabyte is echoed intact with a delay of ${delayMs} ms each way`, async (context) => {
     const socket = dial(context, await delayedEcho(context, delayMs));
     const sent = Buffer.from(Array.from({ length: 1 << 20 }, (_, at) => (at * 31) & 0xff));
     const startMs = performance.now();
@@ -42,7 +45,7 @@ for (const delayMs of [0, DELAY_MS]) {
   });
 }
 
-test('a proxy whose target is not there breaks the connection', async (context) => {
+test('a proxy resets the connection if its target is down', async (context) => {
   const [port, target] = [await freePorts([0]), await freePorts([0])];
   const args = [PROXIES, JSON.stringify([{ port, target, delayMs: DELAY_MS }])];
   const proxies = await startServer(process.execPath, args, /ready/);

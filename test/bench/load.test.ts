@@ -1,6 +1,4 @@
-/**
- * The bench's own generator: what it counts must be right before anybody believes a ratio.
- */
+/** Tests of the benchmark's load generator, on whose counts all results depend. */
 import assert from 'node:assert/strict';
 import { createServer, type Server, type Socket } from 'node:net';
 import { after, before, test } from 'node:test';
@@ -36,7 +34,7 @@ function parsed(bytes: Buffer): readonly (readonly string[])[] {
   return requests;
 }
 
-test('a quantile is off by no more than a bucket, and never beyond the largest', () => {
+test('a quantile is accurate to one bucket, and never exceeds the maximum', () => {
   const values = fc.array(fc.double({ min: 0, max: 100_000, noNaN: true }), { minLength: 1, maxLength: 200 });
   fc.assert(
     fc.property(values, fc.constantFrom(0.5, 0.99, 1), (latencies, share) => {
@@ -51,7 +49,7 @@ test('a quantile is off by no more than a bucket, and never beyond the largest',
   );
 });
 
-test('replies are counted however the bytes are cut, and errors and zeros are noticed', () => {
+test('replies, errors and zeros are counted wherever the stream is split', () => {
   const replies = [
     '+OK\r\n',
     ':12\r\n',
@@ -78,7 +76,7 @@ test('replies are counted however the bytes are cut, and errors and zeros are no
   );
 });
 
-test('commands are what they say, with keys in range', () => {
+test('each mix generates its command, with keys in range', () => {
   const all = ['set', 'get', 'incr', 'hset', 'sadd', 'zadd', 'lpush'];
   for (const mix of all) {
     const requests = parsed(new Commands({ ...PLAN, mix }, TARGET).batch(50).bytes);
@@ -92,7 +90,7 @@ test('commands are what they say, with keys in range', () => {
   assert.equal(set[2], 'x'.repeat(64));
 });
 
-test('SET and WAIT go in one write, and WAIT is what ends the command', () => {
+test('each SET is followed by a WAIT in the same batch', () => {
   const batch = new Commands({ ...PLAN, wait: true }, TARGET).batch(2);
   const names = parsed(batch.bytes).map(([name]) => name);
   assert.deepEqual(names, ['SET', 'WAIT', 'SET', 'WAIT']);
@@ -102,7 +100,7 @@ test('SET and WAIT go in one write, and WAIT is what ends the command', () => {
     assert.equal(name === 'SET', mixed[at + 1]?.[0] === 'WAIT', 'after writes only');
 });
 
-test('a mix keeps its shares', () => {
+test('a mix has the configured ratio of reads', () => {
   const names = parsed(new Commands({ ...PLAN, mix: '90/10' }, TARGET).batch(2000).bytes).map(
     ([name]) => name,
   );
@@ -110,7 +108,7 @@ test('a mix keeps its shares', () => {
   assert.ok(reads > 1700 && reads < 1900, `${reads} of 2000`);
 });
 
-test('a target of some hash slots is asked for keys of these only, and filling asks for each key once', () => {
+test('a target only gets keys of its hash slots, and filling writes each key once', () => {
   const hashes = [[0, 8191]] as const;
   const requests = parsed(new Commands(PLAN, { ...TARGET, hashes }).batch(200).bytes);
   for (const [, key] of requests) assert.ok(hash14(Buffer.from(key!)) <= 8191, key);
@@ -121,8 +119,8 @@ test('a target of some hash slots is asked for keys of these only, and filling a
   assert.equal(keys.size, PLAN.keys);
 });
 
-/** Answers every request with OK, WAIT with what it is told; holds all answers while `held`. */
-class Answerer {
+/** A server that replies OK to every request, and `waitReply` to WAIT. It can delay its replies. */
+class MockServer {
   waitReply = ':1\r\n';
   requests = 0;
   readonly server: Server;
@@ -156,7 +154,7 @@ class Answerer {
     return portOf(this.server);
   }
 
-  /** When `requests` more have come. */
+  /** Delays all replies for `forMs` after `requests` more requests have arrived. */
   holdAfter(requests: number, forMs: number): void {
     this.holdAt = { requests: this.requests + requests, forMs };
   }
@@ -176,46 +174,47 @@ class Answerer {
   }
 }
 
-let answerer: Answerer;
+let mock: MockServer;
 
 before(async () => {
-  answerer = new Answerer();
-  await listen(answerer.server);
+  mock = new MockServer();
+  await listen(mock.server);
 });
 
-after(() => answerer?.close());
+after(() => mock?.close());
 
-const planHere = (more: Partial<LoadPlan>): LoadPlan => ({
+const mockPlan = (more: Partial<LoadPlan>): LoadPlan => ({
   ...PLAN,
-  targets: [{ host: '127.0.0.1', port: answerer.port }],
+  targets: [{ host: '127.0.0.1', port: mock.port }],
   ...more,
 });
 
-test('a run counts what was answered, no more', async () => {
-  answerer.requests = 0;
-  const result = await runLoad(planHere({ pipeline: 4 }));
+test('a run counts only requests that got a reply', async () => {
+  mock.requests = 0;
+  const result = await runLoad(mockPlan({ pipeline: 4 }));
   assert.equal(result.errors, 0);
-  assert.ok(result.operations > 0 && result.operations <= answerer.requests);
+  assert.ok(result.operations > 0 && result.operations <= mock.requests);
   assert.equal(result.perSecond, result.operations / result.seconds);
 });
 
-test('a WAIT that nobody acknowledged is an error', async () => {
-  answerer.waitReply = ':0\r\n';
-  const { errors, firstError } = await runLoad(planHere({ wait: true }));
-  answerer.waitReply = ':1\r\n';
+test('a WAIT that returns 0 is an error', async () => {
+  mock.waitReply = ':0\r\n';
+  const { errors, firstError } = await runLoad(mockPlan({ wait: true }));
+  mock.waitReply = ':1\r\n';
   assert.ok(errors > 0);
   assert.equal(firstError, 'WAIT: 0');
 });
 
-test('a stand-still counts for all that were due meanwhile, where the rate is fixed', async () => {
-  answerer.holdAfter(500, 600);
-  const { latencyMs, errors } = await runLoad(planHere({ rate: 1000, seconds: 2 }));
+test('at a fixed rate, a stall adds latency to every request that was due during it', async () => {
+  mock.holdAfter(500, 600);
+  const { latencyMs, errors } = await runLoad(mockPlan({ rate: 1000, seconds: 2 }));
   assert.equal(errors, 0);
-  // Of some 2,000 commands several hundred were due within it; a closed load would have sent four.
+  // Several hundred of about 2,000 commands were due during the stall. A closed-loop generator would have
+  // sent four.
   assert.ok(latencyMs.p99 > 300, JSON.stringify(latencyMs));
 });
 
-test('a connection that breaks ends the run with its reason', async () => {
-  const running = runLoad(planHere({ targets: [{ host: '127.0.0.1', port: 1 }] }));
+test('a connection error fails the run with its cause', async () => {
+  const running = runLoad(mockPlan({ targets: [{ host: '127.0.0.1', port: 1 }] }));
   await assert.rejects(running, /127\.0\.0\.1:1: .*ECONNREFUSED/);
 });

@@ -1,22 +1,20 @@
-/**
- * The counts of a loop's lateness are a share of time: as many moments as there were, in time or late.
- */
+/** Tests that event loop lag is sampled uniformly over time, whether the loop is idle or stalled. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { recordLoopDelay, STEP_MS } from '../../bench/probes/loop-delay.js';
 
-test('every moment is counted, of a loop that has nothing to do and of one that stands still', async () => {
+test('every interval is sampled, both while the loop is idle and while it is stalled', async () => {
   const delays = recordLoopDelay();
   const startMs = performance.now();
   await sleep(300);
-  for (const standMs = performance.now(); performance.now() - standMs < 100; );
+  for (const stallStartMs = performance.now(); performance.now() - stallStartMs < 100; );
   await sleep(50);
-  const momentsMax = (performance.now() - startMs) / STEP_MS;
+  const samplesMax = (performance.now() - startMs) / STEP_MS;
   const counts = delays.take();
-  const moments = Object.values(counts).reduce((sum, count) => sum + count, 0);
-  assert.ok(moments > momentsMax / 2, `${moments} of ${momentsMax.toFixed(0)}`);
-  assert.ok(moments <= momentsMax + 1, `${moments} of ${momentsMax.toFixed(0)}`);
+  const samples = Object.values(counts).reduce((sum, count) => sum + count, 0);
+  assert.ok(samples > samplesMax / 2, `${samples} of ${samplesMax.toFixed(0)}`);
+  assert.ok(samples <= samplesMax + 1, `${samples} of ${samplesMax.toFixed(0)}`);
   const late = Object.entries(counts).filter(([ms]) => Number(ms) >= 50);
-  assert.ok(late.length >= 5, 'a stand-still counts for each of its moments');
+  assert.ok(late.length >= 5, 'a stall counts once for each interval that it covers');
 });

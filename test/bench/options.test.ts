@@ -1,9 +1,9 @@
-/** What `npm run bench` refuses, and in which words. */
+/** Tests the defaults and error messages of `npm run bench`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseBaselineOptions } from '../../bench/throughput/options.js';
 
-test('without options: the default peers, loads and rounds, clients at the node that leads', () => {
+test('the defaults cover baselines, loads and rounds, with clients on the leader node', () => {
   const options = parseBaselineOptions([]);
   assert.deepEqual(options.baselines, ['redis-wait', 'redis-async', 'etcd', 'protocol-only']);
   assert.deepEqual([options.conns, options.pipeline, options.mix], [[1, 50, 200], [1, 16], ['set']]);
@@ -11,15 +11,15 @@ test('without options: the default peers, loads and rounds, clients at the node 
   assert.deepEqual([options.via, options.leaders, options.rate], ['one', 'one', undefined]);
 });
 
-test('cluster clients find leaders spread, unless told otherwise', () => {
+test('leaders are spread by default for cluster clients and for larger clusters', () => {
   assert.equal(parseBaselineOptions(['--via', 'cluster']).leaders, 'spread');
   assert.equal(parseBaselineOptions(['--via', 'cluster', '--leaders', 'one']).leaders, 'one');
   assert.equal(parseBaselineOptions(['--nodes', '6', '--hosts', '3']).leaders, 'spread');
 });
 
-test('what cannot be is refused with what was expected', () => {
-  const rejects = (args: readonly string[], words: RegExp): void =>
-    assert.throws(() => parseBaselineOptions(args), words);
+test('invalid options are rejected with the expected values', () => {
+  const rejects = (args: readonly string[], pattern: RegExp): void =>
+    assert.throws(() => parseBaselineOptions(args), pattern);
   rejects(['--peers', 'redis'], /--baselines: "redis" is not valid, expected redis-wait, redis-async/);
   rejects(['--conns', '50,many'], /--conns: "many" is not valid, expected an integer from 1 to 10000/);
   rejects(['--mix', '90/20'], /mix: "90\/20" is not one of set, get/);

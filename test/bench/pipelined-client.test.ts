@@ -1,6 +1,4 @@
-/**
- * The measuring client must not lose count of replies: every figure rests on which reply belongs to which command.
- */
+/** Tests that the benchmark client matches replies to commands correctly. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { command, ReplyScanner } from '../../bench/load/pipelined-client.js';
@@ -17,15 +15,15 @@ function repliesOf(chunks: readonly Buffer[]): string[] {
   return seen;
 }
 
-test('replies are counted alike however the stream is cut', () => {
+test('replies are counted correctly wherever the stream is split', () => {
   assert.deepEqual(repliesOf([STREAM]), REPLIES);
   for (let at = 1; at < STREAM.length; at++) {
-    assert.deepEqual(repliesOf([STREAM.subarray(0, at), STREAM.subarray(at)]), REPLIES, `cut at ${at}`);
+    assert.deepEqual(repliesOf([STREAM.subarray(0, at), STREAM.subarray(at)]), REPLIES, `split at ${at}`);
   }
   assert.deepEqual(repliesOf([...STREAM].map((byte) => Buffer.from([byte]))), REPLIES);
 });
 
-test('a command is one array of bulks', () => {
+test('a command is encoded as one array of bulk strings', () => {
   assert.equal(String(command('SET', 'k', Buffer.from('v'))), '*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n');
   assert.equal(
     String(command('ZADD', 'z', 1.5, 'é')),

@@ -1,4 +1,4 @@
-/** Whose work a sample is counted for. */
+/** Tests how profile samples are attributed to stages. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { cpuCosts, heapCosts } from '../../bench/profile/stages.js';
@@ -7,7 +7,7 @@ const frame = (functionName: string, url: string) => ({
   ...{ functionName, url, scriptId: '1', lineNumber: 0, columnNumber: 0 },
 });
 
-test("Node's frames count for the caller that is ours, and the collector for itself", () => {
+test("Node's frames are attributed to the calling Talus code, and garbage collection to its own stage", () => {
   const nodes = [
     { id: 1, callFrame: frame('(root)', ''), children: [2, 3, 4] },
     { id: 2, callFrame: frame('append', 'file:///t/dist/src/storage/node-files.js'), children: [5] },
@@ -33,7 +33,7 @@ test("Node's frames count for the caller that is ours, and the collector for its
   });
 });
 
-test('bytes are counted the same way', () => {
+test('heap samples are attributed in the same way', () => {
   const talusResult = {
     id: 2,
     callFrame: frame('parse', 'file:///t/dist/src/resp/parser.js'),

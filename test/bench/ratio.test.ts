@@ -1,5 +1,6 @@
 /**
- * A peer that the generator could not keep busy proves nothing good of us: such a goal was once called met.
+ * Tests that a threshold does not count as met if the load generator, rather than the baseline, was the
+ * bottleneck.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -11,7 +12,7 @@ function system(name: string, perSecond: number, generatorCpu: number): SystemSt
   return { name, perSecond, p50Ms: 1, p99Ms: 2, rounds: [round] } as unknown as SystemStats;
 }
 
-test('a goal is met only by a ratio to a peer that was at its own limit, and missed by any that is too small', () => {
+test('a threshold is met only against a saturated baseline, and missed by any ratio that is too low', () => {
   const verdict = (othersPerSecond: number, generatorCpu: number): string => {
     const systems = [system('ours', 45_000, 0.8), system('other', othersPerSecond, generatorCpu)];
     return ratioVerdict(ratio({ systems }, 'ours', 'other'), 0.55);

@@ -1,5 +1,6 @@
 /**
- * The soak's verdict finds a slow leak in a sawtooth, and takes neither the sawtooth nor the start for one.
+ * Tests that the soak test detects a slow leak under a sawtooth pattern, without mistaking the sawtooth or
+ * the warm-up for a leak.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -14,12 +15,12 @@ function samplesOf(valueAt: (atSeconds: number) => number): Sample[] {
 
 const sawtooth = (atSeconds: number): number => 100 + (atSeconds % 45);
 
-test('a sawtooth is flat, and so is what grew in the first half only', () => {
+test('neither a sawtooth nor growth in the first half counts as a leak', () => {
   assert.ok(Math.abs(relativeGrowth(samplesOf(sawtooth))) < 0.02);
   assert.ok(relativeGrowth(samplesOf((at) => Math.min(at, 1500))) <= GROWTH_MAX);
 });
 
-test('tables that grow in steps until they are merged, each time after another while, are flat', () => {
+test('stepwise growth that is compacted at irregular intervals does not count as a leak', () => {
   for (let seed = 0; seed < 100; seed++) {
     const random = seededRandom(seed);
     const cycleSeconds = (): number => 100 + (random.u32() % 100);
@@ -34,11 +35,11 @@ test('tables that grow in steps until they are merged, each time after another w
   }
 });
 
-test('a leak under a sawtooth is found', () => {
+test('a leak under a sawtooth is detected', () => {
   assert.ok(relativeGrowth(samplesOf((at) => sawtooth(at) + at / 60)) > GROWTH_MAX);
 });
 
-test('what falls is not flat upwards, and a short run says nothing', () => {
+test('a falling series has a negative rise, and a short run gives no result', () => {
   assert.ok(relativeGrowth(samplesOf((at) => 2000 - at / 4)) < 0);
   assert.ok(Number.isNaN(relativeGrowth(samplesOf(sawtooth).slice(0, 20))));
 });

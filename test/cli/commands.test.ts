@@ -1,6 +1,4 @@
-/**
- * The commands as users type them, in processes of their own, against a PM process with simulated nodes.
- */
+/** Runs the CLI commands as separate processes against a PM process with fake nodes. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -15,7 +13,7 @@ import { Child, run } from '../../testkit/child.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { freePort } from '../../testkit/ports.js';
 import { eventually } from '../../testkit/wait.js';
-import { startTestNodes } from '../pm/cluster.js';
+import { startTestNodes } from '../pm/grpc-harness.js';
 
 const MAIN = join(dirname(fileURLToPath(import.meta.url)), '../../src/cli/main.js');
 
@@ -28,18 +26,18 @@ async function startPmProcess(context: TestContext) {
   const child = new Child([process.execPath, MAIN, 'pm', ...ports, '--data-dir', directory]);
   context.after(() => child.stop('SIGKILL'));
   const address = `127.0.0.1:${port}`;
-  await eventually('PM answers', async () => (await talus('status', '--pm', address)).code === 0);
+  await eventually('PM responds', async () => (await talus('status', '--pm', address)).code === 0);
   return { child, address, directory };
 }
 
-function assertOneLine(outcome: Outcome, message: RegExp): void {
+function assertFailsWithOneLine(outcome: Outcome, message: RegExp): void {
   assert.equal(outcome.code, 1);
   assert.match(outcome.stderr, /^talus: [^\n]*\n$/);
   assert.match(outcome.stderr, message);
   assert.equal(outcome.stdout, '');
 }
 
-test('a PM process, tables and status from start to stop', async (context) => {
+test('the table and status commands work against a PM process from its start to its shutdown', async (context) => {
   const { child, address, directory } = await startPmProcess(context);
   assert.equal(Number(await readFile(join(directory, 'pid'), 'utf8')), child.pid);
   startTestNodes(context, ['node-1', 'node-2', 'node-3'], { pms: [address] });
@@ -92,17 +90,20 @@ test('a PM process, tables and status from start to stop', async (context) => {
     (await talus('status', '--pm', address)).stdout,
     /node-2.*alive\s+\d+\s+\d+\.\d+\.\d+\n[\s\S]*table users {2}4 slots x 3 replicas/,
   );
-  assertOneLine(await talus('table', 'create', 'users', '--pm', address), /table "users" already exists/);
+  assertFailsWithOneLine(
+    await talus('table', 'create', 'users', '--pm', address),
+    /table "users" already exists/,
+  );
   const quick = await talus('table', 'create', 'quick', '--mode', 'async', '--pm', address);
   assert.equal(quick.stdout, 'table quick created: 1 slot x 3 replicas\n');
   assert.match((await talus('table', 'list', '--pm', address)).stdout, /quick\s+1\s+3\s+async\s+no/);
   assert.match((await talus('status', '--pm', address)).stdout, /table quick .* replicas {2}async/);
-  assertOneLine(
+  assertFailsWithOneLine(
     await talus('table', 'create', 'quick', '--pm', address),
     /already exists in async mode, and a table's mode cannot be changed/,
   );
-  const replicas = (...words: readonly string[]): Promise<Outcome> =>
-    talus('table', 'replicas', 'users', ...words, '--pm', address);
+  const replicas = (...extraArgs: readonly string[]): Promise<Outcome> =>
+    talus('table', 'replicas', 'users', ...extraArgs, '--pm', address);
   assert.equal(
     (await replicas('1')).stdout,
     'table users: 1 replicas desired, slots are being updated in the background\n',
@@ -111,53 +112,62 @@ test('a PM process, tables and status from start to stop', async (context) => {
     (await replicas('1', '--wait')).stdout,
     'table users: 1 replicas desired, all slots have been updated\n',
   );
-  assertOneLine(await replicas('2'), /^talus: replicas: 2 is not valid, expected 1, 3, 5 or 7/);
-  assertOneLine(await replicas('many'), /number: "many" is not valid, expected an integer/);
-  assertOneLine(await talus('table', 'drop', 'users', '--pm', address), /run again with --yes/);
+  assertFailsWithOneLine(await replicas('2'), /^talus: replicas: 2 is not valid, expected 1, 3, 5 or 7/);
+  assertFailsWithOneLine(await replicas('many'), /number: "many" is not valid, expected an integer/);
+  assertFailsWithOneLine(await talus('table', 'drop', 'users', '--pm', address), /run again with --yes/);
   assert.equal(
     (await talus('table', 'drop', 'users', '--yes', '--pm', address)).stdout,
     'table users dropped\n',
   );
 
   const second = ['pm', '--port', address.split(':')[1]!, '--data-dir', `${directory}-2`];
-  assertOneLine(await talus(...second), /in use by another process/);
+  assertFailsWithOneLine(await talus(...second), /in use by another process/);
   assert.equal((await child.stop()).code, 0);
   assert.equal(existsSync(join(directory, 'pid')), false);
 });
 
-test('mistakes on the command line end in one line and exit code 1', async (context) => {
+test('command-line mistakes produce a one-line error and exit code 1', async (context) => {
   const directory = temporaryDirectory(context);
-  const nobody = `127.0.0.1:${await freePort()}`;
-  assertOneLine(await talus('status', '--pm', nobody), /cannot reach a PM at 127\.0\.0\.1:\d+$/m);
-  assertOneLine(
+  const unusedAddress = `127.0.0.1:${await freePort()}`;
+  assertFailsWithOneLine(
+    await talus('status', '--pm', unusedAddress),
+    /cannot reach a PM at 127\.0\.0\.1:\d+$/m,
+  );
+  assertFailsWithOneLine(
     await talus('status', '--pm', 'nonsense'),
     /pm \(from --pm\): "nonsense" is not valid, expected host:port$/m,
   );
-  assertOneLine(await talus('stauts'), /unknown command 'stauts'/);
-  assertOneLine(await talus('status', '--jsno'), /unknown option '--jsno'/);
-  assertOneLine(
+  assertFailsWithOneLine(await talus('stauts'), /unknown command 'stauts'/);
+  assertFailsWithOneLine(await talus('status', '--jsno'), /unknown option '--jsno'/);
+  assertFailsWithOneLine(
     await talus('table', 'drop'),
     /missing required argument 'name' \(usage: talus table drop .*<name>\)/,
   );
-  assertOneLine(
+  assertFailsWithOneLine(
     await talus('pm', '--port', 'x'),
     /port \(from --port\): "x" is not valid, expected an integer/,
   );
-  assertOneLine(await talus('table', 'create', 'x', '--slots', 'many'), /--slots: "many" is not valid/);
-  assertOneLine(await talus('table', 'create', 'x', '--password-prompt'), /requires a terminal/);
+  assertFailsWithOneLine(
+    await talus('table', 'create', 'x', '--slots', 'many'),
+    /--slots: "many" is not valid/,
+  );
+  assertFailsWithOneLine(await talus('table', 'create', 'x', '--password-prompt'), /requires a terminal/);
   await writeFile(`${directory}/file`, '');
   const ports = ['--port', String(await freePort()), '--http-port', String(await freePort())];
-  assertOneLine(
+  assertFailsWithOneLine(
     await talus('pm', '--data-dir', `${directory}/file/x`, ...ports),
     /data-dir .* is not writable/,
   );
 });
 
-test('whoever reads may leave: no stack trace, and the end that a closed pipe makes', async () => {
+test('a closed output pipe ends the command with exit code 141 and no stack trace', async () => {
   const child = spawn(process.execPath, [MAIN, 'help', 'node'], { stdio: ['ignore', 'pipe', 'pipe'] });
   child.stdout.destroy();
-  const [code, said] = await Promise.all([once(child, 'close').then(([code]) => code), text(child.stderr)]);
-  assert.deepEqual([code, said], [141, '']);
+  const [code, stderrText] = await Promise.all([
+    once(child, 'close').then(([code]) => code),
+    text(child.stderr),
+  ]);
+  assert.deepEqual([code, stderrText], [141, '']);
 });
 
 interface StatusDocument {

@@ -1,5 +1,6 @@
 /**
- * Settings: where they come from, which wins, and what a person is told who got one wrong.
+ * Tests configuration loading: the sources of settings, their precedence, and the error messages for invalid
+ * values.
  */
 import assert from 'node:assert/strict';
 import { mkdir, writeFile } from 'node:fs/promises';
@@ -23,7 +24,7 @@ const schema = z.object({
 });
 const base = { TALUS_DATA_DIR: '/d' };
 
-function complaint(run: () => unknown): string {
+function configError(run: () => unknown): string {
   try {
     run();
   } catch (error) {
@@ -31,10 +32,10 @@ function complaint(run: () => unknown): string {
     assert.ok(!error.message.includes('\n'), 'one line');
     return error.message;
   }
-  throw new assert.AssertionError({ message: 'nothing was complained of' });
+  throw new assert.AssertionError({ message: 'no error was thrown' });
 }
 
-test('a flag beats the environment, that beats the file, that beats the default', async (context) => {
+test('flags override the environment, which overrides the file, which overrides the default', async (context) => {
   const file = `${temporaryDirectory(context)}/c.yaml`;
   await writeFile(file, 'port: 1\nlog-level: warn\ndata-dir: /from-file\n');
   assert.equal(loadConfig(schema, { env: base }).port, 9300);
@@ -49,50 +50,50 @@ test('a flag beats the environment, that beats the file, that beats the default'
   assert.equal(loadConfig(schema, { file, env: { TALUS_PORT: '2' }, flags: { port: '3' } }).port, 3);
 });
 
-test('text from flags and the environment is read as the type of its key', () => {
+test('text from flags and the environment is parsed as the type of its setting', () => {
   const env = { ...base, TALUS_IS_READY: 'true', TALUS_PEERS: 'a:1, b:2' };
   const config = loadConfig(schema, { env, flags: { port: '77' } });
   assert.deepEqual([config.isReady, config.peers, config.port], [true, ['a:1', 'b:2'], 77]);
 });
 
-test('a complaint names the key, where the value came from, the value, and what was expected', async (context) => {
+test('an error names the setting, the source of the value, the value and what was expected', async (context) => {
   const file = `${temporaryDirectory(context)}/c.yaml`;
   await writeFile(file, 'port: many\n');
   assert.equal(
-    complaint(() => loadConfig(schema, { file, env: base })),
+    configError(() => loadConfig(schema, { file, env: base })),
     `port (from ${file}, line 1): "many" is not valid, expected an integer from 1 to 65535`,
   );
   assert.equal(
-    complaint(() => loadConfig(schema, { env: { ...base, TALUS_LOG_LEVEL: 'loud' } })),
+    configError(() => loadConfig(schema, { env: { ...base, TALUS_LOG_LEVEL: 'loud' } })),
     'log-level (from TALUS_LOG_LEVEL): "loud" is not valid, expected one of info, warn',
   );
   assert.equal(
-    complaint(() => loadConfig(schema, { env: base, flags: { isReady: 'maybe' } })),
+    configError(() => loadConfig(schema, { env: base, flags: { isReady: 'maybe' } })),
     'is-ready (from --is-ready): "maybe" is not valid, expected true or false',
   );
   assert.match(
-    complaint(() => loadConfig(schema, {})),
+    configError(() => loadConfig(schema, {})),
     /^data-dir is required .*TALUS_DATA_DIR/,
   );
 });
 
-test('an unknown key is refused with the nearest one, and what is no mapping or no YAML as such', async (context) => {
+test('an unknown key is rejected with a suggestion, and invalid YAML is reported as such', async (context) => {
   const directory = temporaryDirectory(context);
   const withText = async (text: string): Promise<string> => {
     await writeFile(`${directory}/c.yaml`, text);
-    return complaint(() => loadConfig(schema, { file: `${directory}/c.yaml`, env: base }));
+    return configError(() => loadConfig(schema, { file: `${directory}/c.yaml`, env: base }));
   };
   assert.match(await withText('prot: 1\n'), /unknown key prot, did you mean port\?$/);
   assert.match(await withText('logLevel: info\n'), /unknown key logLevel, did you mean log-level\?$/);
   assert.match(await withText('- a\n- b\n'), /expected "key: value" lines$/);
   assert.match(await withText('a: [\n'), /invalid YAML/);
   assert.match(
-    complaint(() => loadConfig(schema, { file: `${directory}/none.yaml` })),
+    configError(() => loadConfig(schema, { file: `${directory}/none.yaml` })),
     /cannot read .*none\.yaml/,
   );
 });
 
-test('a secret comes from the environment or a file of its own, never from a flag, the YAML, or a message', async (context) => {
+test('a secret is read only from the environment or its own file, and never appears in an error', async (context) => {
   const directory = temporaryDirectory(context);
   await writeFile(`${directory}/token`, 'sesame\n');
   await writeFile(`${directory}/c.yaml`, `data-dir: /d\ncluster-token-file: ${directory}/token\n`);
@@ -104,15 +105,15 @@ test('a secret comes from the environment or a file of its own, never from a fla
     loadConfig(schema, { env: { ...base, TALUS_CLUSTER_TOKEN: 'open' }, flags }).clusterToken,
     'sesame',
   );
-  const inline = complaint(() => loadConfig(schema, { file: `${directory}/inline.yaml` }));
+  const inline = configError(() => loadConfig(schema, { file: `${directory}/inline.yaml` }));
   assert.match(inline, /use cluster-token-file or TALUS_CLUSTER_TOKEN/);
-  const empty = complaint(() => loadConfig(schema, { env: { ...base, TALUS_CLUSTER_TOKEN: '' } }));
+  const empty = configError(() => loadConfig(schema, { env: { ...base, TALUS_CLUSTER_TOKEN: '' } }));
   assert.match(empty, /cluster-token \(from TALUS_CLUSTER_TOKEN\): its value is not valid/);
   const names = addConfigOptions(new Command(), schema).options.map((option) => option.long);
   assert.ok(names.includes('--cluster-token-file') && !names.includes('--cluster-token'));
 });
 
-test('a file as Windows, old editors and web pages leave it is read as meant', async (context) => {
+test('files with a byte order mark, UTF-16, other line endings or non-breaking spaces are read correctly', async (context) => {
   const directory = temporaryDirectory(context);
   const text = '# Münster\nport: 77\ndata-dir: /d/ä\npeers:\n  - a:1\n  - b:2\n';
   const utf16 = Buffer.from(`\ufeff${text}`, 'utf16le');
@@ -129,22 +130,22 @@ test('a file as Windows, old editors and web pages leave it is read as meant', a
     const { port, dataDir, peers } = loadConfig(schema, { file: `${directory}/c.yaml` });
     assert.deepEqual([port, dataDir, peers], [77, '/d/ä', ['a:1', 'b:2']], name);
   }
-  // A comment may hold anything; a value that lost letters may not be used.
+  // A comment may contain invalid UTF-8, but a value must not.
   await writeFile(`${directory}/c.yaml`, Buffer.from('# Münster\ndata-dir: /d\n', 'latin1'));
   assert.equal(loadConfig(schema, { file: `${directory}/c.yaml` }).dataDir, '/d');
   await writeFile(`${directory}/c.yaml`, Buffer.from('data-dir: /d/ä\n', 'latin1'));
   assert.match(
-    complaint(() => loadConfig(schema, { file: `${directory}/c.yaml` })),
+    configError(() => loadConfig(schema, { file: `${directory}/c.yaml` })),
     /^data-dir \(from .*expected text in UTF-8$/,
   );
   await writeFile(`${directory}/c.yaml`, 'data-dir:\n');
   assert.match(
-    complaint(() => loadConfig(schema, { file: `${directory}/c.yaml` })),
+    configError(() => loadConfig(schema, { file: `${directory}/c.yaml` })),
     /^data-dir \(from .*\): null is not valid, expected a value$/,
   );
 });
 
-test('names may look like numbers, sizes have units, and switches are said in any way', async (context) => {
+test('names may look like numbers, sizes accept units, and booleans accept common spellings', async (context) => {
   const file = `${temporaryDirectory(context)}/node.yaml`;
   const text = [
     'name: 007 # the seventh',
@@ -166,24 +167,24 @@ test('names may look like numbers, sizes have units, and switches are said in an
   assert.deepEqual([config.snapshotBytesPerSecond, config.protectedMode], [2 ** 21, false]);
   await writeFile(file, `${text}\nlog-tail-bytes: 64 sheep\n`);
   assert.equal(
-    complaint(() => loadConfig(nodeConfigSchema, { file })),
+    configError(() => loadConfig(nodeConfigSchema, { file })),
     `log-tail-bytes (from ${file}, line 8): "64 sheep" is not valid, expected a size in bytes or with a unit (such as 64mb), at least 1024`,
   );
 });
 
-test('a password is the one that was typed, however its file was saved, or is refused', async (context) => {
+test('a password file is decoded from UTF-8 or UTF-16, and rejected in other encodings', async (context) => {
   const path = `${temporaryDirectory(context)}/password`;
-  const word = 'pässword 1';
-  const wide = Buffer.from(`${word}\r\n`, 'utf16le');
-  for (const form of [word, `\ufeff${word}`, wide, Buffer.from(wide).swap16()]) {
+  const password = 'pässword 1';
+  const wide = Buffer.from(`${password}\r\n`, 'utf16le');
+  for (const form of [password, `\ufeff${password}`, wide, Buffer.from(wide).swap16()]) {
     await writeFile(path, form);
-    assert.equal(readSecretFile(path), word);
+    assert.equal(readSecretFile(path), password);
   }
-  await writeFile(path, Buffer.from(word, 'latin1'));
+  await writeFile(path, Buffer.from(password, 'latin1'));
   assert.throws(() => readSecretFile(path), /password contains invalid characters; save it as UTF-8/);
 });
 
-test('a secret is what stands in its line; blanks at its ends are told', async (context) => {
+test('line endings are stripped from a secret, and surrounding spaces in a password are reported', async (context) => {
   const path = `${temporaryDirectory(context)}/secret`;
   const env = { ...base, TALUS_CLUSTER_TOKEN_FILE: path };
   for (const form of ['sesame', 'sesame\r\n', '\ufeffsesame\n\n', 'sesame\n  \n']) {
@@ -191,7 +192,7 @@ test('a secret is what stands in its line; blanks at its ends are told', async (
     assert.equal(loadConfig(schema, { env }).clusterToken, 'sesame');
   }
   await writeFile(path, 'sesame \n');
-  assert.equal(loadConfig(schema, { env }).clusterToken, 'sesame', 'no token holds blanks');
+  assert.equal(loadConfig(schema, { env }).clusterToken, 'sesame', 'tokens are trimmed');
   const notes: string[] = [];
   const sources = {
     env: { TALUS_DEFAULT_TABLE_PASSWORD_FILE: path },
@@ -201,27 +202,31 @@ test('a secret is what stands in its line; blanks at its ends are told', async (
   assert.match(notes.join('\n'), /^.*secret has leading or trailing whitespace[^\n]*$/);
 });
 
-/** As a shell reads it: `$`, and the name in braces. */
+/** Returns a path that starts with a shell variable in braces. */
 function braced(name: string): string {
   return `$\{${name}}/talus`;
 }
 
-test('home is filled in as a shell would, other variables are refused, and a folder of that very name is left alone', async (context) => {
+test('the home directory is expanded, and other variables are rejected unless a directory has that literal name', async (context) => {
   const dirOf = (dataDir: string): string => loadConfig(schema, { flags: { dataDir } }).dataDir;
   for (const form of ['~/talus', '$HOME/talus', braced('HOME')])
     assert.equal(dirOf(form), `${homedir()}/talus`);
   assert.equal(dirOf('/srv/a~b'), '/srv/a~b');
   for (const form of ['~somebody/talus', '/srv/$CLUSTER/1', '/srv/$(POD)', `~/${braced('NODE')}`])
     assert.match(
-      complaint(() => dirOf(form)),
+      configError(() => dirOf(form)),
       /^data-dir \(from --data-dir\): ".*expected a path without variables/,
     );
   const directory = `${temporaryDirectory(context)}/$CLUSTER`;
   await mkdir(directory);
-  assert.equal(dirOf(directory), directory, 'an earlier version made it, and its data is in there');
+  assert.equal(
+    dirOf(directory),
+    directory,
+    'an earlier version created this directory and stored data in it',
+  );
 });
 
-test("what Kubernetes sets for a Service named talus is nobody's setting", async (context) => {
+test('variables that Kubernetes sets for a Service named talus are ignored', async (context) => {
   const file = `${temporaryDirectory(context)}/c.yaml`;
   await writeFile(file, 'port: 77\n');
   const notes: string[] = [];
@@ -233,13 +238,13 @@ test("what Kubernetes sets for a Service named talus is nobody's setting", async
   assert.throws(() => load('http://10.0.0.7'), ConfigError);
 });
 
-test('addresses of PM are host:port, in any kind of list', () => {
-  const pmOf = (given: string): readonly string[] =>
-    loadConfig(nodeConfigSchema, { flags: { pm: given } }).pm;
+test('PM addresses are host:port, separated by commas or spaces', () => {
+  const pmOf = (configured: string): readonly string[] =>
+    loadConfig(nodeConfigSchema, { flags: { pm: configured } }).pm;
   assert.deepEqual(pmOf('a:9300 b:9300,  [::1]:9300'), ['a:9300', 'b:9300', '[::1]:9300']);
   for (const wrong of ['a', 'http://a:9300', 'a:9300/x', 'a:', '::1:9300', ''])
     assert.match(
-      complaint(() => pmOf(wrong)),
+      configError(() => pmOf(wrong)),
       /^pm \(from --pm\): .*(host:port|a value)$/,
       wrong,
     );
@@ -250,21 +255,24 @@ test('addresses of PM are host:port, in any kind of list', () => {
     assert.equal(loadConfig(nodeConfigSchema, { flags: { host } }).host, host);
   for (const host of ['http://node-1', '10.0.0.7:9221', 'a b', ''])
     assert.match(
-      complaint(() => loadConfig(nodeConfigSchema, { flags: { host } })),
+      configError(() => loadConfig(nodeConfigSchema, { flags: { host } })),
       /without a port|a value/,
     );
 });
 
-test('a schema that wants to know is told which file a secret came from', async (context) => {
+test('a schema can receive the path of the file that a secret was read from', async (context) => {
   const directory = temporaryDirectory(context);
   await writeFile(`${directory}/token`, 'first\nsecond\n');
-  const given = loadConfig(pmConfigSchema, { flags: { clusterTokenFile: `${directory}/token` } });
-  assert.deepEqual([given.clusterToken, given.clusterTokenFile], ['first\nsecond', `${directory}/token`]);
-  const told = loadConfig(pmConfigSchema, { env: { TALUS_CLUSTER_TOKEN: 'x' } });
-  assert.deepEqual([told.clusterToken, told.clusterTokenFile], ['x', undefined]);
+  const configured = loadConfig(pmConfigSchema, { flags: { clusterTokenFile: `${directory}/token` } });
+  assert.deepEqual(
+    [configured.clusterToken, configured.clusterTokenFile],
+    ['first\nsecond', `${directory}/token`],
+  );
+  const fromEnvironment = loadConfig(pmConfigSchema, { env: { TALUS_CLUSTER_TOKEN: 'x' } });
+  assert.deepEqual([fromEnvironment.clusterToken, fromEnvironment.clusterTokenFile], ['x', undefined]);
 });
 
-test('every key of PM is an option with a description and a default that is valid', () => {
+test('every PM setting is an option with a description and a valid default', () => {
   const command = addConfigOptions(new Command(), pmConfigSchema);
   for (const option of command.options) assert.ok(option.description.length > 5, option.long);
   const names = command.options.map(({ long }) => long!.slice(2));
@@ -274,7 +282,7 @@ test('every key of PM is an option with a description and a default that is vali
   const config = loadConfig(pmConfigSchema, {});
   assert.deepEqual([config.port, config.dataDir, config.bootstrapNodes], [9300, './data/pm-1', 3]);
   assert.match(
-    complaint(() => loadConfig(pmConfigSchema, { flags: { metadata: 'zookeeper' } })),
+    configError(() => loadConfig(pmConfigSchema, { flags: { metadata: 'zookeeper' } })),
     /etcd:\/\/host:port/,
   );
 });

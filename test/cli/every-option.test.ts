@@ -1,6 +1,6 @@
 /**
- * Every command of the command line runs with each of its options against a real cluster: an option that its command reads as another type
- * than it is given shows up here. A new command or option fails this test until a line uses it.
+ * Runs every CLI command with each of its options against a real cluster, which catches options that are read
+ * as the wrong type. A new command or option fails this test until a line here uses it.
  */
 import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
@@ -18,15 +18,18 @@ import { Child } from '../../testkit/child.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import type { LineOutcome } from './lines-process.js';
 
-/** Between a node's RESP port and that of its peers. */
+/** Offset from a node's RESP port to its peer port. */
 const PEER_OFFSET = 200;
 const MAIN = join(packageRoot(), 'bin', 'talus.js');
 const LINES_PROCESS = fileURLToPath(new URL('lines-process.js', import.meta.url));
 
-/** `ends`: what the command prints, or the error it ends with. */
-type Line = readonly [words: string, ends: RegExp];
+/** A command line, and a pattern that its output or its error must match. */
+type Line = readonly [commandLine: string, expected: RegExp];
 
-/** In this order: later lines use what earlier ones made. FOLDER, PASSWORD, PORT and PEER are filled in, and PM's address is appended. */
+/**
+ * The lines run in order, and later ones depend on earlier ones. FOLDER, PASSWORD, PORT and PEER are
+ * substituted, and PM's address is appended.
+ */
 const ADMIN_LINES: readonly Line[] = [
   ['status --json', /^\{"clusterId"/],
   ['top --once --rows 2', /commands\/s/],
@@ -85,15 +88,18 @@ const OTHER_LINES: readonly Line[] = [
   ['pm recover --from-nodes 127.0.0.1:PEER --without node-2 --data-dir FOLDER/lost', /missing cluster token/],
 ];
 
-/** These run until they are ended. */
-const LASTING_LINES: readonly Line[] = [
+/** These commands run until they are stopped. */
+const LONG_RUNNING_LINES: readonly Line[] = [
   ['status --watch', /AT RISK|every slot has a leader/],
   ['backup FOLDER/again --every 1', /backup completed as of[\s\S]*backup completed as of/],
 ];
 
-/** Options of `talus node`, `pm` and `start` are settings, which config.test.ts covers; machines.test.ts has the others'. */
+/**
+ * The options of `talus node`, `pm` and `start` are settings, which config.test.ts covers.
+ * init-and-join.test.ts covers the others.
+ */
 const RUN_PROCESSES = ['start', 'node', 'pm', 'init', 'join', 'ticket'];
-/** They say how to reach PM, and must be right for all the other lines to work. */
+/** The options for connecting to PM, which the other lines already depend on. */
 const COMMON = ['pm', 'cluster-token-file', 'tls-cert-file', 'tls-key-file', 'tls-ca-file'];
 
 test('every command runs with each of its options', async (context) => {
@@ -106,35 +112,39 @@ test('every command runs with each of its options', async (context) => {
   context.after(() => cluster.stop());
   const token = join(directory, 'data', 'cluster-token');
   assert.notEqual(await readFile(token, 'utf8'), '');
-  const filled = (words: string): readonly string[] =>
-    words
+  const expand = (commandLine: string): readonly string[] =>
+    commandLine
       .replaceAll('FOLDER', directory)
       .replaceAll('PASSWORD', password)
       .replaceAll('PORT', String(cluster.ports[0]))
       .replaceAll('PEER', String(cluster.ports[0]! + PEER_OFFSET))
       .split(' ');
-  const reach = ['--pm', cluster.pm, '--cluster-token-file', token];
+  const connectionArgs = ['--pm', cluster.pm, '--cluster-token-file', token];
   const lines = [...ADMIN_LINES, ...OTHER_LINES];
-  const asked = lines.map(([words], at) => [...filled(words), ...(at < ADMIN_LINES.length ? reach : [])]);
-  const outcomes = await outcomesOf(asked);
-  assert.equal(outcomes.length, lines.length, 'a line ended the process');
-  const surprises = outcomes.flatMap(({ stdout, error }, at) => {
-    const [words, ends] = lines[at]!;
+  const invocations = lines.map(([commandLine], at) => [
+    ...expand(commandLine),
+    ...(at < ADMIN_LINES.length ? connectionArgs : []),
+  ]);
+  const outcomes = await outcomesOf(invocations);
+  assert.equal(outcomes.length, lines.length, 'a command terminated the process');
+  const failures = outcomes.flatMap(({ stdout, error }, at) => {
+    const [commandLine, expected] = lines[at]!;
     const reply = stdout === '' ? (error ?? '') : stdout;
-    // Users' mistakes are told by errors of other kinds.
-    const isMistakeOfOurs = /^(Type|Range|Reference|Syntax)Error/.test(error ?? '');
-    return ends.test(reply) && !isMistakeOfOurs ? [] : [`${words}: ${reply}`];
+    // User errors are reported with other error classes.
+    const isProgrammingError = /^(Type|Range|Reference|Syntax)Error/.test(error ?? '');
+    return expected.test(reply) && !isProgrammingError ? [] : [`${commandLine}: ${reply}`];
   });
-  assert.deepEqual(surprises, []);
-  assert.ok(!existsSync(join(directory, 'moved')), "a dry run has created the new PM's folder");
-  for (const [words, ends] of LASTING_LINES) await saysSoon([...filled(words), ...reach], ends);
+  assert.deepEqual(failures, []);
+  assert.ok(!existsSync(join(directory, 'moved')), "a dry run created the new PM's directory");
+  for (const [commandLine, expected] of LONG_RUNNING_LINES)
+    await assertPrints([...expand(commandLine), ...connectionArgs], expected);
 });
 
-test('the lines of this test use every option that there is', () => {
+test('this test covers every option of every command', () => {
   const used = new Map<string, string>();
-  for (const [words] of [...ADMIN_LINES, ...OTHER_LINES, ...LASTING_LINES]) {
-    const command = commandOf(createProgram(), words.split(' '));
-    used.set(command, `${used.get(command) ?? ''} ${words} `);
+  for (const [commandLine] of [...ADMIN_LINES, ...OTHER_LINES, ...LONG_RUNNING_LINES]) {
+    const command = commandOf(createProgram(), commandLine.split(' '));
+    used.set(command, `${used.get(command) ?? ''} ${commandLine} `);
   }
   for (const [name, command] of commandsOf(createProgram())) {
     if (command.commands.length > 0 || RUN_PROCESSES.includes(name)) continue;
@@ -169,7 +179,7 @@ async function outcomesOf(lines: readonly (readonly string[])[]): Promise<readon
   return outcomes;
 }
 
-async function saysSoon(words: readonly string[], expected: RegExp): Promise<void> {
-  const child = new Child([process.execPath, MAIN, ...words]);
+async function assertPrints(commandLine: readonly string[], expected: RegExp): Promise<void> {
+  const child = new Child([process.execPath, MAIN, ...commandLine]);
   await child.waitFor(() => expected.test(child.stdout)).finally(() => child.signal('SIGTERM'));
 }

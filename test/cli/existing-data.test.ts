@@ -1,4 +1,7 @@
-/** No command creates an empty node on top of existing data, and the adoption of a restored cluster can be resumed. */
+/**
+ * No command creates an empty node on top of existing data, and the adoption of a restored cluster can be
+ * resumed.
+ */
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -14,7 +17,7 @@ import type { Topology } from '../../src/cluster/topology.js';
 import { toStoredIdentity } from '../../src/node/identity/data-directory.js';
 import { lockDirectory } from '../../src/runtime/directory-lock.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
-import { address } from '../pm/world.js';
+import { address } from '../pm/pm-harness.js';
 
 const TOPOLOGY: Topology = {
   clusterId: 'restored',
@@ -65,7 +68,7 @@ test('a new node is rejected in a directory with any kind of Talus data', async 
   assert.doesNotThrow(() => rejectExistingData(join(harmless, 'missing')));
 });
 
-test('an interrupted adoption resumes, and `talus start` stays away from the directory', async (context) => {
+test('an interrupted adoption resumes, and `talus start` rejects the directory', async (context) => {
   const directory = await directoryWith(context, RESTORED);
   assert.doesNotThrow(() => rejectNodeDirectory(directory));
   mkdirSync(join(directory, 'keys'));

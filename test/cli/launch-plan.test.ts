@@ -1,5 +1,6 @@
 /**
- * `talus start` looks at what each of its processes will run with before it writes anything: the environment reaches them all.
+ * `talus start` validates the effective settings of all its processes before it writes anything, because its
+ * environment applies to all of them.
  */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
@@ -24,7 +25,7 @@ async function settingsOf(context: TestContext): Promise<LaunchSettings & { read
   return { directory, port, pm: { port: port + 600 }, nodes };
 }
 
-test('a variable of which no cluster of its own can be made is refused by name, and nothing is written', async (context) => {
+test('a variable that prevents a local cluster is rejected by name, and nothing is written', async (context) => {
   const settings = await settingsOf(context);
   const stray = `${settings.port + 700}`;
   for (const [name, value, message] of [
@@ -44,7 +45,7 @@ test('a variable of which no cluster of its own can be made is refused by name, 
   }
 });
 
-test('variables that a cluster can be made with go on working', async (context) => {
+test('variables that are compatible with a local cluster take effect', async (context) => {
   const settings = await settingsOf(context);
   const planned = (env: Readonly<Record<string, string>>): Promise<LaunchPlan> => planLaunch(settings, env);
   const pm = `localhost:${settings.port + 600}`;
@@ -53,7 +54,7 @@ test('variables that a cluster can be made with go on working', async (context) 
   assert.equal((await planned({ TALUS_DEFAULT_TABLE_REPLICAS: '1' })).pm.defaultTableReplicas, 1);
 });
 
-test('what somebody added to a file stays in it, and counts', async (context) => {
+test('settings that a user added to a configuration file are preserved and applied', async (context) => {
   const settings = await settingsOf(context);
   const file = join(settings.directory, 'node-2', 'node.yaml');
   await mkdir(join(settings.directory, 'node-2'), { recursive: true });

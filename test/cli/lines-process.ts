@@ -1,12 +1,12 @@
 /**
- * Runs command lines one after the other in this one process, which takes a tenth of the time of a process for each: they come as JSON in the
- * first argument, and what each printed or failed with goes to the parent.
+ * Runs CLI command lines in sequence in one process, which is ten times faster than one process per line. The
+ * lines are passed as JSON in the first argument. The output or error of each is sent to the parent process.
  */
 import { createProgram } from '../../src/cli/program.js';
 
 export interface LineOutcome {
   readonly stdout: string;
-  /** Stack and all; undefined: it succeeded. */
+  /** The error with its stack trace, or undefined if the command succeeded. */
   readonly error: string | undefined;
 }
 
@@ -16,11 +16,11 @@ process.stdout.write = (chunk: string | Uint8Array): boolean => {
   return true;
 };
 
-for (const words of JSON.parse(process.argv[2]!) as readonly (readonly string[])[]) {
+for (const args of JSON.parse(process.argv[2]!) as readonly (readonly string[])[]) {
   printed = '';
   let error: string | undefined;
   try {
-    await createProgram().parseAsync(words, { from: 'user' });
+    await createProgram().parseAsync(args, { from: 'user' });
   } catch (cause) {
     error = String((cause as Error).stack ?? cause);
   }

@@ -1,11 +1,9 @@
-/**
- * Password hashes: verified, salted, and harmless when forged.
- */
+/** Tests password hashes: verification, salting, and the handling of malformed hashes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { hashPassword, verifyPassword } from '../../src/util/password.js';
 
-test('a password is verified against its own hash, and only that one', async () => {
+test('only the correct password matches a hash', async () => {
   const stored = await hashPassword('sésame');
   assert.match(stored, /^scrypt\$16384\$8\$5\$[\w-]{22}\$[\w-]{43}$/);
   assert.equal(await verifyPassword('sésame', stored), true);
@@ -13,19 +11,19 @@ test('a password is verified against its own hash, and only that one', async () 
   assert.equal(await verifyPassword('', stored), false);
 });
 
-test('a hash of an earlier cost, as clusters have it stored, is verified', async () => {
+test('a stored hash with earlier cost parameters is still verified', async () => {
   const stored = 'scrypt$16384$8$1$MDEyMzQ1Njc4OWFiY2RlZg$Qnoqx0b3tH2w14WMUZPYs9OHLt6oL54luRWaNhh77iw';
   assert.equal(await verifyPassword('sésame', stored), true);
   assert.equal(await verifyPassword('sesame', stored), false);
 });
 
-test('the same password gets another hash each time', async () => {
+test('the same password gets a different hash each time', async () => {
   assert.notEqual(await hashPassword('x'), await hashPassword('x'));
 });
 
-test('what is no hash, costs too much or is cut short verifies nothing and throws nothing', async () => {
+test('a malformed, too expensive or truncated hash matches no password and does not throw', async () => {
   const good = await hashPassword('x');
-  const forged = [
+  const malformed = [
     '',
     'plain',
     good.replace('scrypt', 'md5'),
@@ -34,5 +32,5 @@ test('what is no hash, costs too much or is cut short verifies nothing and throw
     good.slice(0, -30),
     good.replace('$8$5$', '$8$0$'),
   ];
-  for (const stored of forged) assert.equal(await verifyPassword('x', stored), false, stored);
+  for (const stored of malformed) assert.equal(await verifyPassword('x', stored), false, stored);
 });

@@ -1,4 +1,7 @@
-/** docs/reference/settings.md names every setting and metric as the program does, and the program takes the files of docs/guides/operations.md. */
+/**
+ * Checks that docs/reference/settings.md matches the program's settings and metrics, and that the program
+ * accepts the configuration files in docs/guides/operations.md.
+ */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,7 +19,7 @@ test('the tables of docs/reference/settings.md are up to date (node dist/test/cl
 
 const OPERATIONS = join(packageRoot(), 'docs/guides/operations.md');
 
-test('the program takes the YAML of docs/guides/operations.md', () => {
+test('the program accepts the YAML examples in docs/guides/operations.md', () => {
   const files = [
     ...readFileSync(OPERATIONS, 'utf8').matchAll(/^```yaml\n# (node|pm)\.yaml[^\n]*\n([\s\S]*?)^```/gm),
   ];
@@ -24,7 +27,7 @@ test('the program takes the YAML of docs/guides/operations.md', () => {
     files.map(([, process]) => process),
     ['node', 'pm'],
   );
-  // The files that hold them are not here.
+  // The secret files that the examples refer to do not exist here.
   const env = { TALUS_CLUSTER_TOKEN: 'a', TALUS_DEFAULT_TABLE_PASSWORD: 'b' };
   for (const [, process, text = ''] of files) {
     const schema = process === 'node' ? nodeConfigSchema : pmConfigSchema;

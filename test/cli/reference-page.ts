@@ -1,6 +1,6 @@
 /**
- * The tables of docs/reference/settings.md, made from the settings' schemas and the metrics' own texts. Run with `--write` to bring the page up
- * to date; a test compares the two.
+ * The tables of docs/reference/settings.md, made from the settings' schemas and the metrics' own texts. Run
+ * with `--write` to bring the page up to date; a test compares the two.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -37,7 +37,9 @@ export function withReference(page: string): string {
   return `${before}${BEGIN}${reference()}${END}${after}`;
 }
 
-/** These fit the machine as they are, or follow from others: for whoever looks for the reason of something. */
+/**
+ * These fit the machine as they are, or follow from others: for whoever looks for the reason of something.
+ */
 const TUNED: ReadonlySet<string> = new Set(
   `
   election-timeout-ms heartbeat-ms lease-ms async-send-ms spare-send-ms quiesce-after-ms peer-silence-ms proposal-bytes-max

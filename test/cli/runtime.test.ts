@@ -1,4 +1,7 @@
-/** Checks that depend on the version of Node.js and on the operating system. cluster/node-versions.long.ts runs real versions. */
+/**
+ * Checks that depend on the version of Node.js and on the operating system. cluster/node-versions.long.ts
+ * runs real versions.
+ */
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -15,8 +18,8 @@ test('versions of Node.js below the one in `engines` are rejected', () => {
 });
 
 test('on Windows, servers are rejected and admin commands are not', () => {
-  for (const words of [['start'], ['init'], ['join', 'a:1', 't'], ['node', '--port', '1'], ['pm']])
-    assert.match(unsupportedRuntime('24.0.0', 'win32', words), /use WSL 2/);
-  for (const words of [['status'], ['node', 'list'], ['start', '--help']])
-    assert.equal(unsupportedRuntime('24.0.0', 'win32', words), undefined);
+  for (const args of [['start'], ['init'], ['join', 'a:1', 't'], ['node', '--port', '1'], ['pm']])
+    assert.match(unsupportedRuntime('24.0.0', 'win32', args), /use WSL 2/);
+  for (const args of [['status'], ['node', 'list'], ['start', '--help']])
+    assert.equal(unsupportedRuntime('24.0.0', 'win32', args), undefined);
 });

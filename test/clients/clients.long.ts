@@ -1,5 +1,8 @@
-/** Client libraries as people install them do their everyday work, through the death of a leader. */
+/** Runs common client libraries through typical usage and a leader failure. */
 import { test } from 'node:test';
-import { survive } from './crowd.js';
+import { runLeaderFailure } from './leader-failure.js';
 
-test('every client works with its defaults, hears only what it may hear, and loses nothing', survive);
+test(
+  'every client library works with its defaults, sees only permitted errors and loses no write',
+  runLeaderFailure,
+);

@@ -1,5 +1,6 @@
 /**
- * Node's client libraries in the versions that are in use, each with its defaults, single and cluster, in this process.
+ * Runs the common versions of the Node.js client libraries in this process, with default options, in
+ * standalone and cluster mode.
  */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,35 +12,35 @@ import * as redis6 from 'redis-6';
 import type { Mode } from './programs.js';
 import { STOP_KEY, Worker } from './worker.js';
 
-/** One library's way to the everyday flow, and to what comes after it. */
+/** A common interface over the client libraries. */
 interface Client {
-  flow(tag: string): Promise<void>;
+  runBasicCommands(tag: string): Promise<void>;
   set(key: string, value: string): Promise<unknown>;
   get(key: string): Promise<string | null>;
   close(): void;
 }
 
-type Connect = (mode: Mode, port: number, told: (error: Error) => void) => Promise<Client>;
+type Connect = (mode: Mode, port: number, onError: (error: Error) => void) => Promise<Client>;
 
 export const NODE_CLIENTS: Readonly<Record<string, Connect>> = {
-  'ioredis-5': (mode, port, told) => ioredis(ioredis5 as unknown as typeof ioredis6, mode, port, told),
-  'ioredis-6': (mode, port, told) => ioredis(ioredis6, mode, port, told),
-  'node-redis-4': (mode, port, told) => nodeRedis(redis4 as unknown as typeof redis6, mode, port, told),
-  'node-redis-5': (mode, port, told) => nodeRedis(redis5 as unknown as typeof redis6, mode, port, told),
-  'node-redis-6': (mode, port, told) => nodeRedis(redis6, mode, port, told),
+  'ioredis-5': (mode, port, onError) => ioredis(ioredis5 as unknown as typeof ioredis6, mode, port, onError),
+  'ioredis-6': (mode, port, onError) => ioredis(ioredis6, mode, port, onError),
+  'node-redis-4': (mode, port, onError) => nodeRedis(redis4 as unknown as typeof redis6, mode, port, onError),
+  'node-redis-5': (mode, port, onError) => nodeRedis(redis5 as unknown as typeof redis6, mode, port, onError),
+  'node-redis-6': (mode, port, onError) => nodeRedis(redis6, mode, port, onError),
 };
 
 async function ioredis(
   { Redis, Cluster }: typeof ioredis6,
   mode: Mode,
   port: number,
-  told: (error: Error) => void,
+  onError: (error: Error) => void,
 ): Promise<Client> {
   const client =
     mode === 'single' ? new Redis(port, '127.0.0.1') : new Cluster([{ host: '127.0.0.1', port }]);
-  client.on('error', told);
+  client.on('error', onError);
   return {
-    async flow(tag) {
+    async runBasicCommands(tag) {
       assert.equal(await client.set(`${tag}text`, 'hello', 'EX', 100), 'OK');
       assert.equal(await client.incrby(`${tag}count`, 5), 5);
       await client.hset(`${tag}hash`, { a: 1, b: 2 });
@@ -66,16 +67,16 @@ async function nodeRedis(
   { createClient, createCluster }: typeof redis6,
   mode: Mode,
   port: number,
-  told: (error: Error) => void,
+  onError: (error: Error) => void,
 ): Promise<Client> {
   const url = `redis://127.0.0.1:${port}`;
-  // A cluster has the commands of a client.
-  const made = mode === 'single' ? createClient({ url }) : createCluster({ rootNodes: [{ url }] });
-  const client = made as ReturnType<typeof createClient>;
-  client.on('error', told);
+  // A cluster client has the same commands as a standalone client.
+  const created = mode === 'single' ? createClient({ url }) : createCluster({ rootNodes: [{ url }] });
+  const client = created as ReturnType<typeof createClient>;
+  client.on('error', onError);
   await client.connect();
   return {
-    async flow(tag) {
+    async runBasicCommands(tag) {
       assert.equal(await client.set(`${tag}text`, 'hello', { EX: 100 }), 'OK');
       assert.equal(await client.incrBy(`${tag}count`, 5), 5);
       await client.hSet(`${tag}hash`, { a: 1, b: 2 });
@@ -88,17 +89,17 @@ async function nodeRedis(
       await client.zAdd(`${tag}scores`, half);
       assert.deepEqual({ ...(await client.zRangeWithScores(`${tag}scores`, 0, -1))[0] }, half);
       assert.deepEqual(await client.mGet([`${tag}text`, `${tag}none`]), ['hello', null]);
-      await documents(client, `${tag}order`);
+      await checkJsonCommands(client, `${tag}order`);
     },
     set: (key, value) => client.set(key, value),
     get: (key) => client.get(key),
-    // Version 4 has no destroy.
+    // Version 4 has no `destroy`.
     close: () => void (client.destroy?.() ?? client.disconnect()),
   };
 }
 
-/** An order that is filled, priced and read by its parts. */
-async function documents(client: ReturnType<typeof redis6.createClient>, key: string): Promise<void> {
+/** Creates, updates and reads a JSON document. */
+async function checkJsonCommands(client: ReturnType<typeof redis6.createClient>, key: string): Promise<void> {
   const { json } = client;
   const lamp = { item: 'lamp', price: 20, tags: ['brass'] };
   assert.equal(await json.set(key, '$', { customer: 'Vera', lines: [lamp] }), 'OK');
@@ -112,9 +113,9 @@ async function documents(client: ReturnType<typeof redis6.createClient>, key: st
 
 export function startNodeClient(name: string, mode: Mode, port: number): Worker {
   const worker = new Worker(`${name}-${mode}`);
-  const told = (error: Error): void => void worker.errors.push(`${error.name} ${error.message}`);
-  const connect = (): Promise<Client> => NODE_CLIENTS[name]!(mode, port, told);
-  void work(worker, connect, told).catch((reason: Error) => {
+  const onError = (error: Error): void => void worker.errors.push(`${error.name} ${error.message}`);
+  const connect = (): Promise<Client> => NODE_CLIENTS[name]!(mode, port, onError);
+  void work(worker, connect, onError).catch((reason: Error) => {
     worker.problem = reason.stack ?? String(reason);
   });
   return worker;
@@ -123,22 +124,23 @@ export function startNodeClient(name: string, mode: Mode, port: number): Worker 
 async function work(
   worker: Worker,
   connect: () => Promise<Client>,
-  told: (error: Error) => void,
+  onError: (error: Error) => void,
 ): Promise<void> {
-  // Twenty clients start at once, on a machine that may be busy: a first connection may take longer than the library waits.
+  // Twenty clients start at once on a possibly busy machine, so the first connection may exceed the library's
+  // timeout.
   const client = await connect().catch(connect).catch(connect);
-  await client.flow(`{${worker.name}}`);
-  worker.said('flow');
+  await client.runBasicCommands(`{${worker.name}}`);
+  worker.handleLine('flow');
   for (let number = 1, stop: string | null = null; stop === null && !worker.isDismissed; number++) {
     try {
       await client.set(`${worker.name}:${number}`, String(number));
-      worker.said(`acked ${number}`);
+      worker.handleLine(`acked ${number}`);
       stop = await client.get(STOP_KEY);
     } catch (error) {
-      told(error as Error);
+      onError(error as Error);
     }
     await sleep(10);
   }
-  worker.said('done');
+  worker.handleLine('done');
   client.close();
 }

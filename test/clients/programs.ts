@@ -1,5 +1,6 @@
 /**
- * Clients in other languages, from Debian's packages: each a small program that says a line for whatever happens (worker.ts).
+ * Client libraries in other languages, from Debian's packages. Each runs as a small program that prints one
+ * line per event (see worker.ts).
  */
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -13,7 +14,7 @@ export type Mode = 'single' | 'cluster';
 export interface Program {
   readonly library: DebianLibrary;
   readonly modes: readonly Mode[];
-  /** What runs it; a folder is there for what has to be built. */
+  /** Returns the command that runs the program. `directory` is for build output. */
   command(directory: string): readonly string[];
 }
 
@@ -29,16 +30,16 @@ export const PROGRAMS: readonly Program[] = [
   { library: 'php-redis', modes: ['single', 'cluster'], command: () => ['php', file('phpredis.php')] },
   { library: 'libredis-perl', modes: ['single'], command: () => ['perl', file('perl_redis.pl')] },
   { library: 'lua-redis', modes: ['single'], command: () => ['lua5.1', file('lua_redis.lua')] },
-  { library: 'libhiredis-dev', modes: ['single'], command: builtHiredis },
+  { library: 'libhiredis-dev', modes: ['single'], command: buildHiredis },
 ];
 
-function builtHiredis(directory: string): readonly string[] {
+function buildHiredis(directory: string): readonly string[] {
   const program = join(directory, 'hiredis');
   runSync('cc', ['-o', program, file('hiredis.c'), '-lhiredis']);
   return [program];
 }
 
-/** Throws an Error that says why the library can't be had. */
+/** Starts the program. Throws with the reason if its library is not available. */
 export function startProgram(program: Program, mode: Mode, port: number, directory: string): Worker {
   requireLibrary(program.library);
   const worker = new Worker(`${program.library}-${mode}`);
@@ -48,6 +49,6 @@ export function startProgram(program: Program, mode: Mode, port: number, directo
     },
   });
   worker.end = () => child.signal('SIGKILL');
-  createInterface({ input: child.process.stdout! }).on('line', (line) => worker.said(line));
+  createInterface({ input: child.process.stdout! }).on('line', (line) => worker.handleLine(line));
   return worker;
 }

@@ -1,4 +1,7 @@
-/** redis-om for Python does its everyday flow (programs/redis_om_py.py). A long test, because its first run may install a Python. */
+/**
+ * Runs typical redis-om usage in Python (programs/redis_om_py.py). This is a long test because its first run
+ * may install Python.
+ */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
@@ -11,7 +14,7 @@ import { pythonWithRedisOm } from './python-redis-om.js';
 
 const PROGRAM = join(packageRoot(), 'test', 'clients', 'programs', 'redis_om_py.py');
 
-test('redis-om for Python keeps objects as documents and as hashes', async (context) => {
+test('redis-om for Python stores objects as JSON documents and as hashes', async (context) => {
   const python = await pythonWithRedisOm();
   if ('reasonMissing' in python) return context.skip(python.reasonMissing);
   const cluster = await clusterForTest(context, { nodes: 2, args: SEVERAL_SLOTS });

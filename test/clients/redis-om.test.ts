@@ -1,5 +1,6 @@
 /**
- * Objects that applications keep by redis-om, saved through one node and fetched through another. Talus has no search, and redis-om's searches say so.
+ * Saves redis-om objects through one node and fetches them through another. Talus has no search commands, so
+ * redis-om's searches must fail with a clear error.
  */
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
@@ -21,7 +22,7 @@ interface Repository {
   search(): { readonly return: { all(): Promise<readonly Album[]> } };
 }
 
-/** What is used here: redis-om's own types take clients of node-redis 4 alone. */
+/** The parts of redis-om that the test uses. Its own types accept only clients of node-redis 4. */
 interface RedisOm {
   readonly Schema: new (name: string, fields: object, options: object) => object;
   readonly Repository: new (schema: object, client: unknown) => Repository;
@@ -55,7 +56,7 @@ const VERSIONS = { 4: redis4 as unknown as typeof redis6, 6: redis6 };
 
 for (const [version, { createClient }] of Object.entries(VERSIONS))
   for (const dataStructure of ['JSON', 'HASH'])
-    test(`objects as ${dataStructure}, by node-redis ${version}`, async (context) => {
+    test(`redis-om stores objects as ${dataStructure} with node-redis ${version}`, async (context) => {
       const name = `album-${version}-${dataStructure}`;
       const schema = new redisOm.Schema(name, FIELDS, { dataStructure });
       const open = async ({ host, port }: Address): Promise<Client> => {
@@ -66,22 +67,29 @@ for (const [version, { createClient }] of Object.entries(VERSIONS))
         return client;
       };
       const [one, other] = [await open(cluster.addresses[0]!), await open(cluster.addresses[1]!)];
-      const [here, there] = [new redisOm.Repository(schema, one), new redisOm.Repository(schema, other)];
+      const [firstRepository, secondRepository] = [
+        new redisOm.Repository(schema, one),
+        new redisOm.Repository(schema, other),
+      ];
 
-      await here.save('esquina', ALBUM);
-      assert.deepEqual(fieldsOf(await there.fetch('esquina')), ALBUM);
-      await there.save('esquina', { ...ALBUM, year: 1973, genres: ['mpb'] });
-      assert.deepEqual(fieldsOf(await here.fetch('esquina')), { ...ALBUM, year: 1973, genres: ['mpb'] });
-      await here.expire('esquina', 100);
+      await firstRepository.save('esquina', ALBUM);
+      assert.deepEqual(fieldsOf(await secondRepository.fetch('esquina')), ALBUM);
+      await secondRepository.save('esquina', { ...ALBUM, year: 1973, genres: ['mpb'] });
+      assert.deepEqual(fieldsOf(await firstRepository.fetch('esquina')), {
+        ...ALBUM,
+        year: 1973,
+        genres: ['mpb'],
+      });
+      await firstRepository.expire('esquina', 100);
       assert.ok((await other.ttl(`${name}:esquina`)) > 0);
-      await there.remove('esquina');
+      await secondRepository.remove('esquina');
       assert.equal(await one.exists(`${name}:esquina`), 0);
 
-      await assert.rejects(here.createIndex(), /unknown command 'FT\./);
-      await assert.rejects(here.search().return.all(), /unknown command 'FT\.SEARCH'/);
+      await assert.rejects(firstRepository.createIndex(), /unknown command 'FT\./);
+      await assert.rejects(firstRepository.search().return.all(), /unknown command 'FT\.SEARCH'/);
     });
 
-/** Without the symbols under which redis-om notes an object's id and key. */
+/** Returns the object without the symbol properties in which redis-om stores its ID and key. */
 function fieldsOf(album: Album): Album {
   return Object.fromEntries(Object.entries(album));
 }

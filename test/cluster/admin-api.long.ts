@@ -1,6 +1,6 @@
 /**
- * Every method of the admin API as the manual shows it: by `buf curl`, which asks the server for its description and sees no file of ours. A
- * method without a request here fails the test.
+ * Calls every method of the admin API the way the manual does: with `buf curl`, which uses server reflection
+ * instead of our proto files. The test fails if a method has no example request here.
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -15,11 +15,14 @@ const ADMIN = 'talus.admin.v1.AdminService';
 
 interface Example {
   readonly request: object;
-  /** What the answer, or the refusal of something that is not to be done now, has in it. */
+  /**
+   * A pattern that the response must match. For a request that is expected to be rejected, it matches the
+   * error.
+   */
   readonly replies: RegExp;
 }
 
-/** In an order in which each finds what it needs. */
+/** Ordered so that earlier requests create the state that later ones need. */
 const EXAMPLES: Readonly<Record<string, Example>> = {
   GetCluster: { request: {}, replies: /"clusterId"/ },
   ListNodes: { request: {}, replies: /"name":\s*"node-4"/ },
@@ -38,7 +41,7 @@ const EXAMPLES: Readonly<Record<string, Example>> = {
     request: { table: 'default', slot: 0, dryRun: true },
     replies: /does not need recovery/,
   },
-  // A node is there once it has told something.
+  // A node is listed only after it has reported to PM.
   GetActivity: { request: { rowsMax: 3 }, replies: /"name":\s*"node-\d"/ },
   GetBoard: { request: {}, replies: /\/board\// },
   GetBoardView: { request: { name: 'overview' }, replies: /clusterId/ },
@@ -59,15 +62,17 @@ const cluster = await clusterForFile({ args: SEVERAL_SLOTS, nodes: 4 });
 
 async function buf(path: string, ...options: readonly string[]): Promise<string> {
   const url = `http://${cluster.pmAddress}${path}`;
-  const words = ['curl', '--protocol', 'grpc', '--http2-prior-knowledge', ...options, url];
-  const { stdout, stderr } = await run(BUF, words);
+  const args = ['curl', '--protocol', 'grpc', '--http2-prior-knowledge', ...options, url];
+  const { stdout, stderr } = await run(BUF, args);
   return stdout + stderr;
 }
 
-test('each method answers', async () => {
+test('every admin method responds to its example request', async () => {
   const methods = (await buf('', '--list-methods')).trim().split('\n');
-  const ofAdmin = methods.filter((name) => name.startsWith(`${ADMIN}/`)).map((name) => name.split('/')[1]);
-  assert.deepEqual(ofAdmin.sort(), Object.keys(EXAMPLES).sort());
+  const adminMethods = methods
+    .filter((name) => name.startsWith(`${ADMIN}/`))
+    .map((name) => name.split('/')[1]);
+  assert.deepEqual(adminMethods.sort(), Object.keys(EXAMPLES).sort());
   for (const [method, { request, replies }] of Object.entries(EXAMPLES))
     assert.match(await buf(`/${ADMIN}/${method}`, '--data', JSON.stringify(request)), replies, method);
 });

@@ -1,6 +1,6 @@
 /**
- * The admin API as a stranger with a generic gRPC tool meets it: found by reflection, without proto files; and the APIs that
- * only members of the cluster may use, closed to those who have no token.
+ * Tests the admin API with a generic gRPC tool that uses server reflection instead of proto files. Also
+ * checks that the cluster-internal APIs reject callers without the cluster token.
  */
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
@@ -22,7 +22,7 @@ const CALL_MS_MAX = 20_000;
 
 const cluster = await clusterForFile();
 
-/** buf asks the server for its description: it sees no file of ours. */
+/** Calls a method with `buf curl`, which gets the schema through server reflection. */
 function buf(path: string, request: object | undefined, ...options: readonly string[]): Promise<Outcome> {
   const data = request === undefined ? [] : ['--data', JSON.stringify(request)];
   const url = `http://${cluster.pmAddress}${path}`;
@@ -44,9 +44,9 @@ test('reflection lists the services and their methods', async () => {
   }
 });
 
-test('GetCluster, ListTables and CreateTable are called without proto files', async () => {
-  const seen = await call(ADMIN, 'GetCluster');
-  assert.deepEqual(Object.keys(seen).sort(), [
+test('GetCluster, ListTables and CreateTable can be called without proto files', async () => {
+  const clusterInfo = await call(ADMIN, 'GetCluster');
+  assert.deepEqual(Object.keys(clusterInfo).sort(), [
     'clusterId',
     'epoch',
     'leaderAddress',
@@ -54,9 +54,9 @@ test('GetCluster, ListTables and CreateTable are called without proto files', as
     'pmVersion',
     'tables',
   ]);
-  assert.equal((seen.nodes as readonly unknown[]).length, 3);
-  const made = await call(ADMIN, 'CreateTable', { name: 'via-grpc', slots: 2, mode: 'TABLE_MODE_QUORUM' });
-  assert.deepEqual(made, {
+  assert.equal((clusterInfo.nodes as readonly unknown[]).length, 3);
+  const created = await call(ADMIN, 'CreateTable', { name: 'via-grpc', slots: 2, mode: 'TABLE_MODE_QUORUM' });
+  assert.deepEqual(created, {
     table: {
       ...{ tableId: '16', name: 'via-grpc', slots: 2, replicas: 3, replicasWanted: 3 },
       mode: 'TABLE_MODE_QUORUM',
@@ -69,7 +69,7 @@ test('GetCluster, ListTables and CreateTable are called without proto files', as
   );
 });
 
-test('a bad request is told what was expected', async () => {
+test('the error for an invalid request states the expected value', async () => {
   const { code, stderr } = await buf(`/${ADMIN}/CreateTable`, { name: 'x', slots: 99_999 });
   assert.notEqual(code, 0);
   assert.match(stderr, /invalid_argument/);
@@ -99,7 +99,7 @@ test('INFO keyspace lists only databases that the connection can select, and nam
   assert.ok((await info('tables')).includes(`table_store:id=${table.tableId},${size}`));
 });
 
-test('health answers', async () => {
+test('the gRPC and HTTP health checks report a healthy cluster', async () => {
   assert.deepEqual(await call('grpc.health.v1.Health', 'Check'), { status: 'SERVING' });
   assert.deepEqual(await call('grpc.health.v1.Health', 'Check', { service: ADMIN }), { status: 'SERVING' });
   for (const url of [
@@ -114,8 +114,11 @@ test('health answers', async () => {
   }
 });
 
-/** The status with which a stream of the service ends. Nothing is sent: what is refused is the caller. */
-function streamEnd(port: number, path: string, authorization: string | undefined): Promise<number> {
+/**
+ * Opens a stream and returns its final status. No message is sent, so a rejection can only be caused by the
+ * caller's credentials.
+ */
+function streamEndStatus(port: number, path: string, authorization: string | undefined): Promise<number> {
   const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure());
   const metadata = new Metadata();
   if (authorization !== undefined) metadata.set('authorization', authorization);
@@ -129,34 +132,37 @@ function streamEnd(port: number, path: string, authorization: string | undefined
   }).finally(() => client.close());
 }
 
-test('a peer without the token is refused by every stream', async () => {
+test('every peer stream rejects a caller without the cluster token', async () => {
   const peerPort = cluster.port + 200;
   for (const method of ['Control', 'BinlogSync', 'Forward']) {
     const path = `/${PEER}/${method}`;
-    assert.equal(await streamEnd(peerPort, path, undefined), status.UNAUTHENTICATED, method);
-    assert.equal(await streamEnd(peerPort, path, 'Bearer guess'), status.UNAUTHENTICATED, method);
+    assert.equal(await streamEndStatus(peerPort, path, undefined), status.UNAUTHENTICATED, method);
+    assert.equal(await streamEndStatus(peerPort, path, 'Bearer guess'), status.UNAUTHENTICATED, method);
   }
 });
 
-test('the token opens the door, and the hello is asked for next', async () => {
+test('a peer with the cluster token is authenticated, and must then send the handshake', async () => {
   const token = (await readFile(join(cluster.dataDir, 'cluster-token'), 'utf8')).trim();
-  const end = await streamEnd(cluster.port + 200, `/${PEER}/Control`, `Bearer ${token}`);
+  const end = await streamEndStatus(cluster.port + 200, `/${PEER}/Control`, `Bearer ${token}`);
   assert.equal(end, status.FAILED_PRECONDITION);
 });
 
-test('placement is for members only', async () => {
-  assert.equal(await streamEnd(cluster.pmPort, `/${PLACEMENT}/Session`, undefined), status.UNAUTHENTICATED);
+test('the placement service rejects callers that are not cluster members', async () => {
+  assert.equal(
+    await streamEndStatus(cluster.pmPort, `/${PLACEMENT}/Session`, undefined),
+    status.UNAUTHENTICATED,
+  );
   const { code, stderr } = await buf(`/${PLACEMENT}/Register`, { registrationKey: 'x'.repeat(32) });
   assert.notEqual(code, 0);
   assert.match(stderr, /unauthenticated/);
-  assert.equal(((await call(ADMIN, 'GetCluster')).nodes as readonly unknown[]).length, 3, 'nobody joined');
+  assert.equal(((await call(ADMIN, 'GetCluster')).nodes as readonly unknown[]).length, 3, 'no node joined');
 });
 
-test('users that a client makes are on all nodes; DropUser gives the default user its rights back', async () => {
-  const boss = new Redis(cluster.respPort(1));
-  assert.equal(await boss.call('ACL', 'SETUSER', 'shop', 'on', '>pw', '~shop:*', '+@all'), 'OK');
+test('ACL users exist on all nodes, and DropUser restores the permissions of the default user', async () => {
+  const adminClient = new Redis(cluster.respPort(1));
+  assert.equal(await adminClient.call('ACL', 'SETUSER', 'shop', 'on', '>pw', '~shop:*', '+@all'), 'OK');
   for (const node of [1, 2, 3]) {
-    const isKnown = async () => ((await boss.call('ACL', 'USERS')) as string[]).includes('shop');
+    const isKnown = async () => ((await adminClient.call('ACL', 'USERS')) as string[]).includes('shop');
     await waitUntil(isKnown, CALL_MS_MAX);
     const other = new Redis(cluster.respPort(node), {
       username: 'shop',
@@ -176,16 +182,19 @@ test('users that a client makes are on all nodes; DropUser gives the default use
     await assert.rejects(other.eval("return redis.call('get', 'else')", 0), /ACL failure in script/);
     other.disconnect();
   }
-  await boss.call('ACL', 'SETUSER', 'default', '-flushall');
-  await assert.rejects(boss.flushall(), /NOPERM User default has no permissions to run the 'flushall'/);
+  await adminClient.call('ACL', 'SETUSER', 'default', '-flushall');
+  await assert.rejects(
+    adminClient.flushall(),
+    /NOPERM User default has no permissions to run the 'flushall'/,
+  );
   await call(ADMIN, 'DropUser', { name: 'default' });
   await waitUntil(
     () =>
-      boss.flushall().then(
+      adminClient.flushall().then(
         () => true,
         () => false,
       ),
     CALL_MS_MAX,
   );
-  boss.disconnect();
+  adminClient.disconnect();
 });

@@ -1,6 +1,7 @@
 /**
- * An async table as a user meets it: made by command, shown by status, and a leader that answers while nobody else can: what it
- * loses by that, it says when it is back. And `WAIT`, which tells who has what, through any node.
+ * End-to-end test of an async table. Its leader acknowledges writes while the followers are down, loses them
+ * in a failover, and reports the loss when it returns. Also checks that `WAIT` counts replicas correctly
+ * through any node.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -15,7 +16,7 @@ async function asyncInfo(client: RespClient, field: string): Promise<string | un
   return new RegExp(`^${field}:(.*)\r$`, 'm').exec(text)?.[1];
 }
 
-test('an async table answers without the others, and its former leader rolls back and counts what they never had', async (context) => {
+test('an async leader acknowledges writes without its followers, and after a failover rolls back and counts the lost writes', async (context) => {
   const cluster = await clusterForTest(context, { args: ['--slots', '1'] });
   const { pmAddress } = cluster;
   await talusOutput('table', 'create', 'quick', '--mode', 'async', '--slots', '1', '--pm', pmAddress);
@@ -27,7 +28,7 @@ test('an async table answers without the others, and its former leader rolls bac
     ),
   );
   await within('a first write', async () => (await clients[0]!.call('SET', 'base', '1')).kind === 'ok');
-  // Through nodes that lead nothing as well.
+  // Includes the nodes that are not the leader.
   for (const client of clients) {
     await client.query('SET', 'seen', 'by all');
     assert.equal(await client.query('WAIT', '2', '10000'), 2);
@@ -42,18 +43,18 @@ test('an async table answers without the others, and its former leader rolls bac
   const leader = clients[number - 1]!;
   const others = [1, 2, 3].filter((node) => node !== number).map((node) => `node-${node}`);
   const pids = others.map((other) => cluster.pidOf(other));
-  // Dead and not stopped: nothing may wait for them in a socket.
+  // Use SIGKILL instead of SIGSTOP, so that no entries are left in the followers' socket buffers.
   for (const pid of pids) signal(pid, 'SIGKILL');
   await leader.query('SET', 'base', 'lost');
   await leader.query('RPUSH', 'list', 'lost', 'too');
   assert.equal(await leader.query('WAIT', '1', '50'), 0);
   signal(cluster.pidOf(name), 'SIGSTOP');
-  await within('the others to be gone', async () => pids.every((pid) => !cluster.processes().includes(pid)));
+  await within('the followers to exit', async () => pids.every((pid) => !cluster.processes().includes(pid)));
   for (const other of others) cluster.startAgain(other);
   await within('another leader', async () => {
     const survivor = await cluster.connect(1 + (number % 3));
-    // One after the other, and not at all where the first failed: what follows would go to the default table.
-    // And this write must not be lost as well, should the new leader stumble over its start: the other one has it.
+    // Run the commands in sequence and stop at the first failure; otherwise the SET would go to the default
+    // table. WAIT ensures that this write survives even if the new leader is replaced right away.
     const replicas = await survivor
       .query('SELECT', 'quick')
       .then(() => survivor.query('SET', 'base', 'kept'))
@@ -62,17 +63,20 @@ test('an async table answers without the others, and its former leader rolls bac
     return Number(replicas) >= 1;
   });
   signal(cluster.pidOf(name), 'SIGCONT');
-  const back = await cluster.connect(number);
-  await within('the former leader to count', async () => (await asyncInfo(back, 'async_writes_cut')) === '2');
-  assert.equal(await asyncInfo(back, 'async_keys_cut'), '2');
-  assert.equal(await asyncInfo(back, 'async_rollbacks'), '1');
-  assert.equal(await asyncInfo(back, 'async_tables'), 'quick');
+  const formerLeader = await cluster.connect(number);
+  await within(
+    'the former leader to count the lost writes',
+    async () => (await asyncInfo(formerLeader, 'async_writes_cut')) === '2',
+  );
+  assert.equal(await asyncInfo(formerLeader, 'async_keys_cut'), '2');
+  assert.equal(await asyncInfo(formerLeader, 'async_rollbacks'), '1');
+  assert.equal(await asyncInfo(formerLeader, 'async_tables'), 'quick');
   assert.equal(await cluster.metric(number, 'talus_async_writes_cut_total'), 2);
   for (const node of [1, 2, 3]) {
-    await within(`the same on node ${node}`, async () => {
+    await within(`node ${node} to have the same data`, async () => {
       const client = await cluster.connect(node);
       try {
-        for (const words of [['SELECT', 'quick'], ['READONLY']]) await client.query(...words);
+        for (const args of [['SELECT', 'quick'], ['READONLY']]) await client.query(...args);
         assert.equal(await client.query('GET', 'base'), 'kept');
         assert.equal(await client.query('LLEN', 'list'), 0);
         return true;

@@ -1,10 +1,8 @@
-/**
- * A cluster behind a balancer, and what is done to its nodes while clients work.
- */
+/** A cluster behind a TCP load balancer, with helpers that drain and restart nodes under load. */
 import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { eventually } from '../../testkit/wait.js';
-import { Balancer } from './balancer.js';
-import { type Habits, Load } from './load.js';
+import { Load, type LoadProfile } from './load.js';
+import { Balancer } from './load-balancer.js';
 
 const EXIT_MS_MAX = 30_000;
 
@@ -29,7 +27,7 @@ export class BalancedCluster {
     await this.cluster.stop();
   }
 
-  load(prefix: string, habits: Habits): Load {
+  load(prefix: string, habits: LoadProfile): Load {
     return new Load(this.balancer.port, prefix, habits);
   }
 
@@ -42,13 +40,16 @@ export class BalancedCluster {
     );
   }
 
-  /** The node that leads the most slots: it has the most to hand over. */
+  /** Returns the name of the node that leads the most slots, and so has the most leaderships to transfer. */
   async busiest(): Promise<string> {
     const led = await this.cluster.metrics('talus_slots_led');
     return `node-${1 + led.indexOf(Math.max(...led))}`;
   }
 
-  /** Drains the busiest node and starts it again; resolves when it takes clients. `step`: commands done in between. */
+  /**
+   * Drains and restarts the busiest node, and resolves when it accepts clients again. `step` is the number of
+   * commands to wait for between phases.
+   */
   async drainOne(load: Load, step: number): Promise<void> {
     const name = await this.busiest();
     await load.progress(step);

@@ -1,4 +1,7 @@
-/** Clients that wait, on a real cluster: through every node, over slots, through the death of leaders, and until they are gone. */
+/**
+ * Tests blocking commands on a real cluster: through every node, across slots, during leader failures, and
+ * when clients disconnect.
+ */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -23,8 +26,8 @@ function connect(node: number): Redis {
   return client;
 }
 
-/** So many clients of that node wait. */
-async function blocked(node: number, count: number): Promise<void> {
+/** Waits until the node reports `count` blocked clients. */
+async function waitForBlockedClients(node: number, count: number): Promise<void> {
   const client = connect(node);
   await within(`${count} blocked`, async () =>
     new RegExp(`^blocked_clients:${count}\r$`, 'm').test(await client.info('clients')),
@@ -32,15 +35,15 @@ async function blocked(node: number, count: number): Promise<void> {
   client.disconnect();
 }
 
-test('an element goes to the client that waited longest, whichever node each is at, and keys may lie in any slots', async () => {
+test('an element goes to the client that has been blocked longest, regardless of its node and the slots of its keys', async () => {
   const pusher = connect(1);
   const keys = Array.from({ length: 8 }, (_, at) => `queue:${at}`);
   const waiting: Promise<[string, string] | null>[] = [];
   for (const node of [2, 3, 1]) {
     const client = connect(node);
     waiting.push(client.blpop(...keys, 0));
-    await blocked(node, 1);
-    // All of its keys are asked one after the other.
+    await waitForBlockedClients(node, 1);
+    // The client registers with its keys one at a time.
     await sleep(100);
   }
   for (const [at, promise] of waiting.entries()) {
@@ -54,18 +57,18 @@ test('an element goes to the client that waited longest, whichever node each is 
   await pusher.del(keys[5]!);
 });
 
-test('what is sent behind a command that waits is done after it, and a client that goes takes nothing along', async () => {
+test('commands pipelined after a blocking command run after it, and a disconnected client consumes no element', async () => {
   const pusher = connect(1);
   const socket = await RawSocket.connect(cluster.respPort(2));
-  const gone = await RawSocket.connect(cluster.respPort(3));
-  await gone.written(Buffer.concat([request('blpop', 'behind', '0'), request('ping')]));
-  await blocked(3, 1);
+  const disconnecting = await RawSocket.connect(cluster.respPort(3));
+  await disconnecting.written(Buffer.concat([request('blpop', 'behind', '0'), request('ping')]));
+  await waitForBlockedClients(3, 1);
   await socket.written(
     Buffer.concat([request('set', 'x', '1'), request('blpop', 'behind', '0'), request('get', 'x')]),
   );
-  await blocked(2, 1);
-  gone.destroy();
-  await blocked(3, 0);
+  await waitForBlockedClients(2, 1);
+  disconnecting.destroy();
+  await waitForBlockedClients(3, 0);
   await pusher.multi().set('{behind}', 1).rpush('behind', 'here').exec();
   await within('answered', () => socket.text === '+OK\r\n*2\r\n$6\r\nbehind\r\n$4\r\nhere\r\n$1\r\n1\r\n');
   socket.destroy();
@@ -73,37 +76,40 @@ test('what is sent behind a command that waits is done after it, and a client th
 });
 
 test('CLIENT UNBLOCK finds a client that uses tracking', async () => {
-  const [one, other] = [connect(2), connect(2)];
-  const id = await one.client('ID');
-  await one.call('CLIENT', 'TRACKING', 'ON');
-  const popped = one.blpop('tracked', 0);
-  await blocked(2, 1);
+  const [blockedClient, other] = [connect(2), connect(2)];
+  const id = await blockedClient.client('ID');
+  await blockedClient.call('CLIENT', 'TRACKING', 'ON');
+  const popped = blockedClient.blpop('tracked', 0);
+  await waitForBlockedClients(2, 1);
   assert.equal(await other.client('UNBLOCK', id), 1);
   assert.equal(await popped, null);
 });
 
-test('CLIENT UNBLOCK, sorted sets, moves within a slot and beyond it', async () => {
-  const [one, other] = [connect(2), connect(2)];
-  const id = await one.client('ID');
-  const rejected = assert.rejects(one.bzpopmin('scores', 0), /UNBLOCKED client unblocked via CLIENT UNBLOCK/);
-  await blocked(2, 1);
+test('CLIENT UNBLOCK interrupts BZPOPMIN, and BLMOVE works within a slot and across slots', async () => {
+  const [blockedClient, other] = [connect(2), connect(2)];
+  const id = await blockedClient.client('ID');
+  const rejected = assert.rejects(
+    blockedClient.bzpopmin('scores', 0),
+    /UNBLOCKED client unblocked via CLIENT UNBLOCK/,
+  );
+  await waitForBlockedClients(2, 1);
   assert.equal(await other.client('UNBLOCK', id, 'ERROR'), 1);
   await rejected;
   assert.equal(await other.client('UNBLOCK', id), 0);
-  const moved = one.blmove('{m}from', '{m}to', 'LEFT', 'RIGHT', 0);
-  await blocked(2, 1);
+  const moved = blockedClient.blmove('{m}from', '{m}to', 'LEFT', 'RIGHT', 0);
+  await waitForBlockedClients(2, 1);
   await connect(3).rpush('{m}from', 'a');
   assert.equal(await moved, 'a');
   assert.deepEqual(await other.lrange('{m}to', 0, -1), ['a']);
-  const far = one.blmove('queue:1', 'queue:2', 'LEFT', 'RIGHT', 0);
-  await blocked(2, 1);
+  const crossSlotMove = blockedClient.blmove('queue:1', 'queue:2', 'LEFT', 'RIGHT', 0);
+  await waitForBlockedClients(2, 1);
   await sleep(100);
   await connect(3).rpush('queue:1', 'b');
-  assert.equal(await far, 'b');
+  assert.equal(await crossSlotMove, 'b');
   assert.deepEqual(await other.lpop('queue:2'), 'b');
 });
 
-test('all readers of a stream hear what comes, the consumers of a group share it, and hear when the group is gone', async () => {
+test('all stream readers receive a new entry, only one group consumer does, and destroying the group unblocks the rest', async () => {
   const writer = connect(1);
   await writer.xadd('{s}news', '5-1', 'old', 'x');
   const readers = [1, 2, 3].map((node) =>
@@ -113,19 +119,19 @@ test('all readers of a stream hear what comes, the consumers of a group share it
   const consumers = [2, 3].map((node) =>
     connect(node).xreadgroup('GROUP', 'g', `c${node}`, 'COUNT', 1, 'BLOCK', 0, 'STREAMS', '{s}news', '>'),
   );
-  for (const [node, count] of [1, 2, 2].entries()) await blocked(node + 1, count);
+  for (const [node, count] of [1, 2, 2].entries()) await waitForBlockedClients(node + 1, count);
   assert.match(await connect(2).info('clients'), /total_blocking_keys:3\r\ntotal_blocking_keys_on_nokey:1\r/);
   await sleep(100);
   await writer.xadd('{s}news', '6-1', 'a', '1');
-  for (const heard of await Promise.all(readers))
-    assert.deepEqual(heard, [['{s}news', [['6-1', ['a', '1']]]]]);
+  for (const results of await Promise.all(readers))
+    assert.deepEqual(results, [['{s}news', [['6-1', ['a', '1']]]]]);
   const ended = Promise.allSettled(consumers);
   assert.deepEqual(await Promise.race(consumers), [['{s}news', [['6-1', ['a', '1']]]]]);
   await writer.xgroup('DESTROY', '{s}news', 'g');
-  const heard = await ended;
-  assert.deepEqual(heard.map(({ status }) => status).sort(), ['fulfilled', 'rejected']);
+  const results = await ended;
+  assert.deepEqual(results.map(({ status }) => status).sort(), ['fulfilled', 'rejected']);
   assert.match(
-    String((heard.find(({ status }) => status === 'rejected') as PromiseRejectedResult).reason),
+    String((results.find(({ status }) => status === 'rejected') as PromiseRejectedResult).reason),
     /NOGROUP/,
   );
 });
@@ -133,7 +139,7 @@ test('all readers of a stream hear what comes, the consumers of a group share it
 test('XREAD + waits for the first entry of an empty stream, and then returns the last one at once', async () => {
   const read = () => connect(1).xread('BLOCK', 0, 'STREAMS', 'latest', '+');
   const waiting = read();
-  await blocked(1, 1);
+  await waitForBlockedClients(1, 1);
   const writer = connect(2);
   await writer.xadd('latest', '1-1', 'a', '1');
   assert.deepEqual(await waiting, [['latest', [['1-1', ['a', '1']]]]]);
@@ -141,7 +147,7 @@ test('XREAD + waits for the first entry of an empty stream, and then returns the
   assert.deepEqual(await read(), [['latest', [['2-1', ['a', '2']]]]]);
 });
 
-test('Redis Cluster clients wait where the slot is led', async () => {
+test('Redis Cluster clients block on the leader of the slot', async () => {
   const client = new Cluster([{ host: '127.0.0.1', port: cluster.port + 100 }]);
   clients.push(client);
   const waiting = ['a', 'b', 'c', 'd'].map((key) => client.duplicate().blpop(key, 0));
@@ -153,9 +159,9 @@ test('Redis Cluster clients wait where the slot is led', async () => {
   );
 });
 
-test('who waits does so through the death of leaders, and the next element is his', async () => {
+test('a blocked client stays blocked through a leader failure and receives the next element', async () => {
   const waiting = Array.from({ length: 16 }, (_, at) => connect(1).blpop(`through:${at}`, 0));
-  await blocked(1, 16);
+  await waitForBlockedClients(1, 16);
   signal(cluster.pidOf('node-2'), 'SIGKILL');
   const pusher = connect(1);
   for (const [at, promise] of waiting.entries()) {
@@ -164,7 +170,7 @@ test('who waits does so through the death of leaders, and the next element is hi
   }
 });
 
-test('a node that comes back says from its first word what it understands: nothing is refused meanwhile', async () => {
+test('no command is rejected for its feature level while a node restarts', async () => {
   const client = connect(1);
   const rejected: string[] = [];
   cluster.startAgain('node-2');
@@ -178,10 +184,10 @@ test('a node that comes back says from its first word what it understands: nothi
   );
 });
 
-test('a node that stops closes the connections of clients that wait', async () => {
+test('a node that shuts down closes the connections of blocked clients', async () => {
   const socket = await RawSocket.connect(cluster.respPort(3));
   await socket.written(request('blpop', 'never', '0'));
-  await blocked(3, 1);
+  await waitForBlockedClients(3, 1);
   signal(cluster.pidOf('node-3'), 'SIGTERM');
   await within('closed', () => socket.isOver);
   assert.equal(socket.text, '');

@@ -1,6 +1,6 @@
 /**
- * Nodes that carry their placement manager: each a process with a file of its own, as on machines of their own. The first founds the cluster, the
- * others join by the address of any that lives.
+ * A cluster with the built-in PM. Each node is a process with its own configuration file, as it would be on
+ * its own host. The first node initializes the cluster, and the others join through any live node.
  */
 import { type NodeConfig, nodeConfigSchema } from '../../src/node/config/config.js';
 import type { AdminClient } from '../../src/rpc/admin/admin-client.js';
@@ -10,7 +10,7 @@ import type { Outcome } from '../../testkit/child.js';
 import { NodeGroup } from '../../testkit/node-group.js';
 import { freePorts } from '../../testkit/ports.js';
 
-/** Each node has so many ports, from its RESP port on. */
+/** Number of ports reserved for each node, starting at its RESP port. */
 const PORTS = 10;
 
 export class CarriedCluster extends NodeGroup {

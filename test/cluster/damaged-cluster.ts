@@ -1,6 +1,7 @@
 /**
- * Three real nodes with data in many small files, one of which is stopped, damaged and started again: it must say what is wrong, be
- * rebuilt under other identities, and hold in the end what the others hold, everything that was acknowledged in it.
+ * A three-node cluster for corruption tests, with its data in many small files. A test stops one node,
+ * corrupts a file and restarts the node. The node must report the corruption, have its replicas rebuilt under
+ * new identities, and end up with every acknowledged write.
  */
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, statSync } from 'node:fs';
@@ -24,15 +25,15 @@ interface StatusSlot {
   readonly replicas: readonly { readonly damaged: string }[];
 }
 
-/** One line of the matrix. */
+/** One corruption test case. */
 export interface Harm {
   readonly what: string;
-  /** Below the node's folder: the last file that fits. */
+  /** Selects the files in the node's directory. The last match is used by default. */
   readonly file: RegExp;
   readonly directory: 'binlog' | 'engine';
   readonly which?: 'first' | 'middle' | 'last';
   readonly how: (file: string) => Promise<void>;
-  /** In the node's log. */
+  /** The message that must appear in the node's log. */
   readonly said: RegExp;
 }
 
@@ -52,7 +53,7 @@ export const cutAt = (share: number) => async (file: string) =>
 
 export const remove = (file: string): Promise<void> => unlink(file);
 
-/** Files are filled with zeros ahead of their end. */
+/** Returns the length without the trailing zeros, because files are preallocated. */
 function usedOf(bytes: Buffer): number {
   let end = bytes.length;
   while (end > 0 && bytes[end - 1] === 0) end--;
@@ -73,7 +74,7 @@ export class CorruptCluster {
         TALUS_SEGMENT_BYTES: '65536',
         TALUS_LOG_TAIL_BYTES: '1024',
         TALUS_CHECKPOINT_INTERVAL_MS: `${CHECKPOINT_MS}`,
-        // So that the log is compacted, and an engine that is gone can't be replayed.
+        // Forces log compaction, so that a lost engine cannot be rebuilt by replaying the log.
         TALUS_BINLOG_BYTES_MAX: `${1 << 20}`,
         TALUS_LOG_MEMORY_BYTES_MAX: '1024',
       },
@@ -88,10 +89,10 @@ export class CorruptCluster {
 
   constructor(readonly cluster: TalusCluster) {}
 
-  /** Stops the node, harms it, starts it, and waits until all is well again. */
+  /** Stops the node, corrupts a file, restarts the node and waits until it is rebuilt. */
   async assertRebuilt(node: number, harm: Harm): Promise<void> {
     if (harm.directory === 'engine') await this.makeTables(node);
-    // Each in a checkpoint of its own.
+    // Each round of writes gets its own checkpoint.
     for (let round = 0; round < 4; round++) {
       await this.write();
       await sleep(CHECKPOINT_MS * 2);
@@ -103,20 +104,26 @@ export class CorruptCluster {
     const from = this.logSize(node);
     this.cluster.startAgain(`node-${node}`);
     const log = (): string => readFileSync(this.logFile(node)).subarray(from).toString();
-    assert.ok(await waitUntil(() => harm.said.test(log()), WAIT_MS_MAX), `not said: ${log().slice(0, 4000)}`);
+    assert.ok(
+      await waitUntil(() => harm.said.test(log()), WAIT_MS_MAX),
+      `the expected message was not logged: ${log().slice(0, 4000)}`,
+    );
     await this.untilHealed(node);
     await this.write();
     for (const each of [1, 2, 3]) await this.assertHolds(each);
   }
 
-  /** LevelDB makes tables of its log when it opens. */
+  /** Restarts the node, because LevelDB converts its log to tables when it opens. */
   private async makeTables(node: number): Promise<void> {
     await this.cluster.kill(`node-${node}`);
     this.cluster.startAgain(`node-${node}`);
     await this.untilHealed(node);
   }
 
-  /** Harm to a last batch is not told from one torn by a crash: so the newest segment gets some that follow its middle. */
+  /**
+   * Appends several batches to the newest segment. Corruption in the last batch would be indistinguishable
+   * from a torn write.
+   */
   private async lengthenNewest(node: number): Promise<void> {
     const client = await this.cluster.connect(1, WAIT_MS_MAX);
     let before = '';
@@ -133,7 +140,7 @@ export class CorruptCluster {
     return names.sort().at(-1)!;
   }
 
-  /** Members as wished, nobody damaged, everybody with all keys. */
+  /** Waits until every slot has its desired members, no replica is corrupt, and every node has all keys. */
   async untilHealed(node: number): Promise<void> {
     let last = '';
     const isHealed = async (): Promise<boolean> => {
@@ -152,7 +159,10 @@ export class CorruptCluster {
     assert.equal(await this.cluster.metric(node, 'talus_replicas_damaged'), 0);
   }
 
-  /** Writes that must be acknowledged, through the first node that is not `but`. */
+  /**
+   * Writes a round of keys through the first node other than `but`, retrying until each write is
+   * acknowledged.
+   */
   async write(but = 0): Promise<void> {
     const client = await this.cluster.connect(but === 1 ? 2 : 1, 30_000);
     const round = ++this.rounds;
@@ -168,13 +178,13 @@ export class CorruptCluster {
     for (;;) {
       const outcome = await client.call('SET', key, value);
       if (outcome.kind === 'ok') break;
-      // While a slot elects another leader.
+      // These errors are expected during a leader election.
       assert.match(outcome.error, /CLUSTERDOWN|TRYAGAIN|UNCERTAIN/);
     }
     this.acknowledged.set(key, value);
   }
 
-  /** Of its own replicas, leader or not. */
+  /** Checks that the node's own replicas have every acknowledged write, whether or not they are leaders. */
   async assertHolds(node: number): Promise<void> {
     const client: RespClient = await this.cluster.connect(node, 30_000);
     await client.call('READONLY');

@@ -1,7 +1,8 @@
 /**
- * A cluster whose nodes have a small disk each, of their own: so that one can be full, or lose its power, and the others not.
+ * A cluster in which each node has its own small disk, so that a test can fill one disk or cut its power
+ * without affecting the others.
  *
- * Needs root (jepsen-style/disks.ts says why not). `stop` leaves no mount and no folder behind.
+ * Requires root (see jepsen-style/disks.ts). `stop` removes all mounts and directories.
  */
 import { rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +10,7 @@ import { Disks } from '../../jepsen-style/disks.js';
 import { runSync } from '../../testkit/child.js';
 import { type ClusterOptions, TalusCluster } from '../../testkit/talus-cluster.js';
 
-export { reasonNoDisks } from '../../jepsen-style/disks.js';
+export { disksUnavailableReason } from '../../jepsen-style/disks.js';
 
 const BALLAST = 'ballast';
 const CHUNK_BYTES = 4096;
@@ -18,11 +19,11 @@ export class DiskedCluster {
   static async start(options: ClusterOptions & { readonly mib: number }): Promise<DiskedCluster> {
     const cluster = await TalusCluster.prepare(options);
     const directories = cluster.numbers.map((node) => cluster.nodeDirectory(node));
-    const disks = Disks.make(join(cluster.directory, 'disks'), directories, options.mib);
+    const disks = Disks.create(join(cluster.directory, 'disks'), directories, options.mib);
     const made = new DiskedCluster(cluster, disks, directories);
     try {
       await cluster.launch();
-      disks.settle();
+      disks.sync();
     } catch (error) {
       await made.stop();
       throw error;
@@ -41,7 +42,10 @@ export class DiskedCluster {
     return bavail * bsize;
   }
 
-  /** Somebody else's file takes the room, at once, but for so much; 0: to the last block. */
+  /**
+   * Fills the node's disk with an unrelated file, leaving `leftBytes` free. With 0, it uses up the last
+   * block.
+   */
   fill(node: number, leftBytes: number): void {
     const path = join(this.directories[node - 1]!, BALLAST);
     this.empty(node);
@@ -51,7 +55,7 @@ export class DiskedCluster {
     if (leftBytes === 0) this.fillUp(path);
   }
 
-  /** The room is back. */
+  /** Frees the space that `fill` took. */
   empty(node: number): void {
     const directory = this.directories[node - 1]!;
     for (const name of [BALLAST, `${BALLAST}-rest`]) rmSync(join(directory, name), { force: true });

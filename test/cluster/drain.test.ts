@@ -1,6 +1,6 @@
 /**
- * A node leaves a cluster behind a TCP balancer: asked to, without any client noticing; killed, with nothing lost but
- * connections.
+ * Tests a node leaving a cluster behind a TCP load balancer. Clients must not notice a graceful drain. A kill
+ * may break connections but must not lose data.
  */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
@@ -9,26 +9,26 @@ import { signal } from '../../testkit/processes.js';
 import { BalancedCluster } from './balanced-cluster.js';
 import { BUSY, type Load, QUIET } from './load.js';
 
-/** Long beyond a failover, so that what fails after it would fail for ever. */
+/** Much longer than a failover, so an error after this time indicates a permanent failure. */
 const FAILOVER_MS = 10_000;
 
 const balanced = await BalancedCluster.start();
 after(() => balanced.stop());
 
-async function drainUnder(load: Load, step: number): Promise<void> {
+async function drainUnderLoad(load: Load, step: number): Promise<void> {
   await balanced.drainOne(load, step);
   await load.stop();
   assert.deepEqual(load.errors, []);
   await load.assertAllThere();
 }
 
-test('no client notices a node that is drained, nor its return', () =>
-  drainUnder(balanced.load('drain', BUSY), 500));
+test('clients see no errors when a node is drained and restarted', () =>
+  drainUnderLoad(balanced.load('drain', BUSY), 500));
 
-test('nor in quiet times, when nobody happens to be connected', () =>
-  drainUnder(balanced.load('quiet', QUIET), 20));
+test('clients see no errors when a node is drained under light load, with no client connected most of the time', () =>
+  drainUnderLoad(balanced.load('quiet', QUIET), 20));
 
-test('a killed node costs its connections, and nothing that was acknowledged', async () => {
+test('killing a node breaks its connections but loses no acknowledged write', async () => {
   const load = balanced.load('kill', BUSY);
   await load.progress(500);
   const pid = balanced.cluster.pidOf(await balanced.busiest());
@@ -38,9 +38,9 @@ test('a killed node costs its connections, and nothing that was acknowledged', a
   await load.progress(500);
   await load.stop();
   const late = load.errors.filter(({ atMs }) => atMs > FAILOVER_MS);
-  assert.deepEqual(late, [], 'two of three serve on without an error');
+  assert.deepEqual(late, [], 'the remaining two nodes serve without errors');
   const allowed = /(ECONNRESET|ECONNREFUSED|EPIPE|EOF|closed|UNCERTAIN)/;
   const others = load.errors.filter(({ text }) => !allowed.test(text));
-  assert.deepEqual(others, [], 'a write under way may be uncertain; nothing else is said');
+  assert.deepEqual(others, [], 'the only errors are connection errors and uncertain in-flight writes');
   await load.assertAllThere();
 });

@@ -1,6 +1,7 @@
 /**
- * Three nodes with a small buffer pool take overwrites and deletes during throttled backups and snapshot transfers. Afterwards all replicas
- * are equal, and the cluster and its last backup hold what the clients were acknowledged.
+ * Three nodes with a small buffer pool take overwrites and deletes during throttled backups and snapshot
+ * transfers. Afterwards all replicas are equal, and the cluster and its last backup hold what the clients
+ * were acknowledged.
  *
  * SOAK_SECONDS sets the duration of the load (default 120).
  */
@@ -10,7 +11,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { digestsAt } from '../../jepsen-style/engine-digests.js';
+import { readEngineDigests } from '../../jepsen-style/engine-digests.js';
 import { runTalus } from '../../testkit/admin.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { clusterForTest } from '../../testkit/fixtures.js';
@@ -71,7 +72,9 @@ class Workload {
     }
   }
 
-  /** Writes a key and soon overwrites or deletes it, which leaves two versions close together in the engine. */
+  /**
+   * Writes a key and soon overwrites or deletes it, which leaves two versions close together in the engine.
+   */
   private async writeTwice(client: RespClient, key: number): Promise<boolean> {
     const isWritten = await this.write(client, key, ++this.lastVersion);
     return (
@@ -105,7 +108,10 @@ class Workload {
 
 const eventually = (what: string, holds: () => Promise<boolean>) => within(what, holds, WAIT_MS_MAX, 250);
 
-/** Keeps a node down until the others have discarded the log that it needs, and restarts it. Returns the snapshots that it then installed. */
+/**
+ * Keeps a node down until the others have discarded the log that it needs, and restarts it. Returns the
+ * snapshots that it then installed.
+ */
 async function forceSnapshots(cluster: TalusCluster, workload: Workload, node: number): Promise<number> {
   await cluster.kill(`node-${node}`);
   const enoughWrites = workload.writes + 6000;
@@ -121,7 +127,9 @@ async function forceSnapshots(cluster: TalusCluster, workload: Workload, node: n
   return cluster.metric(node, 'talus_snapshots_received_total');
 }
 
-/** Whether the metric is 0 on all nodes, and still is after the delay with which a failed snapshot is retried. */
+/**
+ * Whether the metric is 0 on all nodes, and still is after the delay with which a failed snapshot is retried.
+ */
 async function isIdle(cluster: TalusCluster, name: string): Promise<boolean> {
   for (let sample = 0; sample < 8; sample++) {
     if ((await cluster.metrics(name)).some((value) => value !== 0)) return false;
@@ -204,7 +212,7 @@ test('replicas stay equal under overwrites and deletes during throttled backups 
   assert.deepEqual(await cluster.halt(), []);
   const digests: string[][] = [];
   for (const node of NODES)
-    digests.push((await digestsAt(join(cluster.dataDir, `node-${node}`, 'engine'))).toSorted());
+    digests.push((await readEngineDigests(join(cluster.dataDir, `node-${node}`, 'engine'))).toSorted());
   assert.equal(digests[0]!.length, 2);
   assert.deepEqual(digests.slice(1), [digests[0], digests[0]]);
   await checkBackup(backup, directory, workload);

@@ -1,4 +1,4 @@
-/** A million keys that die at one moment. */
+/** A million keys expire at the same time. */
 import { test } from 'node:test';
 import { clusterForFile } from '../../testkit/fixtures.js';
 import { SEVERAL_SLOTS } from '../../testkit/talus-cluster.js';
@@ -8,7 +8,7 @@ const KEYS = 1_000_000;
 
 const cluster = await clusterForFile({ args: SEVERAL_SLOTS });
 
-test('a million keys that die at one moment are gone for everyone at once, and no client hears of it', async (context) => {
+test('a million keys with the same expiry time disappear at once for all clients, without client errors', async (context) => {
   const { longestGapMs, removedAfterMs } = await massExpiry(cluster, KEYS);
-  context.diagnostic(`removed after ${removedAfterMs} ms; longest gap of the others ${longestGapMs} ms`);
+  context.diagnostic(`removed after ${removedAfterMs} ms; longest stall of other clients ${longestGapMs} ms`);
 });

@@ -1,14 +1,15 @@
 /**
- * A cluster whose node-1 can be made to die at a failpoint (failing-node.ts), again and again, while clients write.
+ * A cluster whose node-1 can be crashed repeatedly at failpoints (see failing-node.ts) while clients write.
  *
- * One life after the other: it is caught up, a trap is laid, the load makes it pass the point, it dies there by its own SIGKILL, and is
- * started again. For the points of a snapshot it first stays away until the others have cut their logs. In the end everything
- * acknowledged is there, and what the disks hold of a slot is equal on all nodes.
+ * In each round the node catches up, a failpoint is armed, the load triggers it, and the node kills itself
+ * with SIGKILL and is restarted. For snapshot failpoints, the node first stays down until the others have
+ * compacted their logs. At the end, every acknowledged write must be present, and all replicas of a slot must
+ * be equal on disk.
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { digestsAt } from '../../jepsen-style/engine-digests.js';
+import { readEngineDigests } from '../../jepsen-style/engine-digests.js';
 import type { AdminClient } from '../../src/rpc/admin/admin-client.js';
 import type { AdminSlot } from '../../src/rpc/admin/admin-wire.js';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
@@ -23,17 +24,20 @@ import { KeyWriters } from './key-writers.js';
 const FAILING_NODE = join(packageRoot(), 'dist', 'test', 'cluster', 'failing-node.js');
 const NAME = 'node-1';
 export const SLOTS = 3;
-/** Far beyond any good run, also on a machine that does much else. */
+/** Much longer than any successful run, even on a busy machine. */
 const WAIT_MS_MAX = 90_000;
-/** Written while it is away, so that the others' logs no longer hold what it needs. */
+/**
+ * Number of commands written while the node is down, so that the other nodes compact the entries that it
+ * needs.
+ */
 const AWAY_COMMANDS = 200;
-/** Checkpoints come so often. */
+/** Interval between checkpoints. */
 const CHECKPOINT_MS = 100;
-/** What only FLUSHALL makes a node pass, if it needs no snapshot. */
+/** Failpoints that only FLUSHALL triggers, unless the node needs a snapshot. */
 const FLUSHED: ReadonlySet<Failpoint> = new Set(['state flip', 'garbage rows', 'garbage marker']);
-/** Beyond that, what a flush makes a node pass is passed, or came by a snapshot. */
+/** After this time, a flush has either triggered the failpoint or reached the node through a snapshot. */
 const FLUSHED_MS = 3000;
-/** Beyond some of them: what they leave to be cleared is cleared. */
+/** Long enough for several checkpoints and the garbage collection that follows them. */
 const IDLE_MS = 3000;
 
 export class FailingCluster {
@@ -47,7 +51,8 @@ export class FailingCluster {
       args: ['--slots', `${SLOTS}`],
       environment: {
         TALUS_LOG_TAIL_BYTES: '1024',
-        // Else the log behind a transfer that died is kept, and the next life needs no snapshot.
+        // Otherwise the log is retained after an interrupted transfer, and the restarted node needs no
+        // snapshot.
         TALUS_SNAPSHOT_LOG_BYTES_MAX: '0',
         TALUS_CHECKPOINT_INTERVAL_MS: `${CHECKPOINT_MS}`,
         UV_THREADPOOL_SIZE: '16',
@@ -68,7 +73,7 @@ export class FailingCluster {
     await this.cluster.stop();
   }
 
-  /** On every node: those of node-1 lose their connections. */
+  /** Starts writers on every node. The writers on node-1 lose their connections in each crash. */
   startLoad(): void {
     this.writers = new KeyWriters(this.cluster.addresses);
   }
@@ -77,7 +82,7 @@ export class FailingCluster {
     return this.writers?.acknowledged ?? 0;
   }
 
-  /** Dies at the point and comes back. */
+  /** Crashes node-1 at the failpoint and restarts it. */
   async dieAt(trap: Trap): Promise<void> {
     const how = `${trap.moment} ${trap.point}, hit ${trap.hits}`;
     if (isSnapshotPoint(trap.point)) await this.lagBehind(trap);
@@ -90,7 +95,7 @@ export class FailingCluster {
     assert.deepEqual(this.writers!.faults, [], how);
   }
 
-  /** Everything acknowledged is there, on every node, and on the disks alone. */
+  /** Checks that every node serves all acknowledged writes, and that the replicas are equal on disk. */
   async assertWhole(): Promise<number> {
     const { cluster } = this;
     await this.writers!.progress(100, WAIT_MS_MAX);
@@ -104,16 +109,16 @@ export class FailingCluster {
     assert.deepEqual(await cluster.halt(), []);
     const copies = new Map<string, number>();
     for (const name of cluster.names.filter((one) => one.startsWith('node'))) {
-      const digests = await digestsAt(join(cluster.dataDir, name, 'engine'));
+      const digests = await readEngineDigests(join(cluster.dataDir, name, 'engine'));
       assert.equal(digests.length, SLOTS, `${name}: a state for each slot`);
       for (const digest of digests) copies.set(digest, (copies.get(digest) ?? 0) + 1);
     }
     for (const count of copies.values())
-      assert.equal(count % cluster.nodes, 0, `${[...copies.values()]} equal copies`);
+      assert.equal(count % cluster.nodes, 0, `${[...copies.values()]} equal replicas`);
     return keys;
   }
 
-  /** The launcher's node-1 goes, ours comes. */
+  /** Replaces the launcher's node-1 with one that supports failpoints. */
   private async replace(): Promise<void> {
     await this.cluster.kill(NAME);
     this.startNode(undefined);
@@ -128,7 +133,7 @@ export class FailingCluster {
     );
   }
 
-  /** Away until it needs snapshots; then it starts with the trap laid. */
+  /** Keeps the node down until it needs snapshots, then starts it with the failpoint armed. */
   private async lagBehind(trap: Trap): Promise<void> {
     await this.node!.stop('SIGKILL');
     await this.writers!.progress(AWAY_COMMANDS, WAIT_MS_MAX);
@@ -137,8 +142,8 @@ export class FailingCluster {
   }
 
   /**
-   * Again and again: what reaches a node by a snapshot, the node does not pass itself. It may die before it has answered: then this
-   * goes on until another life of it is back.
+   * Repeats FLUSHALL until the node dies, because a flush that arrives through a snapshot does not trigger
+   * the failpoint. If the node dies before it replies, this continues until the node has been restarted.
    */
   private async flushUntilDead(node: Child): Promise<void> {
     const deadlineMs = performance.now() + WAIT_MS_MAX;
@@ -148,11 +153,14 @@ export class FailingCluster {
 
   private async untilDead(how: string): Promise<void> {
     const node = this.node!;
-    assert.ok(await waitUntil(() => !node.isRunning, WAIT_MS_MAX), `never passed: ${how}`);
+    assert.ok(await waitUntil(() => !node.isRunning, WAIT_MS_MAX), `the failpoint was never reached: ${how}`);
     assert.equal(node.process.signalCode, 'SIGKILL', `${how}: ${this.cluster.output}`);
   }
 
-  /** Its replicas have applied what was committed when it was seen ready. Alone it leads then, and has nobody to learn from. */
+  /**
+   * Waits until the node's replicas have applied everything that was committed when it became ready. In a
+   * single-node cluster, readiness is enough.
+   */
   private async caughtUp(how: string): Promise<void> {
     assert.ok(await waitUntil(() => this.cluster.isReady(1), WAIT_MS_MAX, 50), `not ready after ${how}`);
     if (this.cluster.nodes === 1) return;

@@ -1,11 +1,14 @@
 /**
- * A node that kills itself at a failpoint: `talus node` on a disk that is watched (test/storage/watched-disk.ts).
+ * A node that kills itself at a failpoint. It is `talus node` on an instrumented disk
+ * (test/storage/watched-disk.ts).
  *
- *   node failing-node.js node.yaml ['{"point": "log append", "moment": "after", "hits": 1}']
+ * Usage: `node failing-node.js node.yaml [TRAP]`, where TRAP is JSON such as `{"point": "log append",
+ * "moment": "after", "hits": 1}`.
  *
- * A trap is laid at the start, or by a message from the parent at any later time; without one it is a node like any other. Its bounds on the
- * log are below what an operator may set, so that segments roll and are purged within seconds. SIGKILL, as a kernel sends it: nothing
- * is flushed, nothing is said. `during` comes after the operation was handed to the system and before it is known to be done.
+ * A failpoint is armed at startup or later by a message from the parent process. Until then the node behaves
+ * normally. Its log limits are lower than an operator could configure, so that segments roll over and are
+ * purged within seconds. The node dies by SIGKILL, so nothing is flushed or logged. The moment `during` is
+ * after the operation was passed to the operating system but before it has completed.
  */
 
 import { nodeConfigSchema } from '../../src/node/config/config.js';
@@ -17,15 +20,15 @@ import { type Listener, type Moment, watchedEngine, watchedFiles } from '../stor
 export interface Trap {
   readonly point: Failpoint;
   readonly moment: Moment;
-  /** It dies at this one, counted from when the trap was laid. */
+  /** The node dies on this hit, counted from when the failpoint was armed. */
   readonly hits: number;
 }
 
 const SEGMENT_BYTES = 16 * 1024;
 const BINLOG_BYTES_MAX = 48 * 1024;
 
-const [file, words] = process.argv.slice(2);
-let trap = words === undefined ? undefined : (JSON.parse(words) as Trap);
+const [file, trapJson] = process.argv.slice(2);
+let trap = trapJson === undefined ? undefined : (JSON.parse(trapJson) as Trap);
 let hitsLeft = trap?.hits ?? 0;
 
 process.on('message', (message) => {

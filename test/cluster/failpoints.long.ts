@@ -1,15 +1,18 @@
-/** Every failpoint, before it, while it is under way and after it, at an early and at a later hit: a node alone, and one of three. */
+/**
+ * Kills a node before, during and after every failpoint, on the first hit and on a later one. Runs with one
+ * node and with three.
+ */
 import { test } from 'node:test';
 import { ENGINE_FAILPOINTS, FAILPOINTS, type Failpoint, LOG_FAILPOINTS } from '../storage/failpoints.js';
 import { MOMENTS } from '../storage/watched-disk.js';
 import type { Trap } from './failing-node.js';
-import { crashAtAll } from './failing-run.js';
+import { crashAtAll } from './failpoint-run.js';
 
-/** A flush makes each of these be passed once a slot or less. */
+/** A flush triggers each of these at most once per slot. */
 const ONCE: ReadonlySet<Failpoint> = new Set(['state flip', 'garbage rows', 'garbage marker']);
 const LATER_HIT = 3;
 
-function table(points: readonly Failpoint[]): readonly Trap[] {
+function trapMatrix(points: readonly Failpoint[]): readonly Trap[] {
   return points.flatMap((point) =>
     MOMENTS.flatMap((moment) =>
       (ONCE.has(point) ? [1] : [1, LATER_HIT]).map((hits): Trap => ({ point, moment, hits })),
@@ -17,8 +20,8 @@ function table(points: readonly Failpoint[]): readonly Trap[] {
   );
 }
 
-test('a node alone keeps everything acknowledged, wherever it is killed', (context) =>
-  crashAtAll(context, 1, table([...LOG_FAILPOINTS, ...ENGINE_FAILPOINTS])));
+test('a single node loses no acknowledged write at any failpoint', (context) =>
+  crashAtAll(context, 1, trapMatrix([...LOG_FAILPOINTS, ...ENGINE_FAILPOINTS])));
 
-test('one of three, wherever it is killed: nothing acknowledged is lost, and all replicas end up equal', (context) =>
-  crashAtAll(context, 3, table(FAILPOINTS)));
+test('a three-node cluster loses no acknowledged write at any failpoint, and all replicas end up equal', (context) =>
+  crashAtAll(context, 3, trapMatrix(FAILPOINTS)));

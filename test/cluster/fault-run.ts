@@ -1,6 +1,4 @@
-/**
- * The fault harness as a test runs it: as a process, in a folder that goes with the test, and it must pass.
- */
+/** Runs the Jepsen-style fault harness from a test, as a child process in a temporary directory. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
@@ -9,19 +7,19 @@ import { run } from '../../testkit/child.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 
 const JEPSEN = join(packageRoot(), 'dist', 'jepsen-style', 'main.js');
-/** Beyond the time of the faults: starting, healing, reading back, judging. */
-const AROUND_SECONDS = 600;
+/** Time allowed in addition to the fault phase, for startup, healing, reading back and checking. */
+const OVERHEAD_SECONDS = 600;
 
-/** Returns what it printed. */
+/** Runs the harness, asserts that it passes, and returns its output. */
 export async function faultRun(
   context: TestContext,
   seconds: number,
-  ...words: readonly string[]
+  ...args: readonly string[]
 ): Promise<string> {
   const directory = temporaryDirectory(context);
   const options = ['--time', `${seconds}`, '--operations-min', '500', '--dir', directory];
-  const limits = { timeoutMs: (seconds + AROUND_SECONDS) * 1000 };
-  const outcome = await run(process.execPath, [JEPSEN, ...options, ...words], limits);
+  const limits = { timeoutMs: (seconds + OVERHEAD_SECONDS) * 1000 };
+  const outcome = await run(process.execPath, [JEPSEN, ...options, ...args], limits);
   assert.equal(outcome.code, 0, outcome.stdout + outcome.stderr);
   assert.match(outcome.stdout, /^passed$/m);
   return outcome.stdout;

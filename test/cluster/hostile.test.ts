@@ -1,8 +1,9 @@
 /**
- * Clients that mean harm, or are broken: they get the errors that Redis gives, cost a bounded amount of memory, and nobody else
- * notices them. No process restarts through the whole file.
+ * Tests malicious and broken clients. They must get the same errors as from Redis, use a bounded amount of
+ * memory, and not affect other clients. No process may restart during these tests.
  *
- * The default table has a password here, set as an operator would: a file, named in pm.yaml before the first start.
+ * The default table has a password, configured as an operator would: in a file that pm.yaml names before the
+ * first start.
  */
 import assert from 'node:assert/strict';
 import { mkdir, writeFile } from 'node:fs/promises';
@@ -15,7 +16,10 @@ import { RawSocket, request } from '../../testkit/raw-socket.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 
 const PASSWORD = 'open sesame';
-/** What a node may hold whatever clients do here: its caches and one client's output buffer at their bounds, and Node.js. */
+/**
+ * Upper limit on a node's memory in these tests: full caches, one full client output buffer, and Node.js
+ * itself.
+ */
 const RESIDENT_BYTES_MAX = 1 << 30;
 const MIB = 1 << 20;
 
@@ -34,38 +38,38 @@ before(async () => {
 
 after(() => cluster?.stop());
 
-/** Whatever a test did: the same processes, within bounds, and they answer. */
+/** After every test, the same processes must still be running, within the memory limit, and responsive. */
 afterEach(async () => {
-  assert.deepEqual(cluster.pids(), pids, 'no process has ended');
+  assert.deepEqual(cluster.pids(), pids, 'no process has exited');
   for (const node of [1, 2, 3]) {
     const bytes = residentBytes(pids[`node-${node}`]!);
     assert.ok(bytes < RESIDENT_BYTES_MAX, `node-${node} holds ${Math.round(bytes / MIB)} MiB`);
-    const socket = await member(node);
+    const socket = await connectAuthenticated(node);
     socket.write(Buffer.concat([request('SET', 'alive', `${node}`), request('GET', 'alive')]));
     await socket.untilText(new RegExp(`\\+OK\r\n\\$1\r\n${node}\r\n$`));
     socket.destroy();
   }
 });
 
-const stranger = (node = 1): Promise<RawSocket> => RawSocket.connect(cluster.respPort(node));
+const connectUnauthenticated = (node = 1): Promise<RawSocket> => RawSocket.connect(cluster.respPort(node));
 
-async function member(node = 1): Promise<RawSocket> {
-  const socket = await stranger(node);
+async function connectAuthenticated(node = 1): Promise<RawSocket> {
+  const socket = await connectUnauthenticated(node);
   socket.write(request('AUTH', PASSWORD));
   await socket.untilText(/^\+OK\r\n$/);
   return socket;
 }
 
-/** What comes back until the server closes; for bytes after which it must. */
-async function lastWords(socket: RawSocket, bytes: string | Buffer): Promise<string> {
+/** Sends bytes that must make the server close the connection, and returns what it sent before closing. */
+async function sendAndReadUntilClose(socket: RawSocket, bytes: string | Buffer): Promise<string> {
   socket.write(bytes);
   await socket.untilOver();
   socket.destroy();
   return socket.text.replace(/^\+OK\r\n/, '');
 }
 
-test('a stranger may authenticate, and nothing else', async () => {
-  const socket = await stranger();
+test('an unauthenticated client can only authenticate', async () => {
+  const socket = await connectUnauthenticated();
   socket.write(request('GET', 'a'));
   await socket.untilText(/^-NOAUTH Authentication required\.\r\n$/);
   socket.write(request('AUTH', 'guess'));
@@ -77,42 +81,48 @@ test('a stranger may authenticate, and nothing else', async () => {
   socket.destroy();
 });
 
-test('a stranger gets few and small arguments', async () => {
+test('an unauthenticated client is limited in the number and size of its arguments', async () => {
   const multibulk = '-ERR Protocol error: unauthenticated multibulk length\r\n';
-  assert.equal(await lastWords(await stranger(), '*11\r\n'), multibulk);
+  assert.equal(await sendAndReadUntilClose(await connectUnauthenticated(), '*11\r\n'), multibulk);
   const bulk = '-ERR Protocol error: unauthenticated bulk length\r\n';
-  assert.equal(await lastWords(await stranger(), '*2\r\n$4\r\nAUTH\r\n$16385\r\n'), bulk);
-  const socket = await stranger();
+  assert.equal(
+    await sendAndReadUntilClose(await connectUnauthenticated(), '*2\r\n$4\r\nAUTH\r\n$16385\r\n'),
+    bulk,
+  );
+  const socket = await connectUnauthenticated();
   socket.write(request('AUTH', 'x'.repeat(16_384)));
   await socket.untilText(/^-WRONGPASS /);
   socket.destroy();
 });
 
 const PROTOCOL_ERRORS: readonly (readonly [string, string, string])[] = [
-  ['a bulk beyond proto-max-bulk-len', '*2\r\n$3\r\nGET\r\n$67108865\r\n', 'invalid bulk length'],
-  ['a bulk of negative length', '*2\r\n$3\r\nGET\r\n$-7\r\n', 'invalid bulk length'],
-  ['a bulk length that is no number', '*1\r\n$abc\r\n', 'invalid bulk length'],
+  ['a bulk string longer than proto-max-bulk-len', '*2\r\n$3\r\nGET\r\n$67108865\r\n', 'invalid bulk length'],
+  ['a negative bulk length', '*2\r\n$3\r\nGET\r\n$-7\r\n', 'invalid bulk length'],
+  ['a non-numeric bulk length', '*1\r\n$abc\r\n', 'invalid bulk length'],
   ['too many arguments', '*1048577\r\n', 'invalid multibulk length'],
-  ['a count that is no number', '*two\r\n', 'invalid multibulk length'],
-  ['something else than a bulk', '*1\r\n!3\r\nGET\r\n', "expected '$', got '!'"],
-  ['quotes that do not end', 'SET a "b\r\n', 'unbalanced quotes in request'],
-  ['a line without an end', 'x'.repeat(70_000), 'too big inline request'],
-  ['a length without an end', `*1\r\n$${'1'.repeat(70_000)}`, 'too big bulk count string'],
+  ['a non-numeric argument count', '*two\r\n', 'invalid multibulk length'],
+  ['an argument that is not a bulk string', '*1\r\n!3\r\nGET\r\n', "expected '$', got '!'"],
+  ['an unterminated quote', 'SET a "b\r\n', 'unbalanced quotes in request'],
+  ['an unterminated line', 'x'.repeat(70_000), 'too big inline request'],
+  ['an unterminated length', `*1\r\n$${'1'.repeat(70_000)}`, 'too big bulk count string'],
 ];
 
 for (const [what, bytes, error] of PROTOCOL_ERRORS) {
-  test(`${what} is a protocol error, and the end of the connection`, async () => {
-    assert.equal(await lastWords(await member(), bytes), `-ERR Protocol error: ${error}\r\n`);
+  test(`${what} causes a protocol error and closes the connection`, async () => {
+    assert.equal(
+      await sendAndReadUntilClose(await connectAuthenticated(), bytes),
+      `-ERR Protocol error: ${error}\r\n`,
+    );
   });
 }
 
-test('a browser that was tricked into talking to us hears nothing', async () => {
+test('a cross-protocol HTTP request gets no reply', async () => {
   const post = 'POST / HTTP/1.1\r\nHost: localhost\r\n\r\nSET stolen 1\r\n';
-  assert.equal(await lastWords(await member(), post), '');
+  assert.equal(await sendAndReadUntilClose(await connectAuthenticated(), post), '');
 });
 
-test('a command that is wrong costs an error, not the connection', async () => {
-  const socket = await member();
+test('an invalid command returns an error and leaves the connection open', async () => {
+  const socket = await connectAuthenticated();
   socket.write(request('NOSUCH', 'a'));
   await socket.untilText(/-ERR unknown command 'NOSUCH', with args beginning with: 'a' ?\r\n$/);
   socket.write(request('GET'));
@@ -124,23 +134,23 @@ test('a command that is wrong costs an error, not the connection', async () => {
   socket.destroy();
 });
 
-test('who says goodbye still gets the answers', async () => {
-  const socket = await member();
+test('a client that half-closes its connection still gets its replies', async () => {
+  const socket = await connectAuthenticated();
   const count = 500;
   for (let i = 0; i < count; i++) socket.write(request('SET', `bye:${i}`, `${i}`));
   socket.end();
   await socket.untilOver();
   assert.equal(socket.text, '+OK\r\n'.repeat(count + 1));
-  const inTheMiddle = await member();
+  const inTheMiddle = await connectAuthenticated();
   inTheMiddle.write('*2\r\n$3\r\nGET\r\n$100\r\nhalf');
   inTheMiddle.end();
   await inTheMiddle.untilOver();
   assert.equal(inTheMiddle.text, '+OK\r\n');
 });
 
-test('a large value is taken and given back', async () => {
+test('a large value is stored and returned', async () => {
   const value = Buffer.alloc(16 * MIB, 'v');
-  const socket = await member(2);
+  const socket = await connectAuthenticated(2);
   socket.write(request('SET', 'large', value));
   await socket.untilText(/\+OK\r\n\+OK\r\n$/);
   const before = socket.bytes;
@@ -158,7 +168,7 @@ test('a large value is taken and given back', async () => {
 const FUZZ_SEED = 20_240_601;
 const FUZZ_CONNECTIONS = 300;
 
-test(`nonsense, from seed ${FUZZ_SEED}`, async () => {
+test(`the server survives fuzzed input (seed ${FUZZ_SEED})`, async () => {
   const random = seededRandom(FUZZ_SEED, 1);
   const valid = Buffer.concat([
     request('SET', 'fuzz', 'value', 'EX', '100'),
@@ -172,24 +182,26 @@ test(`nonsense, from seed ${FUZZ_SEED}`, async () => {
     request('INCRBYFLOAT', 'fuzz:n', '1.5'),
   ]);
   for (let i = 0; i < FUZZ_CONNECTIONS; i++) {
-    const socket = await (i % 3 === 0 ? stranger(1 + (i % 2)) : member(1 + (i % 3)));
-    const bytes = mutated(valid, random);
-    const cut = random.below(bytes.length + 1);
-    socket.write(bytes.subarray(0, cut));
-    socket.write(bytes.subarray(cut));
+    const socket = await (i % 3 === 0
+      ? connectUnauthenticated(1 + (i % 2))
+      : connectAuthenticated(1 + (i % 3)));
+    const bytes = mutate(valid, random);
+    const splitAt = random.below(bytes.length + 1);
+    socket.write(bytes.subarray(0, splitAt));
+    socket.write(bytes.subarray(splitAt));
     socket.end();
     await socket.untilOver();
     socket.destroy();
   }
 });
 
-/** A few bytes flipped, dropped, doubled, or moved. */
-function mutated(bytes: Buffer, random: ReturnType<typeof seededRandom>): Buffer {
+/** Returns the input with a few bytes overwritten, dropped, duplicated or moved. */
+function mutate(bytes: Buffer, random: ReturnType<typeof seededRandom>): Buffer {
   let result = Buffer.from(bytes);
   for (let changes = 1 + random.below(8); changes > 0; changes--) {
     const at = random.below(result.length);
     const length = 1 + random.below(16);
-    const piece = result.subarray(at, at + length);
+    const chunk = result.subarray(at, at + length);
     switch (random.below(4)) {
       case 0:
         result[at] = random.below(256);
@@ -198,25 +210,25 @@ function mutated(bytes: Buffer, random: ReturnType<typeof seededRandom>): Buffer
         result = Buffer.concat([result.subarray(0, at), result.subarray(at + length)]);
         break;
       case 2:
-        result = Buffer.concat([result.subarray(0, at), piece, result.subarray(at)]);
+        result = Buffer.concat([result.subarray(0, at), chunk, result.subarray(at)]);
         break;
       default:
-        result = Buffer.concat([piece, result.subarray(0, at), result.subarray(at + length)]);
+        result = Buffer.concat([chunk, result.subarray(0, at), result.subarray(at + length)]);
     }
     if (result.length === 0) return result;
   }
   return result;
 }
 
-test('a thousand idle connections, half of them in the middle of a request', async () => {
+test('a thousand idle connections, half with incomplete requests, do not block other clients', async () => {
   const sockets: RawSocket[] = [];
   try {
     for (let i = 0; i < 1000; i++) {
-      const socket = await stranger(1);
+      const socket = await connectUnauthenticated(1);
       if (i % 2 === 0) socket.write('*2\r\n$4\r\nAUTH\r\n$10000\r\nhalf');
       sockets.push(socket);
     }
-    const working = await member(1);
+    const working = await connectAuthenticated(1);
     for (let i = 0; i < 100; i++) working.write(request('INCR', 'idle'));
     await working.untilText(/:100\r\n$/);
     working.destroy();
@@ -225,23 +237,23 @@ test('a thousand idle connections, half of them in the middle of a request', asy
   }
 });
 
-test('a client that asks and never reads', async (context) => {
-  const writer = await member(1);
+test('a client that sends requests and never reads uses bounded memory', async (context) => {
+  const writer = await connectAuthenticated(1);
   writer.write(request('SET', 'big', Buffer.alloc(MIB, 'b')));
   await writer.untilText(/\+OK\r\n\+OK\r\n$/);
   writer.destroy();
-  const sockets = await Promise.all([1, 2, 3].map((node) => member(node)));
+  const sockets = await Promise.all([1, 2, 3].map((node) => connectAuthenticated(node)));
   for (const socket of sockets) {
     socket.socket.pause();
     socket.write(Buffer.concat(Array.from({ length: 3000 }, () => request('GET', 'big'))));
   }
-  let most = 0;
-  // Long enough for what could grow to have grown.
+  let peakBytes = 0;
+  // Sample for long enough that unbounded growth would show.
   for (let i = 0; i < 30; i++) {
-    for (const node of [1, 2, 3]) most = Math.max(most, residentBytes(pids[`node-${node}`]!));
+    for (const node of [1, 2, 3]) peakBytes = Math.max(peakBytes, residentBytes(pids[`node-${node}`]!));
     await sleep(100);
   }
-  context.diagnostic(`at most ${Math.round(most / MIB)} MiB resident`);
-  assert.ok(most < RESIDENT_BYTES_MAX, `at most ${Math.round(most / MIB)} MiB`);
+  context.diagnostic(`at most ${Math.round(peakBytes / MIB)} MiB resident`);
+  assert.ok(peakBytes < RESIDENT_BYTES_MAX, `at most ${Math.round(peakBytes / MIB)} MiB`);
   for (const socket of sockets) socket.destroy();
 });

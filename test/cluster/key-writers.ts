@@ -1,8 +1,10 @@
 /**
- * Writers, each with a key of its own and a plain model of it, on a connection that hides nothing.
+ * A model-checked write workload. Each writer owns one key and a reference model of it, and uses a connection
+ * without retries.
  *
- * Every reply is held against the model: an acknowledged write that is lost shows in the next reply, or in the key as it is read in the
- * end. When a command's fate is not known, the key is either of two: it is left alone from then on, and the writer begins another.
+ * Every reply is compared with the model, so a lost acknowledged write shows up in the next reply or in the
+ * final read. After a command with an unknown outcome, the key has two possible states. The writer then stops
+ * using that key and starts a new one.
  */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -10,49 +12,51 @@ import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { type Address, callOnce, type Outcome, RespClient } from '../../testkit/resp-client.js';
 import type { RespReply } from '../../testkit/resp-parser.js';
 import { eventually } from '../../testkit/wait.js';
-import { type KeyKind, KINDS, type Step } from './key-kinds.js';
+import { KEY_MODELS, type KeyModel, type Step } from './key-models.js';
 
-/** A key as it must be found: one of these, as its kind shows it. */
+/** A key and the values that it may have at the end. */
 interface Expected {
   readonly key: string;
-  readonly kind: KeyKind;
+  readonly kind: KeyModel;
   readonly possible: readonly (readonly string[])[];
 }
 
 const TIMEOUT_MS = 15_000;
 const RECONNECT_MS = 50;
-/** Between two commands of one writer: the machine has other things to do. */
+/** Pause between a writer's commands, to limit CPU use. */
 const PAUSE_MS = 2;
 const REPLY_MS_MAX = 60_000;
 
 export class KeyWriters {
-  /** Commands acknowledged. */
+  /** Number of acknowledged commands. */
   acknowledged = 0;
-  /** What else was heard, and how often. */
+  /** Number of occurrences of each error. */
   readonly rejections = new Map<string, number>();
-  /** Replies that the model doesn't know. */
+  /** Replies that contradict the model. */
   readonly faults: string[] = [];
   private readonly writers: Writer[];
   private paused = false;
-  private over = false;
+  private stopped = false;
   private readonly running: Promise<unknown>;
 
-  /** One of each kind for each address. */
+  /** Starts one writer for each combination of model and address. */
   constructor(addresses: readonly Address[]) {
-    const world: WriterWorld = {
+    const deps: WriterDeps = {
       isPaused: () => this.paused,
-      isOver: () => this.over,
+      isStopped: () => this.stopped,
       acknowledge: () => void this.acknowledged++,
       reject: (reason) => void this.rejections.set(reason, (this.rejections.get(reason) ?? 0) + 1),
       fault: (what) => void this.faults.push(what),
     };
     this.writers = addresses.flatMap((address, at) =>
-      KINDS.map((kind, number) => new Writer(kind, `w${at}:${kind.name}`, address, world, at * 100 + number)),
+      KEY_MODELS.map(
+        (kind, number) => new Writer(kind, `w${at}:${kind.name}`, address, deps, at * 100 + number),
+      ),
     );
     this.running = Promise.all(this.writers.map((writer) => writer.run()));
   }
 
-  /** Resolves when so many commands more are acknowledged. */
+  /** Resolves when `commands` more commands have been acknowledged. */
   async progress(commands: number, timeoutMs: number): Promise<void> {
     const from = this.acknowledged;
     const describe = () =>
@@ -61,28 +65,30 @@ export class KeyWriters {
     assert.deepEqual(this.faults, []);
   }
 
-  /** Empties the table, between two commands of every writer; what was of unknown fate is forgotten with it. */
+  /** Pauses all writers, runs FLUSHALL and resets the models, including the keys with unknown outcomes. */
   async flush(address: Address): Promise<void> {
     this.paused = true;
     while (this.writers.some((writer) => writer.isBusy)) await sleep(5);
-    await untilReplied(address, ['FLUSHALL']);
-    for (const writer of this.writers) writer.begin();
+    await callWithRetry(address, ['FLUSHALL']);
+    for (const writer of this.writers) writer.reset();
     this.paused = false;
   }
 
   async stop(): Promise<void> {
-    this.over = true;
+    this.stopped = true;
     await this.running;
     assert.deepEqual(this.faults, []);
   }
 
-  /** After `stop`: every key is as it should be. Answers how many there are. */
+  /** Checks every key against its model and returns the number of keys. Call it after `stop`. */
   async assertAllThere(address: Address): Promise<number> {
     const expected = this.writers.flatMap((writer) => writer.expected());
     for (const { key, kind, possible } of expected) {
-      const found = kind.shown(await untilReplied(address, kind.read(key)));
+      const found = kind.fromReply(await callWithRetry(address, kind.read(key)));
       assert.ok(
-        possible.some((one) => one.length === found.length && one.every((part, i) => part === found[i])),
+        possible.some(
+          (candidate) => candidate.length === found.length && candidate.every((part, i) => part === found[i]),
+        ),
         `${key}: ${JSON.stringify(found).slice(0, 2000)}, not ${JSON.stringify(possible).slice(0, 4000)}`,
       );
     }
@@ -90,9 +96,9 @@ export class KeyWriters {
   }
 }
 
-interface WriterWorld {
+interface WriterDeps {
   isPaused(): boolean;
-  isOver(): boolean;
+  isStopped(): boolean;
   acknowledge(): void;
   reject(reason: string): void;
   fault(what: string): void;
@@ -101,50 +107,53 @@ interface WriterWorld {
 class Writer {
   isBusy = false;
   private readonly random: Random;
-  private readonly left: Expected[] = [];
+  private readonly abandonedKeys: Expected[] = [];
   private generation = 0;
   private key = '';
   private state: unknown;
   private client: RespClient | undefined;
 
   constructor(
-    private readonly kind: KeyKind,
+    private readonly kind: KeyModel,
     private readonly name: string,
     private readonly address: Address,
-    private readonly world: WriterWorld,
+    private readonly deps: WriterDeps,
     seed: number,
   ) {
     this.random = seededRandom(seed, 0xc4a5);
-    this.begin();
+    this.reset();
   }
 
-  /** A new key; what was before is forgotten. */
-  begin(): void {
-    this.left.length = 0;
-    this.renew();
+  /** Starts a new key and forgets all earlier ones. */
+  reset(): void {
+    this.abandonedKeys.length = 0;
+    this.switchKey();
   }
 
   async run(): Promise<void> {
-    while (!this.world.isOver()) {
-      if (this.world.isPaused()) await sleep(5);
-      else await this.act();
+    while (!this.deps.isStopped()) {
+      if (this.deps.isPaused()) await sleep(5);
+      else await this.runNextCommand();
       await sleep(PAUSE_MS);
     }
     this.client?.close();
   }
 
   expected(): readonly Expected[] {
-    return [...this.left, { key: this.key, kind: this.kind, possible: [this.kind.text(this.state)] }];
+    return [
+      ...this.abandonedKeys,
+      { key: this.key, kind: this.kind, possible: [this.kind.text(this.state)] },
+    ];
   }
 
-  private async act(): Promise<void> {
+  private async runNextCommand(): Promise<void> {
     this.isBusy = true;
     try {
       this.client ??= await RespClient.connect(this.address, TIMEOUT_MS);
       const step = this.kind.step(this.state, this.key, this.random);
-      this.take(step, await this.client.call(...step.argv));
+      this.handleOutcome(step, await this.client.call(...step.argv));
     } catch (error) {
-      this.world.reject(`connect: ${(error as Error).message}`);
+      this.deps.reject(`connect: ${(error as Error).message}`);
       await sleep(RECONNECT_MS);
     } finally {
       if (this.client?.isOpen === false) this.client = undefined;
@@ -152,30 +161,31 @@ class Writer {
     }
   }
 
-  private take({ argv, after, reply }: Step, outcome: Outcome): void {
+  private handleOutcome({ argv, after, reply }: Step, outcome: Outcome): void {
     if (outcome.kind === 'ok') {
-      const said = textOf(outcome.reply);
-      if (said !== reply) this.world.fault(`${argv.join(' ').slice(0, 200)} answered ${said}, not ${reply}`);
+      const actual = textOf(outcome.reply);
+      if (actual !== reply)
+        this.deps.fault(`${argv.join(' ').slice(0, 200)} returned ${actual}, expected ${reply}`);
       this.state = after;
-      this.world.acknowledge();
+      this.deps.acknowledge();
       return;
     }
-    this.world.reject(`${outcome.kind}: ${outcome.error}`);
+    this.deps.reject(`${outcome.kind}: ${outcome.error}`);
     if (outcome.kind === 'unknown') {
       const possible = [this.kind.text(this.state), this.kind.text(after)];
-      this.left.push({ key: this.key, kind: this.kind, possible });
-      this.renew();
+      this.abandonedKeys.push({ key: this.key, kind: this.kind, possible });
+      this.switchKey();
     }
   }
 
-  private renew(): void {
+  private switchKey(): void {
     this.key = `${this.name}:${this.generation++}`;
     this.state = this.kind.empty;
   }
 }
 
-/** Asks again and again, on connections of its own. */
-async function untilReplied(
+/** Retries a command on new connections until it succeeds. */
+async function callWithRetry(
   address: Address,
   argv: readonly string[],
 ): Promise<Exclude<RespReply, { kind: 'error' }>> {
@@ -186,7 +196,7 @@ async function untilReplied(
     last = JSON.stringify(outcome);
     await sleep(RECONNECT_MS);
   }
-  throw new Error(`${argv.join(' ')}: never answered: ${last}`);
+  throw new Error(`${argv.join(' ')} never succeeded: ${last}`);
 }
 
 function textOf(reply: RespReply): string {

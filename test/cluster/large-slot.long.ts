@@ -1,4 +1,4 @@
-/** A slot of many gigabytes, TALUS_SLOT_GIB of them, is moved to another node while clients go on writing to it. */
+/** Moves a slot of TALUS_SLOT_GIB gibibytes to another node while clients keep writing to it. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { sendWithRetries } from '../../src/import-export/client/command-runner.js';
@@ -7,26 +7,26 @@ import { runTalus, spawnTalus } from '../../testkit/admin.js';
 import { clusterForTest } from '../../testkit/fixtures.js';
 import { realEnv } from '../../testkit/real-env.js';
 import { eventually } from '../../testkit/wait.js';
-import { clientOf } from '../transfer/servers.js';
+import { clientOf } from '../import-export/servers.js';
 
 const GIB = Number(process.env.TALUS_SLOT_GIB ?? 1);
 const VALUE_BYTES = 1 << 20;
-const TOGETHER = 8;
+const BATCH_SIZE = 8;
 
-test(`a slot of ${GIB} GiB moves under writes`, async (context) => {
+test(`a ${GIB} GiB slot can be moved while it receives writes`, async (context) => {
   const cluster = await clusterForTest(context, { nodes: 4, args: ['--slots', '1', '--replicas', '3'] });
   const client = await clientOf(cluster.port);
   context.after(() => client.close());
-  // Nothing that a disk or an engine could make smaller.
+  // Random data, so that neither the disk nor the engine can compress it.
   const random = seededRandom(1);
   const value = Buffer.from(Array.from({ length: VALUE_BYTES }, () => random.below(256)));
   const keys = GIB * 1024;
-  for (let at = 0; at < keys; at += TOGETHER) {
-    const some = Array.from({ length: TOGETHER }, (_, i) => {
+  for (let at = 0; at < keys; at += BATCH_SIZE) {
+    const batch = Array.from({ length: BATCH_SIZE }, (_, i) => {
       value.writeUInt32BE(at + i);
       return ['SET', `large:${at + i}`, Buffer.from(value)] as const;
     });
-    const replies = await sendWithRetries(client, realEnv, some);
+    const replies = await sendWithRetries(client, realEnv, batch);
     assert.ok(
       replies.every(({ kind }) => kind === 'simple'),
       JSON.stringify(replies[0]),
@@ -50,17 +50,17 @@ test(`a slot of ${GIB} GiB moves under writes`, async (context) => {
     '3600',
     ...pm,
   );
-  let isOver = false;
+  let isMoveDone = false;
   void move.done.then(() => {
-    isOver = true;
+    isMoveDone = true;
   });
   let writes = 0;
   let longestMs = 0;
-  while (!isOver) {
-    const askedMs = performance.now();
+  while (!isMoveDone) {
+    const sentMs = performance.now();
     const [reply] = await sendWithRetries(client, realEnv, [['SET', `small:${writes % 10_000}`, writes]]);
     assert.equal(reply!.kind, 'simple', JSON.stringify(reply));
-    longestMs = Math.max(longestMs, performance.now() - askedMs);
+    longestMs = Math.max(longestMs, performance.now() - sentMs);
     writes++;
   }
   const { code, stderr } = await move.done;

@@ -1,50 +1,55 @@
 /**
- * Clients as they are behind a balancer: connect, some commands, disconnect, connect again. Nothing is tried twice; every error is
- * kept, and every acknowledged write is remembered.
+ * A load generator that behaves like clients behind a load balancer: each connects, sends some commands,
+ * disconnects and reconnects. It never retries, and records every error and every acknowledged write.
  */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { waitUntil } from '../../testkit/processes.js';
 import { RespClient } from '../../testkit/resp-client.js';
 
-/** `pauseMs` between two connections. */
-export interface Habits {
+/** The shape of the load. `commands` is per connection, and `pauseMs` is the pause between connections. */
+export interface LoadProfile {
   readonly clients: number;
   readonly commands: number;
   readonly pauseMs: number;
 }
 
-export const BUSY: Habits = { clients: 12, commands: 20, pauseMs: 0 };
-/** Most of the time nobody is connected, and a node must not take that for "all have left". */
-export const QUIET: Habits = { clients: 2, commands: 2, pauseMs: 20 };
+export const BUSY: LoadProfile = { clients: 12, commands: 20, pauseMs: 0 };
+/**
+ * Most of the time no client is connected. A draining node must not conclude from this that no more clients
+ * will arrive.
+ */
+export const QUIET: LoadProfile = { clients: 2, commands: 2, pauseMs: 20 };
 
 const TIMEOUT_MS = 15_000;
 const PROGRESS_MS_MAX = 60_000;
-/** A client that cannot connect does not hammer. */
+/** Delay after a failed connection attempt. */
 const RECONNECT_MS = 20;
 
 export class Load {
-  /** Each with the milliseconds since `mark`. */
+  /** The errors, each with its time since the last `mark`. */
   readonly errors: { readonly atMs: number; readonly text: string }[] = [];
   readonly acknowledged = new Map<string, string>();
   private done = 0;
   private markMs = performance.now();
-  private over = false;
+  private stopped = false;
   private readonly running: Promise<unknown>;
 
   constructor(
     private readonly port: number,
     private readonly prefix: string,
-    private readonly habits: Habits,
+    private readonly profile: LoadProfile,
   ) {
-    this.running = Promise.all(Array.from({ length: habits.clients }, (_, client) => this.drive(client)));
+    this.running = Promise.all(
+      Array.from({ length: profile.clients }, (_, client) => this.runClient(client)),
+    );
   }
 
   mark(): void {
     this.markMs = performance.now();
   }
 
-  /** Resolves when the clients have done this many commands more. */
+  /** Resolves when the clients have completed `commands` more commands. */
   async progress(commands: number): Promise<void> {
     const from = this.done;
     const isDone = await waitUntil(() => this.done >= from + commands, PROGRESS_MS_MAX);
@@ -52,11 +57,11 @@ export class Load {
   }
 
   async stop(): Promise<void> {
-    this.over = true;
+    this.stopped = true;
     await this.running;
   }
 
-  /** Every acknowledged write is read back. */
+  /** Checks that every acknowledged write can be read back. */
   async assertAllThere(): Promise<void> {
     const client = await RespClient.connect({ host: '127.0.0.1', port: this.port }, TIMEOUT_MS);
     for (const [key, value] of this.acknowledged) {
@@ -66,22 +71,22 @@ export class Load {
     client.close();
   }
 
-  private async drive(client: number): Promise<void> {
-    for (let round = 0; !this.over; round++) {
+  private async runClient(client: number): Promise<void> {
+    for (let round = 0; !this.stopped; round++) {
       try {
         const connection = await RespClient.connect({ host: '127.0.0.1', port: this.port }, TIMEOUT_MS);
-        await this.use(connection, `${this.prefix}:${client}:${round}`);
+        await this.runCommands(connection, `${this.prefix}:${client}:${round}`);
         connection.close();
       } catch (error) {
         this.failed(`connect: ${(error as Error).message}`);
         await sleep(RECONNECT_MS);
       }
-      if (this.habits.pauseMs > 0) await sleep(this.habits.pauseMs);
+      if (this.profile.pauseMs > 0) await sleep(this.profile.pauseMs);
     }
   }
 
-  private async use(connection: RespClient, name: string): Promise<void> {
-    for (let i = 0; i < this.habits.commands; i += 2) {
+  private async runCommands(connection: RespClient, name: string): Promise<void> {
+    for (let i = 0; i < this.profile.commands; i += 2) {
       const [key, value] = [`${name}:${i}`, `${name} ${i}`];
       const set = await connection.call('SET', key, value);
       if (set.kind !== 'ok') return this.failed(`SET: ${set.error}`);

@@ -1,6 +1,7 @@
 /**
- * A machine is lost for good, and a fresh one takes its name and its ports: what an operator sees and types until all is well again,
- * and what happens to the old machine should it come back. Then the placement manager loses its folder, and at last a majority is lost.
+ * Follows an operator through the permanent loss of a node, whose name and ports a new node takes over, and
+ * checks what happens if the old node returns. Later tests recover from the loss of PM's data directory and
+ * from the loss of a majority.
  */
 import assert from 'node:assert/strict';
 import { cp, readdir, readFile, rm } from 'node:fs/promises';
@@ -26,11 +27,13 @@ after(async () => {
   await cluster?.stop();
 });
 
-/** Answers what it said, and to whom it was said: a refusal is one line on standard error. */
-async function talus(code: 0 | 1, ...words: readonly string[]): Promise<string> {
-  const done = await runTalus(...words);
-  assert.equal(done.code, code, done.stderr);
-  return code === 0 ? done.stdout : done.stderr;
+/**
+ * Runs `talus` and checks its exit code. Returns standard output on success and standard error on failure.
+ */
+async function talus(code: 0 | 1, ...args: readonly string[]): Promise<string> {
+  const outcome = await runTalus(...args);
+  assert.equal(outcome.code, code, outcome.stderr);
+  return code === 0 ? outcome.stdout : outcome.stderr;
 }
 
 const pm = (): readonly string[] => ['--pm', cluster.pmAddress];
@@ -39,7 +42,7 @@ async function risks(): Promise<string> {
   return (await admin.getCluster()).risks!.map(({ text }) => text).join('\n');
 }
 
-/** Every key through one node, so that it needs all slots. */
+/** Runs the command for every key through one node, which requires all slots to be available. */
 async function callAll(node: number, command: 'GET' | 'SET'): Promise<void> {
   const client = await cluster.connect(node, 30_000);
   const outcomes = Array.from({ length: KEYS }, (_, key) =>
@@ -52,10 +55,12 @@ async function callAll(node: number, command: 'GET' | 'SET'): Promise<void> {
   client.close();
 }
 
-test('a node dies for good: status begins with it, and a fresh one at its ports settles at once', async () => {
+test('status reports a permanently lost node first, and a new node on its ports becomes ready at once', async () => {
   await callAll(1, 'SET');
   signal(cluster.pidOf('node-2'), 'SIGKILL');
-  await within('it is missed', async () => /2 of 3 copies, node-2 \(\d\) is down/.test(await risks()));
+  await within('the node is reported as down', async () =>
+    /2 of 3 copies, node-2 \(\d\) is down/.test(await risks()),
+  );
   assert.match(await talus(0, 'status', ...pm()), /^AT RISK\n {2}table default, slots 0-3: 2 of 3 copies/);
   assert.match(await talus(1, 'node', 'remove', 'node-2', ...pm()), /4 slots count on node \d \(node-2\)/);
   const directory = join(cluster.dataDir, 'node-2');
@@ -64,27 +69,29 @@ test('a node dies for good: status begins with it, and a fresh one at its ports 
     if (name !== 'node.yaml') await rm(join(directory, name), { recursive: true });
   }
   cluster.startAgain('node-2');
-  await within('the newcomer is ready', () => cluster.isReady(2));
+  await within('the new node is ready', () => cluster.isReady(2));
   await callAll(2, 'GET');
 });
 
-test('its replicas are made anew on the newcomer, and its entry is removed', async () => {
+test('the replicas of the lost node are rebuilt on the new node, and the lost node is removed', async () => {
   await talus(0, 'node', 'replace', 'node-2', 'node-2', '--wait', ...pm());
-  await within('all is well', async () => (await risks()) === '');
+  await within('there are no risks', async () => (await risks()) === '');
   assert.match(await talus(0, 'node', 'remove', 'node-2', ...pm()), /^node \d \(node-2\) removed$/m);
-  const left = (await admin.listNodes()).map(({ name, alive, slots }) => `${name} ${alive} ${slots}`);
-  assert.deepEqual(left.sort(), ['node-1 true 4', 'node-2 true 4', 'node-3 true 4']);
+  const remaining = (await admin.listNodes()).map(({ name, alive, slots }) => `${name} ${alive} ${slots}`);
+  assert.deepEqual(remaining.sort(), ['node-1 true 4', 'node-2 true 4', 'node-3 true 4']);
   await callAll(2, 'GET');
   const log = await readFile(join(cluster.dataDir, 'node-1', 'log'), 'utf8');
-  const ups = log.split('\n').filter((line) => line.includes('"peer":4,') && line.includes('peer is up'));
-  assert.equal(ups.length, 1, 'the others connect with the newcomer once');
+  const peerUpLines = log
+    .split('\n')
+    .filter((line) => line.includes('"peer":4,') && line.includes('peer is up'));
+  assert.equal(peerUpLines.length, 1, 'the peers connect to the new node only once');
 });
 
-test('the old machine comes back: it is refused, and says why', async () => {
+test('the old node is rejected when it returns, and reports the reason', async () => {
   signal(cluster.pidOf('node-2'), 'SIGTERM');
   await within('its ports are free', () => !cluster.pidFiles().includes('node-2'));
   const config = join(cluster.dataDir, 'node-2', 'node.yaml');
-  const said = await talus(
+  const output = await talus(
     1,
     'node',
     '--config',
@@ -93,36 +100,36 @@ test('the old machine comes back: it is refused, and says why', async () => {
     join(cluster.directory, 'old-machine'),
   );
   assert.match(
-    said,
+    output,
     /node \d \(node-2\) was removed from the cluster at .*to join as a new node, start it with an empty data-dir/,
   );
   cluster.startAgain('node-2');
-  await within('the newcomer is back', () => cluster.isReady(2));
+  await within('the new node is ready again', () => cluster.isReady(2));
 });
 
-test('PM has lost its metadata: a fresh one refuses the nodes and says what to do, and they give it back', async () => {
+test('a PM that lost its metadata rejects the nodes, explains what to do, and recovers the metadata from them', async () => {
   const { clusterId } = await admin.getCluster();
   signal(cluster.pidOf('pm-1'), 'SIGKILL');
   await rm(join(cluster.dataDir, 'pm-1', 'metadata'), { recursive: true });
   cluster.startAgain('pm-1');
-  await within('the fresh PM has seen them', async () => /talus pm recover/.test(await risks()));
+  await within('the new PM recommends recovery', async () => /talus pm recover/.test(await risks()));
   signal(cluster.pidOf('pm-1'), 'SIGTERM');
-  await within('it has stopped', () => !cluster.pidFiles().includes('pm-1'));
+  await within('PM has stopped', () => !cluster.pidFiles().includes('pm-1'));
   const config = join(cluster.dataDir, 'pm-1', 'pm.yaml');
   const from = `127.0.0.1:${cluster.port + 200}`;
-  const said = await talus(0, 'pm', 'recover', '--config', config, '--from-nodes', from);
-  assert.match(said, /rebuilt the metadata of 3 nodes and 1 table; you can now start PM/);
+  const output = await talus(0, 'pm', 'recover', '--config', config, '--from-nodes', from);
+  assert.match(output, /rebuilt the metadata of 3 nodes and 1 table; you can now start PM/);
   cluster.startAgain('pm-1');
-  await within('all is well', async () => (await risks()) === '');
+  await within('there are no risks', async () => (await risks()) === '');
   assert.equal((await admin.getCluster()).clusterId, clusterId);
   await admin.createTable({ name: 'after', slots: 2 });
   await callAll(2, 'GET');
 });
 
-test('a majority is lost for good: one copy goes on alone when told to, and those who come back are filled from it', async () => {
+test('after a loss of quorum, unsafe recovery keeps one replica, and returning nodes are rebuilt from it', async () => {
   await callAll(1, 'SET');
   for (const name of ['node-2', 'node-3']) signal(cluster.pidOf(name), 'SIGKILL');
-  await within('they are missed', async () =>
+  await within('the loss of quorum is reported', async () =>
     /no leader, quorum lost \(1 of 3 replicas available\)/.test(await risks()),
   );
   const recover = ['slot', 'recover', 'default', ...pm()];
@@ -135,6 +142,6 @@ test('a majority is lost for good: one copy goes on alone when told to, and thos
   await callAll(1, 'GET');
   for (const name of ['node-2', 'node-3']) cluster.startAgain(name);
   await talus(0, 'table', 'drop', 'after', '--yes', ...pm());
-  await within('all is well', async () => (await risks()) === '');
+  await within('there are no risks', async () => (await risks()) === '');
   await callAll(3, 'GET');
 });

@@ -1,7 +1,9 @@
 /**
- * More data than the pool holds: everything stays readable, through any node, and memory stays bounded.
+ * With more data than the buffer pool holds, all keys must stay readable through any node and memory use must
+ * stay bounded.
  *
- * The nodes get a small pool the way an operator gives it: a line in each node.yaml, which `talus start` keeps.
+ * The small buffer pool is configured as an operator would do it: in each node.yaml, which `talus start`
+ * preserves.
  */
 import assert from 'node:assert/strict';
 import { mkdir, writeFile } from 'node:fs/promises';
@@ -14,7 +16,7 @@ import { TalusCluster } from '../../testkit/talus-cluster.js';
 const KEYS = 10_000;
 const VALUE = 'v'.repeat(1014);
 const POOL_BYTES = 2 << 20;
-/** Five times what there is to hold; a node that kept everything it has ever seen would still be below. */
+/** A generous limit. Even a node that cached all of the data would stay below it. */
 const RESIDENT_BYTES_MAX = 512 << 20;
 const PIPELINE = 500;
 
@@ -34,7 +36,7 @@ after(() => cluster?.stop());
 
 const contentOf = (i: number): string => `${String(i).padStart(10, '0')}${VALUE}`;
 
-/** Runs one command for each key, a pipeline at a time; answers how many were as expected. */
+/** Runs one pipelined command per key, and returns the number of replies that were as expected. */
 async function forEachKey(
   node: number,
   command: (i: number) => readonly string[],
@@ -56,7 +58,7 @@ async function forEachKey(
 
 const readAll = (node: number): Promise<number> => forEachKey(node, (i) => ['GET', `key:${i}`], contentOf);
 
-test('all keys are readable, though the pool holds a fifth of them', async (context) => {
+test('all keys are readable although the buffer pool holds only a fifth of them', async (context) => {
   const written = await forEachKey(
     1,
     (i) => ['SET', `key:${i}`, contentOf(i)],
@@ -65,7 +67,7 @@ test('all keys are readable, though the pool holds a fifth of them', async (cont
   assert.equal(written, KEYS);
   for (const node of [1, 2, 3]) {
     const isWritten = async (): Promise<boolean> => (await cluster.metric(node, 'talus_dirty_bytes')) === 0;
-    assert.ok(await waitUntil(isWritten, 60_000, 100), 'what is dirty comes to be written');
+    assert.ok(await waitUntil(isWritten, 60_000, 100), 'dirty data is eventually written to disk');
   }
   assert.equal(await readAll(2), KEYS);
   assert.equal(await readAll(3), KEYS);
@@ -78,7 +80,7 @@ test('all keys are readable, though the pool holds a fifth of them', async (cont
   }
 });
 
-test('and after a restart, from disk alone', async () => {
+test('all keys are readable from disk after a restart', async () => {
   cluster.interrupt();
   await cluster.launcherExit();
   await cluster.launch();

@@ -1,6 +1,7 @@
 /**
- * The matrix of one-way and single-port network failures in a cluster of three nodes, and what each of Talus' health signals has to say during
- * them. The simulator (test/sim/health.test.ts) and real firewalls (network-health.long.ts) run the same checks.
+ * The matrix of one-way and single-port network failures in a three-node cluster, and what each health signal
+ * must report during them. The simulator (test/sim/health.test.ts) and real firewalls
+ * (network-health.long.ts) run the same checks.
  */
 import assert from 'node:assert/strict';
 import type { Overview } from '../../src/pm/dashboard/wire.js';
@@ -8,7 +9,10 @@ import type { AdminCluster } from '../../src/rpc/admin/admin-wire.js';
 
 export const NODE_IDS = [1, 2, 3] as const;
 
-/** Connections from one node to a port of another fail. `packets`: all packets in this direction are dropped, which breaks both directions. */
+/**
+ * Connections from one node to a port of another fail. `packets`: all packets in this direction are dropped,
+ * which breaks both directions.
+ */
 export interface Block {
   readonly port: 'peer' | 'manager' | 'packets';
   readonly from: number;
@@ -71,9 +75,9 @@ export function parseMetrics(text: string): Metrics {
 }
 
 export interface Signals {
-  /** By node id. */
+  /** Keyed by node ID. */
   readonly nodes: ReadonlyMap<number, { readonly isReady: boolean; readonly metrics: Metrics }>;
-  /** What the leading placement manager shows; undefined if none leads. */
+  /** The signals of the PM leader, or undefined if there is no leader. */
   readonly manager: ManagerSignals | undefined;
 }
 
@@ -84,10 +88,13 @@ export interface ManagerSignals {
   readonly metrics: Metrics;
 }
 
-/** Throws unless every signal matches the network. With no blocks, that means that all of them report a healthy cluster. */
-export function assertTruthful(blocks: readonly Block[], { nodes, manager }: Signals): void {
+/**
+ * Throws unless every signal matches the network. With no blocks, that means that all of them report a
+ * healthy cluster.
+ */
+export function assertSignalsMatchNetwork(blocks: readonly Block[], { nodes, manager }: Signals): void {
   const hasQuorum = NODE_IDS.some((one) => othersOf(one).some((other) => areLinked(blocks, one, other)));
-  assert.equal(manager !== undefined, hasQuorum, 'a manager leads if two nodes reach each other');
+  assert.equal(manager !== undefined, hasQuorum, 'PM has a leader if two nodes can reach each other');
   const leaders = [...nodes].flatMap(([nodeId, { metrics }]) =>
     metrics.get('talus_slots_led') ? [nodeId] : [],
   );
@@ -101,7 +108,7 @@ export function assertTruthful(blocks: readonly Block[], { nodes, manager }: Sig
     assert.equal(metrics.get('talus_manager_ports_unreachable'), blockedManagers.length);
     if (manager === undefined) continue;
     const hasSession = canConnect(blocks, 'manager', nodeId, manager.nodeId);
-    // A node that reaches no other node at all opens a session with its own manager.
+    // A node that cannot reach any other node opens a session with its own built-in PM.
     if (!hasSession && linked.length === 0) continue;
     assert.equal(metrics.get('talus_placement_up'), Number(hasSession), `session of node ${nodeId}`);
   }
@@ -121,10 +128,10 @@ function stateOf(blocks: readonly Block[], manager: number, nodeId: number): 'up
 
 function assertNodes(blocks: readonly Block[], { nodeId, status, dashboard, metrics }: ManagerSignals): void {
   const expected = NODE_IDS.map((one) => stateOf(blocks, nodeId, one));
-  const shown = status.nodes.map(({ alive, disconnected }) =>
+  const reported = status.nodes.map(({ alive, disconnected }) =>
     alive ? 'up' : disconnected ? 'disconnected' : 'down',
   );
-  assert.deepEqual(shown, expected);
+  assert.deepEqual(reported, expected);
   assert.deepEqual(
     NODE_IDS.map((one) => dashboard.nodes.find((node) => node.nodeId === one)?.state),
     expected,
@@ -137,18 +144,19 @@ function assertNodes(blocks: readonly Block[], { nodeId, status, dashboard, metr
 }
 
 function assertSlots(blocks: readonly Block[], { nodeId, status, metrics }: ManagerSignals): void {
-  const cutOffFrom = (leader: number): number[] => NODE_IDS.filter((one) => !areLinked(blocks, leader, one));
-  let short = cutOffFrom(nodeId).length > 0 ? 1 : 0;
+  const partitionedFrom = (leader: number): number[] =>
+    NODE_IDS.filter((one) => !areLinked(blocks, leader, one));
+  let underReplicated = partitionedFrom(nodeId).length > 0 ? 1 : 0;
   for (const { slot, leaderNodeId, missingNodeIds = [] } of status.tables[0]!.slotList) {
     assert.notEqual(leaderNodeId, 0, `slot ${slot} has a leader`);
-    assert.deepEqual(missingNodeIds, cutOffFrom(leaderNodeId), `replicas that slot ${slot} lacks`);
-    if (missingNodeIds.length > 0) short++;
+    assert.deepEqual(missingNodeIds, partitionedFrom(leaderNodeId), `replicas that slot ${slot} lacks`);
+    if (missingNodeIds.length > 0) underReplicated++;
   }
   assert.equal(metrics.get('talus_pm_slots_leaderless'), 0);
-  assert.equal(metrics.get('talus_pm_slots_short'), short);
+  assert.equal(metrics.get('talus_pm_slots_short'), underReplicated);
   assert.equal(
     status.risks!.some(({ kind }) => kind === 'few-copies'),
-    short > 0,
+    underReplicated > 0,
   );
 }
 

@@ -1,4 +1,7 @@
-/** The program that network-health.long.ts runs in namespaces of its own. Its argument is the path of Prometheus, if there is one. */
+/**
+ * The program that network-health.long.ts runs in new namespaces. Its optional argument is the path of the
+ * Prometheus binary.
+ */
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -15,7 +18,7 @@ import { NodeGroup } from '../../testkit/node-group.js';
 import { RespClient } from '../../testkit/resp-client.js';
 import { retry } from '../../testkit/wait.js';
 import {
-  assertTruthful,
+  assertSignalsMatchNetwork,
   type Block,
   type Metrics,
   NETWORK_FAULTS,
@@ -58,8 +61,8 @@ async function scrape(nodeId: number, port: number): Promise<Metrics> {
   return parseMetrics(await (await get(nodeId, port, '/metrics')).text());
 }
 
-async function startNode(nodeId: number, ...words: string[]): Promise<void> {
-  group.start(nodeId, [...words, '--name', `db${nodeId}`], { environment: SETTINGS });
+async function startNode(nodeId: number, ...commandArgs: string[]): Promise<void> {
+  group.start(nodeId, [...commandArgs, '--name', `db${nodeId}`], { environment: SETTINGS });
   await eventually(async () => assert.ok((await get(nodeId, PORTS.http, '/readyz')).ok));
 }
 
@@ -93,7 +96,7 @@ async function assertAlerts(expected: readonly string[]): Promise<void> {
   assert.deepEqual([...new Set(names)].sort(), [...expected].sort());
 }
 
-/** The alerts for signals that have been checked against the network. */
+/** Returns the alerts that must fire for signals that have already been checked against the network. */
 function alertsFor({ nodes, manager }: Signals): readonly string[] {
   const anyNode = (name: string): boolean =>
     [...nodes.values()].some(({ metrics }) => metrics.get(name)! > 0);
@@ -109,7 +112,7 @@ function alertsFor({ nodes, manager }: Signals): readonly string[] {
   return Object.entries(conditions).flatMap(([name, holds]) => (holds ? [name] : []));
 }
 
-async function askManager(nodeId: number, metrics: Metrics): Promise<Signals['manager']> {
+async function readManagerSignals(nodeId: number, metrics: Metrics): Promise<Signals['manager']> {
   const { nodePem, ca, token } = nodePaths(join(directory, `${nodeId}`));
   const keys = { tlsCertFile: nodePem, tlsKeyFile: nodePem, tlsCaFile: ca };
   const security = loadSecurityFromSettings({ ...keys, clusterToken: readFileSync(token, 'utf8').trim() });
@@ -131,15 +134,15 @@ async function readSignals(): Promise<Signals> {
     const isReady = (await get(nodeId, PORTS.http, '/readyz')).ok;
     nodes.set(nodeId, { isReady, metrics: await scrape(nodeId, PORTS.http) });
     const metrics = await scrape(nodeId, PORTS.managerHttp);
-    if (metrics.get('talus_pm_leading') === 1) manager = await askManager(nodeId, metrics);
+    if (metrics.get('talus_pm_leading') === 1) manager = await readManagerSignals(nodeId, metrics);
   }
   return { nodes, manager };
 }
 
-function untilTruthful(blocks: readonly Block[]): Promise<Signals> {
+function waitForMatchingSignals(blocks: readonly Block[]): Promise<Signals> {
   return eventually(async () => {
     const signals = await readSignals();
-    assertTruthful(blocks, signals);
+    assertSignalsMatchNetwork(blocks, signals);
     await assertAlerts(alertsFor(signals));
     return signals;
   });
@@ -152,7 +155,10 @@ function drop(nodeId: number, match: string): void {
   execFileSync(program!, [...args, 'nft', table]);
 }
 
-/** The commands may fail on a node that cannot reach the manager, but they never claim that all is well, or that a running node is down. */
+/**
+ * Checks `talus status` and `talus doctor`. They may fail on a node that cannot reach PM, but must never
+ * report a healthy cluster, or report a running node as down.
+ */
 async function assertCommandsReportRisks(nodeId: number, { manager }: Signals): Promise<void> {
   const [status, doctor] = await Promise.all([group.talus(nodeId, 'status'), group.talus(nodeId, 'doctor')]);
   console.log(`db${nodeId}$ talus status\n${status.stdout.split('\n\n')[0]}${status.stderr}`);
@@ -186,34 +192,35 @@ const [joinToken] = /\bt1_[\w-]+/.exec((await group.talus(1, 'ticket')).stdout)!
 for (const nodeId of [2, 3])
   await startNode(nodeId, 'join', `${network.hostOf(1)}:${PORTS.manager}`, joinToken);
 if (prometheus !== undefined) startPrometheus(prometheus);
-let healthy = await untilTruthful([]);
+let healthy = await waitForMatchingSignals([]);
 await assertNoFalseAlarmUnderLoad();
 
 for (const [number, fault] of NETWORK_FAULTS.entries()) {
-  // Every second fault starts at the node of the leading manager.
+  // Every second fault starts at the node of the PM leader.
   const one = ((healthy.manager!.nodeId - 1 + (number % 2)) % 3) + 1;
   const blocks = fault.blocks(one, (one % 3) + 1);
   console.log(`--- ${fault.name}, starting at db${one}`);
   for (const { port, from, to } of blocks)
     drop(to, `ip saddr ${network.hostOf(from)}${port === 'packets' ? '' : ` tcp dport ${PORTS[port]}`}`);
-  await assertCommandsReportRisks(one, await untilTruthful(blocks));
+  await assertCommandsReportRisks(one, await waitForMatchingSignals(blocks));
   network.heal();
-  healthy = await untilTruthful([]);
+  healthy = await waitForMatchingSignals([]);
 }
 
-// Only a client can tell whether it reaches a client port, so that is the job of `talus doctor`. Replication is not affected.
+// Only a client can tell whether it reaches a client port, so that is the job of `talus doctor`. Replication
+// is not affected.
 for (const port of [PORTS.resp, PORTS.cluster]) {
   console.log(`--- port ${port} of db3 is blocked`);
   drop(3, `tcp dport ${port}`);
   const { code, stdout } = await group.talus(1, 'doctor');
   assert.equal(code, 1);
   assert.match(stdout, new RegExp(`BAD +db3 \\(3\\): 10.0.0.3:${port} is unreachable`));
-  await untilTruthful([]);
+  await waitForMatchingSignals([]);
   network.heal();
 }
 drop(3, `tcp dport ${PORTS.http}`);
 await eventually(() => assertAlerts(['TalusTargetDown']));
 network.heal();
-await untilTruthful([]);
+await waitForMatchingSignals([]);
 assert.equal((await group.talus(1, 'doctor')).code, 0);
 process.exit(0);

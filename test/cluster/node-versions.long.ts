@@ -1,6 +1,7 @@
 /**
- * `engines` in package.json is true: `talus init`, `talus join` and the admin commands work on the oldest Node.js that it allows, on the current
- * LTS release and on the newest one. The versions come from conda-forge.
+ * Verifies `engines` in package.json. `talus init`, `talus join` and the admin commands must work on the
+ * oldest supported Node.js, the current LTS release and the newest release. The versions come from
+ * conda-forge.
  */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -20,18 +21,23 @@ const OLDEST = /^>=(\d+\.\d+)\.\d+$/.exec(engines.node)![1]!;
 const VERSIONS = { oldest: `nodejs=${OLDEST}`, 'current LTS': 'nodejs=24', newest: 'nodejs' };
 const WAIT_MS_MAX = 120_000;
 /** On a busy test machine, the first script may stall a node for longer than the default timeouts. */
-const PATIENT = {
+const LONG_TIMEOUTS = {
   TALUS_ELECTION_TIMEOUT_MS: '5000',
   TALUS_PEER_SILENCE_MS: '8000',
   TALUS_REQUEST_TIMEOUT_MS: '60000',
 };
 
-/** Runs `talus init` or `talus join` until the test ends, and resolves when it has printed how clients connect. */
-async function startNode(group: NodeGroup, name: string, words: readonly string[]) {
+/**
+ * Runs `talus init` or `talus join` until the test ends, and resolves when it has printed how clients
+ * connect.
+ */
+async function startNode(group: NodeGroup, name: string, args: readonly string[]) {
   const port = await freePorts([0, 100, 200, 300, 301, 400]);
   const options = ['--name', name, '--machine', name, '--host', '127.0.0.1'];
   const ports = ['--port', `${port}`, '--manager-port', `${port + 300}`];
-  await group.start(name, [...words, ...options, ...ports], { environment: PATIENT }).waitFor(/redis-cli/);
+  await group
+    .start(name, [...args, ...options, ...ports], { environment: LONG_TIMEOUTS })
+    .waitFor(/redis-cli/);
   return { port, talus: (...command: string[]) => group.talus(name, ...command) };
 }
 

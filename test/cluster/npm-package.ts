@@ -1,4 +1,7 @@
-/** A package of its own, so that no build runs: with the project's way to start, and its commands where npx finds them. */
+/**
+ * Writes a package that has the project's `start` script and makes its commands available to npx. Using a
+ * separate package avoids triggering a build.
+ */
 import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';

@@ -1,5 +1,6 @@
 /**
- * A table by range, as its users see it: one Redis, whose keys lie in the order of their names, however many slots they are in.
+ * End-to-end tests of a range-partitioned table. To clients it is a single Redis whose keys are sorted by
+ * name, regardless of the number of slots.
  */
 import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
@@ -14,8 +15,8 @@ import { within } from '../../testkit/wait.js';
 const TABLE = 'events';
 const PASSWORD = 'eleven';
 const NAMES = Array.from({ length: 3000 }, (_, at) => `event:${String(at).padStart(5, '0')}`);
-/** Its first slot has no names of the test. */
-const CUTS = ['event:', 'event:00700', 'event:01500', 'event:02999'];
+/** The first slot holds none of the test's keys. */
+const SPLIT_KEYS = ['event:', 'event:00700', 'event:01500', 'event:02999'];
 
 let cluster: TalusCluster;
 let client: RespClient;
@@ -29,7 +30,7 @@ before(async () => {
   for (let at = 0; at < NAMES.length; at += 500)
     await client.call('MSET', ...NAMES.slice(at, at + 500).flatMap((name) => [name, `of ${name}`]));
   await client.call('SADD', 'event:00001:set', ...NAMES);
-  for (const [slot, at] of CUTS.entries())
+  for (const [slot, at] of SPLIT_KEYS.entries())
     await cluster.talusOutput('slot', 'split', TABLE, `${slot}`, '--at', at, '--wait', '--timeout', '60');
 });
 
@@ -39,13 +40,13 @@ after(async () => {
 });
 
 async function connect(node: number): Promise<RespClient> {
-  const made = await cluster.connect(node, 20_000);
-  assert.equal(await made.valueOrError('AUTH', TABLE, PASSWORD), 'OK');
-  return made;
+  const connection = await cluster.connect(node, 20_000);
+  assert.equal(await connection.valueOrError('AUTH', TABLE, PASSWORD), 'OK');
+  return connection;
 }
 
-/** Each call at another node, as behind a balancer. */
-async function scanned(
+/** Runs a full SCAN and sends each call to a different node, as a load balancer would. */
+async function scanAll(
   clients: readonly RespClient[],
   ...options: readonly string[]
 ): Promise<readonly string[]> {
@@ -67,21 +68,21 @@ async function scanned(
   return found;
 }
 
-test('SCAN and KEYS show names in their order, through all slots and from whatever node', async () => {
+test('SCAN and KEYS return keys in sorted order across all slots, through any node', async () => {
   const clients = [client, await connect(2), await connect(3)];
   const all = [...NAMES, 'event:00001:set'].sort();
-  assert.deepEqual(await scanned(clients), all);
+  assert.deepEqual(await scanAll(clients), all);
   assert.deepEqual(await client.valueOrError('KEYS', '*'), all);
   const few = NAMES.slice(690, 710);
-  assert.deepEqual(await scanned(clients, 'MATCH', 'event:0069*'), few.slice(0, 10));
+  assert.deepEqual(await scanAll(clients, 'MATCH', 'event:0069*'), few.slice(0, 10));
   assert.deepEqual(
     await client.valueOrError('KEYS', 'event:007?[0-4]'),
-    await scanned(clients, 'MATCH', 'event:007?[0-4]'),
+    await scanAll(clients, 'MATCH', 'event:007?[0-4]'),
   );
-  assert.deepEqual(await scanned(clients, 'TYPE', 'set'), ['event:00001:set']);
+  assert.deepEqual(await scanAll(clients, 'TYPE', 'set'), ['event:00001:set']);
   assert.equal(await client.valueOrError('DBSIZE'), all.length);
   assert.ok(all.includes((await client.valueOrError('RANDOMKEY')) as string));
-  for (const one of clients.slice(1)) one.close();
+  for (const other of clients.slice(1)) other.close();
 });
 
 test('TALUS.RANGE reads a range with its values, forwards and backwards, a page at a time', async () => {
@@ -95,8 +96,8 @@ test('TALUS.RANGE reads a range with its values, forwards and backwards, a page 
     let [from, to]: readonly (string | null)[] = [low, high];
     while (from !== null && to !== null) {
       const reply = await client.valueOrError('TALUS.RANGE', from!, to!, ...options);
-      const [next, some] = reply as readonly [string | null, readonly PlainValue[]];
-      found.push(...some);
+      const [next, items] = reply as readonly [string | null, readonly PlainValue[]];
+      found.push(...items);
       if (isBackwards) to = next;
       else from = next;
     }
@@ -117,7 +118,7 @@ test('TALUS.RANGE reads a range with its values, forwards and backwards, a page 
   other.close();
 });
 
-test('what a range shows of a key is what reads all of its type', async () => {
+test('TALUS.RANGE returns the complete value for every data type', async () => {
   await client.call('HSET', 'type:hash', 'f', '1');
   await client.call('RPUSH', 'type:list', 'a', 'b');
   await client.call('ZADD', 'type:zset', '1.5', 'm');
@@ -137,7 +138,7 @@ test('what a range shows of a key is what reads all of its type', async () => {
   await client.call('DEL', 'type:hash', 'type:list', 'type:stream', 'type:text', 'type:zset');
 });
 
-test('commands, transactions, scripts and expiry do what they do in a table by hash', async () => {
+test('commands, transactions, scripts and expiry behave as in a hash-partitioned table', async () => {
   assert.equal(await client.valueOrError('SCARD', 'event:00001:set'), NAMES.length);
   assert.equal(await client.valueOrError('RENAME', 'event:00001:set', 'zebras'), 'OK', 'to another slot');
   assert.equal(await client.valueOrError('SREM', 'zebras', 'event:00000'), 1);
@@ -160,22 +161,22 @@ test('commands, transactions, scripts and expiry do what they do in a table by h
   await client.call('DEL', 'b');
 });
 
-test('a Redis Cluster client is told that any node takes any key', async () => {
+test('a Redis Cluster client can use any node for any key', async () => {
   const port = cluster.respPort(1) + 100;
   const redisOptions = { username: TABLE, password: PASSWORD };
-  const own = new Cluster([{ host: '127.0.0.1', port }], { redisOptions });
-  const some = NAMES.filter((_, at) => at % 100 === 0);
-  const values = await Promise.all(some.map((name) => own.get(name)));
+  const clusterClient = new Cluster([{ host: '127.0.0.1', port }], { redisOptions });
+  const items = NAMES.filter((_, at) => at % 100 === 0);
+  const values = await Promise.all(items.map((name) => clusterClient.get(name)));
   assert.deepEqual(
     values,
-    some.map((name) => `of ${name}`),
+    items.map((name) => `of ${name}`),
   );
-  assert.equal(own.nodes('master').length, 3, 'each has a share of the keys');
-  assert.equal(await own.mget('event:00000', 'event:02999').then((both) => both.length), 2);
-  own.disconnect();
+  assert.equal(clusterClient.nodes('master').length, 3, 'each node has a share of the keys');
+  assert.equal(await clusterClient.mget('event:00000', 'event:02999').then((both) => both.length), 2);
+  clusterClient.disconnect();
 });
 
-test('a scan finds all also where a leader dies that knew its cursor, and slots are merged beneath it', async () => {
+test('SCAN returns all keys even if a leader that holds its cursor dies and slots are merged during the scan', async () => {
   const found = new Set<string>();
   let cursor = '0';
   for (let call = 0; call === 0 || cursor !== '0'; call++) {

@@ -1,6 +1,6 @@
 /**
- * A table goes from three replicas to five and back while clients work: nobody notices, nothing is lost, and what was removed is
- * gone from the disks.
+ * Changes a table from three replicas to five and back under load. Clients must see no errors, no write may
+ * be lost, and the removed replicas must be deleted from disk.
  */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
@@ -8,13 +8,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { BUSY } from './load.js';
 import { NODES, ResizedCluster, SLOTS } from './resized-cluster.js';
 
-/** Beyond a few checkpoints and the clearing of what they left behind. */
+/** Long enough for several checkpoints and the garbage collection that follows them. */
 const IDLE_MS = 5000;
 
 const resized = await ResizedCluster.start();
 after(() => resized.stop());
 
-test('from three to five and back under load, without a client error', async () => {
+test('a table goes from three replicas to five and back under load without client errors', async () => {
   const load = resized.load('grow', BUSY);
   await load.progress(200);
   await resized.changeTo(5);
@@ -31,7 +31,7 @@ test('from three to five and back under load, without a client error', async () 
   await resized.untilRemovedAreGone(3);
 });
 
-test('what is on the disks then is three equal copies of each slot, and nothing else', async () => {
+test('afterwards the disks hold three equal replicas of each slot and nothing else', async () => {
   await sleep(IDLE_MS);
   await resized.assertDisks(3);
 });

@@ -1,18 +1,19 @@
 /**
- * Five nodes behind a balancer whose table default changes its number of replicas, and what must be on the disks afterwards.
+ * Five nodes behind a load balancer, with helpers that change the default table's replica count and verify
+ * the disks afterwards.
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { digestsAt } from '../../jepsen-style/engine-digests.js';
+import { readEngineDigests } from '../../jepsen-style/engine-digests.js';
 import { waitUntil } from '../../testkit/processes.js';
 import { SEVERAL_SLOTS, TalusCluster } from '../../testkit/talus-cluster.js';
 import { BalancedCluster } from './balanced-cluster.js';
-import { Balancer } from './balancer.js';
+import { Balancer } from './load-balancer.js';
 
 export const NODES = [1, 2, 3, 4, 5];
 export const SLOTS = 16;
 const WAIT_SECONDS = 180;
-/** Replicas go, and what they held is cleared, some time after the members are as wished. */
+/** Replicas are removed and garbage collected some time after a slot has reached its desired members. */
 const GONE_MS_MAX = 60_000;
 
 export class ResizedCluster extends BalancedCluster {
@@ -24,7 +25,7 @@ export class ResizedCluster extends BalancedCluster {
     return new ResizedCluster(cluster, await Balancer.start(cluster));
   }
 
-  /** The wish alone. */
+  /** Sets the desired replica count without waiting for the change. */
   async desired(replicas: number): Promise<void> {
     const said = await this.cluster.talusOutput('table', 'replicas', 'default', `${replicas}`);
     assert.match(said, new RegExp(`${replicas} replicas desired, slots are being updated in the background`));
@@ -36,7 +37,7 @@ export class ResizedCluster extends BalancedCluster {
     assert.match(said, new RegExp(`${replicas} replicas desired, all slots have been updated`));
   }
 
-  /** How many each node holds. */
+  /** Returns the number of replicas on each node. */
   async replicas(): Promise<readonly number[]> {
     return this.cluster.metrics('talus_replicas');
   }
@@ -48,13 +49,15 @@ export class ResizedCluster extends BalancedCluster {
     assert.ok(Math.max(...held) - Math.min(...held) <= 1, `even: ${held}`);
   }
 
-  /** Stops the processes and looks: so many equal copies of each slot, and nothing else. */
+  /**
+   * Stops the cluster and checks that the disks hold `replicas` equal replicas of each slot and nothing else.
+   */
   async assertDisks(replicas: number): Promise<void> {
     const held = await this.replicas();
     assert.deepEqual(await this.cluster.halt(), []);
     const copies = new Map<string, number>();
     for (const node of NODES) {
-      const digests = await digestsAt(join(this.cluster.nodeDirectory(node), 'engine'));
+      const digests = await readEngineDigests(join(this.cluster.nodeDirectory(node), 'engine'));
       assert.equal(digests.length, held[node - 1], 'a state for each replica');
       for (const digest of digests) copies.set(digest, (copies.get(digest) ?? 0) + 1);
     }

@@ -1,4 +1,7 @@
-/** What the tests of rolling upgrades share: clients that write through every node, and the replacement of one process. */
+/**
+ * Helpers for the rolling upgrade tests: clients that write through every node, and the replacement of one
+ * process.
+ */
 import assert from 'node:assert/strict';
 import { waitUntil } from '../../testkit/processes.js';
 import type { RespClient } from '../../testkit/resp-client.js';
@@ -6,7 +9,7 @@ import type { TalusCluster } from '../../testkit/talus-cluster.js';
 
 export const WAIT_MS = 60_000;
 
-/** Writes to collections and counters through one node, and knows what was acknowledged. */
+/** Adds members to sets through one node, and records the acknowledged ones. */
 export class Writer {
   readonly members = new Set<string>();
   readonly rejected: string[] = [];
@@ -49,7 +52,7 @@ export async function replace(cluster: TalusCluster, name: string, program: stri
   await waitUntil(() => cluster.isReady(node), WAIT_MS);
 }
 
-/** Stops the writers, and checks that every write that was acknowledged to them is there. Closes `client`. */
+/** Stops the writers and checks that every acknowledged write is present. Closes `client`. */
 export async function assertNothingLost(writers: readonly Writer[], client: RespClient): Promise<void> {
   for (const writer of writers) await writer.stop();
   const found = new Set<string>();
@@ -58,11 +61,11 @@ export async function assertNothingLost(writers: readonly Writer[], client: Resp
   client.close();
   for (const writer of writers) {
     assert.deepEqual(writer.rejected, []);
-    assert.ok(writer.members.size > 100, 'little was written');
+    assert.ok(writer.members.size > 100, 'too few writes were acknowledged');
     assert.deepEqual(
       [...writer.members].filter((member) => !found.has(member)),
       [],
-      'acknowledged and lost',
+      'acknowledged writes were lost',
     );
   }
 }

@@ -1,30 +1,32 @@
-/** Keys that are there all the while, and a client that walks through the table again and again: each walk must meet all of them. */
+/**
+ * Writes a fixed set of keys and then scans the table repeatedly. Every scan must return all of those keys.
+ */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, RespClient } from '../../testkit/resp-client.js';
 import type { RespReply } from '../../testkit/resp-parser.js';
 
 const TIMEOUT_MS = 15_000;
-const WRITTEN_AT_ONCE = 500;
+const WRITE_BATCH_SIZE = 500;
 const COUNT = '300';
 
 export class ScannedKeys {
-  /** Walks that went through. */
-  walks = 0;
+  /** Number of completed scans. */
+  completedScans = 0;
   readonly missed: string[] = [];
-  private over = false;
+  private stopped = false;
   private running: Promise<void> = Promise.resolve();
 
-  /** `pauseMs`: between two walks. */
+  /** Writes the keys and starts scanning. `pauseMs` is the pause between scans. */
   static async write(address: Address, count: number, pauseMs = 0): Promise<ScannedKeys> {
     const client = await RespClient.connect(address, TIMEOUT_MS);
     const keys = Array.from({ length: count }, (_, at) => `there:${at}`);
-    for (let at = 0; at < count; at += WRITTEN_AT_ONCE) {
-      const pairs = keys.slice(at, at + WRITTEN_AT_ONCE).flatMap((key) => [key, 'v']);
+    for (let at = 0; at < count; at += WRITE_BATCH_SIZE) {
+      const pairs = keys.slice(at, at + WRITE_BATCH_SIZE).flatMap((key) => [key, 'v']);
       assert.equal((await client.call('MSET', ...pairs)).kind, 'ok');
     }
     const scanned = new ScannedKeys(client, keys);
-    scanned.running = scanned.walk(pauseMs);
+    scanned.running = scanned.scanRepeatedly(pauseMs);
     return scanned;
   }
 
@@ -34,14 +36,14 @@ export class ScannedKeys {
   ) {}
 
   async stop(): Promise<void> {
-    this.over = true;
+    this.stopped = true;
     await this.running;
     this.client.close();
   }
 
-  private async walk(pauseMs: number): Promise<void> {
-    while (!this.over) {
-      const met = new Set<string>();
+  private async scanRepeatedly(pauseMs: number): Promise<void> {
+    while (!this.stopped) {
+      const seen = new Set<string>();
       let cursor = '0';
       do {
         const page = await this.client.call('SCAN', cursor, 'COUNT', COUNT);
@@ -50,11 +52,11 @@ export class ScannedKeys {
           return;
         }
         const [next, found] = itemsOf(page.reply);
-        for (const key of itemsOf(found!)) met.add(textOf(key));
+        for (const key of itemsOf(found!)) seen.add(textOf(key));
         cursor = textOf(next!);
       } while (cursor !== '0');
-      for (const key of this.keys) if (!met.has(key)) this.missed.push(key);
-      this.walks++;
+      for (const key of this.keys) if (!seen.has(key)) this.missed.push(key);
+      this.completedScans++;
       if (pauseMs > 0) await sleep(pauseMs);
     }
   }

@@ -1,6 +1,7 @@
 /**
- * A node that was away for longer than the log is kept comes back by snapshots: real sockets, real LevelDB, a kill in the middle; and
- * then the others' copies are not needed any more.
+ * A node that was down for longer than the log is retained catches up through snapshots. The test uses real
+ * sockets and LevelDB, and kills the node during a transfer. Afterwards another node is killed, and the node
+ * must serve all data.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -10,14 +11,14 @@ import { within } from '../../testkit/wait.js';
 
 const SLOTS = 4;
 const KEYS = 1500;
-const DOUBTS_MAX = 5;
-/** Spread over many chunks. */
+const RETRIES_MAX = 5;
+/** A value that spans many snapshot chunks. */
 const LARGE = 'large'.repeat(300_000);
 
-/** What was on its way to a leader that was just killed is in doubt: it is asked for again. */
+/** Sets a key and retries if the outcome is unknown, which happens when the leader was just killed. */
 async function set(client: RespClient, key: string, value: string): Promise<Outcome> {
   let outcome = await client.call('SET', key, value);
-  for (let again = 0; outcome.kind === 'unknown' && again < DOUBTS_MAX; again++)
+  for (let retries = 0; outcome.kind === 'unknown' && retries < RETRIES_MAX; retries++)
     outcome = await client.call('SET', key, value);
   return outcome;
 }
@@ -28,11 +29,11 @@ async function write(client: RespClient, prefix: string, count: number): Promise
   for (const outcome of await Promise.all(all)) assert.equal(outcome.kind, 'ok', JSON.stringify(outcome));
 }
 
-function found(text: string): object {
+function bulkOutcome(text: string): object {
   return { kind: 'ok', reply: { kind: 'bulk', text } };
 }
 
-test('a node that lags beyond the kept log is brought up by snapshots, and holds everything', async (context) => {
+test('a node that lags behind the retained log catches up through snapshots and has all data', async (context) => {
   const cluster = await clusterForTest(context, {
     args: ['--slots', `${SLOTS}`],
     environment: {
@@ -61,9 +62,10 @@ test('a node that lags beyond the kept log is brought up by snapshots, and holds
   await cluster.kill('node-3');
   await write(client, 'after', 50);
   cluster.startAgain('node-3');
-  // What was installed before the kill needs no second one: it is by its keys that it is known to be back.
+  // Snapshots installed before the kill are not sent again, so use the key count to detect that the node has
+  // caught up.
   const expected = 50 + KEYS + 1 + 50;
-  // Of slots led elsewhere it hears of a commit a moment after the client.
+  // A follower learns of a commit slightly later than the client.
   await within('node-1 to hold all keys', async () => (await cluster.metric(1, 'talus_keys')) === expected);
   await within('node-3 to hold all keys', async () => (await cluster.metric(3, 'talus_keys')) === expected);
   const installed = await cluster.metric(3, 'talus_snapshots_received_total');
@@ -80,8 +82,8 @@ test('a node that lags beyond the kept log is brought up by snapshots, and holds
   ] as const) {
     for (let key = 0; key < count; key += 7) {
       const outcome = await survivor.call('GET', `${prefix}${key}`);
-      assert.deepEqual(outcome, found(`${'v'.repeat(500)}${key}`));
+      assert.deepEqual(outcome, bulkOutcome(`${'v'.repeat(500)}${key}`));
     }
   }
-  assert.deepEqual(await survivor.call('GET', 'large'), found(LARGE));
+  assert.deepEqual(await survivor.call('GET', 'large'), bulkOutcome(LARGE));
 });

@@ -1,8 +1,8 @@
 /**
- * `talus start` as its first user meets it: what it prints, the clients that then work, how it stops, and what it finds again.
+ * End-to-end tests of `talus start`: its output, common clients, shutdown, and restart with existing data.
  *
- * One cluster lives through the file, in order: its table begins with one slot, and gets more; the last tests stop it, start it on its
- * data, and kill its launcher.
+ * The tests run in order on one cluster. Its table starts with one slot and is then split. The last tests
+ * stop the cluster, restart it and kill its launcher.
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
@@ -13,34 +13,35 @@ import { requireDebian } from '../../testkit/debian.js';
 import { signal, waitForExit, waitUntil } from '../../testkit/processes.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 
-/** ioredis gives it a second, which a busy machine may take. */
-const SLOTS_ASKED_MS_MAX = 30_000;
+/** The ioredis default of one second is too short for a busy machine. */
+const SLOTS_REFRESH_TIMEOUT_MS = 30_000;
 let cluster: TalusCluster;
 let redisCli: string;
 
 before(async () => {
   redisCli = requireDebian('redis-tools');
-  // The launcher's own setting, beaten by its flags: in its children's environment it would put them all on one port.
+  // The launcher's flags override this setting. If its children inherited it, they would all use the same
+  // port.
   cluster = await TalusCluster.start({ environment: { TALUS_PORT: '1' } });
 });
 
 after(() => cluster?.stop());
 
-async function cli(port: number, ...words: readonly string[]): Promise<string> {
-  const { stdout, stderr, code } = await run(redisCli, ['-p', `${port}`, ...words]);
+async function cli(port: number, ...args: readonly string[]): Promise<string> {
+  const { stdout, stderr, code } = await run(redisCli, ['-p', `${port}`, ...args]);
   assert.equal(stderr, '');
   assert.equal(code, 0);
   return stdout.trim();
 }
 
-/** A plain client that hides nothing: no retry, no reconnect. */
+/** Returns a non-cluster client that neither retries nor reconnects. */
 function plainClient(node = 1): Redis {
   return new Redis(cluster.respPort(node), { retryStrategy: () => null, maxRetriesPerRequest: 0 });
 }
 
 const range = (count: number): readonly number[] => Array.from({ length: count }, (_, i) => i);
 
-test('it says how to connect, and is ready', () => {
+test('the launcher prints how to connect and reports that the cluster is ready', () => {
   const { output, port } = cluster;
   assert.match(output, new RegExp(`redis-cli -p ${port}\\b`));
   assert.match(output, new RegExp(`redis-cli -c -p ${port + 100}\\b`));
@@ -49,7 +50,7 @@ test('it says how to connect, and is ready', () => {
   assert.deepEqual(cluster.pidFiles(), cluster.names);
 });
 
-test('metrics that only grow are counters', async () => {
+test('a metric is a counter exactly if its name ends in _total', async () => {
   const text = await (await fetch(`http://127.0.0.1:${cluster.httpPort(1)}/metrics`)).text();
   const types = [...text.matchAll(/^# TYPE (talus_\w+) (\w+)$/gm)].map(([, name, type]) => ({
     name: name!,
@@ -70,7 +71,7 @@ test('redis-cli sets on one node and gets on another', async () => {
 function clusterClient(): Cluster {
   return new Cluster([{ host: '127.0.0.1', port: cluster.port + 100 }], {
     clusterRetryStrategy: () => null,
-    slotsRefreshTimeout: SLOTS_ASKED_MS_MAX,
+    slotsRefreshTimeout: SLOTS_REFRESH_TIMEOUT_MS,
     retryDelayOnFailover: 0,
     retryDelayOnClusterDown: 0,
     maxRedirections: 4,
@@ -86,7 +87,7 @@ const portsOf = (client: Cluster, role: 'master' | 'slave'): readonly number[] =
 
 const SCRIPT = "redis.call('set', ARGV[1], redis.call('dbsize')) return #redis.call('keys', '*')";
 
-test('a new table is one slot: what needs all of its keys works in transactions and scripts', async () => {
+test('a new table has one slot, so whole-keyspace commands work in transactions and scripts', async () => {
   assert.match(cluster.output, /^table default: 1 slot, 3 replicas, every slot has a leader: ready$/m);
   const client = plainClient();
   try {
@@ -103,11 +104,11 @@ test('a new table is one slot: what needs all of its keys works in transactions 
   }
 });
 
-test('a cluster client sees one master with two replicas, and may read from these', async () => {
+test('a cluster client sees one master with two replicas, and can read from the replicas', async () => {
   const client = clusterClient();
   const reader = new Cluster([{ host: '127.0.0.1', port: cluster.port + 101 }], {
     scaleReads: 'slave',
-    slotsRefreshTimeout: SLOTS_ASKED_MS_MAX,
+    slotsRefreshTimeout: SLOTS_REFRESH_TIMEOUT_MS,
   });
   try {
     await client.set('master', 'writes');
@@ -118,22 +119,22 @@ test('a cluster client sees one master with two replicas, and may read from thes
       const stats = await cli(port, 'info', 'commandstats');
       return Number(/cmdstat_get:calls=(\d+)/.exec(stats)?.[1] ?? 0);
     };
-    for (const port of replicas) assert.ok((await served(port)) > 0, `${port} was asked nothing`);
+    for (const port of replicas) assert.ok((await served(port)) > 0, `port ${port} served no reads`);
   } finally {
     client.disconnect();
     reader.disconnect();
   }
 });
 
-test('it gets as many slots as it is told to', async () => {
-  const words = ['table', 'slots', 'default', '4', '--wait', '--pm', cluster.pmAddress];
-  const { code, stdout, stderr } = await runTalus(...words);
+test('a table is split into the requested number of slots', async () => {
+  const args = ['table', 'slots', 'default', '4', '--wait', '--pm', cluster.pmAddress];
+  const { code, stdout, stderr } = await runTalus(...args);
   assert.equal(code, 0, stdout + stderr);
   const isSpread = async (): Promise<boolean> => {
     const led = await Promise.all([1, 2, 3].map((node) => cluster.metric(node, 'talus_slots_led')));
     return led.every((count) => count > 0);
   };
-  assert.ok(await waitUntil(isSpread, 60_000), 'each node leads some of them');
+  assert.ok(await waitUntil(isSpread, 60_000), 'each node leads at least one slot');
 });
 
 test('redis-cli -c follows MOVED on the cluster ports', async () => {
@@ -155,7 +156,11 @@ test('redis-cli -c follows MOVED on the cluster ports', async () => {
       .map((i) => `get moved:${i}\n`)
       .join(''),
   });
-  assert.match(stdout, /^MOVED \d+ 127\.0\.0\.1:\d+$/m, 'without -c a key led elsewhere is a MOVED');
+  assert.match(
+    stdout,
+    /^MOVED \d+ 127\.0\.0\.1:\d+$/m,
+    'without -c, a key with another leader returns MOVED',
+  );
 });
 
 test('a cluster client finds all nodes from one seed', async () => {
@@ -177,7 +182,7 @@ test('a cluster client finds all nodes from one seed', async () => {
   }
 });
 
-test('a plain client: pipelines and commands over many slots', async () => {
+test('a non-cluster client can run pipelines and multi-slot commands', async () => {
   const client = plainClient(1);
   const other = plainClient(2);
   try {
@@ -199,7 +204,7 @@ test('a plain client: pipelines and commands over many slots', async () => {
     assert.equal(await client.dbsize(), 350);
     assert.equal((await client.keys('m:*')).length, 50);
     assert.deepEqual(
-      await scanned(other, 'p:*'),
+      await scanAll(other, 'p:*'),
       range(300)
         .map((i) => `p:${i}`)
         .sort(),
@@ -215,13 +220,13 @@ test('a plain client: pipelines and commands over many slots', async () => {
   }
 });
 
-async function scanned(client: Redis, match: string): Promise<readonly string[]> {
+async function scanAll(client: Redis, match: string): Promise<readonly string[]> {
   const found = new Set<string>();
   for await (const keys of client.scanStream({ match, count: 50 })) for (const key of keys) found.add(key);
   return [...found].sort();
 }
 
-test('keys expire, on every node alike', async () => {
+test('keys expire consistently on every node', async () => {
   const [first, second] = [plainClient(1), plainClient(3)];
   try {
     await first.set('short', 'life', 'PX', 300);
@@ -231,7 +236,7 @@ test('keys expire, on every node alike', async () => {
     assert.equal(await first.persist('long'), 1);
     assert.equal(await second.ttl('long'), -1);
     assert.ok(await waitUntil(async () => (await second.get('short')) === null, 30_000));
-    assert.equal(await first.exists('short'), 0, 'a key seen dead stays dead');
+    assert.equal(await first.exists('short'), 0, 'a key that was seen as expired stays expired');
     assert.equal(await first.dbsize(), 1);
   } finally {
     first.disconnect();
@@ -239,7 +244,7 @@ test('keys expire, on every node alike', async () => {
   }
 });
 
-test('redis-benchmark runs to its end', async () => {
+test('redis-benchmark completes without errors', async () => {
   const args = ['-p', `${cluster.port}`, '-t', 'set,get', '-c', '50', '-r', '100000', '-q'];
   for (const load of [
     ['-n', '5000'],
@@ -263,21 +268,21 @@ test('Ctrl-C stops everything, and the next start finds the data', async () => {
   assert.equal(await cli(cluster.port + 2, 'get', 'kept'), 'through the night');
 });
 
-test('a second Ctrl-C ends the launcher, and the others stop in order all the same', async () => {
+test('a second Ctrl-C terminates the launcher, and its children still shut down cleanly', async () => {
   const pids = Object.values(cluster.pids());
   cluster.interrupt();
   assert.ok(await waitUntil(async () => !(await cluster.isReady(1)), 30_000, 5), 'node-1 does not stop');
   signal(cluster.launcherPid, 'SIGINT');
-  for (const pid of pids) assert.ok(await waitForExit(pid, 30_000), `pid ${pid} lives on`);
+  for (const pid of pids) assert.ok(await waitForExit(pid, 30_000), `process ${pid} is still running`);
   assert.deepEqual(cluster.pidFiles(), []);
   await cluster.launch();
   assert.equal(await cli(cluster.port, 'get', 'kept'), 'through the night');
 });
 
-test('when the launcher is killed its processes end by themselves', async () => {
+test('the child processes exit when the launcher is killed', async () => {
   const pids = Object.values(cluster.pids());
   signal(cluster.launcherPid, 'SIGKILL');
-  for (const pid of pids) assert.ok(await waitForExit(pid, 30_000), `pid ${pid} lives on`);
+  for (const pid of pids) assert.ok(await waitForExit(pid, 30_000), `process ${pid} is still running`);
   assert.deepEqual(cluster.pidFiles(), []);
   await cluster.launch();
   assert.equal(await cli(cluster.port, 'get', 'kept'), 'through the night');

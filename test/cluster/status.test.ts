@@ -1,7 +1,8 @@
 /**
- * `talus status` and `talus table`, and what tables promise clients: each its own keys, its own password, its own end.
+ * Tests `talus status`, `talus table` and the isolation of tables: each has its own keys and password, and
+ * can be dropped separately.
  *
- * The default table of this cluster has no password; `orders` and `drafts` have one each.
+ * The default table of this cluster has no password. `orders` and `drafts` each have one.
  */
 import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
@@ -49,8 +50,8 @@ const cluster = await clusterForFile({ args: SEVERAL_SLOTS });
 const status = async (): Promise<Status> =>
   JSON.parse(await cluster.talusOutput('status', '--json')) as Status;
 
-/** A reply as redis-cli would show it. */
-function shown(outcome: Reply): string {
+/** Formats a reply as redis-cli would. */
+function formatReply(outcome: Reply): string {
   if (outcome.kind !== 'ok') return `(error) ${outcome.error}`;
   const { reply } = outcome;
   switch (reply.kind) {
@@ -59,23 +60,26 @@ function shown(outcome: Reply): string {
     case 'null':
       return '(nil)';
     case 'array':
-      return reply.items.map((item) => shown({ kind: 'ok', reply: item as never })).join(' ');
+      return reply.items.map((item) => formatReply({ kind: 'ok', reply: item as never })).join(' ');
     default:
       return reply.text;
   }
 }
 
-const ask = async (client: RespClient, ...words: readonly string[]): Promise<string> =>
-  shown(await client.call(...words));
+const send = async (client: RespClient, ...args: readonly string[]): Promise<string> =>
+  formatReply(await client.call(...args));
 
-/** Asks until the answer is as expected: topology reaches the nodes a moment after PM has answered. */
-async function becomes(expected: RegExp, question: () => Promise<string>): Promise<void> {
+/**
+ * Retries until the reply matches, because a topology change reaches the nodes shortly after PM has
+ * acknowledged it.
+ */
+async function waitForReply(expected: RegExp, sendCommand: () => Promise<string>): Promise<void> {
   let reply = '';
-  const isSo = async (): Promise<boolean> => {
-    reply = await question();
+  const matches = async (): Promise<boolean> => {
+    reply = await sendCommand();
     return expected.test(reply);
   };
-  assert.ok(await waitUntil(isSo, 30_000), `${reply} does not become ${expected}`);
+  assert.ok(await waitUntil(matches, 30_000), `expected ${expected}, but the last reply was ${reply}`);
 }
 
 async function passwordFile(name: string, password: string): Promise<string> {
@@ -95,19 +99,19 @@ test('npx finds the program of this checkout, without a registry', async () => {
 
 test('status shows nodes, slots and where their leaders are', async () => {
   const text = await cluster.talusOutput('status');
-  const seen = await status();
-  assert.match(text, new RegExp(`^cluster ${seen.clusterId} {2}epoch \\d+ {2}PM \\S+$`, 'm'));
+  const parsed = await status();
+  assert.match(text, new RegExp(`^cluster ${parsed.clusterId} {2}epoch \\d+ {2}PM \\S+$`, 'm'));
   const pids = cluster.pids();
-  for (const node of seen.nodes) {
+  for (const node of parsed.nodes) {
     assert.equal(node.pid, pids[node.name]);
     assert.equal(node.alive, true);
     assert.match(text, new RegExp(`${node.name} +127.0.0.1:${node.respPort} .*${node.pid} +alive`));
   }
   assert.deepEqual(
-    seen.nodes.map((node) => node.respPort).sort(),
+    parsed.nodes.map((node) => node.respPort).sort(),
     [0, 1, 2].map((i) => cluster.port + i),
   );
-  const [table] = seen.tables;
+  const [table] = parsed.tables;
   assert.deepEqual(
     { ...table, slots: table!.slots.length },
     {
@@ -126,12 +130,12 @@ test('status shows nodes, slots and where their leaders are', async () => {
   for (const slot of table!.slots) {
     assert.deepEqual(
       slot.replicas.map(({ nodeId }) => nodeId).sort(),
-      seen.nodes.map((n) => n.nodeId).sort(),
+      parsed.nodes.map((n) => n.nodeId).sort(),
     );
   }
 });
 
-test('leaders come to be spread over the nodes', async () => {
+test('leaders are eventually balanced across the nodes', async () => {
   let counts: readonly number[] = [];
   const isSpread = async (): Promise<boolean> => {
     counts = (await status()).nodes.map((node) => node.leaders);
@@ -140,7 +144,7 @@ test('leaders come to be spread over the nodes', async () => {
   assert.ok(await waitUntil(isSpread, LEADERS_SPREAD_MS_MAX, 500), `leaders: ${counts}`);
 });
 
-test('doctor finds nothing to do in a whole cluster', async () => {
+test('doctor reports no problems in a healthy cluster', async () => {
   const lines = (await cluster.talusOutput('doctor')).trimEnd().split('\n');
   assert.equal(lines.length, 4);
   assert.ok(
@@ -149,10 +153,10 @@ test('doctor finds nothing to do in a whole cluster', async () => {
   );
 });
 
-test('tables are made and listed', async () => {
+test('tables can be created and listed', async () => {
   const orders = await passwordFile('orders', 'secret of orders');
   const drafts = await passwordFile('drafts', 'secret of drafts');
-  const made = await cluster.talusOutput(
+  const createOutput = await cluster.talusOutput(
     'table',
     'create',
     'orders',
@@ -161,7 +165,7 @@ test('tables are made and listed', async () => {
     '--password-file',
     orders,
   );
-  assert.equal(made, 'table orders created: 4 slots x 3 replicas\n');
+  assert.equal(createOutput, 'table orders created: 4 slots x 3 replicas\n');
   await cluster.talusOutput(
     'table',
     'create',
@@ -196,104 +200,105 @@ test('tables are made and listed', async () => {
   assert.match(badName.stderr, /^talus: name: "No Such" is not valid, expected [^\n]*\n$/);
 });
 
-test('a table opens for its own password only', async () => {
+test('a table accepts only its own password', async () => {
   const client = await cluster.connect(1);
-  await becomes(/^OK$/, () => ask(client, 'AUTH', 'orders', 'secret of orders'));
-  await becomes(/^OK$/, () => ask(client, 'SET', 'who', 'orders'));
+  await waitForReply(/^OK$/, () => send(client, 'AUTH', 'orders', 'secret of orders'));
+  await waitForReply(/^OK$/, () => send(client, 'SET', 'who', 'orders'));
   client.close();
   const other = await cluster.connect(2);
   const wrong = '(error) WRONGPASS invalid username-password pair or user is disabled.';
-  assert.equal(await ask(other, 'AUTH', 'orders', 'secret of drafts'), wrong);
-  assert.equal(await ask(other, 'AUTH', 'nosuchtable', 'secret of orders'), wrong);
-  assert.equal(await ask(other, 'SELECT', 'orders'), '(error) NOAUTH Authentication required.');
-  // Nor is it in table default, where what it wanted of orders would be done.
-  assert.match(await ask(other, 'GET', 'who'), /^\(error\) ERR no database is selected/);
-  assert.equal(await ask(other, 'AUTH', 'orders', 'secret of orders'), 'OK');
-  assert.equal(await ask(other, 'GET', 'who'), 'orders');
-  assert.equal(await ask(other, 'SELECT', 'drafts'), '(error) NOAUTH Authentication required.');
-  assert.equal(await ask(other, 'SELECT', 'orders'), 'OK');
-  assert.equal(await ask(other, 'GET', 'who'), 'orders');
+  assert.equal(await send(other, 'AUTH', 'orders', 'secret of drafts'), wrong);
+  assert.equal(await send(other, 'AUTH', 'nosuchtable', 'secret of orders'), wrong);
+  assert.equal(await send(other, 'SELECT', 'orders'), '(error) NOAUTH Authentication required.');
+  // The failed SELECT must not leave the client in the default table, where commands intended for `orders`
+  // would then run.
+  assert.match(await send(other, 'GET', 'who'), /^\(error\) ERR no database is selected/);
+  assert.equal(await send(other, 'AUTH', 'orders', 'secret of orders'), 'OK');
+  assert.equal(await send(other, 'GET', 'who'), 'orders');
+  assert.equal(await send(other, 'SELECT', 'drafts'), '(error) NOAUTH Authentication required.');
+  assert.equal(await send(other, 'SELECT', 'orders'), 'OK');
+  assert.equal(await send(other, 'GET', 'who'), 'orders');
   other.close();
 });
 
-test('SELECT moves by name and by id between tables that were opened', async () => {
+test('SELECT switches between authenticated tables by name and by ID', async () => {
   const { tables } = await status();
   const ids = Object.fromEntries(tables.map(({ name, tableId }) => [name, `${tableId}`]));
   const client = await cluster.connect(3);
-  assert.equal(await ask(client, 'AUTH', 'orders', 'secret of orders'), 'OK');
-  assert.equal(await ask(client, 'AUTH', 'drafts', 'secret of drafts'), 'OK');
-  await becomes(/^OK$/, () => ask(client, 'SET', 'who', 'drafts'));
-  assert.equal(await ask(client, 'SELECT', ids.orders!), 'OK');
-  assert.equal(await ask(client, 'GET', 'who'), 'orders');
-  assert.equal(await ask(client, 'SELECT', 'drafts'), 'OK');
-  assert.equal(await ask(client, 'GET', 'who'), 'drafts');
-  assert.equal(await ask(client, 'SELECT', '0'), 'OK');
-  assert.equal(await ask(client, 'GET', 'who'), '(nil)');
-  assert.equal(await ask(client, 'SELECT', '99'), '(error) ERR DB index is out of range');
-  assert.equal(await ask(client, 'SELECT', 'nosuchtable'), '(error) ERR invalid DB index');
+  assert.equal(await send(client, 'AUTH', 'orders', 'secret of orders'), 'OK');
+  assert.equal(await send(client, 'AUTH', 'drafts', 'secret of drafts'), 'OK');
+  await waitForReply(/^OK$/, () => send(client, 'SET', 'who', 'drafts'));
+  assert.equal(await send(client, 'SELECT', ids.orders!), 'OK');
+  assert.equal(await send(client, 'GET', 'who'), 'orders');
+  assert.equal(await send(client, 'SELECT', 'drafts'), 'OK');
+  assert.equal(await send(client, 'GET', 'who'), 'drafts');
+  assert.equal(await send(client, 'SELECT', '0'), 'OK');
+  assert.equal(await send(client, 'GET', 'who'), '(nil)');
+  assert.equal(await send(client, 'SELECT', '99'), '(error) ERR DB index is out of range');
+  assert.equal(await send(client, 'SELECT', 'nosuchtable'), '(error) ERR invalid DB index');
   client.close();
 });
 
-test('a password given without a table opens the next SELECT', async () => {
+test('a password sent without a table name applies to the next SELECT', async () => {
   const client = await cluster.connect(1);
-  assert.equal(await ask(client, 'AUTH', 'secret of drafts'), 'OK');
-  assert.equal(await ask(client, 'SELECT', 'orders'), '(error) NOAUTH Authentication required.');
-  assert.equal(await ask(client, 'SELECT', 'drafts'), 'OK');
-  assert.equal(await ask(client, 'GET', 'who'), 'drafts');
+  assert.equal(await send(client, 'AUTH', 'secret of drafts'), 'OK');
+  assert.equal(await send(client, 'SELECT', 'orders'), '(error) NOAUTH Authentication required.');
+  assert.equal(await send(client, 'SELECT', 'drafts'), 'OK');
+  assert.equal(await send(client, 'GET', 'who'), 'drafts');
   client.close();
 });
 
-test('KEYS, DBSIZE and FLUSHALL stay in their table', async () => {
+test('KEYS, DBSIZE and FLUSHALL affect only the current table', async () => {
   const [orders, drafts, plain] = await Promise.all([
     cluster.connect(1),
     cluster.connect(2),
     cluster.connect(3),
   ]);
-  await ask(orders, 'AUTH', 'orders', 'secret of orders');
-  await ask(drafts, 'AUTH', 'drafts', 'secret of drafts');
-  for (let i = 0; i < 10; i++) assert.equal(await ask(orders, 'SET', `order:${i}`, `${i}`), 'OK');
-  assert.equal(await ask(plain, 'SET', 'plain', '1'), 'OK');
-  assert.equal(await ask(orders, 'DBSIZE'), '11');
-  assert.equal(await ask(drafts, 'KEYS', '*'), 'who');
-  assert.equal(await ask(plain, 'KEYS', '*'), 'plain');
-  assert.equal(await ask(drafts, 'FLUSHALL'), 'OK');
-  assert.equal(await ask(drafts, 'DBSIZE'), '0');
-  assert.equal(await ask(orders, 'FLUSHDB'), 'OK');
-  assert.equal(await ask(orders, 'DBSIZE'), '0');
-  assert.equal(await ask(plain, 'GET', 'plain'), '1');
+  await send(orders, 'AUTH', 'orders', 'secret of orders');
+  await send(drafts, 'AUTH', 'drafts', 'secret of drafts');
+  for (let i = 0; i < 10; i++) assert.equal(await send(orders, 'SET', `order:${i}`, `${i}`), 'OK');
+  assert.equal(await send(plain, 'SET', 'plain', '1'), 'OK');
+  assert.equal(await send(orders, 'DBSIZE'), '11');
+  assert.equal(await send(drafts, 'KEYS', '*'), 'who');
+  assert.equal(await send(plain, 'KEYS', '*'), 'plain');
+  assert.equal(await send(drafts, 'FLUSHALL'), 'OK');
+  assert.equal(await send(drafts, 'DBSIZE'), '0');
+  assert.equal(await send(orders, 'FLUSHDB'), 'OK');
+  assert.equal(await send(orders, 'DBSIZE'), '0');
+  assert.equal(await send(plain, 'GET', 'plain'), '1');
   for (const client of [orders, drafts, plain]) client.close();
 });
 
-test('a dropped table is gone, and a new one of its name is empty', async () => {
+test('a dropped table is deleted, and a new table with the same name is empty', async () => {
   const client = await cluster.connect(1);
-  await ask(client, 'AUTH', 'orders', 'secret of orders');
-  assert.equal(await ask(client, 'SET', 'who', 'orders'), 'OK');
-  const asked = await cluster.talus('table', 'drop', 'orders');
-  assert.match(asked.stderr, /--yes/);
-  assert.equal(asked.code, 1);
+  await send(client, 'AUTH', 'orders', 'secret of orders');
+  assert.equal(await send(client, 'SET', 'who', 'orders'), 'OK');
+  const unconfirmed = await cluster.talus('table', 'drop', 'orders');
+  assert.match(unconfirmed.stderr, /--yes/);
+  assert.equal(unconfirmed.code, 1);
   assert.equal(await cluster.talusOutput('table', 'drop', 'orders', '--yes'), 'table orders dropped\n');
   assert.deepEqual(
     (await status()).tables.map(({ name }) => name),
     ['default', 'drafts'],
   );
-  await becomes(/^\(error\) /, () => ask(client, 'GET', 'who'));
-  const reply = await ask(client, 'GET', 'who');
+  await waitForReply(/^\(error\) /, () => send(client, 'GET', 'who'));
+  const reply = await send(client, 'GET', 'who');
   assert.equal(reply, '(error) ERR the selected table was dropped; SELECT another table');
-  // 16 of default and that of drafts, which has one replica.
+  // 16 slots of `default` with three replicas each, plus the single replica of `drafts`.
   const isCleared = async (): Promise<boolean> =>
     (await Promise.all([1, 2, 3].map((node) => cluster.metric(node, 'talus_replicas')))).reduce(
       (sum, count) => sum + count,
     ) === 49;
-  assert.ok(await waitUntil(isCleared, 30_000), 'the replicas of the dropped table go');
+  assert.ok(await waitUntil(isCleared, 30_000), 'the replicas of the dropped table are removed');
   await cluster.talusOutput('table', 'create', 'orders', '--slots', '2');
   const again = await cluster.connect(2);
-  await becomes(/^OK$/, () => ask(again, 'SELECT', 'orders'));
-  await becomes(/^\(nil\)$/, () => ask(again, 'GET', 'who'));
-  assert.equal(await ask(again, 'DBSIZE'), '0');
+  await waitForReply(/^OK$/, () => send(again, 'SELECT', 'orders'));
+  await waitForReply(/^\(nil\)$/, () => send(again, 'GET', 'who'));
+  assert.equal(await send(again, 'DBSIZE'), '0');
   assert.match(
-    await ask(client, 'GET', 'who'),
+    await send(client, 'GET', 'who'),
     /^\(error\) /,
-    'a connection of the old table sees nothing of the new',
+    'a connection to the old table cannot read the new one',
   );
   client.close();
   again.close();

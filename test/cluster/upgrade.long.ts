@@ -1,4 +1,7 @@
-/** A rolling upgrade from the latest release under load, with the placement manager in the nodes and as a separate process. */
+/**
+ * A rolling upgrade from the latest release under load, with the placement manager in the nodes and as a
+ * separate process.
+ */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,15 +19,15 @@ const released = buildReleased(THIRD_RELEASE);
 after(() => released?.remove());
 const skip = released === undefined && 'the released version is not in this clone';
 
-for (const isCarried of [true, false]) {
-  const manager = isCarried ? 'in the nodes' : 'as a separate process';
+for (const isBuiltIn of [true, false]) {
+  const manager = isBuiltIn ? 'in the nodes' : 'as a separate process';
   test(`the latest release is upgraded node by node, with one downgrade and the manager ${manager}`, {
     skip,
   }, async (t) => {
     const { program } = released!;
     const cluster = await TalusCluster.start({
       program,
-      args: ['--slots', '4', ...(isCarried ? ['--manager'] : [])],
+      args: ['--slots', '4', ...(isBuiltIn ? ['--manager'] : [])],
     });
     const writers = [1, 2, 3].map((node) => new Writer(cluster, node));
     t.after(async () => {
@@ -32,7 +35,7 @@ for (const isCarried of [true, false]) {
       await cluster.stop();
     });
     const level = async () => (await readTopology(nodeFiles(join(cluster.dataDir, 'node-1'))))?.featureLevel;
-    if (!isCarried) await replace(cluster, 'pm-1', TALUS);
+    if (!isBuiltIn) await replace(cluster, 'pm-1', TALUS);
     await replace(cluster, 'node-1', TALUS);
     await replace(cluster, 'node-2', TALUS);
     await replace(cluster, 'node-1', program);

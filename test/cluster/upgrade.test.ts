@@ -1,6 +1,6 @@
 /**
- * A living cluster of the released version becomes one of today's, process by process, while clients write and read through all
- * nodes; one node goes back in between, and comes again.
+ * Upgrades a running cluster from the released version to the current one, process by process, while clients
+ * write through all nodes. One node is downgraded and upgraded again along the way.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -11,12 +11,12 @@ import type { RespClient } from '../../testkit/resp-client.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { assertNothingLost, replace, WAIT_MS, Writer } from './rolling-upgrade.js';
 
-async function replies(client: RespClient, ...words: string[]): Promise<string> {
-  const outcome = await client.call(...words);
+async function replyStatus(client: RespClient, ...args: string[]): Promise<string> {
+  const outcome = await client.call(...args);
   return outcome.kind === 'ok' ? 'ok' : outcome.error;
 }
 
-test('a cluster is upgraded node by node under load, and one node goes back and comes again', async (context) => {
+test('a cluster is upgraded node by node under load, with one node downgraded and upgraded again', async (context) => {
   const released = buildReleased();
   if (released === undefined) return context.skip('the released version is not in this clone');
   const cluster = await TalusCluster.start({ program: released.program });
@@ -36,12 +36,12 @@ test('a cluster is upgraded node by node under load, and one node goes back and 
   }
   const client = await cluster.connect(1);
   assert.match(
-    await replies(client, 'SINTERSTORE', '{seen:1}copy', 'seen:1'),
+    await replyStatus(client, 'SINTERSTORE', '{seen:1}copy', 'seen:1'),
     /needs all nodes to be upgraded/,
   );
   await replace(cluster, 'node-3', TALUS);
   await waitUntil(
-    async () => (await replies(client, 'SINTERSTORE', '{seen:1}copy', 'seen:1')) === 'ok',
+    async () => (await replyStatus(client, 'SINTERSTORE', '{seen:1}copy', 'seen:1')) === 'ok',
     WAIT_MS,
   );
   await assertNothingLost(writers, client);

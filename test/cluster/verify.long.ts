@@ -1,4 +1,7 @@
-/** A row that is changed in one replica's LevelDB, with a valid checksum, is found and repaired while clients work without an error. */
+/**
+ * A row that is changed in one replica's LevelDB, with a valid checksum, is found and repaired while clients
+ * work without an error.
+ */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,7 +21,7 @@ const WAIT_MS_MAX = 180_000;
 const POLL_MS = 1000;
 const KEYS = 3000;
 const VICTIM = 'key:1234';
-const RIGHT = 'right'.repeat(20);
+const CORRECT_VALUE = 'right'.repeat(20);
 
 let cluster: TalusCluster;
 
@@ -27,7 +30,7 @@ before(async () => {
     args: ['--slots', '1', '--leader', 'node-1'],
     environment: { TALUS_VERIFY_BYTES_PER_SECOND: '0', TALUS_VERIFY_INTERVAL_SECONDS: '1' },
   });
-  await call(1, ['MSET', ...Array.from({ length: KEYS }, (_, at) => [`key:${at}`, RIGHT]).flat()]);
+  await call(1, ['MSET', ...Array.from({ length: KEYS }, (_, at) => [`key:${at}`, CORRECT_VALUE]).flat()]);
   await call(1, ['SET', 'large', 'x'.repeat(1 << 20), 'EX', '3600']);
 });
 
@@ -58,7 +61,7 @@ async function corrupt(node: number): Promise<void> {
   const engine = withChecksums(await openLevelEngine(join(cluster.dataDir, name, 'engine')));
   const [stored] = (await readStoredStates(engine)).byReplica.values();
   const key = recordKey(stored!.stateId, keyHashesOf(Buffer.from(VICTIM)), Buffer.from(VICTIM));
-  assert.deepEqual(await engine.get(key), encodeRecord(RIGHT));
+  assert.deepEqual(await engine.get(key), encodeRecord(CORRECT_VALUE));
   await engine.write([{ kind: 'put', key, value: encodeRecord('wrong') }], { sync: true });
   await engine.close();
   cluster.startAgain(name);
@@ -105,21 +108,21 @@ test('verify finds a changed row on a follower, and status shows it until the re
     await until('the repair', async () => (await cluster.talus('verify')).code === 0);
     await until('the risk to end', async () => !/AT RISK/.test((await cluster.talus('status')).stdout));
   });
-  assert.equal(await valueOn(3), RIGHT);
+  assert.equal(await valueOn(3), CORRECT_VALUE);
 });
 
-test('the background check finds a changed row on the leader, which hands over and is rebuilt', async () => {
+test('the background check finds a changed row on the leader, which transfers leadership and is rebuilt', async () => {
   await corrupt(1);
   await withWriters(async () => {
     for (const node of NODES) await call(node, ['CONFIG', 'SET', 'verify-bytes-per-second', '1mb']);
     await until('the mismatch', async () => (await cluster.metric(1, 'talus_verify_mismatches_total')) === 1);
     await until(
       'the repair',
-      async () => (await valueOn(1)) === RIGHT && (await sumOf('talus_replicas')) === 3,
+      async () => (await valueOn(1)) === CORRECT_VALUE && (await sumOf('talus_replicas')) === 3,
     );
     await until('a clean pass', async () => !/AT RISK/.test((await cluster.talus('status')).stdout));
   });
-  for (const node of NODES) assert.equal(await valueOn(node), RIGHT);
+  for (const node of NODES) assert.equal(await valueOn(node), CORRECT_VALUE);
   assert.equal(await sumOf('talus_replicas_damaged'), 0);
   assert.equal((await cluster.talus('verify')).code, 0);
 });

@@ -1,4 +1,4 @@
-/** Users' rules (ACL SETUSER): what they come to, and that they are shown as they were given. */
+/** Tests ACL SETUSER rules: the permissions that they grant, and how they are listed. */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
@@ -13,18 +13,20 @@ import {
   type User,
 } from '../../src/commands/acl/user.js';
 import { commandRegistry } from '../../src/commands/core/command-table.js';
-import { words } from './harness.js';
+import { splitArgs } from './harness.js';
 
 const tools = {
   registry: commandRegistry,
   sha256: (bytes: Buffer) => createHash('sha256').update(bytes).digest('hex'),
 };
-const changed = (user: User, rules: string) => applyUserRules(user, words(rules), tools);
-const userWith = (rules: string) => changed(NEW_USER, rules);
+const applyRules = (user: User, rules: string) => applyUserRules(user, splitArgs(rules), tools);
+const userWith = (rules: string) => applyRules(NEW_USER, rules);
 
-/** What the user hears to the command; empty: it may. */
-function hears(rules: string, line: string): string {
-  const argv = words(line);
+/**
+ * Returns the error that a user with these rules gets for the command, or an empty string if it is allowed.
+ */
+function checkPermission(rules: string, line: string): string {
+  const argv = splitArgs(line);
   return (
     new Permissions('al', userWith(rules), commandRegistry).check({ spec: commandRegistry.find(argv)!, argv })
       ?.text ?? ''
@@ -32,7 +34,7 @@ function hears(rules: string, line: string): string {
 }
 
 test('commands are allowed and denied in the order of the rules: all, categories, commands, subcommands, first arguments', () => {
-  const may = (rules: string, line: string) => hears(`~* ${rules}`, line) === '';
+  const may = (rules: string, line: string) => checkPermission(`~* ${rules}`, line) === '';
   const table: readonly (readonly [rules: string, allowed: string, denied: string])[] = [
     ['', 'auth x', 'get a'],
     ['+get', 'get a', 'set a 1'],
@@ -52,12 +54,12 @@ test('commands are allowed and denied in the order of the rules: all, categories
     assert.ok(!may(rules, denied), `${rules}: ${denied}`);
   }
   assert.equal(
-    hears('', 'config get a'),
+    checkPermission('', 'config get a'),
     "NOPERM User al has no permissions to run the 'config|get' command",
   );
 });
 
-test('rules may name what newer Redis has and this server lacks; they are kept, and change nothing else', () => {
+test('rules may name commands and categories of newer Redis versions, which are kept and have no effect', () => {
   for (const rules of [
     '+@all -shutdown',
     '+@all -vadd -json.set',
@@ -65,12 +67,12 @@ test('rules may name what newer Redis has and this server lacks; they are kept, 
     '+@all -cluster|migration',
   ]) {
     assert.equal(formatCommandRules(userWith(rules).root), rules);
-    assert.equal(hears(`~* ${rules}`, 'get a'), '');
+    assert.equal(checkPermission(`~* ${rules}`, 'get a'), '');
   }
   assert.throws(() => userWith('+@all -shutdwn'), /Unknown command or category name/);
 });
 
-test('keys are judged by what is done to them; one set of rights has to allow the whole command', () => {
+test('key permissions depend on the kind of access, and one selector must allow the whole command', () => {
   const key = 'NOPERM No permissions to access a key';
   const rules = '+@all %R~r* %W~w* ~both*';
   for (const line of [
@@ -83,7 +85,7 @@ test('keys are judged by what is done to them; one set of rights has to allow th
     'mget r1 both',
     'ping',
   ])
-    assert.equal(hears(rules, line), '', line);
+    assert.equal(checkPermission(rules, line), '', line);
   for (const line of [
     'get w1',
     'lpush r1 x',
@@ -93,13 +95,23 @@ test('keys are judged by what is done to them; one set of rights has to allow th
     'mget r1 w1',
     'sort r1 store r2',
   ])
-    assert.equal(hears(rules, line), key, line);
-  assert.equal(hears('(+@read %R~r*) (+@write %W~w*)', 'get r1'), '');
-  assert.equal(hears('(+@all %R~r*) (+@all %W~w*)', 'copy r1 w1'), key, 'sets of rights do not add up');
-  assert.equal(hears('+sort ~list ~v*', 'sort list by v*').startsWith('ERR BY option of SORT denied'), true);
-  assert.equal(hears('(+sort ~list) (+sort %R~* ~list)', 'sort list by v* get #'), '');
-  assert.match(hears('+@all ~list', 'talus.range [list [list'), /^NOPERM No permissions to access a key/);
-  assert.equal(hears('+talus.range %R~*', 'talus.range - +'), '');
+    assert.equal(checkPermission(rules, line), key, line);
+  assert.equal(checkPermission('(+@read %R~r*) (+@write %W~w*)', 'get r1'), '');
+  assert.equal(
+    checkPermission('(+@all %R~r*) (+@all %W~w*)', 'copy r1 w1'),
+    key,
+    'selectors are not combined',
+  );
+  assert.equal(
+    checkPermission('+sort ~list ~v*', 'sort list by v*').startsWith('ERR BY option of SORT denied'),
+    true,
+  );
+  assert.equal(checkPermission('(+sort ~list) (+sort %R~* ~list)', 'sort list by v* get #'), '');
+  assert.match(
+    checkPermission('+@all ~list', 'talus.range [list [list'),
+    /^NOPERM No permissions to access a key/,
+  );
+  assert.equal(checkPermission('+talus.range %R~*', 'talus.range - +'), '');
 });
 
 test('SORT is denied if any of its options, in any position, reads or writes a forbidden key', () => {
@@ -107,7 +119,7 @@ test('SORT is denied if any of its options, in any position, reads or writes a f
   const rules = '+sort ~list ~get';
   for (const before of harmless) {
     const sort = (...options: string[]) =>
-      hears(rules, ['sort list', before, ...options].filter(Boolean).join(' '));
+      checkPermission(rules, ['sort list', before, ...options].filter(Boolean).join(' '));
     assert.equal(sort('desc'), '', before);
     assert.match(sort('store secret'), /^NOPERM/, before);
     for (const after of harmless) {
@@ -117,8 +129,8 @@ test('SORT is denied if any of its options, in any position, reads or writes a f
   }
 });
 
-test('rules are kept as they were given, each once, the newest last, and read back as they are shown', () => {
-  const steps: readonly (readonly [rule: string, shown: string])[] = [
+test('rules are listed as given, without duplicates and with the newest last, and round-trip', () => {
+  const steps: readonly (readonly [rule: string, expected: string])[] = [
     ['+@all -@hash -@slow +hget', '+@all -@hash -@slow +hget'],
     ['-@HASH', '+@all -@slow +hget -@hash'],
     ['+@hash', '+@all -@slow +hget +@hash'],
@@ -127,25 +139,25 @@ test('rules are kept as they were given, each once, the newest last, and read ba
     ['nocommands +debug|segfault +debug +select|0 +SELECT|0', '-@all +debug +select|0'],
   ];
   let user = NEW_USER;
-  for (const [rules, shown] of steps) {
-    user = changed(user, rules);
-    assert.equal(formatCommandRules(user.root), shown);
+  for (const [rules, expected] of steps) {
+    user = applyRules(user, rules);
+    assert.equal(formatCommandRules(user.root), expected);
   }
-  const whole =
+  const allRules =
     'on >pw skip-sanitize-payload ~a* %R~b %W~b %W~c &ch +@all -get (~z +get) (allkeys &* +@all) db=0,orders';
-  const info = serializeUser('al', userWith(whole));
+  const info = serializeUser('al', userWith(allRules));
   assert.equal(
     info.rules.replace(/#[0-9a-f]{64}/, '#'),
     'on skip-sanitize-payload # ~a* ~b %W~c resetchannels &ch +@all -get (~z resetchannels -@all +get) (~* &* +@all)',
   );
-  assert.deepEqual(parseUser(info), userWith(whole));
+  assert.deepEqual(parseUser(info), userWith(allRules));
   assert.deepEqual(info.tables, ['0', 'orders']);
-  assert.equal(formatUserRules(changed(parseUser(info), 'reset')), formatUserRules(NEW_USER));
+  assert.equal(formatUserRules(applyRules(parseUser(info), 'reset')), formatUserRules(NEW_USER));
 });
 
-test('one wrong rule changes nothing, and is named; a password is not', () => {
+test('an invalid rule is rejected and named in the error, with passwords redacted', () => {
   const hash = tools.sha256(Buffer.from('pw'));
-  const wrong: readonly (readonly [rules: string, said: RegExp])[] = [
+  const wrong: readonly (readonly [rules: string, message: RegExp])[] = [
     ['on foo', /modifier 'foo': Syntax error/],
     ['+nonsense', /Unknown command or category/],
     ['+@nonsense', /Unknown command or category/],
@@ -159,7 +171,7 @@ test('one wrong rule changes nothing, and is named; a password is not', () => {
     ['#abc', /modifier '#\(redacted\)': The password hash must be/],
     ['<secret', /modifier '<\(redacted\)': The password you are trying to remove/],
   ];
-  for (const [rules, said] of wrong) assert.throws(() => userWith(rules), said, rules);
+  for (const [rules, message] of wrong) assert.throws(() => userWith(rules), message, rules);
   assert.deepEqual(userWith(`>pw #${hash}`).passwords, [hash]);
   assert.deepEqual(userWith(`>pw >other !${hash}`).passwords.length, 1);
   assert.equal(userWith('>pw nopass').isNoPass, true);

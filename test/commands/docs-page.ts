@@ -1,5 +1,6 @@
 /**
- * docs/reference/commands.md, made from the command table. Run with `--write` to bring the page up to date; a test compares the two.
+ * docs/reference/commands.md, made from the command table. Run with `--write` to bring the page up to date; a
+ * test compares the two.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -186,7 +187,9 @@ function wayOver({ policy, group }: CommandSpec): string | undefined {
   }
 }
 
-/** Output folders differ; the package's root is the nearest folder above whose package.json is this package's. */
+/**
+ * Output folders differ; the package's root is the nearest folder above whose package.json is this package's.
+ */
 export function pagePath(): string {
   let directory = dirname(fileURLToPath(import.meta.url));
   while (!isRoot(directory)) directory = dirname(directory);

@@ -1,12 +1,15 @@
 /**
- * Every command of the table, subcommands included, with arguments that its row accepts: what a test sends that is to hold for all of
- * them. A new row is in it by itself; where plain arguments make no sense to it, it needs an example here, and `test/node/every-phase.test.ts` says so.
+ * Generates a valid call of every command and subcommand, for tests that must hold for all of them. New
+ * commands are included automatically. If generic arguments are invalid for a command,
+ * `test/node/startup-phase.test.ts` fails until it has an example here.
  */
 import type { CommandSpec } from '../../src/commands/core/command-spec.js';
 import { commandTable } from '../../src/commands/core/command-table.js';
 import type { Reply } from '../../src/resp/reply.js';
 
-/** Beside the plain call: what leads further than an error about the arguments. Keys lie in several slots. */
+/**
+ * Calls that get past argument validation, in addition to the generic call. Their keys are in several slots.
+ */
 const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   auth: ['AUTH default secret'],
   'bf.insert': ['BF.INSERT a ITEMS x'],
@@ -109,111 +112,119 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
 };
 
 export interface Call {
-  readonly row: CommandSpec;
+  readonly spec: CommandSpec;
   readonly argv: readonly string[];
 }
 
-/** Containers are called with their subcommands, and alone, which is a mistake. */
+/**
+ * Returns all calls. A container command is called with each subcommand, and also alone, which is an error.
+ */
 export function everyCall(): readonly Call[] {
-  const rows = commandTable.flatMap((row) => [row, ...(row.subcommands ?? [])]);
-  return rows.flatMap((row) =>
-    [plain(row), ...(EXAMPLES[row.name] ?? []).map((line) => line.split(' '))].map((argv) => ({ row, argv })),
+  const specs = commandTable.flatMap((spec) => [spec, ...(spec.subcommands ?? [])]);
+  return specs.flatMap((spec) =>
+    [plain(spec), ...(EXAMPLES[spec.name] ?? []).map((line) => line.split(' '))].map((argv) => ({
+      spec,
+      argv,
+    })),
   );
 }
 
-/** As many arguments as it needs. A key is as good as a number. */
+/** Returns a call with the minimum number of arguments. The argument "1" serves as a key or a number. */
 function plain({ name, arity }: CommandSpec): readonly string[] {
-  const words = name.split('|');
-  return [...words, ...Array.from({ length: Math.max(0, Math.abs(arity) - words.length) }, () => '1')];
+  const args = name.split('|');
+  return [...args, ...Array.from({ length: Math.max(0, Math.abs(arity) - args.length) }, () => '1')];
 }
 
-/** How a call is sent, on a connection of its own. */
-interface Manner {
+/** The commands sent before and after a call, which gets its own connection. */
+interface SendMode {
   readonly before: readonly string[];
   readonly after: readonly string[];
 }
 
-const MANNERS = {
+const SEND_MODES = {
   plain: { before: [], after: [] },
   resp3: { before: ['HELLO 3'], after: [] },
   multi: { before: ['MULTI'], after: ['EXEC'] },
-} as const satisfies Readonly<Record<string, Manner>>;
-const ALL_MANNERS = ['plain', 'resp3', 'multi'] as const;
+} as const satisfies Readonly<Record<string, SendMode>>;
+const ALL_SEND_MODES = ['plain', 'resp3', 'multi'] as const;
 
-/** Each in each manner; `except`: names of rows. */
-export function everyQuestion(
+/** Returns a probe for each call in each mode, except for the commands named in `except`. */
+export function allProbes(
   except: readonly string[] = [],
-  manners: readonly (keyof typeof MANNERS)[] = ALL_MANNERS,
-): readonly Question[] {
-  const calls = everyCall().filter(({ row }) => !except.includes(row.name));
-  return manners.flatMap((manner) => calls.map((call) => new Question(MANNERS[manner], call)));
+  modes: readonly (keyof typeof SEND_MODES)[] = ALL_SEND_MODES,
+): readonly CommandProbe[] {
+  const calls = everyCall().filter(({ spec }) => !except.includes(spec.name));
+  return modes.flatMap((mode) => calls.map((call) => new CommandProbe(SEND_MODES[mode], call)));
 }
 
-/** Sent behind a call, so that each reply can be told from the next. */
+/** These are echoed after a call, to detect replies that are missing or out of place. */
 const ECHOES = ['first behind it', 'second behind it'];
-const UNASKED = ['message', 'pmessage', 'smessage', 'invalidate'];
+const PUSH_KINDS = ['message', 'pmessage', 'smessage', 'invalidate'];
 const MONITORED = /^\d+\.\d+ \[/;
 
-/** A call with what stands before and behind it, all sent at once, as by a client with a pipeline; and what came back. */
-export class Question {
+/** One call with its surrounding commands, sent as a pipeline, and the replies received. */
+export class CommandProbe {
   readonly lines: readonly (readonly string[])[];
   isClosed = false;
   private readonly replies: Reply[] = [];
 
   constructor(
-    private readonly manner: Manner,
+    private readonly mode: SendMode,
     private readonly call: Call,
   ) {
-    const words = (line: string): readonly string[] => line.split(' ');
+    const args = (line: string): readonly string[] => line.split(' ');
     const echoes = ECHOES.map((text) => ['ECHO', text]);
-    this.lines = [...manner.before.map(words), call.argv, ...echoes, ...manner.after.map(words)];
+    this.lines = [...mode.before.map(args), call.argv, ...echoes, ...mode.after.map(args)];
   }
 
   take(reply: Reply): void {
-    if (!isUnasked(reply)) this.replies.push(reply);
+    if (!isUnsolicited(reply)) this.replies.push(reply);
   }
 
-  /** Whether it has all its answers, or will get no more. */
-  get isOver(): boolean {
+  /** True if all replies have arrived or the connection is closed. */
+  get isComplete(): boolean {
     return this.isClosed || this.replies.length >= this.replyCount;
   }
 
-  /** What is wrong with all that came; undefined: nothing is. */
-  get fault(): string | undefined {
-    const { call, manner, replies, replyCount, isClosed } = this;
-    const name = [...manner.before, call.argv.join(' ')].join(', ');
+  /** Describes what is wrong with the replies, or is undefined if they are correct. */
+  get problem(): string | undefined {
+    const { call, mode, replies, replyCount, isClosed } = this;
+    const name = [...mode.before, call.argv.join(' ')].join(', ');
     if (isClosed ? replies.length > replyCount : replies.length !== replyCount)
       return `${name}: ${replies.length} replies instead of ${replyCount}`;
-    const firstEcho = manner.before.length + 1 + (manner.after.length === 0 ? this.moreReplies : 0);
+    const firstEcho = mode.before.length + 1 + (mode.after.length === 0 ? this.extraReplies : 0);
     const isShifted = ECHOES.some((text, at) => {
       const reply = replies[firstEcho + at];
-      return reply !== undefined && !repliesEcho(reply, text);
+      return reply !== undefined && !isEchoReply(reply, text);
     });
-    return isShifted ? `${name}: another request has its reply` : undefined;
+    return isShifted ? `${name}: the replies are out of order` : undefined;
   }
 
   private get replyCount(): number {
-    return this.lines.length + this.moreReplies;
+    return this.lines.length + this.extraReplies;
   }
 
-  /** SUBSCRIBE and its kin answer for each name: the first stands for the reply, also in that to EXEC, and the others behind it. */
-  private get moreReplies(): number {
-    const { call, manner, lines, replies } = this;
-    const reply = replies[manner.after.length === 0 ? manner.before.length : lines.length - 1];
+  /**
+   * SUBSCRIBE and related commands reply once per channel. The first counts as the command's reply, also
+   * within EXEC, and the others are extra.
+   */
+  private get extraReplies(): number {
+    const { call, mode, lines, replies } = this;
+    const reply = replies[mode.after.length === 0 ? mode.before.length : lines.length - 1];
     const isDone = reply !== undefined && reply.kind !== 'error';
-    return isDone && call.row.name.endsWith('subscribe') ? Math.max(0, call.argv.length - 2) : 0;
+    return isDone && call.spec.name.endsWith('subscribe') ? Math.max(0, call.argv.length - 2) : 0;
   }
 }
 
-/** A message, or what a client that monitors is shown. */
-function isUnasked(reply: Reply): boolean {
+/** Returns true for a Pub/Sub message, an invalidation or MONITOR output. */
+function isUnsolicited(reply: Reply): boolean {
   if (reply.kind === 'simple') return MONITORED.test(reply.text);
   const [kind] = reply.kind === 'push' || reply.kind === 'array' ? reply.items : [];
-  return kind?.kind === 'bulk' && UNASKED.includes(kind.bytes.toString());
+  return kind?.kind === 'bulk' && PUSH_KINDS.includes(kind.bytes.toString());
 }
 
-/** After MULTI it is queued; while a client listens in RESP2 it is refused. */
-function repliesEcho(reply: Reply, text: string): boolean {
+/** ECHO is queued after MULTI, and rejected on a subscribed RESP2 connection. */
+function isEchoReply(reply: Reply, text: string): boolean {
   if (reply.kind === 'bulk') return reply.bytes.toString() === text;
   if (reply.kind === 'simple') return reply.text === 'QUEUED';
   return reply.kind === 'error' && reply.text.startsWith("ERR Can't execute 'echo'");

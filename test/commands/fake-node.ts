@@ -1,5 +1,5 @@
 /**
- * A session, node and table with fixed answers, for local commands: what they say is then known to the last byte.
+ * A fake session, node and table with fixed values, so that the replies of local commands are known exactly.
  */
 
 import assert from 'node:assert/strict';
@@ -42,7 +42,7 @@ export const fakeNode: NodeView = {
   sha256: (bytes) => createHash('sha256').update(bytes).digest('hex'),
   randomHex: (digits) => 'a'.repeat(digits),
   clients: {
-    visibleTo: (asker) => [ownView(asker)],
+    visibleTo: (caller) => [callerView(caller)],
     pauseFor: () => {},
     unpause: () => {},
     monitor: () => {},
@@ -68,8 +68,8 @@ export const fakeNode: NodeView = {
   ],
 };
 
-/** The connection that asks is the only one. */
-function ownView({ id, context: { user } }: CallingClient): ClientView {
+/** Returns the caller's own connection, which is the only one. */
+function callerView({ id, context: { user } }: CallingClient): ClientView {
   const address = '127.0.0.1:50000';
   const nothing = { describe: () => assert.fail('a session describes itself'), kill: () => {} };
   return { id, user, address, localAddress: '127.0.0.1:9221', type: 'normal', ageSeconds: 0, ...nothing };
@@ -102,8 +102,8 @@ export const fakeTable: TableView = {
 
 const TOPOLOGY = { clusterId: 'c', epoch: 1, nodes: [], tables: [], featureLevel: FEATURE_LEVEL };
 
-/** What a client of a node without peers has; what it hears goes to `push`. */
-export function loneListener(push: (message: Reply) => void = () => {}): PubSubClient {
+/** Returns the Pub/Sub state of a client on a node without peers. Messages are passed to `push`. */
+export function standalonePubSubClient(push: (message: Reply) => void = () => {}): PubSubClient {
   const view = new TopologyView(TOPOLOGY);
   const node = { nodeId: 1, topology: () => view };
   const pubsub = new PubSub(new VirtualClock().env(1).env, { send: () => false }, node);
@@ -122,10 +122,10 @@ export class FakeSession implements Session {
     () => true,
     () => 0,
   );
-  /** Nothing can be queued here. */
+  /** Runs an empty transaction, because this fake cannot queue commands. */
   readonly runTransaction = async (): Promise<Reply> => {
-    const taken = this.transaction.takeForExec();
-    return 'kind' in taken ? taken : EMPTY_ARRAY;
+    const queued = this.transaction.takeForExec();
+    return 'kind' in queued ? queued : EMPTY_ARRAY;
   };
 
   readonly context: ClientContextView = {
@@ -139,7 +139,7 @@ export class FakeSession implements Session {
     listedDatabaseNumber: ({ tableId }) => tableId,
   };
   readonly replies = new ReplyMode();
-  readonly pubsub = loneListener();
+  readonly pubsub = standalonePubSubClient();
 
   readonly id = 5;
   name = '';
@@ -152,28 +152,28 @@ export class FakeSession implements Session {
   fromLoopback = true;
   readonly node = fakeNode;
   readonly table = fakeTable;
-  /** What the session was asked to do, in order. */
-  readonly asked: string[] = [];
+  /** The calls made to the session, in order. */
+  readonly calls: string[] = [];
 
   quit(): void {
-    this.asked.push('quit');
+    this.calls.push('quit');
   }
 
   reset(): void {
-    this.asked.push('reset');
+    this.calls.push('reset');
     this.name = '';
     this.protocol = 2;
   }
 
   private authenticate(table: string | undefined, password: Buffer): Promise<Reply> {
-    this.asked.push(`authenticate ${table} ${password}`);
+    this.calls.push(`authenticate ${table} ${password}`);
     const right = password.toString() === 'secret';
     this.authenticated ||= right;
     return Promise.resolve(right ? OK : WRONG);
   }
 
   private select(table: string): Reply {
-    this.asked.push(`select ${table}`);
+    this.calls.push(`select ${table}`);
     return table === '0' ? OK : error('ERR DB index is out of range');
   }
 
@@ -182,13 +182,13 @@ export class FakeSession implements Session {
   readonly sync = { isReplica: false, onlyFunctions: false, send: async (): Promise<Reply> => OK };
 
   waitForReplicas(needed: number, timeoutMs: number): Promise<number> {
-    this.asked.push(`replicas ${needed} ${timeoutMs}`);
+    this.calls.push(`replicas ${needed} ${timeoutMs}`);
     return Promise.resolve(2);
   }
 
   readonly blocked = {
     unblock: (clientId: number, by: string): Promise<boolean> => {
-      this.asked.push(`unblock ${clientId} ${by}`);
+      this.calls.push(`unblock ${clientId} ${by}`);
       return Promise.resolve(clientId === this.id);
     },
   };

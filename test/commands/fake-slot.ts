@@ -1,9 +1,10 @@
 /**
- * A slot in memory with faults on demand: the View and Txn that handlers are tried on.
+ * An in-memory slot with injectable page faults. It provides the `View` and `Txn` on which command handlers
+ * are tested.
  *
- * It keeps the contract of slot/model/txn.ts (hash order, death by slot time, effects that count only once committed) and
- * nothing of the real slot: no pool, no log. A run gets fresh effects over the committed state; a forced fault throws
- * PageFault at the chosen access, once, as memory does that lacks something.
+ * It implements the contract of slot/model/txn.ts (hash order, expiry by slot time, and writes that apply
+ * only on commit), but has no buffer pool or log. Each attempt works on a copy of the committed state. An
+ * injected fault throws `PageFault` once, at the chosen access.
  */
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { seededRandom } from '../../src/runtime/random.js';
@@ -18,16 +19,16 @@ import {
 } from '../../src/slot/model/txn.js';
 import { hasExpired } from '../../src/slot/state/keyspace.js';
 import { expiryOf } from '../../src/slot/state/pool/cached-record.js';
-import { WithDoors } from '../slot/with-doors.js';
+import { WithHandles } from '../slot/with-handles.js';
 
 export class FakeSlot {
-  /** By key in latin1; records as committed, dead ones included until a write replaces them. */
+  /** The committed records by key (as latin1). Expired records remain until a write replaces them. */
   private records: ReadonlyMap<string, KeyRecord> = new Map();
   private internals: ReadonlyMap<string, Buffer> = new Map();
   nowMs: number;
   /** The feature level of entries. */
-  rules = FEATURE_LEVEL;
-  /** Faults that runs met so far. */
+  featureLevel = FEATURE_LEVEL;
+  /** The number of faults injected so far. */
   faults = 0;
 
   constructor(nowMs: number) {
@@ -49,10 +50,10 @@ export class FakeSlot {
   }
 
   context(): WriteContext {
-    return { nowMs: this.nowMs, random: seededRandom(7, 7), index: 42, featureLevel: this.rules };
+    return { nowMs: this.nowMs, random: seededRandom(7, 7), index: 42, featureLevel: this.featureLevel };
   }
 
-  /** Live keys with their records, in key order: what two states are compared by. */
+  /** Returns the unexpired keys and their records in key order, for comparing two states. */
   contents(): readonly (readonly [string, KeyRecord])[] {
     return [...this.records]
       .filter(([, record]) => !hasExpired(expiryOf(record), this.nowMs))
@@ -60,7 +61,7 @@ export class FakeSlot {
   }
 }
 
-export class FakeTxn extends WithDoors implements Txn {
+export class FakeTxn extends WithHandles implements Txn {
   private records: Map<string, KeyRecord>;
   private accesses = 0;
 
@@ -108,17 +109,18 @@ export class FakeTxn extends WithDoors implements Txn {
   readonly isByRange = false;
 
   cursorForName(): never {
-    throw new Error('of a table by range');
+    throw new Error('the fake slot does not support cursors of range-partitioned tables');
   }
 
   nameForCursor(): undefined {}
 
   scan({ from, count }: ScanRange): ScanPage {
     this.access(Buffer.alloc(0));
-    const rest = this.ordered().filter(({ position }) => position >= (from as number));
-    let end = Math.min(count, rest.length);
-    while (end > 0 && end < rest.length && rest[end]!.position === rest[end - 1]!.position) end++;
-    return { keys: rest.slice(0, end), next: rest[end]?.position };
+    const remaining = this.ordered().filter(({ position }) => position >= (from as number));
+    let end = Math.min(count, remaining.length);
+    while (end > 0 && end < remaining.length && remaining[end]!.position === remaining[end - 1]!.position)
+      end++;
+    return { keys: remaining.slice(0, end), next: remaining[end]?.position };
   }
 
   put(key: Buffer, record: KeyRecord): void {
@@ -160,7 +162,7 @@ export class FakeTxn extends WithDoors implements Txn {
   }
 }
 
-/** Any 32-bit hash will do behind hash14 (this one is FNV-1a). */
+/** Returns a key's scan position. Any 32-bit hash works after hash14; this one is FNV-1a. */
 export function positionOf(key: Buffer): number {
   let hash = 0x811c9dc5;
   for (const byte of key) hash = Math.imul(hash ^ byte, 0x01000193);

@@ -1,13 +1,14 @@
 /**
- * A handler may meet a page fault at any access and run again: reply and state must be those of a run without faults.
+ * Tests that a handler can hit a page fault at any access and be retried. The reply and the state must equal
+ * those without a fault.
  *
- * Every row that touches a slot has scenarios (scenarios.ts); a new row without one fails the test.
+ * Every command that runs on a slot needs an entry in scenarios.ts, or this test fails.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { commandTable, isLocal } from '../../src/commands/core/command-table.js';
 import { FakeSlot } from './fake-slot.js';
-import { execute, run, show, words } from './harness.js';
+import { execute, run, show, splitArgs } from './harness.js';
 import { NOW_MS, PREPARATION, PREPARED_MS_AGO, SCENARIOS } from './scenarios.js';
 
 function prepared(): FakeSlot {
@@ -17,22 +18,22 @@ function prepared(): FakeSlot {
   return slot;
 }
 
-test('every command of a slot has scenarios', () => {
-  const rows = commandTable.flatMap((row) => [row, ...(row.subcommands ?? [])]);
-  const names = rows.filter((row) => !isLocal(row)).map((row) => row.name);
+test('every slot command has scenarios', () => {
+  const specs = commandTable.flatMap((spec) => [spec, ...(spec.subcommands ?? [])]);
+  const names = specs.filter((spec) => !isLocal(spec)).map((spec) => spec.name);
   assert.deepEqual(names.sort(), Object.keys(SCENARIOS).sort());
 });
 
 for (const [name, lines] of Object.entries(SCENARIOS)) {
-  test(`${name}: a fault at any access changes nothing`, () => {
+  test(`${name}: a page fault at any access does not change the result`, () => {
     for (const line of lines) {
-      const smooth = prepared();
-      const reply = show(execute(smooth, words(line)));
+      const baseline = prepared();
+      const reply = show(execute(baseline, splitArgs(line)));
       assert.notEqual(reply, '-ERR internal error', line);
       for (let faultAt = 0, faults = 1; faults > 0; faultAt++) {
         const slot = prepared();
-        assert.equal(show(execute(slot, words(line), faultAt)), reply, `${line}, fault at ${faultAt}`);
-        assert.deepEqual(slot.contents(), smooth.contents(), `${line}, fault at ${faultAt}`);
+        assert.equal(show(execute(slot, splitArgs(line), faultAt)), reply, `${line}, fault at ${faultAt}`);
+        assert.deepEqual(slot.contents(), baseline.contents(), `${line}, fault at ${faultAt}`);
         faults = slot.faults;
       }
     }

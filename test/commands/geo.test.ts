@@ -1,4 +1,7 @@
-/** Searches find what a look at every member finds, at any size and place; and distances need no function that V8 may change. */
+/**
+ * Tests that geo searches find the same members as a full scan, at any radius and location, and that
+ * distances do not depend on V8's math functions.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { coveringRanges, decodeGeohash, encodeGeohash } from '../../src/commands/geo/geohash.js';
@@ -14,43 +17,44 @@ import {
 } from '../../src/commands/geo/sphere.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 
-const PLACES = 2000;
+const POINTS = 2000;
 const SEARCHES = 400;
 
-function anyPlace(random: Random): GeoPoint {
-  const place = { longitude: random.float() * 360 - 180, latitude: random.float() * 170.1 - 85.05 };
-  // Many about the date line and the edges of the map.
-  if (random.below(4) === 0) place.longitude = (180 - random.float() * 0.5) * (random.below(2) * 2 - 1);
-  if (random.below(6) === 0) place.latitude = (85.05 - random.float() * 0.5) * (random.below(2) * 2 - 1);
-  return decodeGeohash(encodeGeohash(place));
+function randomPoint(random: Random): GeoPoint {
+  const point = { longitude: random.float() * 360 - 180, latitude: random.float() * 170.1 - 85.05 };
+  // Put many points near the date line and the latitude limits.
+  if (random.below(4) === 0) point.longitude = (180 - random.float() * 0.5) * (random.below(2) * 2 - 1);
+  if (random.below(6) === 0) point.latitude = (85.05 - random.float() * 0.5) * (random.below(2) * 2 - 1);
+  return decodeGeohash(encodeGeohash(point));
 }
 
-test('the ranges of a search hold every place within reach', () => {
+test('the covering ranges of a search contain every point within the radius', () => {
   const random = seededRandom(3);
-  const places = Array.from({ length: PLACES }, () => anyPlace(random));
+  const points = Array.from({ length: POINTS }, () => randomPoint(random));
   let found = 0;
   for (let search = 0; search < SEARCHES; search++) {
-    const center = anyPlace(random);
+    const center = randomPoint(random);
     const radiusM = 10 ** (random.float() * 8);
     const ranges = coveringRanges({ center, northSouthM: radiusM, eastWestM: radiusM });
-    for (const place of places) {
-      const isNear = distanceM(center, place) <= radiusM;
-      const beside = { longitude: center.longitude, latitude: place.latitude };
+    for (const point of points) {
+      const isNear = distanceM(center, point) <= radiusM;
+      const sameLatitude = { longitude: center.longitude, latitude: point.latitude };
       const isInBox =
-        latitudeDistanceM(place.latitude, center.latitude) <= radiusM && distanceM(place, beside) <= radiusM;
+        latitudeDistanceM(point.latitude, center.latitude) <= radiusM &&
+        distanceM(point, sameLatitude) <= radiusM;
       if (!isNear && !isInBox) continue;
       found++;
-      const score = encodeGeohash(place);
+      const score = encodeGeohash(point);
       assert.ok(
         ranges.some(({ from, to }) => from <= score && score < to),
-        `${JSON.stringify({ center, place, radiusM })}`,
+        `${JSON.stringify({ center, place: point, radiusM })}`,
       );
     }
   }
-  assert.ok(found > SEARCHES, 'some are found');
+  assert.ok(found > SEARCHES, 'the searches find some points');
 });
 
-test('a small search reads a small part of the world', () => {
+test('a small search reads only a small part of the index', () => {
   const ranges = coveringRanges({
     center: { longitude: 13, latitude: 52 },
     northSouthM: 1000,
@@ -61,7 +65,7 @@ test('a small search reads a small part of the world', () => {
   assert.ok(read.reduce((sum, { from, to }) => sum + to - from, 0) < 2 ** 52 / 1e6);
 });
 
-test('the series are as exact as doubles are', () => {
+test('sine, cosine and arcsine are accurate to double precision', () => {
   const random = seededRandom(4);
   for (let round = 0; round < 20_000; round++) {
     const angle = (random.float() * 2 - 1) * Math.PI;
@@ -72,7 +76,7 @@ test('the series are as exact as doubles are', () => {
   }
 });
 
-test('distances are the same on every machine: these bits were computed once for all', () => {
+test('distances match golden values bit for bit on every platform', () => {
   const bits = (value: number): string => {
     const out = Buffer.alloc(8);
     out.writeDoubleBE(value);
@@ -82,7 +86,7 @@ test('distances are the same on every machine: these bits were computed once for
     const random = seededRandom(5);
     let mixed = 0;
     for (let round = 0; round < 1000; round++) {
-      const distance = distanceOf(anyPlace(random), anyPlace(random));
+      const distance = distanceOf(randomPoint(random), randomPoint(random));
       for (const digit of bits(distance)) mixed = (Math.imul(mixed, 31) + digit.charCodeAt(0)) | 0;
     }
     return mixed;

@@ -1,6 +1,4 @@
-/**
- * Commands as one line of text against a fake slot, and replies as one line of text back.
- */
+/** Runs commands, given as lines of text, on a fake slot, and formats their replies as lines of text. */
 import assert from 'node:assert/strict';
 import { isLocal, isRead, resolveCommand, validateRequest } from '../../src/commands/core/command-table.js';
 import type { Outcome } from '../../src/commands/core/state-machine.js';
@@ -14,9 +12,9 @@ import { FakeSlot } from './fake-slot.js';
 
 export type Argv = readonly Buffer[];
 
-/** Words split at blanks; `""` is the empty word. */
-export function words(line: string): Argv {
-  return line.split(' ').map((word) => Buffer.from(word === '""' ? '' : word, 'latin1'));
+/** Splits a line into arguments at spaces. `""` is the empty argument. */
+export function splitArgs(line: string): Argv {
+  return line.split(' ').map((arg) => Buffer.from(arg === '""' ? '' : arg, 'latin1'));
 }
 
 export function show(reply: Reply): string {
@@ -52,30 +50,33 @@ export function show(reply: Reply): string {
   }
 }
 
-/** As the node would: gate, then parse, then the slot. A fault of the first run is answered by a second. */
+/**
+ * Runs a command as a node does: looks it up, validates it and executes it on the slot. Retries once after a
+ * page fault.
+ */
 export function execute(slot: FakeSlot, argv: Argv, faultAt?: number): Reply {
-  const gated = resolveCommand(argv);
-  if (gated.kind === 'rejected') return gated.reply;
-  const rejected = validateRequest(gated);
+  const resolved = resolveCommand(argv);
+  if (resolved.kind === 'rejected') return resolved.reply;
+  const rejected = validateRequest(resolved);
   if (rejected !== undefined) return rejected;
-  if (isLocal(gated.spec)) throw new InvariantError(`${gated.spec.name} runs on a node`);
-  return isRead(gated.spec) ? runRead(slot, argv, faultAt) : runWrite(slot, argv, faultAt).reply;
+  if (isLocal(resolved.spec)) throw new InvariantError(`${resolved.spec.name} runs on a node`);
+  return isRead(resolved.spec) ? runRead(slot, argv, faultAt) : runWrite(slot, argv, faultAt).reply;
 }
 
 export function run(slot: FakeSlot, line: string): string {
-  return show(execute(slot, words(line)));
+  return show(execute(slot, splitArgs(line)));
 }
 
 export async function runOnNode(session: Session, line: string): Promise<string> {
-  const argv = words(line);
-  const gated = resolveCommand(argv);
-  if (gated.kind === 'rejected') return show(gated.reply);
-  if (!isLocal(gated.spec)) throw new InvariantError(`${gated.spec.name} runs on a slot`);
-  return show(validateRequest(gated) ?? (await runLocal(gated.spec, session, argv)));
+  const argv = splitArgs(line);
+  const resolved = resolveCommand(argv);
+  if (resolved.kind === 'rejected') return show(resolved.reply);
+  if (!isLocal(resolved.spec)) throw new InvariantError(`${resolved.spec.name} runs on a slot`);
+  return show(validateRequest(resolved) ?? (await runLocal(resolved.spec, session, argv)));
 }
 
 function runRead(slot: FakeSlot, argv: Argv, faultAt?: number): Reply {
-  return withoutFault(
+  return retryOnFault(
     () => stateMachine.read(slot.begin(faultAt), argv, slot.context()),
     () => stateMachine.read(slot.begin(), argv, slot.context()),
   );
@@ -88,22 +89,25 @@ function runWrite(slot: FakeSlot, argv: Argv, faultAt?: number): Outcome {
     if (!outcome.failed) slot.commit(txn);
     return outcome;
   };
-  return withoutFault(
+  return retryOnFault(
     () => attempt(faultAt),
     () => attempt(),
   );
 }
 
-function withoutFault<Result>(first: () => Result, again: () => Result): Result {
+function retryOnFault<Result>(first: () => Result, retry: () => Result): Result {
   try {
     return first();
   } catch (thrown) {
-    if (thrown instanceof PageFault) return again();
+    if (thrown instanceof PageFault) return retry();
     throw thrown;
   }
 }
 
-/** `command => reply` a line, on one slot; `+n` lets n milliseconds pass. */
+/**
+ * Runs a script on one slot. Each line is either `command => reply`, or `+n` to advance the clock by n
+ * milliseconds.
+ */
 export function scenario(text: string, nowMs = 1_700_000_000_000): void {
   const slot = new FakeSlot(nowMs);
   for (const line of text.trim().split('\n')) {

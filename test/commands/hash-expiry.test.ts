@@ -1,11 +1,14 @@
-/** Fields of hashes that expire, as the manuals of Redis 7.4 and 8 tell it: no Redis of Debian has them. */
+/**
+ * Tests hash field expiry against the manuals of Redis 7.4 and 8. Debian's Redis does not have these
+ * commands.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeDumpPayload } from '../../src/rdb/dump-payload.js';
 import { FakeSlot } from './fake-slot.js';
-import { execute, run, scenario, show, words } from './harness.js';
+import { execute, run, scenario, show, splitArgs } from './harness.js';
 
-test('a field whose time has come is there for no command', () => {
+test('an expired field is invisible to all commands', () => {
   scenario(`hset h a 1 b 2 c 3 d 4 => :4
          hpexpire h 1000 fields 2 a c => [:1, :1]
          hlen h => :4
@@ -35,7 +38,7 @@ test('a field whose time has come is there for no command', () => {
          hlen h => :4`);
 });
 
-test('a hash dies with its last field', () => {
+test('a hash is deleted with its last field', () => {
   scenario(`hset h a 1 b 2 => :2
          hexpire h 1 fields 1 a => [:1]
          hexpire h 5 fields 1 b => [:1]
@@ -60,7 +63,7 @@ test('a hash dies with its last field', () => {
          exists h => :0`);
 });
 
-test('the key keeps a time of its own', () => {
+test("the key's TTL is independent of its fields' TTLs", () => {
   scenario(`hset h a 1 => :1
          hexpire h 100 fields 1 a => [:1]
          expire h 50 => :1
@@ -75,7 +78,7 @@ test('the key keeps a time of its own', () => {
          httl g fields 1 a => [:100]`);
 });
 
-test('conditions, moments and counts of fields', () => {
+test('HEXPIRE and related commands handle conditions, absolute times and invalid arguments', () => {
   scenario(`hset h a 1 b 2 => :2
          hexpire h 100 xx fields 1 a => [:0]
          hexpire h 100 gt fields 1 a => [:0]
@@ -110,7 +113,7 @@ test('conditions, moments and counts of fields', () => {
          hexpire s 1 fields 1 a => -WRONGTYPE Operation against a key holding the wrong kind of value`);
 });
 
-test('HGETEX, HSETEX and HGETDEL', () => {
+test('HGETEX, HSETEX and HGETDEL handle their options', () => {
   scenario(`hsetex h ex 10 fields 2 a 1 b 2 => :1
          httl h fields 2 a b => [:10, :10]
          hsetex h fnx fields 2 b 3 c 3 => :0
@@ -144,17 +147,17 @@ test('HGETEX, HSETEX and HGETDEL', () => {
          hgetex h ex 1 persist => -ERR Only one of EX, PX, EXAT, PXAT or PERSIST arguments can be specified`);
 });
 
-test('DUMP and RESTORE keep what time is left', () => {
+test('DUMP and RESTORE keep the expiry times of fields', () => {
   const slot = new FakeSlot(1_700_000_000_000);
   run(slot, 'hset h a 1 b 2 c 3 dead 4');
   run(slot, 'hpexpire h 1 fields 1 dead');
   run(slot, 'hpexpire h 500 fields 1 a');
   run(slot, 'hpexpire h 900 fields 1 b');
   slot.nowMs += 10;
-  const dumped = execute(slot, words('dump h'));
+  const dumped = execute(slot, splitArgs('dump h'));
   assert.ok(dumped.kind === 'bulk');
   const restore = (): string =>
-    show(execute(slot, [...words('restore copy 0'), dumped.bytes, ...words('replace')]));
+    show(execute(slot, [...splitArgs('restore copy 0'), dumped.bytes, ...splitArgs('replace')]));
   assert.equal(restore(), '+OK');
   assert.equal(run(slot, 'hpttl copy fields 4 a b c dead'), '[:490, :890, :-1, :-2]');
   slot.nowMs += 490;
@@ -162,37 +165,37 @@ test('DUMP and RESTORE keep what time is left', () => {
   assert.equal(run(slot, 'hgetall copy'), '{"c": "3", "b": "2"}');
 });
 
-test('hashes come with their expiries from Redis and from Valkey', () => {
+test('RESTORE reads field expiries in the formats of Redis and Valkey', () => {
   const time = (ms: bigint): Buffer => {
     const bytes = Buffer.alloc(8);
     bytes.writeBigInt64LE(ms);
     return bytes;
   };
-  const sealed = (version: number, ...parts: readonly (Buffer | readonly number[])[]): Buffer => {
+  const payloadOf = (version: number, ...parts: readonly (Buffer | readonly number[])[]): Buffer => {
     const value = Buffer.concat(parts.map((part) => Buffer.from(part)));
     return encodeDumpPayload([value], version);
   };
-  const text = (word: string): readonly number[] => [word.length, ...Buffer.from(word)];
+  const text = (value: string): readonly number[] => [value.length, ...Buffer.from(value)];
   const packed = [0x81, 97, 2, 1, 1, 0xf1, 0x88, 0x13, 3, 0x81, 98, 2, 2, 1, 0, 1, 0xff];
   const found = [
-    sealed(12, [24], time(5000n), [2, 1], text('a'), text('1'), [0], text('b'), text('2')),
-    sealed(12, [25], time(5000n), [packed.length + 6], [packed.length + 6, 0, 0, 0, 6, 0], packed),
-    sealed(80, [22, 2], text('a'), text('1'), time(5000n), text('b'), text('2'), time(-1n)),
+    payloadOf(12, [24], time(5000n), [2, 1], text('a'), text('1'), [0], text('b'), text('2')),
+    payloadOf(12, [25], time(5000n), [packed.length + 6], [packed.length + 6, 0, 0, 0, 6, 0], packed),
+    payloadOf(80, [22, 2], text('a'), text('1'), time(5000n), text('b'), text('2'), time(-1n)),
   ].map((payload) => {
     const slot = new FakeSlot(1000);
-    assert.equal(show(execute(slot, [...words('restore h 0'), payload])), '+OK');
+    assert.equal(show(execute(slot, [...splitArgs('restore h 0'), payload])), '+OK');
     return `${run(slot, 'hgetall h')} ${run(slot, 'hpexpiretime h fields 2 a b')}`;
   });
   assert.deepEqual(found, Array(3).fill('{"a": "1", "b": "2"} [:5000, :-1]'));
 });
 
-test('a hash of which all fields are dead when it is restored is not there', () => {
+test('restoring a hash whose fields have all expired creates no key', () => {
   const slot = new FakeSlot(1000);
   run(slot, 'hset h a 1');
   run(slot, 'hpexpire h 10 fields 1 a');
-  const dumped = execute(slot, words('dump h'));
+  const dumped = execute(slot, splitArgs('dump h'));
   assert.ok(dumped.kind === 'bulk');
   slot.nowMs += 10;
-  assert.equal(show(execute(slot, [...words('restore copy 100'), dumped.bytes])), '+OK');
+  assert.equal(show(execute(slot, [...splitArgs('restore copy 100'), dumped.bytes])), '+OK');
   assert.equal(run(slot, 'exists copy'), ':0');
 });

@@ -1,5 +1,6 @@
 /**
- * Documents that lie in rows behave like values in memory, whatever is done to them: random edits, checked after each against a model.
+ * Model-based tests of JSON documents that are stored in rows. After random edits, a document must equal the
+ * same value in memory.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -11,10 +12,10 @@ import { execute } from './harness.js';
 
 type Model = null | boolean | number | string | Model[] | { [name: string]: Model };
 
-function call(slot: FakeSlot, ...words: readonly (string | number)[]): Reply {
+function call(slot: FakeSlot, ...args: readonly (string | number)[]): Reply {
   return execute(
     slot,
-    words.map((word) => Buffer.from(String(word))),
+    args.map((arg) => Buffer.from(String(arg))),
   );
 }
 
@@ -24,8 +25,8 @@ function document(slot: FakeSlot): unknown {
   return JSON.parse(reply.bytes.toString());
 }
 
-/** Some fit a cell, and some have rows of their own. */
-function someValue(random: Random, depth = 0): Model {
+/** Returns a random value. Some values fit in a cell, and others need their own rows. */
+function randomValue(random: Random, depth = 0): Model {
   switch (random.below(depth > 2 ? 3 : 5)) {
     case 0:
       return random.below(1000);
@@ -34,23 +35,23 @@ function someValue(random: Random, depth = 0): Model {
     case 2:
       return random.below(2) === 0 ? null : true;
     case 3:
-      return Array.from({ length: random.below(12) }, () => someValue(random, depth + 1));
+      return Array.from({ length: random.below(12) }, () => randomValue(random, depth + 1));
     default:
       return Object.fromEntries(
-        Array.from({ length: random.below(8) }, (_, i) => [`m${i}`, someValue(random, depth + 1)]),
+        Array.from({ length: random.below(8) }, (_, i) => [`m${i}`, randomValue(random, depth + 1)]),
       );
   }
 }
 
-test('a large document takes edits anywhere as a value in memory does', () => {
+test('a large document matches the model after random edits', () => {
   for (let seed = 1; seed <= 5; seed++) {
     const random = seededRandom(seed, 1);
     const slot = new FakeSlot(1000);
-    const items: Model[] = Array.from({ length: 40 }, () => someValue(random));
+    const items: Model[] = Array.from({ length: 40 }, () => randomValue(random));
     const named: { [name: string]: Model } = {};
     call(slot, 'json.set', 'd', '$', JSON.stringify({ items, named }));
     for (let step = 0; step < 100; step++) {
-      const value = someValue(random);
+      const value = randomValue(random);
       const text = JSON.stringify(value);
       const index = random.below(items.length);
       const name = `n${random.below(60)}`;
@@ -90,7 +91,7 @@ test('a large document takes edits anywhere as a value in memory does', () => {
   }
 });
 
-test('many insertions at one place keep their order, and move few other elements', () => {
+test('many insertions at one index keep their order', () => {
   const slot = new FakeSlot(1000);
   const items = Array.from({ length: 300 }, (_, i) => `element ${i}`);
   call(slot, 'json.set', 'd', '$', JSON.stringify(items));
@@ -101,10 +102,10 @@ test('many insertions at one place keep their order, and move few other elements
   assert.deepEqual(document(slot), items);
 });
 
-test('a document that is emptied leaves no rows behind, and knows its size', () => {
+test('deleting parts of a document restores its original memory usage', () => {
   const slot = new FakeSlot(1000);
   const part = { list: Array.from({ length: 100 }, (_, i) => ({ i, text: 'x'.repeat(40) })) };
-  // Too long for a cell: the document has rows from the start, and keeps them.
+  // This string is too long for a cell, so the document is stored in rows throughout the test.
   const kept = 'k'.repeat(2000);
   call(slot, 'json.set', 'd', '$', JSON.stringify({ kept }));
   const bytes = call(slot, 'json.debug', 'memory', 'd');
@@ -118,10 +119,10 @@ test('a document that is emptied leaves no rows behind, and knows its size', () 
   assert.deepEqual(call(slot, 'json.debug', 'memory', 'd'), bytes);
 });
 
-test('whoever follows a document hears of each value that is set, and of nothing else', () => {
+test('a command writes the key only if it sets a value', () => {
   const slot = new FakeSlot(1000);
   call(slot, 'json.set', 'd', '$', '{"n":1}');
-  const puts = (...words: readonly string[]): number => {
+  const puts = (...args: readonly string[]): number => {
     const txn = slot.begin();
     let count = 0;
     const put = txn.put.bind(txn);
@@ -131,7 +132,7 @@ test('whoever follows a document hears of each value that is set, and of nothing
     };
     stateMachine.apply(
       txn,
-      words.map((word) => Buffer.from(word)),
+      args.map((arg) => Buffer.from(arg)),
       slot.context(),
     );
     return count;

@@ -1,4 +1,4 @@
-/** Documents in each encoding that versions of Redis' module have written. */
+/** Tests DUMP and RESTORE of JSON documents in each encoding that RedisJSON has used. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeDumpPayload } from '../../src/rdb/dump-payload.js';
@@ -8,11 +8,11 @@ import { writeValue } from '../../src/rdb/write-value.js';
 import { FakeSlot } from './fake-slot.js';
 import { execute, show } from './harness.js';
 
-function call(slot: FakeSlot, ...words: readonly (string | Buffer)[]): string {
+function call(slot: FakeSlot, ...args: readonly (string | Buffer)[]): string {
   return show(
     execute(
       slot,
-      words.map((word) => Buffer.from(word)),
+      args.map((arg) => Buffer.from(arg)),
     ),
   );
 }
@@ -30,10 +30,10 @@ function restored(version: number, ...elements: readonly ModuleElement[]): strin
   return reply === '+OK' ? document(slot, 'k') : reply;
 }
 
-const text = (word: string): ModuleElement => stringElement(Buffer.from(word));
+const text = (arg: string): ModuleElement => stringElement(Buffer.from(arg));
 const cbor = (hex: string): ModuleElement => stringElement(Buffer.from(hex.replaceAll(' ', ''), 'hex'));
 
-test('a document is dumped and restored, whatever it is made of', () => {
+test('documents of any shape survive DUMP and RESTORE', () => {
   const slot = new FakeSlot(1000);
   const small = '{"pier":[1,2.0,"ü",null]}';
   const large = JSON.stringify({ pier: Array.from({ length: 200 }, (_, i) => ({ i, rope: 'r'.repeat(i) })) });
@@ -46,14 +46,14 @@ test('a document is dumped and restored, whatever it is made of', () => {
   }
 });
 
-test('text is read, with and without what an old version put behind it', () => {
+test('reads the text encoding, with or without the trailing data of version 2', () => {
   assert.equal(restored(3, text('{"a":[true]}')), '{"a":[true]}');
   assert.equal(restored(2, text('[7]'), integerElement(0)), '[7]');
   assert.equal(restored(2, text('[7]'), integerElement(1), text('index'), text('$')), '[7]');
   assert.equal(restored(3, text('{"a":')), '-ERR Bad data format');
 });
 
-test('nodes of the first version are read', () => {
+test('reads the node encoding of version 0', () => {
   const number = (value: number | bigint): ModuleElement => integerElement(value);
   const member = [number(128), text('pier')];
   const list = [number(64), number(3), number(8), number(-5n), number(16), text('1'), number(1)];
@@ -62,7 +62,7 @@ test('nodes of the first version are read', () => {
   assert.equal(restored(0, number(3)), '-ERR Bad data format');
 });
 
-test('CBOR is read, with arrays of numbers that are alike', () => {
+test('reads the CBOR encoding, including typed arrays', () => {
   assert.equal(restored(4, cbor('a2 6161 83 01 20 f6 6162 f5')), '{"a":[1,-1,null],"b":true}');
   assert.equal(restored(4, cbor('9f fb 4004000000000000 f9 3e00 ff')), '[2.5,1.5]');
   assert.equal(restored(4, cbor('d8 45 44 0100 ff00')), '[1,255]');

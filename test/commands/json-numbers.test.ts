@@ -1,4 +1,7 @@
-/** Powers and narrow fractions in documents are computed by our own code: here it stands beside exact arithmetic and that of V8. */
+/**
+ * Compares Talus's own implementations of powers and float narrowing for JSON with exact arithmetic and with
+ * V8.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FLOAT_TYPES, narrowArrays } from '../../src/commands/json/floats.js';
@@ -9,13 +12,13 @@ import { seededRandom } from '../../src/runtime/random.js';
 const random = seededRandom(1);
 const positive = (): number => ((1 + random.below(1e9)) / 7e8) * 10 ** (random.below(20) - 10);
 
-test('whole powers are the nearest doubles, also exactly between two', () => {
+test('integer powers round to the nearest double, including ties', () => {
   for (let base = -12; base <= 12; base++)
     for (let exponent = 0; exponent < 60; exponent++)
       assert.equal(power(base, exponent), Number(BigInt(base) ** BigInt(exponent)), `${base}^${exponent}`);
 });
 
-test('other powers agree with roots and quotients, and with Math.pow but for its last bit', () => {
+test('other powers match roots and reciprocals exactly, and Math.pow up to the last bit', () => {
   for (let i = 0; i < 1000; i++) {
     const [base, exponent] = [positive(), (random.below(2000) - 1000) / 77];
     assert.equal(power(base, 0.5), Math.sqrt(base));
@@ -27,7 +30,7 @@ test('other powers agree with roots and quotients, and with Math.pow but for its
   }
 });
 
-test('powers at the ends of the doubles', () => {
+test('powers handle overflow, underflow and special values', () => {
   assert.deepEqual(
     [
       power(2, -1074),
@@ -44,7 +47,7 @@ test('powers at the ends of the doubles', () => {
   );
 });
 
-test('a fraction that is narrowed to 32 bits is the float that Math.fround gives', () => {
+test('narrowing to 32 bits matches Math.fround', () => {
   const numbers = [1e-45, 1 + 2 ** -24, -1 - 3 * 2 ** -24, ...Array.from({ length: 1000 }, positive)];
   const array = new PlainArray([...numbers]);
   narrowArrays(array, FLOAT_TYPES.fp32);

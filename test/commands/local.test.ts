@@ -1,4 +1,7 @@
-/** Commands that a node answers: the connection, its settings, and the table as a Redis Cluster. */
+/**
+ * Tests the commands that a node handles locally: connection commands, settings, and the Redis Cluster view
+ * of a table.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClusterRangeView } from '../../src/commands/server/session.js';
@@ -10,7 +13,7 @@ const NAME_1 = '1'.repeat(40);
 const NAME_2 = '2'.repeat(40);
 const NAME_3 = '3'.repeat(40);
 
-test('HELLO chooses the protocol, authenticates and names in one go, or does nothing', async () => {
+test('HELLO sets the protocol, authentication and name together, or changes nothing', async () => {
   const session = new FakeSession();
   session.authenticated = false;
   assert.match(await reply('hello 2', session), /^-NOAUTH HELLO must be called/);
@@ -22,14 +25,14 @@ test('HELLO chooses the protocol, authenticates and names in one go, or does not
   assert.match(await reply('hello', session), /"proto": :3.*"mode": "standalone"/);
   session.port = 'cluster';
   assert.match(await reply('hello 2', session), /"proto": :2.*"mode": "cluster"/);
-  assert.deepEqual(session.asked, ['authenticate default wrong', 'authenticate default secret']);
+  assert.deepEqual(session.calls, ['authenticate default wrong', 'authenticate default secret']);
 });
 
-test('AUTH hands table and password to the session', async () => {
+test('AUTH passes the table and password to the session', async () => {
   const session = new FakeSession();
   assert.equal(await reply('auth secret', session), '+OK');
   assert.match(await reply('auth orders wrong', session), /^-WRONGPASS/);
-  assert.deepEqual(session.asked, ['authenticate undefined secret', 'authenticate orders wrong']);
+  assert.deepEqual(session.calls, ['authenticate undefined secret', 'authenticate orders wrong']);
 });
 
 test('QUIT, RESET and SELECT reach the session', async () => {
@@ -38,10 +41,10 @@ test('QUIT, RESET and SELECT reach the session', async () => {
   assert.equal(await reply('reset', session), '+RESET');
   assert.equal(await reply('select 0', session), '+OK');
   assert.equal(await reply('select 9', session), '-ERR DB index is out of range');
-  assert.deepEqual(session.asked, ['quit', 'reset', 'select 0', 'select 9']);
+  assert.deepEqual(session.calls, ['quit', 'reset', 'select 0', 'select 9']);
 });
 
-test('CLIENT keeps what it is told, in a form that CLIENT LIST can show', async () => {
+test('CLIENT validates and stores the name and library info, and CLIENT LIST shows them', async () => {
   const session = new FakeSession();
   assert.equal(await reply('client setinfo LIB-NAME node-client', session), '+OK');
   assert.equal(await reply('client setinfo lib-ver 1.2', session), '+OK');
@@ -60,7 +63,7 @@ test('CLIENT keeps what it is told, in a form that CLIENT LIST can show', async 
   assert.equal(await reply('client no-touch maybe', session), '-ERR syntax error');
 });
 
-test('DEBUG SLEEP blocks the node, for those who may and for as long as they say', async () => {
+test('DEBUG SLEEP blocks the node for the given time, if DEBUG is enabled for the client', async () => {
   const blocked: number[] = [];
   const node = { ...fakeNode, block: (ms: number) => void blocked.push(ms) };
   const session = Object.assign(new FakeSession(), { node });
@@ -80,7 +83,7 @@ test('DEBUG SLEEP blocks the node, for those who may and for as long as they say
   assert.deepEqual(blocked, [250, 5000, 1000]);
 });
 
-test('CONFIG reads by pattern, and sets what can change: all that is named, or nothing', async () => {
+test('CONFIG GET matches patterns, and CONFIG SET applies all changes or none', async () => {
   assert.equal(await reply('config get PORT'), '{"port": "9221"}');
   assert.equal(await reply('config get b* data-*'), '{"data-dir": "./data", "binlog-bytes-max": "1048576"}');
   assert.equal(await reply('config get nothing'), '{}');
@@ -90,7 +93,7 @@ test('CONFIG reads by pattern, and sets what can change: all that is named, or n
       `-ERR CONFIG SET failed (possibly related to argument ${reason}`,
     );
   await rejected('port 1', "'port') - can't set immutable config");
-  assert.equal(await reply('config set port 9221'), '+OK', 'it is what it is');
+  assert.equal(await reply('config set port 9221'), '+OK', 'setting the current value is allowed');
   assert.equal(
     await reply('config set slowlog-max-len 5 bogus 1'),
     "-ERR Unknown option or number of arguments for CONFIG SET - 'bogus'",
@@ -107,7 +110,7 @@ test('CONFIG reads by pattern, and sets what can change: all that is named, or n
   assert.match(await reply('config rewrite'), /^-ERR CONFIG REWRITE is not supported/);
 });
 
-test('INFO lays sections out as Redis does', async () => {
+test('INFO formats sections as Redis does', async () => {
   const server = '# Server\\r\\nredis_version:7.4.1\\r\\ntcp_port:9221\\r\\n';
   assert.equal(await reply('info server'), `"${server}"`);
   assert.equal(await reply('info'), `"${server}\\r\\n# Keyspace\\r\\ndb0:keys=1\\r\\n"`);
@@ -115,7 +118,7 @@ test('INFO lays sections out as Redis does', async () => {
   assert.equal(await reply('info nothing'), '""');
 });
 
-test('TIME is the wall clock in seconds and microseconds', async () => {
+test('TIME returns the wall clock in seconds and microseconds', async () => {
   assert.equal(await reply('time'), '["1700000000", "123456"]');
 });
 
@@ -124,14 +127,14 @@ const onClusterPort = (line: string, ranges?: readonly ClusterRangeView[]) => {
   return reply(line, Object.assign(new FakeSession(), { port: 'cluster' as const, table }));
 };
 
-test('CLUSTER SLOTS names one node a range: its leader, or a member that can be reached while there is none', async () => {
+test('CLUSTER SLOTS lists the leader of each range, or a reachable member if there is no leader', async () => {
   const node = (at: number, name: string) => `["10.0.0.${at}", :${9320 + at}, "${name}", {}]`;
   const [one, two] = [node(1, NAME_1), node(2, NAME_2)];
   const ranges = [`[:0, :5461, ${one}]`, `[:5462, :10922, ${two}]`, `[:10923, :16383, ${one}]`];
   assert.equal(await onClusterPort('cluster slots'), `[${ranges.join(', ')}]`);
 });
 
-test('ranges of one leader that lie side by side are one, and each node is a master once', async () => {
+test('adjacent ranges of one leader are merged, and each node is listed once as a master', async () => {
   const leaders = [1, 1, 2, 1, 1, 1];
   const ranges = leaders.map((leaderNodeId, at) => {
     return { first: at * 10, last: at * 10 + 9, leaderNodeId, followerNodeIds: [3], term: at };
@@ -150,12 +153,12 @@ test('ranges of one leader that lie side by side are one, and each node is a mas
   );
 });
 
-test('where one node leads all, those with a copy of all are its replicas: clients with READONLY read there', async () => {
+test('if one node leads all slots, nodes with a replica of every slot are listed as its replicas', async () => {
   const ranges = [0, 1].map((at) => {
     return { first: at * 10, last: at * 10 + 9, leaderNodeId: 2, followerNodeIds: [1, 3], term: 4 + at };
   });
-  const place = (at: number, name: string) => `["10.0.0.${at}", :${9320 + at}, "${name}", {}]`;
-  const served = `[[:0, :19, ${place(2, NAME_2)}, ${place(1, NAME_1)}]]`;
+  const address = (at: number, name: string) => `["10.0.0.${at}", :${9320 + at}, "${name}", {}]`;
+  const served = `[[:0, :19, ${address(2, NAME_2)}, ${address(1, NAME_1)}]]`;
   assert.equal(await onClusterPort('cluster slots', ranges), served, 'node 3 is down');
   const lines = [
     `${NAME_2} 10.0.0.2:9322@0 master - 0 0 5 connected 0-19`,
@@ -169,18 +172,21 @@ test('where one node leads all, those with a copy of all are its replicas: clien
     ['master', 'replica', 'replica'].map((role) => `"role": "${role}"`),
   );
   assert.equal(shards.match(/"slots"/g)!.length, 1);
-  const partly = [ranges[0]!, { ...ranges[1]!, followerNodeIds: [1] }];
-  assert.match(await onClusterPort('cluster nodes', partly), new RegExp(`${NAME_3} 10.0.0.3:9323@0 master`));
+  const partiallyReplicated = [ranges[0]!, { ...ranges[1]!, followerNodeIds: [1] }];
+  assert.match(
+    await onClusterPort('cluster nodes', partiallyReplicated),
+    new RegExp(`${NAME_3} 10.0.0.3:9323@0 master`),
+  );
 });
 
-test('on the plain port CLUSTER answers as a Redis without cluster; SLOTS is the door for those who know better', async () => {
+test('on the standalone port, CLUSTER SLOTS works and other CLUSTER subcommands are disabled', async () => {
   for (const line of ['nodes', 'info', 'shards', 'myid', 'keyslot a', 'countkeysinslot 1', 'help']) {
     assert.equal(await reply(`cluster ${line}`), '-ERR This instance has cluster support disabled');
   }
   assert.equal(await reply('cluster slots'), await onClusterPort('cluster slots'));
 });
 
-test('CLUSTER SHARDS has a shard a node', async () => {
+test('CLUSTER SHARDS lists one shard per node', async () => {
   const reply = await onClusterPort('cluster shards');
   assert.ok(
     reply.startsWith(
@@ -191,7 +197,7 @@ test('CLUSTER SHARDS has a shard a node', async () => {
   assert.equal(reply.split('"health": "fail"').length - 1, 1);
 });
 
-test('CLUSTER NODES has one line a node, in the format that clients parse', async () => {
+test('CLUSTER NODES lists one line per node, in the format that clients parse', async () => {
   const lines = [
     `${NAME_1} 10.0.0.1:9321@0 myself,master - 0 0 4 connected 0-5461 10923-16383`,
     `${NAME_2} 10.0.0.2:9322@0 master - 0 0 9 connected 5462-10922`,
@@ -200,7 +206,7 @@ test('CLUSTER NODES has one line a node, in the format that clients parse', asyn
   assert.equal(await onClusterPort('cluster nodes'), JSON.stringify(`${lines.join('\n')}\n`));
 });
 
-test('CLUSTER INFO is not ok while a range has no leader', async () => {
+test('CLUSTER INFO reports the state fail while a range has no leader', async () => {
   const text = JSON.parse(await onClusterPort('cluster info')) as string;
   assert.match(text, /^cluster_state:fail\r\ncluster_slots_assigned:16384\r\ncluster_slots_ok:10923\r\n/);
   assert.match(
@@ -209,7 +215,7 @@ test('CLUSTER INFO is not ok while a range has no leader', async () => {
   );
 });
 
-test('CLUSTER on keys and hash slots', async () => {
+test('CLUSTER KEYSLOT, MYID and COUNTKEYSINSLOT reply as Redis does', async () => {
   assert.equal(await onClusterPort('cluster keyslot foo'), ':12182');
   assert.equal(await onClusterPort('cluster keyslot {foo}.bar'), ':12182');
   assert.equal(await onClusterPort('cluster myid'), `"${NAME_1}"`);
@@ -221,7 +227,7 @@ test('CLUSTER on keys and hash slots', async () => {
   );
 });
 
-test('HELP of every container ends as Redis ends it', async () => {
+test('HELP of each container command has the same first and last lines as in Redis', async () => {
   for (const container of ['client', 'cluster', 'command', 'config']) {
     const reply = await onClusterPort(`${container} help`);
     assert.ok(
@@ -233,7 +239,7 @@ test('HELP of every container ends as Redis ends it', async () => {
   }
 });
 
-test('COMMAND tells of every command, and DOCS of those that exist', async () => {
+test('COMMAND describes all commands, and COMMAND DOCS skips unknown ones', async () => {
   const count = Number((await reply('command count')).slice(1));
   assert.ok(count > 50);
   assert.match(
@@ -250,7 +256,7 @@ test('COMMAND tells of every command, and DOCS of those that exist', async () =>
   );
 });
 
-test('READONLY and READWRITE choose who serves reads', async () => {
+test('READONLY and READWRITE enable and disable follower reads', async () => {
   const session = new FakeSession();
   assert.equal(await reply('readonly', session), '+OK');
   assert.equal(session.allowFollowerRead, true);
@@ -258,7 +264,7 @@ test('READONLY and READWRITE choose who serves reads', async () => {
   assert.equal(session.allowFollowerRead, false);
 });
 
-test('MEMORY tells what the process has, by the figures of INFO', async () => {
+test('MEMORY STATS and MEMORY DOCTOR use the values from INFO', async () => {
   const pool = [
     ['used_memory', '900'],
     ['pool_bytes', '199'],
@@ -278,7 +284,7 @@ test('MEMORY tells what the process has, by the figures of INFO', async () => {
   assert.match(await reply('memory doctor'), /fits in memory/);
 });
 
-test('WAITAOF tells of the own disk and of the others; a table that answers before it has synced can only tell of the others', async () => {
+test('WAITAOF counts the local disk and replicas, and only replicas for an async table', async () => {
   const session = new FakeSession();
   assert.match(await reply('waitaof 1 2 100', session), /:1.*:2/);
   session.isAsync = true;

@@ -1,12 +1,15 @@
-/** Options of Redis 8 and Valkey 9 for older commands. test/conformance/newer-writes.long.ts compares them with the real servers. */
+/**
+ * Tests the options that Redis 8 and Valkey 9 added to older commands. test/conformance/newer-writes.long.ts
+ * compares them with the real servers.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { SlotCommand } from '../../src/commands/core/command-spec.js';
 import { lookupCommand } from '../../src/commands/core/command-table.js';
 import { requiredLevel } from '../../src/commands/core/feature-levels.js';
-import { scenario, words } from './harness.js';
+import { scenario, splitArgs } from './harness.js';
 
-test('BITOP compares the first string with the others', () => {
+test('BITOP supports DIFF, DIFF1, ANDOR and ONE', () => {
   scenario(`mset a \x0f b \x33 c \x55\x41 => +OK
     bitop diff r a b c => :2
     bitfield r get u16 0 => [:${0x0800}]
@@ -27,16 +30,16 @@ test('AGGREGATE COUNT adds the weights of the sets that hold a member', () => {
     zinter 2 z y aggregate count withscores => [("a", 2)]`);
 });
 
-test('BYPOLYGON finds the members inside, also of a concave polygon', () => {
+test('BYPOLYGON finds the members inside a convex or concave polygon', () => {
   scenario(`geoadd g 1 1 a 5 5 b 9 1 c 5 1.5 d => :4
     geosearch g bypolygon 3 0 0 3 0 0 3 withdist => [["a", "45.5731"]]
     geosearchstore r g bypolygon 5 0 0 10 0 10 9 5 1 0 9 => :2
     zrange r 0 -1 => ["a", "c"]`);
 });
 
-test('a newer option needs level 7, and a key or a value of that name does not', () => {
+test('a newer option needs feature level 7, but a key or value with the same name does not', () => {
   const levelOf = (line: string): number =>
-    requiredLevel(lookupCommand(words(line)) as SlotCommand, words(line));
+    requiredLevel(lookupCommand(splitArgs(line)) as SlotCommand, splitArgs(line));
   for (const [older, newer] of [
     ['bitop or diff a b', 'bitop diff r a b'],
     ['bitop not one a', 'bitop one r a'],

@@ -1,10 +1,10 @@
-/** SCAN's promise over one slot, and patterns. */
+/** Tests the guarantees of SCAN within one slot, and glob patterns. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { globMatches } from '../../src/commands/util/glob.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { FakeSlot } from './fake-slot.js';
-import { execute, run, words } from './harness.js';
+import { execute, run, splitArgs } from './harness.js';
 
 const NOW_MS = 1_700_000_000_000;
 
@@ -14,7 +14,7 @@ interface Page {
 }
 
 function page(slot: FakeSlot, line: string): Page {
-  const reply = execute(slot, words(line));
+  const reply = execute(slot, splitArgs(line));
   assert.ok(reply.kind === 'array');
   const [cursor, keys] = reply.items;
   assert.ok(cursor?.kind === 'bulk' && keys?.kind === 'array');
@@ -31,7 +31,7 @@ function filled(count: number): FakeSlot {
   return slot;
 }
 
-test('a walk returns each key once and ends with 0', () => {
+test('a full scan returns each key once and ends with cursor 0', () => {
   const slot = filled(100);
   const seen: string[] = [];
   let cursor = '0';
@@ -44,7 +44,7 @@ test('a walk returns each key once and ends with 0', () => {
   assert.equal(new Set(seen).size, 100);
 });
 
-test('keys that stay are returned while others come and go', () => {
+test('keys that exist throughout a scan are returned, despite concurrent changes', () => {
   const slot = filled(60);
   const random = seededRandom(3);
   const seen = new Set<string>();
@@ -59,7 +59,7 @@ test('keys that stay are returned while others come and go', () => {
   for (let at = 0; at < 30; at++) assert.ok(seen.has(`key:${at}`), `key:${at}`);
 });
 
-test('a cursor beyond every position ends the walk', () => {
+test('a cursor beyond the last position ends the scan', () => {
   assert.deepEqual(page(filled(3), 'scan 18446744073709551615'), { cursor: '0', keys: [] });
 });
 
@@ -69,7 +69,7 @@ test('patterns do not take exponential time', () => {
   assert.equal(globMatches(Buffer.from(`${'*a'.repeat(50)}*`), text), true);
 });
 
-test('patterns match bytes, and letters of either case when told to', () => {
+test('patterns match bytes, and optionally ignore case', () => {
   const matches = (pattern: string, text: string, ignoreCase = false) =>
     globMatches(Buffer.from(pattern, 'latin1'), Buffer.from(text, 'latin1'), { ignoreCase });
   assert.ok(matches('?', '\u00ff'));

@@ -1,17 +1,18 @@
 /**
- * For each row that touches a slot: calls on a few prepared keys, which find something, nothing, or the wrong type.
+ * Sample calls of every command that runs on a slot. They use a few prepared keys, and cover existing keys,
+ * missing keys and keys of the wrong type.
  */
 import assert from 'node:assert/strict';
 import { encodeDumpPayload } from '../../src/rdb/dump-payload.js';
 import type { Value } from '../../src/rdb/value.js';
 import { writeValue } from '../../src/rdb/write-value.js';
-import { FILTER_PREPARATION, FILTER_SCENARIOS } from './filter-scenarios.js';
-import { words } from './harness.js';
+import { splitArgs } from './harness.js';
+import { FILTER_PREPARATION, FILTER_SCENARIOS } from './probabilistic-scenarios.js';
 
 export const NOW_MS = 1_700_000_000_000;
 const PAST_S = 1_600_000_000;
 
-/** Without a blank, so that it is one word. */
+/** The source has no spaces, so that it is one argument. */
 const LIBRARY = `#!lua\tname=lib\nredis.register_function('f',function(k)return(redis.call('incr',k[1]))end)\nredis.register_function{function_name='g',callback=function(k)return(redis.call('get',k[1]))end,flags={'no-writes'}}`;
 
 export const SCENARIOS: Readonly<Record<string, readonly string[]>> = {
@@ -124,8 +125,8 @@ export const SCENARIOS: Readonly<Record<string, readonly string[]>> = {
   dump: ['dump a', 'dump h', 'dump e', 'dump s', 'dump z', 'dump l', 'dump x', 'dump none'],
   restore: [
     `restore new 0 ${payload({ kind: 'string', bytes: Buffer.from('v') })}`,
-    `restore a 9000 ${payload({ kind: 'list', count: 2, elements: words('x y') })} replace`,
-    `restore dying 0 ${payload({ kind: 'set', count: 2, elements: words('x y') })} replace`,
+    `restore a 9000 ${payload({ kind: 'list', count: 2, elements: splitArgs('x y') })} replace`,
+    `restore dying 0 ${payload({ kind: 'set', count: 2, elements: splitArgs('x y') })} replace`,
     `restore h 1 ${payload({ kind: 'zset', count: 1, members: [{ member: Buffer.from('m'), score: 5 }] })} replace absttl`,
     'restore a 0 x',
     'restore new 0 x',
@@ -389,17 +390,20 @@ export const SCENARIOS: Readonly<Record<string, readonly string[]>> = {
   unlink: ['unlink a b none'],
 };
 
-/** As a word of a line. */
+/** Returns a DUMP payload as one argument of a command line. */
 function payload(value: Value): string {
   const text = encodeDumpPayload(writeValue(value)).toString('latin1');
-  assert.ok(!text.includes(' '), 'a payload that would be two words');
+  assert.ok(!text.includes(' '), 'the payload must not contain a space');
   return text;
 }
 
-/** What is there before each of them; done `PREPARED_MS_AGO`, so that `dead` and a field of `e` are dead by now. */
+/**
+ * The commands that prepare the keys for every scenario. They run `PREPARED_MS_AGO` earlier, so that the key
+ * `dead` and one field of `e` have expired.
+ */
 export const PREPARATION: readonly string[] = [
   'json.set j $ {"tea":{"kind":"silver","price":4.25},"cups":[1,2,3],"open":true}',
-  // Too large for a cell.
+  // This document is too large for a cell.
   `json.set J $ ${JSON.stringify({ title: 'rows', rows: Array.from({ length: 30 }, (_, n) => ({ n, text: 'x'.repeat(60) })) })}`,
   'mset a abcdef b bb c cc n 41 large 9007199254740991 max 9223372036854775807',
   'hset h f 1 g two n 5',

@@ -1,11 +1,14 @@
-/** How runs end: replies, mistakes, our own faults, and what the slot is told to do with the effects. */
+/**
+ * Tests how the state machine handles replies, user errors and internal errors, and when it tells the slot to
+ * discard a command's writes.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { stateMachine } from '../../src/scripting/state-machine.js';
 import { PageFault, type Txn } from '../../src/slot/model/txn.js';
 import { InvariantError } from '../../src/util/assert.js';
 import { FakeSlot } from './fake-slot.js';
-import { run, show, words } from './harness.js';
+import { run, show, splitArgs } from './harness.js';
 
 const NOW_MS = 1_700_000_000_000;
 
@@ -13,7 +16,7 @@ function throwing(thrown: unknown): Txn {
   const fail = (): never => {
     throw thrown;
   };
-  const doors = {
+  const handles = {
     text: fail,
     prefetchTexts: fail,
     prefetchMembers: fail,
@@ -57,31 +60,31 @@ function throwing(thrown: unknown): Txn {
     isUnchanged: fail,
     isSlotUnchanged: fail,
     dryRun: fail,
-    ...doors,
+    ...handles,
   };
 }
 
 function applied(txn: Txn, line: string): string {
-  const { reply, failed } = stateMachine.apply(txn, words(line), new FakeSlot(NOW_MS).context());
+  const { reply, failed } = stateMachine.apply(txn, splitArgs(line), new FakeSlot(NOW_MS).context());
   return `${show(reply)}${failed ? ' failed' : ''}`;
 }
 
-test("a handler's own bug is an internal error, and its effects are dropped", () => {
+test('a bug in a handler returns an internal error and discards its writes', () => {
   assert.equal(applied(throwing(new TypeError('oops')), 'incr k'), '-ERR internal error failed');
   const reply = stateMachine.read(
     throwing(new TypeError('oops')),
-    words('get k'),
+    splitArgs('get k'),
     new FakeSlot(NOW_MS).context(),
   );
   assert.equal(show(reply), '-ERR internal error');
 });
 
-test('page faults and broken invariants are not the state machine to judge', () => {
+test('page faults and invariant violations propagate to the caller', () => {
   assert.throws(() => applied(throwing(new PageFault([])), 'get k'), PageFault);
   assert.throws(() => applied(throwing(new InvariantError('x')), 'get k'), InvariantError);
 });
 
-test("the user's mistake is a reply, and leaves no effect", () => {
+test('a user error is returned as a reply and changes nothing', () => {
   const slot = new FakeSlot(NOW_MS);
   run(slot, 'set k abc');
   const before = slot.contents();
@@ -102,28 +105,28 @@ test('a malformed or local command in the log fails without an effect', () => {
   assert.equal(applied(txn, 'ping'), '-ERR internal error failed');
 });
 
-test('reads run inside a group of writes and see its effects', () => {
+test('a read within a write batch sees the earlier writes', () => {
   const txn = new FakeSlot(NOW_MS).begin();
   assert.equal(applied(txn, 'set k v'), '+OK');
   assert.equal(applied(txn, 'get k'), '"v"');
 });
 
-test('a write is no read', () => {
+test('a write command fails if it is run as a read', () => {
   const reply = stateMachine.read(
     new FakeSlot(NOW_MS).begin(),
-    words('set k v'),
+    splitArgs('set k v'),
     new FakeSlot(NOW_MS).context(),
   );
   assert.equal(show(reply), '-ERR internal error');
 });
 
-test('keys are told for what is understood, and none for the rest', () => {
-  assert.deepEqual(stateMachine.keys(words('mset a 1 b 2')).map(String), ['a', 'b']);
-  assert.deepEqual(stateMachine.keys(words('future k')), []);
-  assert.deepEqual(stateMachine.keys(words('get')), []);
+test('keys returns the keys of valid commands, and none for others', () => {
+  assert.deepEqual(stateMachine.keys(splitArgs('mset a 1 b 2')).map(String), ['a', 'b']);
+  assert.deepEqual(stateMachine.keys(splitArgs('future k')), []);
+  assert.deepEqual(stateMachine.keys(splitArgs('get')), []);
 });
 
-test('values that are put are those of argv, and what stood before is not written to', () => {
+test('writes do not mutate the previous value in place', () => {
   const slot = new FakeSlot(NOW_MS);
   run(slot, 'set k abc');
   const record = slot.begin().get(Buffer.from('k'))!;

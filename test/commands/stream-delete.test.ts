@@ -1,8 +1,8 @@
-/** XDELEX and XACKDEL, as the manual of Redis 8.2 tells it: no Redis of Debian has them. */
+/** Tests XDELEX and XACKDEL against the manual of Redis 8.2. Debian's Redis does not have them. */
 import { test } from 'node:test';
 import { scenario } from './harness.js';
 
-/** Two groups; the first has read both entries, the second the first one. */
+/** Sets up two consumer groups. The first has read both entries, and the second only the first entry. */
 const READ = `xadd x 1 f v => "1-0"
          xadd x 2 f v => "2-0"
          xgroup create x g 0 => +OK
@@ -13,7 +13,7 @@ const READ = `xadd x 1 f v => "1-0"
          xclaim x h d 0 1 force justid => ["1-0"]
          xgroup setid x h 1 => +OK`;
 
-test('XACKDEL acknowledges, and removes what nobody else needs', () => {
+test('XACKDEL acknowledges entries, and with ACKED deletes only those that no group needs', () => {
   scenario(`${READ}
          xackdel x g acked ids 2 1 2 => [:2, :2]
          xlen x => :2
@@ -33,7 +33,7 @@ test('XACKDEL acknowledges, and removes what nobody else needs', () => {
          xpending x h => [:0, nil, nil, nil]`);
 });
 
-test('XDELEX removes entries, with what groups have pending or not', () => {
+test('XDELEX deletes entries, and keeps or removes their pending references', () => {
   scenario(`${READ}
          xdelex x acked ids 3 1 2 9 => [:2, :2, :-1]
          xdelex x ids 2 2 2 => [:1, :-1]
@@ -45,7 +45,7 @@ test('XDELEX removes entries, with what groups have pending or not', () => {
          xdelex none ids 1 1 => [:-1]`);
 });
 
-test('options that make no sense', () => {
+test('XDELEX and XACKDEL reject invalid options', () => {
   scenario(`xdelex x ids 0 1 => -ERR Number of IDs must be a positive integer
          xdelex x ids a 1 => -ERR Number of IDs must be a positive integer
          xdelex x ids 3 1 2 => -ERR The \`numids\` parameter must match the number of arguments

@@ -1,11 +1,14 @@
-/** What Redis 7.4 to 8.8 added to streams. test/conformance/newer-writes.long.ts compares the same behavior with a real server. */
+/**
+ * Tests the stream features that Redis 7.4 to 8.8 added. test/conformance/newer-writes.long.ts compares the
+ * same behavior with a real server.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { STREAMS_8_LEVEL } from '../../src/cluster/features.js';
 import { replyItems } from '../../src/import-export/client/reply-accessors.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { FakeSlot } from './fake-slot.js';
-import { execute, run, scenario, words } from './harness.js';
+import { execute, run, scenario, splitArgs } from './harness.js';
 
 const NOW_MS = 1_700_000_000_000;
 
@@ -17,9 +20,9 @@ const READ = `xadd x 1 f v => "1-0"
   xgroup create x g 3 entriesread 3 => +OK
   xclaim x g c 0 1 3 force justid => ["1-0", "3-0"]`;
 
-function slotAfter(lines: string, rules = STREAMS_8_LEVEL): FakeSlot {
+function slotAfter(lines: string, featureLevel = STREAMS_8_LEVEL): FakeSlot {
   const slot = new FakeSlot(NOW_MS);
-  slot.rules = rules;
+  slot.featureLevel = featureLevel;
   for (const line of lines.split(/\s*[;\n]\s*/))
     assert.doesNotMatch(run(slot, line.split(' => ')[0]!), /^-/, line);
   return slot;
@@ -37,7 +40,7 @@ test('the lag is never negative, and never larger than the stream', () => {
   assert.equal(progressOf(slotAfter(`${trimmed}; xtrim x maxlen 0`)), ':1 :0');
   const ahead = `${start}; xgroup create x g $ entriesread 100`;
   assert.equal(progressOf(slotAfter(ahead)), ':4 :0');
-  // Entries of the earlier level store the counters that they always did.
+  // Log entries of the earlier feature level still store the old counters.
   assert.equal(progressOf(slotAfter(ahead, STREAMS_8_LEVEL - 1)), ':100 :0');
   const old = slotAfter(`${trimmed}; xreadgroup group g c count 1 streams x >`, STREAMS_8_LEVEL - 1);
   assert.equal(progressOf(old), ':2 :2');
@@ -59,7 +62,7 @@ test('a lag that is known is the number of entries that the group has not read',
       known++;
       assert.equal(
         lag,
-        `:${replyItems(execute(slot, words(`xrange x (${lastId} +`))).length}`,
+        `:${replyItems(execute(slot, splitArgs(`xrange x (${lastId} +`))).length}`,
         `round ${round}, id ${id}`,
       );
     }
@@ -92,18 +95,18 @@ test('XNACK leaves entries pending without an owner, for anyone to claim', () =>
 
 test('released entries survive DUMP and RESTORE', () => {
   const slot = slotAfter(`${READ}; xnack x g fail ids 1 1`);
-  const payload = execute(slot, words('dump x'));
+  const payload = execute(slot, splitArgs('dump x'));
   assert.ok(payload.kind === 'bulk');
-  const restoredAt = (rules: number): string => {
-    slot.rules = rules;
-    execute(slot, [...words('restore y 0'), payload.bytes, ...words('replace')]);
+  const restoredAt = (featureLevel: number): string => {
+    slot.featureLevel = featureLevel;
+    execute(slot, [...splitArgs('restore y 0'), payload.bytes, ...splitArgs('replace')]);
     return run(slot, 'xpending y g');
   };
   assert.equal(restoredAt(STREAMS_8_LEVEL), '[:2, "1-0", "3-0", [["c", "1"]]]');
   assert.equal(restoredAt(STREAMS_8_LEVEL - 1), '[:2, "1-0", "3-0", [["", "1"], ["c", "1"]]]');
 });
 
-test('trimming can spare what a group still needs, or remove it from the group', () => {
+test('trimming with ACKED keeps entries that a group needs, and DELREF removes them from the group', () => {
   scenario(`${READ}
     xtrim x maxlen 0 acked => :1
     xtrim x minid 3 delref => :1
@@ -113,7 +116,7 @@ test('trimming can spare what a group still needs, or remove it from the group',
     xlen x => :1`);
 });
 
-test('a stream remembers the messages of a producer for a limited time and number', () => {
+test('idempotent XADD deduplicates messages per producer, limited by age and count', () => {
   scenario(`xadd x idmp p a * f v => "${NOW_MS}-0"
     xadd x idmp p a * f other => "${NOW_MS}-0"
     xadd x idmp q a * f v => "${NOW_MS}-1"

@@ -1,16 +1,19 @@
-/** Streams where a real Redis can't be compared with: ids by the clock, and what a large stream costs. */
+/**
+ * Tests stream behavior that cannot be compared with a real Redis: IDs from the slot clock, and the cost of
+ * operations on a large stream.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
 import { BODY_LIMITS } from '../../src/slot/model/value-body.js';
-import { CHECKPOINT, Home } from '../slot/home.js';
+import { CHECKPOINT, StateHarness } from '../slot/state-harness.js';
 import { FakeSlot } from './fake-slot.js';
-import { run, show, words } from './harness.js';
-import { shownBy } from './shown.js';
+import { run, show, splitArgs } from './harness.js';
+import { withTextReplies } from './text-machine.js';
 
 const NOW_MS = 1_700_000_000_000;
 
-test('ids are made of slot time, and go on counting where it stands still or went back', () => {
+test('IDs use slot time, and the sequence number increases if the time stands still or goes back', () => {
   const slot = new FakeSlot(NOW_MS);
   assert.equal(run(slot, 'xadd s * a 1'), `"${NOW_MS}-0"`);
   assert.equal(run(slot, 'xadd s * a 1'), `"${NOW_MS}-1"`);
@@ -21,19 +24,25 @@ test('ids are made of slot time, and go on counting where it stands still or wen
   assert.equal(run(slot, `xadd s ${NOW_MS + 1}-* a 1`), `"${NOW_MS + 1}-1"`);
 });
 
-const machine = shownBy(show);
+const machine = withTextReplies(show);
 
 const ENTRIES = 100_000;
 const ENTRIES_AT_ONCE = 2000;
-/** The record, and each level of the tree twice: where a range begins, and where it ends. */
+/** One load for the record, and two per tree level: one for each end of a range. */
 const LOADS_MAX = 12;
 
-test('a stream of 100,000 entries is trimmed, and read in the middle, by few of its pages', async () => {
-  const home = new Home(seededRandom(1), BODY_LIMITS, machine);
-  await home.open(CHECKPOINT);
+test('trimming or reading a stream of 100,000 entries needs few page loads', async () => {
+  const harness = new StateHarness(seededRandom(1), BODY_LIMITS, machine);
+  await harness.open(CHECKPOINT);
   const runAll = async (lines: readonly string[]): Promise<readonly string[]> => {
-    const bodies = lines.map((line) => ({ kind: 'pipelined' as const, commands: [words(line)] }));
-    const replies = await home.append({ featureLevel: 1, timeMs: NOW_MS, seedHigh: 1, seedLow: 1, bodies });
+    const bodies = lines.map((line) => ({ kind: 'pipelined' as const, commands: [splitArgs(line)] }));
+    const replies = await harness.append({
+      featureLevel: 1,
+      timeMs: NOW_MS,
+      seedHigh: 1,
+      seedLow: 1,
+      bodies,
+    });
     return (replies as readonly (readonly string[])[]).map(([reply]) => reply!);
   };
   for (let from = 1; from <= ENTRIES; from += ENTRIES_AT_ONCE) {
@@ -52,10 +61,10 @@ test('a stream of 100,000 entries is trimmed, and read in the middle, by few of 
     ['xlen s', ':97999'],
   ];
   for (const [line, reply] of expected) {
-    await home.bag.until(home.checkpointer.runRound());
-    home.state.evict(0);
-    const before = home.faults;
+    await harness.tasks.until(harness.checkpointer.runRound());
+    harness.state.evict(0);
+    const before = harness.faults;
     assert.deepEqual(await runAll([line]), [reply], line);
-    assert.ok(home.faults - before <= LOADS_MAX, `${home.faults - before} loads for ${line}`);
+    assert.ok(harness.faults - before <= LOADS_MAX, `${harness.faults - before} loads for ${line}`);
   }
 });

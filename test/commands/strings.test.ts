@@ -1,4 +1,7 @@
-/** What a real Redis can't be asked: the bounds of this project, blind writes, and time standing still. */
+/**
+ * Tests string behavior that cannot be compared with a real Redis: Talus's own limits, blind writes, and
+ * expiry with a fixed clock.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { valueBytesMax } from '../../src/commands/strings/value.js';
@@ -9,7 +12,7 @@ import { execute, run, show } from './harness.js';
 const NOW_MS = 1_700_000_000_000;
 const TOO_LONG = '-ERR string exceeds maximum allowed size (proto-max-bulk-len)';
 
-test('a value longer than the bound is refused by every way in, and nothing is changed', () => {
+test('every command rejects a value beyond the size limit and changes nothing', () => {
   const slot = new FakeSlot(NOW_MS);
   const huge = Buffer.alloc(valueBytesMax + 1);
   const key = Buffer.from('k');
@@ -30,7 +33,7 @@ test('a value longer than the bound is refused by every way in, and nothing is c
   assert.equal(run(slot, 'append k x'), TOO_LONG);
 });
 
-test('an expiry beyond the safe integers is refused, not rounded', () => {
+test('an expiry beyond the safe integer range is rejected, not rounded', () => {
   const slot = new FakeSlot(NOW_MS);
   run(slot, 'set k v');
   assert.equal(run(slot, 'pexpireat k 9007199254740991'), ':1');
@@ -55,7 +58,7 @@ test('a relative expiry counts from the time of the entry', () => {
   assert.equal(run(slot, 'ttl k'), ':-2');
 });
 
-test('a moment that has come deletes the key and answers as the write does', () => {
+test('an expiry time that has already come deletes the key, and the command replies as usual', () => {
   const slot = new FakeSlot(NOW_MS);
   run(slot, 'mset a 1 b 2 c 3');
   assert.equal(run(slot, `set a x pxat ${NOW_MS}`), '+OK');
@@ -64,10 +67,10 @@ test('a moment that has come deletes the key and answers as the write does', () 
   assert.equal(run(slot, 'dbsize'), ':0');
 });
 
-test('a plain SET reads nothing: it never waits for the record that it replaces', () => {
+test('a plain SET does not read the record that it replaces', () => {
   const slot = new FakeSlot(NOW_MS);
   const txn = slot.begin();
-  txn.get = () => assert.fail('SET read');
+  txn.get = () => assert.fail('SET read the key');
   slot.begin = () => txn;
   assert.equal(run(slot, 'set k v'), '+OK');
   assert.equal(run(slot, 'set k v ex 10'), '+OK');
@@ -78,7 +81,7 @@ const float = (text: string): string => {
   return value === undefined ? 'invalid' : formatLongDouble(value);
 };
 
-test('the 80-bit format at its edges', () => {
+test('long double parsing and formatting handle the limits of the 80-bit format', () => {
   assert.equal(float('0.1'), '0.1');
   assert.equal(float('1000000000000.1'), '1000000000000.10000002384185791');
   assert.equal(float('18446744073709551615'), '18446744073709551615');

@@ -1,4 +1,7 @@
-/** Rules of ACL SETUSER that a real Redis takes are taken, also of commands that this server lacks; what it refuses is refused. */
+/**
+ * Checks that ACL SETUSER accepts and rejects the same rules as a real Redis, including rules for commands
+ * that Talus does not implement.
+ */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { after, before, test } from 'node:test';
@@ -14,7 +17,7 @@ const tools = {
   sha256: (bytes: Buffer) => createHash('sha256').update(bytes).digest('hex'),
 };
 
-const ODD_RULES = [
+const EDGE_CASE_RULES = [
   ...['+SHUTDOWN', '-shutdown|nosave', '+shutdown|nosave', '+shutdown|', '+cluster|meet', '-cluster|meet'],
   ...['+cluster|nosuch', '+nosuch', '-nosuch', '+@nosuch', '+@ALL', '+get|a', '-get|a', '+config|nosuch'],
   ...['+client|kill|x', '+select|0|1', '+sentinel', '+', '-', '+@', '+get|', '+config|', '+|', 'nosuch'],
@@ -37,7 +40,7 @@ function textsOf(reply: Reply): readonly string[] {
     : [];
 }
 
-function isTaken(rules: readonly Buffer[]): boolean {
+function isAccepted(rules: readonly Buffer[]): boolean {
   try {
     applyUserRules(NEW_USER, rules, tools);
     return true;
@@ -47,22 +50,22 @@ function isTaken(rules: readonly Buffer[]): boolean {
   }
 }
 
-test('rules are taken and refused as by Redis: each of its commands, subcommands and categories, and odd ones', async () => {
+test('ACL rules for all commands, subcommands, categories and edge cases are accepted or rejected as in Redis', async () => {
   const commands = textsOf(await redis.send(toArgs('COMMAND', 'LIST')));
   const categories = textsOf(await redis.send(toArgs('ACL', 'CAT'))).map((name) => `@${name}`);
-  const inside = await Promise.all(
+  const commandsByCategory = await Promise.all(
     categories.map(async (name) => textsOf(await redis.send(toArgs('ACL', 'CAT', name.slice(1))))),
   );
-  const names = [...new Set([...commands, ...categories, ...inside.flat()])];
+  const names = [...new Set([...commands, ...categories, ...commandsByCategory.flat()])];
   assert.ok(names.includes('shutdown') && names.includes('cluster|meet'));
-  const rules = [...names.flatMap((name) => [`+${name}`, `-${name}`, `+@all -${name}`]), ...ODD_RULES];
+  const rules = [...names.flatMap((name) => [`+${name}`, `-${name}`, `+@all -${name}`]), ...EDGE_CASE_RULES];
   const wrong: string[] = [];
   for (const rule of rules) {
-    const own = toArgs(...rule.split(' '));
+    const ruleArgs = toArgs(...rule.split(' '));
     await redis.send(toArgs('ACL', 'DELUSER', 'al'));
-    const { kind } = await redis.send([...toArgs('ACL', 'SETUSER', 'al'), ...own]);
-    if (isTaken(own) !== (kind !== 'error'))
-      wrong.push(`${rule}: Redis ${kind === 'error' ? 'refuses' : 'takes'} it`);
+    const { kind } = await redis.send([...toArgs('ACL', 'SETUSER', 'al'), ...ruleArgs]);
+    if (isAccepted(ruleArgs) !== (kind !== 'error'))
+      wrong.push(`${rule}: Redis ${kind === 'error' ? 'rejects' : 'accepts'} it`);
   }
   assert.deepEqual(wrong, []);
 });

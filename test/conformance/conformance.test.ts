@@ -1,14 +1,15 @@
 /**
- * Replies equal to a real Redis', over a corpus and over seeded random sequences. A failing random run prints its seed.
+ * Compares replies with those of a real Redis, over a fixed corpus and over seeded random sequences. A
+ * failing random run prints its seed.
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { commandTable } from '../../src/commands/core/command-table.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { seededRandom } from '../../src/runtime/random.js';
-import { show, words } from '../commands/harness.js';
+import { show, splitArgs } from '../commands/harness.js';
 import { corpus } from './corpus.js';
-import { exceptionFor, rowExceptions } from './exceptions.js';
+import { commandExceptions, exceptionFor } from './exceptions.js';
 import { Pair } from './pair.js';
 import { randomSequence } from './random-sequence.js';
 import { randomStreams } from './random-streams.js';
@@ -18,30 +19,30 @@ const COMMANDS_PER_SEED = 1500;
 const STREAM_COMMANDS_PER_SEED = 700;
 
 let pair: Pair;
-let three: Pair;
+let resp3Pair: Pair;
 
 before(async () => {
-  [pair, three] = await Promise.all([Pair.start(2), Pair.start(3)]);
+  [pair, resp3Pair] = await Promise.all([Pair.start(2), Pair.start(3)]);
 });
 
-after(() => Promise.all([pair.stop(), three.stop()]));
+after(() => Promise.all([pair.stop(), resp3Pair.stop()]));
 
 for (const { title, lines } of corpus) {
   test(`corpus: ${title}`, () => compareLines(pair, title, lines));
-  test(`corpus in RESP3: ${title}`, () => compareLines(three, title, lines));
+  test(`corpus in RESP3: ${title}`, () => compareLines(resp3Pair, title, lines));
 }
 
-async function compareLines(machines: Pair, title: string, lines: readonly string[]): Promise<void> {
-  await machines.compare(words('flushall'), () => title);
+async function compareLines(servers: Pair, title: string, lines: readonly string[]): Promise<void> {
+  await servers.compare(splitArgs('flushall'), () => title);
   for (const line of lines) {
-    if (exceptionFor(line) === undefined) await machines.compare(words(line), () => title);
-    else await machines.both(words(line));
+    if (exceptionFor(line) === undefined) await servers.compare(splitArgs(line), () => title);
+    else await servers.both(splitArgs(line));
   }
 }
 
 for (const seed of SEEDS) {
-  test(`random sequence, seed ${seed}`, async () => {
-    await pair.compare(words('flushall'), () => `seed ${seed}`);
+  test(`a random command sequence matches Redis (seed ${seed})`, async () => {
+    await pair.compare(splitArgs('flushall'), () => `seed ${seed}`);
     let number = 0;
     for (const argv of randomSequence(seed, COMMANDS_PER_SEED)) {
       number++;
@@ -51,71 +52,74 @@ for (const seed of SEEDS) {
 }
 
 for (const seed of SEEDS) {
-  test(`random streams and groups, seed ${seed}`, async () => {
-    // Half of them in RESP3, where a stream's replies have other shapes.
-    const machines = seed % 2 === 0 ? pair : three;
-    await machines.compare(words('flushall'), () => `seed ${seed}`);
+  test(`random stream and consumer group commands match Redis (seed ${seed})`, async () => {
+    // Half of the seeds use RESP3, in which stream replies have different shapes.
+    const servers = seed % 2 === 0 ? pair : resp3Pair;
+    await servers.compare(splitArgs('flushall'), () => `seed ${seed}`);
     let number = 0;
     for (const argv of randomStreams(seed, STREAM_COMMANDS_PER_SEED)) {
       number++;
-      await machines.compare(argv, () => `seed ${seed}, command ${number}`);
+      await servers.compare(argv, () => `seed ${seed}, command ${number}`);
     }
   });
 }
 
-test('floats of all magnitudes add up as in Redis', async () => {
+test('INCRBYFLOAT matches Redis for floats of all magnitudes', async () => {
   const random = seededRandom(80);
   const float = () => `${random.below(2) * 2 - 1}${random.u32()}.${random.u32()}e${random.below(60) - 40}`;
   for (let round = 0; round < 500; round++) {
-    await pair.compare(words(`set f ${float()}`), () => '');
-    await pair.compare(words(`incrbyfloat f ${float()}`), () => `round ${round}`);
+    await pair.compare(splitArgs(`set f ${float()}`), () => '');
+    await pair.compare(splitArgs(`incrbyfloat f ${float()}`), () => `round ${round}`);
   }
 });
 
-test('searches around any place find the same members', async () => {
+test('GEOSEARCH around random points finds the same members as Redis', async () => {
   const random = seededRandom(37);
-  const near = (center: number, most: number) => (center + (random.float() - 0.5) * most).toFixed(5);
-  await pair.compare(words('flushall'), () => '');
-  for (let made = 0; made < 300; made++) {
+  const near = (center: number, limit: number) => (center + (random.float() - 0.5) * limit).toFixed(5);
+  await pair.compare(splitArgs('flushall'), () => '');
+  for (let count = 0; count < 300; count++) {
     const spread = random.below(2) === 0 ? 2 : 160;
-    await pair.compare(words(`geoadd g ${near(13, spread)} ${near(0, spread)} m${made}`), () => '');
+    await pair.compare(splitArgs(`geoadd g ${near(13, spread)} ${near(0, spread)} m${count}`), () => '');
   }
   for (let round = 0; round < 300; round++) {
     const from = `fromlonlat ${near(13, 20)} ${near(0, 20)}`;
     const size = (10 ** (1 + random.float() * 6)).toFixed(2);
     const by = random.below(2) === 0 ? `byradius ${size} m` : `bybox ${size} ${size} m`;
-    await pair.compare(words(`geosearch g ${from} ${by} asc withdist`), () => `round ${round}`);
+    await pair.compare(splitArgs(`geosearch g ${from} ${by} asc withdist`), () => `round ${round}`);
   }
 });
 
-test('patterns of all shapes match the same keys', async () => {
+test('random glob patterns match the same keys as in Redis', async () => {
   const random = seededRandom(92);
   const letters = 'ab*?[]^-\\c';
-  const word = (most: number) =>
-    Array.from({ length: random.below(most) }, () => letters[random.below(letters.length)]!).join('');
-  await pair.compare(words('flushall'), () => '');
-  for (let made = 0; made < 200; made++) await pair.compare(words(`set a${word(5)} x`), () => '');
+  const word = (limit: number) =>
+    Array.from({ length: random.below(limit) }, () => letters[random.below(letters.length)]!).join('');
+  await pair.compare(splitArgs('flushall'), () => '');
+  for (let count = 0; count < 200; count++) await pair.compare(splitArgs(`set a${word(5)} x`), () => '');
   for (let round = 0; round < 500; round++) {
     await pair.compare([Buffer.from('keys'), Buffer.from(word(8))], () => `round ${round}`);
   }
 });
 
-test('rows have the arity, flags, categories and key positions of Redis, but for the exceptions', async () => {
-  const rows = commandTable.flatMap((row) => [row, ...(row.subcommands ?? [])]);
+test('commands have the same arity, flags, categories and key positions as in Redis, except for the listed differences', async () => {
+  const specs = commandTable.flatMap((row) => [row, ...(row.subcommands ?? [])]);
   const differing: string[] = [];
-  for (const { name } of rows) {
-    const argv = words(`command info ${name}`);
-    const theirs = described(await pair.theirs(argv));
-    if (described(await pair.ours(argv)) !== theirs) differing.push(name);
+  for (const { name } of specs) {
+    const argv = splitArgs(`command info ${name}`);
+    const theirs = describeCommand(await pair.theirs(argv));
+    if (describeCommand(await pair.ours(argv)) !== theirs) differing.push(name);
   }
   assert.deepEqual(
-    differing.filter((name) => !rowExceptions.has(name)),
+    differing.filter((name) => !commandExceptions.has(name)),
     [],
   );
 });
 
-/** Name, arity, flags, first, last, step, categories, and key specs without their notes; tips are told in fewer words here. */
-function described(reply: Reply): string {
+/**
+ * Formats a command's name, arity, flags, first key, last key, step, categories and key specs without their
+ * notes. Tips are not compared.
+ */
+function describeCommand(reply: Reply): string {
   assert.ok(reply.kind === 'array', show(reply));
   const [row] = reply.items;
   if (row?.kind !== 'array') return 'unknown';
@@ -125,7 +129,7 @@ function described(reply: Reply): string {
   return [...fields, show(withoutNotes(row.items[8]!))].join(' | ');
 }
 
-/** In RESP2 a map is its names and values in one array. */
+/** In RESP2, a map is a flat array of names and values. */
 function withoutNotes(reply: Reply): Reply {
   if (reply.kind !== 'array') return reply;
   const { items } = reply;

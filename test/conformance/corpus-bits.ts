@@ -1,4 +1,4 @@
-/** Strings as bits and as fields of bits. */
+/** Conformance cases for bit and bitfield commands. */
 import { type Sequence, sequence } from './sequence.js';
 
 export const bitsCorpus: readonly Sequence[] = [

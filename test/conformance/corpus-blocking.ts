@@ -1,4 +1,7 @@
-/** Commands that wait, where there is something for them, or when their time runs out at once. */
+/**
+ * Conformance cases for blocking commands that return immediately, because data is available or their timeout
+ * expires at once.
+ */
 import { type Sequence, sequence } from './sequence.js';
 
 const MISTAKES = ['x', '-1', '-0.1', 'nan', '""'];

@@ -1,13 +1,14 @@
 /**
- * JSON documents: calls and what Redis 8 answers to them. No Redis with documents can be had from Debian, so the answers are written down
- * here; they follow what the tests and the documentation of Redis' module say of each command.
+ * Conformance cases for JSON documents. Debian's Redis lacks the JSON module, so the expected replies of
+ * Redis 8 are recorded here. They follow the module's tests and documentation.
  *
- *   call => answer    as JSON: strings for all that is text, numbers for integers and doubles
- *   call => ! words   an error that holds these words
- *   call              whatever it answers
- *   3 call => answer  the same in RESP3
+ * - `call => reply`: the reply as JSON, with strings for all text and numbers for integers and doubles.
+ * - `call => ! text`: an error that contains this text.
+ * - `call`: a setup command, whose reply is ignored.
+ * - `3 call => reply`: the same in RESP3.
  *
- * A call is split at blanks; `_` is an empty word, and `·` a blank in a word. Each story begins with no keys.
+ * A call is split at spaces. `_` is an empty argument, and `·` is a space within an argument. Each scenario
+ * starts with no keys.
  */
 export interface DocumentScenario {
   readonly title: string;
@@ -72,7 +73,7 @@ export const documentScenarios: readonly DocumentScenario[] = [
       exists k => 1`,
   },
   {
-    title: 'what is no JSON is refused, and changes nothing',
+    title: 'invalid JSON is rejected and changes nothing',
     lines: `
       json.set k $ [7] => "OK"
       json.set k $ { => !
@@ -100,7 +101,7 @@ export const documentScenarios: readonly DocumentScenario[] = [
       json.get k => "[7]"`,
   },
   {
-    title: 'only what is new, only what is there',
+    title: 'JSON.SET with NX and XX',
     lines: `
       json.set k $ {} xx => null
       json.set k $ {"a":1} nx => "OK"
@@ -115,7 +116,7 @@ export const documentScenarios: readonly DocumentScenario[] = [
       json.get k => "{\\"b\\":{\\"c\\":3},\\"d\\":4}"`,
   },
   {
-    title: 'parts are set where there is a place for them',
+    title: 'a nested value is set only if its parent exists',
     lines: `
       json.set k $.a 1 => ! must be created at the root
       json.set k . {"a":{"x":1},"l":[1,2,3]} => "OK"
@@ -150,7 +151,7 @@ export const documentScenarios: readonly DocumentScenario[] = [
       persist k => 1`,
   },
   {
-    title: 'paths find what they say',
+    title: 'paths select the expected values',
     lines: `
       json.set h $ ${HARBOUR} => "OK"
       json.get h $.name => "[\\"Lund\\"]"
@@ -189,7 +190,7 @@ export const documentScenarios: readonly DocumentScenario[] = [
       json.get h _ => !`,
   },
   {
-    title: 'what lies deeper comes after what holds it',
+    title: 'nested matches follow their parents',
     lines: `
       json.set n $ ${NESTED} => "OK"
       json.get n $..q => "[1,\\"two\\",[3,4],{\\"s\\":5}]"
@@ -200,7 +201,7 @@ export const documentScenarios: readonly DocumentScenario[] = [
       json.get n $.list..s => "[5]"`,
   },
   {
-    title: 'names that look like something else',
+    title: 'member names that resemble path syntax',
     lines: `
       json.set k $ {} => "OK"
       json.set k $["$"] 1 => "OK"
@@ -494,7 +495,7 @@ export const documentScenarios: readonly DocumentScenario[] = [
       json.arrindex text $ 1 => ! wrong Redis type`,
   },
   {
-    title: 'taking from arrays',
+    title: 'removing from arrays',
     lines: `
       json.set k $ [10,11,12,13,14,15,16] => "OK"
       json.arrpop k => "16"
@@ -591,7 +592,7 @@ export const documentScenarios: readonly DocumentScenario[] = [
       json.get k .t => "false"`,
   },
   {
-    title: 'as replies of the protocol',
+    title: 'documents as RESP replies',
     lines: `
       json.set k $ {"a":[1,2.5,"s"],"b":{"t":true,"z":null}} => "OK"
       json.resp k => ["{","a",["[",1,"2.5","s"],"b",["{","t","true","z",null]]
@@ -632,7 +633,7 @@ export const documentScenarios: readonly DocumentScenario[] = [
       3 json.get none format expand $ => null`,
   },
   {
-    title: 'documents are keys like others',
+    title: 'generic key commands work on documents',
     lines: `
       json.set k $ {"a":1} => "OK"
       copy k {k}2 => 1

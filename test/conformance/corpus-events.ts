@@ -29,8 +29,8 @@ export const COMMON_LINES = `
   .map((line) => line.trim());
 
 /**
- * `command => events`, as Redis 8.8 sends them; redis-8.long.ts checks them against that server. Each story begins with no keys.
- * PAYLOAD stands for the serialization of a string.
+ * Lines of the form `command => events`, as Redis 8.8 sends them. redis-8.long.ts checks them against that
+ * server. Each scenario starts with no keys. PAYLOAD stands for the serialization of a string.
  */
 export const eventScenarios: readonly Scenario[] = [
   {
@@ -183,7 +183,10 @@ export const eventScenarios: readonly Scenario[] = [
   },
 ];
 
-/** Events of commands that conda-forge's Redis lacks. They follow the source of RedisJSON 8.8 and the documentation of Valkey 9. */
+/**
+ * Events of commands that conda-forge's Redis lacks. They follow the source of RedisJSON 8.8 and the
+ * documentation of Valkey 9.
+ */
 export const unverifiedEventScenarios: readonly Scenario[] = [
   {
     title: 'JSON documents',

@@ -1,4 +1,7 @@
-/** What Redis 8.8 and 8.10 added to documents: expressions in paths, and narrow fractions; and powers. Written as corpus-documents.ts says. */
+/**
+ * Conformance cases for the JSON features of Redis 8.8 and 8.10: path expressions, reduced-precision floats
+ * and powers. corpus-documents.ts describes the format.
+ */
 import type { DocumentScenario } from './corpus-documents.js';
 
 const SHOP =
@@ -6,7 +9,7 @@ const SHOP =
 
 export const expressionScenarios: readonly DocumentScenario[] = [
   {
-    title: 'filters compute',
+    title: 'arithmetic in filters',
     lines: `
       json.set s $ ${SHOP} => "OK"
       json.get s $.goods[?@.price·+·1·==·13].id => "[1]"
@@ -32,7 +35,7 @@ export const expressionScenarios: readonly DocumentScenario[] = [
       json.get s $.goods[?(@.id·>·1)·+·1·==·2].id => ! expected`,
   },
   {
-    title: 'filters ask for members and sizes',
+    title: 'membership and size tests in filters',
     lines: `
       json.set s $ ${SHOP} => "OK"
       json.get s $.goods[?@.id·in·[1,3.0]].id => "[1,3]"
@@ -145,7 +148,7 @@ export const expressionScenarios: readonly DocumentScenario[] = [
       json.get s $.n${'·+·1'.repeat(20_000)} => "[20006]"`,
   },
   {
-    title: 'a projection has no place to change or to measure',
+    title: 'a projection cannot be modified or measured',
     lines: `
       json.set s $ ${SHOP} => "OK"
       json.set s $.n·+·1 1 => ! projection
@@ -173,7 +176,7 @@ export const expressionScenarios: readonly DocumentScenario[] = [
       json.get s $.n => "[6]"`,
   },
   {
-    title: 'names hold digits and signs',
+    title: 'member names may contain digits and signs',
     lines: `
       json.set s $ {"2024":1,"a+1":2,"user:7":3,"a/b":4,"-$x":5,"length":6,"in":7,"a~b":8} => "OK"
       json.get s $.2024 => "[1]"
@@ -203,7 +206,7 @@ export const expressionScenarios: readonly DocumentScenario[] = [
       json.numpowby k $ 63 => "[-9223372036854775808]"`,
   },
   {
-    title: 'arrays of fractions in narrower types',
+    title: 'float arrays with reduced precision',
     lines: `
       json.set k $ [0.1,-0.7,100.0] fpha bf16 => "OK"
       json.get k => "[0.1,-0.7,100.0]"

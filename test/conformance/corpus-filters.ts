@@ -1,12 +1,16 @@
 /**
- * What Redis' own tests of its filters and sketches expect, as calls with answers. No Redis of this machine has them, so the answers stand here.
+ * Conformance cases for filters and sketches, following Redis's own tests. Debian's Redis lacks these types,
+ * so the expected replies are recorded here.
  *
- *   call => answer     answers as RESP2 has them: 1, text, nil, [1 nil text]; `error` and a part of its text; `~` numbers within 0.01 of these
- *   100 call $         100 times, with 0, 1, 2 ... for $; an answer holds for each
- *   3> call            in RESP3: true, {name value}
- *   chunks a b         copies a filter by SCANDUMP and LOADCHUNK
+ * - `call => reply`: the reply in RESP2, such as `1`, `text`, `nil` or `[1 nil text]`. `error` is followed by
+ *   part of the message, and `~` by numbers that must match within 0.01.
+ * - `100 call $`: runs the call 100 times, with 0, 1, 2 and so on for `$`. The expected reply applies to each
+ *   run.
+ * - `3> call`: runs the call in RESP3, with replies such as `true` or `{name value}`.
+ * - `chunks a b`: copies a filter with SCANDUMP and LOADCHUNK.
  *
- * Each case begins without keys. Its name says which of Redis' tests expects the same. docs/reference/redis-suite.md tells what is left out.
+ * Each case starts with no keys, and is named after the corresponding Redis test.
+ * docs/reference/redis-suite.md lists what is omitted.
  */
 export const FILTER_CASES: Readonly<Record<string, string>> = {
   'overall: custom filter': `

@@ -1,4 +1,4 @@
-/** Hashes, and what every type does with a key of another one. */
+/** Conformance cases for hashes, and for commands applied to a key of the wrong type. */
 import { type Sequence, sequence } from './sequence.js';
 
 export const hashesCorpus: readonly Sequence[] = [
@@ -101,7 +101,7 @@ export const hashesCorpus: readonly Sequence[] = [
      hrandfield s 1`,
   ),
   sequence(
-    'walks',
+    'scans',
     `hscan h 0
      hscan h x
      hscan h 0 foo

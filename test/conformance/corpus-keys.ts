@@ -1,9 +1,9 @@
-/** Keys whatever their type: death, names, walks. */
+/** Conformance cases for generic key commands: expiry, renaming and scanning. */
 import { type Sequence, sequence } from './sequence.js';
 
 export const keysCorpus: readonly Sequence[] = [
   sequence(
-    'databases that are none, and payloads that are none',
+    'invalid databases and invalid payloads',
     `move a x
      swapdb x 1
      swapdb 1 x
@@ -138,7 +138,7 @@ export const keysCorpus: readonly Sequence[] = [
      mget a b c d e f`,
   ),
   sequence(
-    'walking keys',
+    'scanning keys',
     `mset key:1 a key:2 b key:3 c foo d fo e f^o g f-o h [x] i ? j * k
      keys *
      keys key:*

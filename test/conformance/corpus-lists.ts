@@ -1,9 +1,9 @@
-/** Lists. */
+/** Conformance cases for lists. */
 import { type Sequence, sequence } from './sequence.js';
 
 export const listsCorpus: readonly Sequence[] = [
   sequence(
-    'ends',
+    'pushes and pops',
     `rpush l a b c
      lpush l x y
      lrange l 0 -1

@@ -1,4 +1,6 @@
-/** Strings as numbers: the edges of 64 bits, and the digits of an 80-bit float. */
+/**
+ * Conformance cases for numeric strings: the limits of 64-bit integers and the precision of 80-bit floats.
+ */
 import { type Sequence, sequence } from './sequence.js';
 
 export const numbersCorpus: readonly Sequence[] = [

@@ -26,7 +26,7 @@ export function casesOf({ lines }: Scenario): readonly Case[] {
     });
 }
 
-/** Each story begins with no keys. */
+/** Each scenario starts with no keys. */
 export const replyScenarios: readonly Scenario[] = [
   {
     title: 'hash fields expire before 2^46 ms',

@@ -1,4 +1,4 @@
-/** Sets. */
+/** Conformance cases for sets. */
 import { type Sequence, sequence } from './sequence.js';
 
 export const setsCorpus: readonly Sequence[] = [

@@ -1,9 +1,9 @@
-/** Sorted sets: scores, ranks, ranges. */
+/** Conformance cases for sorted sets: scores, ranks and ranges. */
 import { type Sequence, sequence } from './sequence.js';
 
 export const sortedSetsCorpus: readonly Sequence[] = [
   sequence(
-    'one member several times in a command: each meets what the one before has left',
+    'a member that is repeated in one command sees the effect of its earlier occurrences',
     `zadd z 1 a 2 a 3 b
      zadd z ch 1 a 2 a 2 a 3 c 4 c
      zadd z nx ch 5 a 5 d 6 d
@@ -204,7 +204,7 @@ export const sortedSetsCorpus: readonly Sequence[] = [
      zremrangebyrank none 0 1`,
   ),
   sequence(
-    'ranges by name',
+    'lexicographic ranges',
     `zadd z 0 a 0 b 0 c 0 aa 0 ab 0 ""
      zrange z - + bylex
      zrange z [a [b bylex
@@ -239,7 +239,7 @@ export const sortedSetsCorpus: readonly Sequence[] = [
      exists z`,
   ),
   sequence(
-    'ranges by name where scores differ but rise with the names',
+    'lexicographic ranges with scores that ascend in the same order',
     `zadd z 1 a 2 b 3 c 3 cc 4 d
      zrange z [b [c bylex
      zrange z (a (d bylex

@@ -1,4 +1,4 @@
-/** Streams. Ids are given throughout: two servers choose different ones. */
+/** Conformance cases for streams. All IDs are explicit, because two servers would generate different ones. */
 import { type Sequence, sequence } from './sequence.js';
 
 const MANY = Array.from({ length: 250 }, (_, at) => `xadd s ${at + 1} f ${at}`).join('\n');
@@ -57,7 +57,7 @@ export const streamsCorpus: readonly Sequence[] = [
      xlen nothing`,
   ),
   sequence(
-    'words of entries',
+    'fields and values of entries',
     `xadd s 1 a 1 a 1 b ""
      xadd s 2 "" ""
      xadd s 3 ${'long'.repeat(100)} ${'value'.repeat(1000)}
@@ -191,7 +191,7 @@ export const streamsCorpus: readonly Sequence[] = [
      xtrim a maxlen 1`,
   ),
   sequence(
-    'trimming by about what was trimmed exactly',
+    'approximate trimming after exact trimming',
     `${MANY}
      xtrim s maxlen 155
      xtrim s maxlen ~ 101
@@ -201,7 +201,7 @@ export const streamsCorpus: readonly Sequence[] = [
      xlen s`,
   ),
   sequence(
-    'trimming by about',
+    'approximate trimming',
     `${MANY}
      xtrim s maxlen ~ 151
      xtrim s maxlen ~ 150 limit 99
@@ -219,7 +219,7 @@ export const streamsCorpus: readonly Sequence[] = [
      xlen s`,
   ),
   sequence(
-    'reading on',
+    'reading after an ID',
     `xadd s 1 a 1
      xadd s 2 a 2
      xadd t 1 b 1
@@ -380,7 +380,7 @@ export const streamsCorpus: readonly Sequence[] = [
      xinfo stream s full`,
   ),
   sequence(
-    'words of XREADGROUP',
+    'arguments of XREADGROUP',
     `xadd s 1 a 1
      xadd t 1 b 1
      xgroup create s g 0
@@ -467,7 +467,7 @@ export const streamsCorpus: readonly Sequence[] = [
      xpending s g`,
   ),
   sequence(
-    'how far groups have read',
+    'read progress of groups',
     `xgroup create s g 0 mkstream
      xadd s 1 a 1
      xadd s 2 a 2

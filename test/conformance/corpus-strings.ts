@@ -1,4 +1,4 @@
-/** Strings as wholes, in parts and together. */
+/** Conformance cases for strings: whole values, ranges and multi-key commands. */
 import { type Sequence, sequence } from './sequence.js';
 
 export const stringsCorpus: readonly Sequence[] = [
@@ -65,7 +65,7 @@ export const stringsCorpus: readonly Sequence[] = [
      strlen e`,
   ),
   sequence(
-    'relatives of SET',
+    'variants of SET',
     `setnx a 1
      setnx a 2
      get a
@@ -129,7 +129,7 @@ export const stringsCorpus: readonly Sequence[] = [
      mget none`,
   ),
   sequence(
-    'parts of strings',
+    'substrings',
     `append a Hello
      append a _World
      get a

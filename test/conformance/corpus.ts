@@ -1,22 +1,23 @@
 /** All sequences with known corner cases, in the order in which they run. */
-import { algebraCorpus } from './corpus-algebra.js';
+
 import { bitsCorpus } from './corpus-bits.js';
 import { blockingCorpus } from './corpus-blocking.js';
-import { gateCorpus } from './corpus-gate.js';
+import { connectionCorpus } from './corpus-connection.js';
+import { geoCorpus } from './corpus-geo.js';
 import { hashesCorpus } from './corpus-hashes.js';
+import { hyperLogLogCorpus } from './corpus-hyperloglog.js';
 import { keysCorpus } from './corpus-keys.js';
 import { listsCorpus } from './corpus-lists.js';
 import { numbersCorpus } from './corpus-numbers.js';
-import { placesCorpus } from './corpus-places.js';
+import { setOperationsCorpus } from './corpus-set-operations.js';
 import { setsCorpus } from './corpus-sets.js';
-import { sketchesCorpus } from './corpus-sketches.js';
 import { sortedSetsCorpus } from './corpus-sorted-sets.js';
 import { streamsCorpus } from './corpus-streams.js';
 import { stringsCorpus } from './corpus-strings.js';
 import type { Sequence } from './sequence.js';
 
 export const corpus: readonly Sequence[] = [
-  ...gateCorpus,
+  ...connectionCorpus,
   ...stringsCorpus,
   ...numbersCorpus,
   ...keysCorpus,
@@ -26,8 +27,8 @@ export const corpus: readonly Sequence[] = [
   ...listsCorpus,
   ...blockingCorpus,
   ...streamsCorpus,
-  ...algebraCorpus,
-  ...placesCorpus,
-  ...sketchesCorpus,
+  ...setOperationsCorpus,
+  ...geoCorpus,
+  ...hyperLogLogCorpus,
   ...bitsCorpus,
 ];

@@ -1,5 +1,6 @@
 /**
- * Values on their way between a real Redis and this project, by DUMP and RESTORE: both ways, in all encodings, and damaged.
+ * Exchanges values between a real Redis and Talus with DUMP and RESTORE: in both directions, in all
+ * encodings, and with corrupt payloads.
  */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
@@ -10,21 +11,21 @@ import type { ValuePart } from '../../src/rdb/value.js';
 import { parseDouble } from '../../src/resp/number.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { FakeSlot } from '../commands/fake-slot.js';
-import { execute, show, words } from '../commands/harness.js';
-import { type Elements, oldValue } from '../rdb/old-layouts.js';
+import { execute, show, splitArgs } from '../commands/harness.js';
+import { type Elements, encodeLegacyValue } from '../rdb/old-layouts.js';
 import { Pair } from './pair.js';
 import { randomStreams } from './random-streams.js';
 
 const KINDS = ['string', 'list', 'set', 'intset', 'hash', 'zset'] as const;
 type Kind = (typeof KINDS)[number];
 const COUNTS = [1, 2, 17, 130, 600, 3000];
-/** About every bound at which an encoding changes. */
+/** Lengths around every threshold at which an encoding changes. */
 const LENGTHS = [
   0, 1, 20, 62, 63, 64, 65, 125, 126, 127, 128, 253, 254, 4095, 4096, 16377, 16378, 16379, 16380, 16383,
   16384,
 ];
 const INTEGER_BITS = [3, 4, 7, 8, 12, 13, 15, 16, 23, 24, 31, 32, 62, 63];
-const READING: Readonly<Record<Kind, string>> = {
+const READ_COMMANDS: Readonly<Record<Kind, string>> = {
   string: 'get copy',
   list: 'lrange copy 0 -1',
   set: 'smembers copy',
@@ -39,7 +40,7 @@ after(() => pair.stop());
 class Values {
   constructor(private readonly random: Random) {}
 
-  /** A command that makes such a value at `made`. */
+  /** Returns a command that creates a value of this kind at the key `made`. */
   command(kind: Kind, count: number): Buffer[] {
     switch (kind) {
       case 'string':
@@ -74,12 +75,12 @@ class Values {
   }
 
   private element(among: number): Buffer {
-    const turn = this.random.below(4);
-    if (turn === 0) return this.integer();
+    const choice = this.random.below(4);
+    if (choice === 0) return this.integer();
     const length = LENGTHS[this.random.below(among > 200 ? 6 : LENGTHS.length)]!;
     const bytes = Buffer.alloc(length, 'talus');
-    // Some can be packed, some can't.
-    const changed = turn === 1 ? length : Math.min(length, 4);
+    // Mix compressible and incompressible values.
+    const changed = choice === 1 ? length : Math.min(length, 4);
     for (let at = 0; at < changed; at++) bytes[at] = this.random.below(256);
     return bytes;
   }
@@ -92,28 +93,28 @@ class Values {
   }
 }
 
-function command(name: string, more: Elements): Buffer[] {
-  return [...words(`${name} made`), ...more];
+function command(name: string, args: Elements): Buffer[] {
+  return [...splitArgs(`${name} made`), ...args];
 }
 
 async function clear(): Promise<void> {
-  await pair.both(words('flushall'));
+  await pair.both(splitArgs('flushall'));
 }
 
 async function restoreOnBoth(payload: Buffer): Promise<void> {
-  const argv = [...words('restore copy 0'), payload, ...words('replace')];
+  const argv = [...splitArgs('restore copy 0'), payload, ...splitArgs('replace')];
   const { theirs, ours } = await pair.both(argv);
   assert.deepEqual([show(theirs), show(ours)], ['+OK', '+OK'], payload.subarray(0, 60).toString('hex'));
 }
 
 async function dumps(): Promise<{ readonly theirs: Buffer; readonly ours: Buffer }> {
-  const { theirs, ours } = await pair.both(words('dump made'));
+  const { theirs, ours } = await pair.both(splitArgs('dump made'));
   assert.ok(theirs.kind === 'bulk' && ours.kind === 'bulk');
   return { theirs: theirs.bytes, ours: ours.bytes };
 }
 
 for (const kind of KINDS) {
-  test(`${kind}: what either dumps, both restore alike`, async () => {
+  test(`${kind}: Redis and Talus restore each other's dumps identically`, async () => {
     const values = new Values(seededRandom(KINDS.indexOf(kind), 5));
     for (const count of kind === 'string' ? Array(60).fill(1) : [...COUNTS, ...COUNTS]) {
       await clear();
@@ -121,7 +122,7 @@ for (const kind of KINDS) {
       const { theirs, ours } = await dumps();
       for (const payload of [theirs, ours]) {
         await restoreOnBoth(payload);
-        await pair.compare(words(READING[kind]), () => `${count} elements`);
+        await pair.compare(splitArgs(READ_COMMANDS[kind]), () => `${count} elements`);
       }
     }
   });
@@ -130,24 +131,24 @@ for (const kind of KINDS) {
 async function makeStream(seed: number): Promise<void> {
   await clear();
   for (const argv of randomStreams(seed, 250)) await pair.both(argv);
-  const { ours } = await pair.both(words('exists x'));
-  if (show(ours) === ':0') await pair.both(words('xadd x 1 a b'));
-  await pair.both(words('rename x made'));
+  const { ours } = await pair.both(splitArgs('exists x'));
+  if (show(ours) === ':0') await pair.both(splitArgs('xadd x 1 a b'));
+  await pair.both(splitArgs('rename x made'));
 }
 
-test('streams with their groups: what either dumps, both restore alike', async () => {
+test("streams with groups: Redis and Talus restore each other's dumps identically", async () => {
   for (const seed of [21, 22, 23, 24]) {
     await makeStream(seed);
     const { theirs, ours } = await dumps();
     for (const payload of [theirs, ours]) {
       await restoreOnBoth(payload);
       const reading = ['xrange copy - +', 'xinfo stream copy full count 0', 'xinfo groups copy'];
-      for (const line of reading) await pair.compare(words(line), () => `seed ${seed}`);
+      for (const line of reading) await pair.compare(splitArgs(line), () => `seed ${seed}`);
     }
   }
 });
 
-test('a stream of Redis 5 is read with the counts that follow from it', async () => {
+test('a Redis 5 stream is restored with derived counters', async () => {
   const lines = [
     'xadd made 1 a b',
     'xadd made 2 a b',
@@ -155,18 +156,19 @@ test('a stream of Redis 5 is read with the counts that follow from it', async ()
     'xgroup create made g 3 entriesread 1',
   ];
   await clear();
-  for (const line of lines) await pair.both(words(line));
+  for (const line of lines) await pair.both(splitArgs(line));
   const value = decodeDumpPayload((await dumps()).ours)!.value;
-  // Without the counters, which stand between the last id and the count of groups, and the group's entries read, which end it.
+  // Remove the counters between the last ID and the group count, and the group's entries-read field near the
+  // end.
   const counters = 2 + 2 + 1;
   const end = value.length - 'entries read, pending, consumers'.split(', ').length;
   const groups = end - 2 - 'g'.length - 1 - 1;
   const old = [value.subarray(1, groups - counters), value.subarray(groups, end), value.subarray(end + 1)];
   await restoreOnBoth(encodeDumpPayload([Buffer.of(15), ...old]));
-  await pair.compare(words('xinfo stream copy full'), () => '');
+  await pair.compare(splitArgs('xinfo stream copy full'), () => '');
 });
 
-const OLD: readonly (readonly [type: number, reading: Kind])[] = [
+const OLD_ENCODINGS: readonly (readonly [type: number, reading: Kind])[] = [
   [1, 'list'],
   [3, 'zset'],
   [9, 'hash'],
@@ -183,7 +185,7 @@ function oldElements(values: Values, kind: Kind): Buffer[] {
     const value = kind === 'zset' ? values.score() : values.elements(1)[0]!;
     return [Buffer.from(name, 'latin1'), value] as const;
   });
-  // Redis takes the order in a compact sorted set for granted.
+  // Redis assumes that a compact sorted set is already ordered.
   return (kind === 'zset' ? pairs.sort(byScore) : pairs).flat();
 }
 
@@ -194,21 +196,21 @@ function byScore([member, score]: ScoredText, [otherMember, otherScore]: ScoredT
   return one === other ? Buffer.compare(member, otherMember) : one! < other! ? -1 : 1;
 }
 
-test('what older versions wrote is read as Redis reads it', async () => {
+test('encodings of older Redis versions are restored as Redis restores them', async () => {
   const values = new Values(seededRandom(11));
   await clear();
-  for (const [type, kind] of OLD) {
+  for (const [type, kind] of OLD_ENCODINGS) {
     for (let round = 0; round < 8; round++) {
-      await restoreOnBoth(encodeDumpPayload([oldValue(type, oldElements(values, kind))]));
-      await pair.compare(words(READING[kind]), () => `type ${type}`);
+      await restoreOnBoth(encodeDumpPayload([encodeLegacyValue(type, oldElements(values, kind))]));
+      await pair.compare(splitArgs(READ_COMMANDS[kind]), () => `type ${type}`);
     }
   }
 });
 
-/** Values in every encoding, without version and checksum. */
+/** Returns values in every encoding, without version and checksum. */
 async function samples(): Promise<Buffer[]> {
   const values = new Values(seededRandom(12));
-  const found = OLD.map(([type, kind]) => oldValue(type, oldElements(values, kind)));
+  const found = OLD_ENCODINGS.map(([type, kind]) => encodeLegacyValue(type, oldElements(values, kind)));
   for (const kind of KINDS) {
     for (const count of [3, 150, 700]) {
       await clear();
@@ -225,14 +227,14 @@ async function samples(): Promise<Buffer[]> {
   return found;
 }
 
-test('a damaged value is refused, or is another value; nothing else happens', async () => {
+test('a corrupt value is either rejected or restored as some other value', async () => {
   const random = seededRandom(13);
   const outcomes = new Map<string, number>();
-  const seen = await samples();
+  const encodedValues = await samples();
   for (let round = 0; round < 6000; round++) {
-    const value = corrupt(seen[random.below(seen.length)]!, random);
+    const value = corrupt(encodedValues[random.below(encodedValues.length)]!, random);
     const slot = new FakeSlot(1000);
-    const reply = show(execute(slot, [...words('restore k 0'), encodeDumpPayload([value])]));
+    const reply = show(execute(slot, [...splitArgs('restore k 0'), encodeDumpPayload([value])]));
     assert.equal(slot.contents().length, reply === '+OK' ? 1 : 0, reply);
     outcomes.set(reply, (outcomes.get(reply) ?? 0) + 1);
   }
@@ -244,7 +246,7 @@ test('a damaged value is refused, or is another value; nothing else happens', as
   assert.ok(outcomes.get('+OK')! > 100 && outcomes.get('-ERR Bad data format')! > 1000);
 });
 
-/** Mostly at its beginning, where lengths stand. */
+/** Corrupts a value, often near its start, where the lengths are stored. */
 function corrupt(value: Buffer, random: Random): Buffer {
   const bytes = Buffer.from(value);
   const at = random.below(random.below(2) === 0 ? Math.min(24, bytes.length) : bytes.length);
@@ -262,43 +264,44 @@ function corrupt(value: Buffer, random: Random): Buffer {
   }
 }
 
-test('a payload with any byte changed has a wrong checksum', async () => {
+test('changing any byte of a payload fails its checksum', async () => {
   await clear();
-  await pair.both(words('rpush made a b 1000'));
+  await pair.both(splitArgs('rpush made a b 1000'));
   const { theirs } = await dumps();
   const rejected = '-ERR DUMP payload version or checksum are wrong';
   for (let at = 0; at < theirs.length; at++) {
     const payload = Buffer.from(theirs);
     payload[at]! ^= 1 << (at % 8);
-    const replies = await pair.both([...words('restore copy 0'), payload]);
+    const replies = await pair.both([...splitArgs('restore copy 0'), payload]);
     assert.deepEqual([show(replies.theirs), show(replies.ours)], [rejected, rejected], `byte ${at}`);
   }
 });
 
-test('a value whose bytes are still arriving is read part by part, and to the same elements', async () => {
+test('a value that arrives incrementally is read in parts and yields the same elements', async () => {
   const random = seededRandom(14);
   for (const value of await samples()) {
     const input = new Input();
     let from = 0;
-    const arrive = (atLeast: number): void => {
+    const feedMore = (atLeast: number): void => {
       const to = Math.min(value.length, from + atLeast + random.below(3000));
       input.feed(value.subarray(from, to));
       from = to;
     };
-    const next = patient(() => readValue(input), arrive);
+    const next = readWithRetry(() => readValue(input), feedMore);
     const parts: ValuePart[] = [];
-    for (let part = patient(next, arrive); part !== undefined; part = patient(next, arrive)) parts.push(part);
+    for (let part = readWithRetry(next, feedMore); part !== undefined; part = readWithRetry(next, feedMore))
+      parts.push(part);
     assert.deepEqual(elementsOf(parts), elementsOf(partsAtOnce(value)));
   }
 });
 
-function patient<Result>(read: () => Result, arrive: (atLeast: number) => void): Result {
+function readWithRetry<Result>(read: () => Result, feedMore: (atLeast: number) => void): Result {
   for (;;) {
     try {
       return read();
     } catch (thrown) {
       if (!(thrown instanceof ShortInput)) throw thrown;
-      arrive(thrown.missingBytes);
+      feedMore(thrown.missingBytes);
     }
   }
 }

@@ -1,4 +1,7 @@
-/** The keyspace events of single commands: from a real Redis, and from the apply loop of one slot. Events are written as `event key`. */
+/**
+ * The keyspace events of single commands: from a real Redis, and from the apply loop of one slot. Events are
+ * written as `event key`.
+ */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
@@ -14,7 +17,7 @@ import type { KeyEvent } from '../../src/slot/model/txn.js';
 import { SlotState } from '../../src/slot/state/slot-state.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import type { RealRedis } from '../../testkit/redis-server.js';
-import { type Argv, words } from '../commands/harness.js';
+import { type Argv, splitArgs } from '../commands/harness.js';
 
 /** Every class of events that Talus has. */
 export const ALL_CLASSES = 'g$lshzxtdn';
@@ -23,7 +26,7 @@ const PAYLOAD = encodeDumpPayload(writeValue({ kind: 'string', bytes: Buffer.fro
 const UNTIL = 'until';
 
 function argvOf(line: string): Argv {
-  return words(line).map((word) => (word.toString() === 'PAYLOAD' ? PAYLOAD : word));
+  return splitArgs(line).map((word) => (word.toString() === 'PAYLOAD' ? PAYLOAD : word));
 }
 
 export class SlotEvents {
@@ -32,8 +35,8 @@ export class SlotEvents {
   expiredFields = 0;
   private index = 0;
 
-  /** `isFollowed` is false on a replica that publishes no events. */
-  constructor(private readonly isFollowed = true) {}
+  /** `keyspaceEventsEnabled` is false on a replica that publishes no events. */
+  constructor(private readonly keyspaceEventsEnabled = true) {}
 
   /** Applies one entry with these commands, and returns all its events. */
   apply(...lines: readonly string[]): readonly KeyEvent[] {
@@ -52,23 +55,26 @@ export class SlotEvents {
       ++this.index,
       undefined,
       undefined,
-      this.isFollowed,
+      this.keyspaceEventsEnabled,
     );
     assert.equal(run.resume(), undefined);
     this.expiredFields += run.expiredFields;
     return run.notices.filter((notice) => 'event' in notice);
   }
 
-  /** The events of these classes; with no command, those of an entry that only advances the time. */
+  /**
+   * Runs the command and returns its events of these classes. Without a command, applies an entry that only
+   * advances the time.
+   */
   of(line: string | undefined, classes = ALL_CLASSES): string {
     const events = line === undefined ? this.apply() : this.apply(line);
     const wanted = events.filter(({ eventClass }) => classes.includes(eventClass));
-    return listed(wanted.map(({ event, key }) => `${event} ${key}`));
+    return formatEvents(wanted.map(({ event, key }) => `${event} ${key}`));
   }
 }
 
 export class RedisEvents {
-  private readonly heard: string[] = [];
+  private readonly received: string[] = [];
 
   private constructor(
     private readonly redis: RealRedis,
@@ -77,13 +83,13 @@ export class RedisEvents {
     const decoder = new ReplyDecoder();
     subscriber.on('data', (chunk) => {
       decoder.feed(chunk);
-      for (let reply = decoder.next(); reply !== undefined; reply = decoder.next()) this.hear(reply);
+      for (let reply = decoder.next(); reply !== undefined; reply = decoder.next()) this.handleMessage(reply);
     });
   }
 
   /** Empties the server, and subscribes to the events of these classes. */
   static async start(redis: RealRedis, classes = ALL_CLASSES): Promise<RedisEvents> {
-    await redis.sendAll([words('flushall'), words(`config set notify-keyspace-events E${classes}`)]);
+    await redis.sendAll([splitArgs('flushall'), splitArgs(`config set notify-keyspace-events E${classes}`)]);
     const subscriber = connect(redis.port, '127.0.0.1');
     const events = new RedisEvents(redis, subscriber);
     subscriber.write('PSUBSCRIBE *\r\n');
@@ -92,36 +98,39 @@ export class RedisEvents {
   }
 
   async of(line: string): Promise<string> {
-    await this.redis.sendAll([argvOf(line), words(`publish ${UNTIL} x`)]);
-    while (!this.heard.includes(`${UNTIL} x`)) await once(this.subscriber, 'data');
-    return listed(this.heard.splice(0).filter((event) => !event.startsWith(UNTIL)));
+    await this.redis.sendAll([argvOf(line), splitArgs(`publish ${UNTIL} x`)]);
+    while (!this.received.includes(`${UNTIL} x`)) await once(this.subscriber, 'data');
+    return formatEvents(this.received.splice(0).filter((event) => !event.startsWith(UNTIL)));
   }
 
   /** Waits for events that no command causes. */
   async next(count: number): Promise<string> {
-    while (this.heard.length < count) await once(this.subscriber, 'data');
-    return listed(this.heard.splice(0, count));
+    while (this.received.length < count) await once(this.subscriber, 'data');
+    return formatEvents(this.received.splice(0, count));
   }
 
   close(): void {
     this.subscriber.destroy();
   }
 
-  private hear(reply: Reply): void {
+  private handleMessage(reply: Reply): void {
     const texts =
       reply.kind === 'array'
         ? reply.items.map((item) => (item.kind === 'bulk' ? item.bytes.toString() : ''))
         : [];
     const [word, , channel, payload] = texts;
-    if (word === 'pmessage') this.heard.push(`${channel!.replace('__keyevent@0__:', '')} ${payload}`);
+    if (word === 'pmessage') this.received.push(`${channel!.replace('__keyevent@0__:', '')} ${payload}`);
   }
 }
 
-function listed(events: readonly string[]): string {
+function formatEvents(events: readonly string[]): string {
   return events.length === 0 ? 'none' : events.join(', ');
 }
 
-/** Runs the commands on both sides, from no keys, and describes each one whose events of these classes differ. */
+/**
+ * Runs the commands on Redis and Talus, starting with no keys, and describes each command whose events of
+ * these classes differ.
+ */
 export async function differingEvents(
   redis: RealRedis,
   lines: readonly string[],

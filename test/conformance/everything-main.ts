@@ -1,8 +1,10 @@
 /**
- * `node dist/test/conformance/everything-main.js --commands 1000000 --seed 1000`: generated commands compared seed by seed.
+ * Compares generated commands with Redis, seed by seed: `node dist/test/conformance/everything-main.js
+ * --commands 1000000 --seed 1000`.
  *
- * Outside of the test runner, whose bookkeeping of promises takes as long as the commands. A difference is printed, and the next seed goes
- * on; the exit code tells at the end.
+ * It runs outside the test runner, whose promise tracking takes as long as the commands themselves. After a
+ * difference is printed, the run continues with the next seed. The exit code reports whether there were any
+ * differences.
  */
 import { parseArgs } from 'node:util';
 import { compareEverything } from './everything.js';
@@ -11,15 +13,15 @@ const { values } = parseArgs({
   options: {
     commands: { type: 'string', default: '100000' },
     seed: { type: 'string', default: '100' },
-    // Beginning a seed takes as long as thousands of commands.
+    // Starting a seed takes as long as thousands of commands.
     'per-seed': { type: 'string', default: '25000' },
-    // Documents, filters and sketches alone, which need no Redis.
+    // Generate only JSON, filter and sketch commands, which need no Redis.
     modules: { type: 'boolean', default: false },
   },
 });
 const [commands, first, perSeed] = [values.commands, values.seed, values['per-seed']].map(Number);
 
-// Not without the Redis that is running.
+// Exit normally on a signal, so that the exit handler stops the running Redis.
 for (const name of ['SIGINT', 'SIGTERM'] as const) process.once(name, () => process.exit(1));
 
 const startedMs = Date.now();

@@ -1,5 +1,6 @@
 /**
- * Where this project and the Redis at hand may differ, each with its reason. The rows follow Redis 7.4; Debian's is 7.0.15.
+ * The known differences between Talus and Debian's Redis, each with its reason. The command definitions
+ * follow Redis 7.4, and Debian has 7.0.15.
  */
 
 import { hashExpiryCommands } from '../../src/commands/hashes/field-expiry.js';
@@ -14,8 +15,8 @@ import { streamIdempotenceCommands } from '../../src/commands/streams/idempotenc
 import { streamNackCommands } from '../../src/commands/streams/nack.js';
 
 const NEWER = 'came with Redis 7.2';
-/** Lines of the corpus, by how they begin. They run on both sides all the same. */
-const LINES: readonly (readonly [beginning: string, reason: string])[] = [
+/** Corpus lines whose replies may differ, by prefix. They still run on both sides. */
+const LINES: readonly (readonly [prefix: string, reason: string])[] = [
   [
     'command getkeys foo',
     'Redis 7.0 wants four words at least, 7.2 three: it then gets to "Invalid command specified"',
@@ -39,13 +40,13 @@ const LINES: readonly (readonly [beginning: string, reason: string])[] = [
   ['module list', "Debian's Redis has no modules (test/node/info.test.ts)"],
 ];
 
-/** Why the line's replies may differ; undefined where they may not. */
+/** Returns the reason why the line's replies may differ, or undefined if they must match. */
 export function exceptionFor(line: string): string | undefined {
-  return LINES.find(([beginning]) => line.startsWith(beginning))?.[1];
+  return LINES.find(([prefix]) => line.startsWith(prefix))?.[1];
 }
 
-/** Rows whose description may differ. */
-export const rowExceptions: ReadonlyMap<string, string> = new Map([
+/** Commands whose COMMAND INFO may differ. */
+export const commandExceptions: ReadonlyMap<string, string> = new Map([
   ['client|no-touch', NEWER],
   ['waitaof', NEWER],
   ['client|setinfo', NEWER],

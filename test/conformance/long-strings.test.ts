@@ -1,6 +1,6 @@
 /**
- * Strings about the length at which they go to pages, and far above it, as a real Redis has them: through checkpoints and evictions,
- * so that most of what is read was written, dropped and loaded again.
+ * Compares strings near and far above the inline size limit with a real Redis. Checkpoints and evictions
+ * ensure that most reads load the data from storage again.
  */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
@@ -8,34 +8,34 @@ import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { BODY_LIMITS } from '../../src/slot/model/value-body.js';
 import { RealRedis } from '../../testkit/redis-server.js';
 import { show } from '../commands/harness.js';
-import { shownBy } from '../commands/shown.js';
-import { CHECKPOINT, Home } from '../slot/home.js';
+import { withTextReplies } from '../commands/text-machine.js';
+import { CHECKPOINT, StateHarness } from '../slot/state-harness.js';
 
-const BOUND = BODY_LIMITS.stringBytesMax;
+const INLINE_BYTES_MAX = BODY_LIMITS.stringBytesMax;
 const CHUNK = BODY_LIMITS.chunkBytes;
 const SEEDS = [1, 2, 3, 4];
 const COMMANDS_PER_SEED = 150;
 
-const machine = shownBy(show);
+const machine = withTextReplies(show);
 
 const redis = await RealRedis.start();
 after(() => redis.stop());
 
-/** Both, side by side. */
-class Sides {
-  private constructor(readonly home: Home) {}
+/** Runs each command on Talus and on Redis and compares the replies. */
+class Comparison {
+  private constructor(readonly harness: StateHarness) {}
 
-  static async open(seed: number): Promise<Sides> {
-    const home = new Home(seededRandom(seed), BODY_LIMITS, machine);
-    await home.open(CHECKPOINT);
+  static async open(seed: number): Promise<Comparison> {
+    const harness = new StateHarness(seededRandom(seed), BODY_LIMITS, machine);
+    await harness.open(CHECKPOINT);
     await redis.send([Buffer.from('flushall')]);
-    return new Sides(home);
+    return new Comparison(harness);
   }
 
-  async compare(...words: string[]): Promise<void> {
-    const argv = words.map((word) => Buffer.from(word, 'latin1'));
+  async compare(...args: string[]): Promise<void> {
+    const argv = args.map((arg) => Buffer.from(arg, 'latin1'));
     const bodies = [{ kind: 'pipelined' as const, commands: [argv] }];
-    const replies = await this.home.append({
+    const replies = await this.harness.append({
       featureLevel: 1,
       timeMs: 1000,
       seedHigh: 1,
@@ -43,14 +43,14 @@ class Sides {
       bodies,
     });
     const expected = show(await redis.send(argv));
-    const line = words.map((word) => (word.length > 40 ? `<${word.length} bytes>` : word)).join(' ');
+    const line = args.map((arg) => (arg.length > 40 ? `<${arg.length} bytes>` : arg)).join(' ');
     assert.ok(replies[0]![0] === expected, `${line}: ${shorten(replies[0]![0]!)}, not ${shorten(expected)}`);
   }
 
-  /** All is written and nothing is in memory. */
-  async cool(): Promise<void> {
-    await this.home.bag.until(this.home.checkpointer.runRound());
-    this.home.state.evict(0);
+  /** Checkpoints all data and evicts it from memory. */
+  async flushAndEvict(): Promise<void> {
+    await this.harness.tasks.until(this.harness.checkpointer.runRound());
+    this.harness.state.evict(0);
   }
 }
 
@@ -58,47 +58,47 @@ function shorten(reply: string): string {
   return reply.length < 80 ? reply : `${reply.slice(0, 40)}... of ${reply.length}`;
 }
 
-test('just below, at and just above the bound', async () => {
-  const both = await Sides.open(1);
-  for (const length of [BOUND - 1, BOUND, BOUND + 1]) {
+test('strings just below, at and just above the inline limit match Redis', async () => {
+  const comparison = await Comparison.open(1);
+  for (const length of [INLINE_BYTES_MAX - 1, INLINE_BYTES_MAX, INLINE_BYTES_MAX + 1]) {
     const value = bytes(length, length);
     for (const cold of [false, true]) {
-      await both.compare('set', 'k', value);
-      if (cold) await both.cool();
-      await both.compare('strlen', 'k');
-      await both.compare('get', 'k');
-      await both.compare('getrange', 'k', String(CHUNK - 3), String(CHUNK + 3));
-      await both.compare('getrange', 'k', '-5', '-1');
-      await both.compare('getrange', 'k', String(length - 1), String(length + 10));
-      await both.compare('getrange', 'k', String(length), '-1');
-      await both.compare('append', 'k', 'xy');
-      await both.compare('get', 'k');
-      await both.compare('incr', 'k');
-      await both.compare('incrbyfloat', 'k', '1.5');
-      await both.compare('hget', 'k', 'f');
-      await both.compare('type', 'k');
-      await both.compare('setrange', 'k', String(BOUND + 3 * CHUNK + 5), 'beyond a gap');
-      if (cold) await both.cool();
-      await both.compare('get', 'k');
-      await both.compare('setrange', 'k', '0', bytes(length, 7));
-      await both.compare('copy', 'k', 'c', 'replace');
-      await both.compare('append', 'c', 'other');
-      await both.compare('mget', 'k', 'none', 'c');
-      await both.compare('getset', 'k', 'short again');
-      await both.compare('append', 'k', '!');
-      await both.compare('rename', 'c', 'k');
-      await both.compare('getdel', 'k');
+      await comparison.compare('set', 'k', value);
+      if (cold) await comparison.flushAndEvict();
+      await comparison.compare('strlen', 'k');
+      await comparison.compare('get', 'k');
+      await comparison.compare('getrange', 'k', String(CHUNK - 3), String(CHUNK + 3));
+      await comparison.compare('getrange', 'k', '-5', '-1');
+      await comparison.compare('getrange', 'k', String(length - 1), String(length + 10));
+      await comparison.compare('getrange', 'k', String(length), '-1');
+      await comparison.compare('append', 'k', 'xy');
+      await comparison.compare('get', 'k');
+      await comparison.compare('incr', 'k');
+      await comparison.compare('incrbyfloat', 'k', '1.5');
+      await comparison.compare('hget', 'k', 'f');
+      await comparison.compare('type', 'k');
+      await comparison.compare('setrange', 'k', String(INLINE_BYTES_MAX + 3 * CHUNK + 5), 'beyond a gap');
+      if (cold) await comparison.flushAndEvict();
+      await comparison.compare('get', 'k');
+      await comparison.compare('setrange', 'k', '0', bytes(length, 7));
+      await comparison.compare('copy', 'k', 'c', 'replace');
+      await comparison.compare('append', 'c', 'other');
+      await comparison.compare('mget', 'k', 'none', 'c');
+      await comparison.compare('getset', 'k', 'short again');
+      await comparison.compare('append', 'k', '!');
+      await comparison.compare('rename', 'c', 'k');
+      await comparison.compare('getdel', 'k');
     }
   }
 });
 
 for (const seed of SEEDS) {
-  test(`random strings on both sides of the bound, seed ${seed}`, async () => {
-    const both = await Sides.open(seed);
+  test(`random strings on both sides of the inline limit match Redis (seed ${seed})`, async () => {
+    const comparison = await Comparison.open(seed);
     const random = seededRandom(seed, 3);
     for (let round = 0; round < COMMANDS_PER_SEED; round++) {
-      if (random.below(8) === 0) await both.cool();
-      await both.compare(...command(random));
+      if (random.below(8) === 0) await comparison.flushAndEvict();
+      await comparison.compare(...command(random));
     }
   });
 }
@@ -107,7 +107,12 @@ function command(random: Random): string[] {
   const pick = <Item>(items: readonly Item[]): Item => items[random.below(items.length)]!;
   const key = (): string => pick(['a', 'b', 'c']);
   const near = (): number =>
-    Math.max(0, pick([0, 1, CHUNK, 3 * CHUNK, BOUND, BOUND + CHUNK, 200_000]) + random.below(5) - 2);
+    Math.max(
+      0,
+      pick([0, 1, CHUNK, 3 * CHUNK, INLINE_BYTES_MAX, INLINE_BYTES_MAX + CHUNK, 200_000]) +
+        random.below(5) -
+        2,
+    );
   const index = (): string => String(pick([1, -1]) * near());
   return pick([
     () => ['set', key(), bytes(near(), random.u32())],
@@ -151,7 +156,7 @@ function command(random: Random): string[] {
   ])();
 }
 
-/** Told apart at every place. */
+/** Returns bytes that vary by position, so that misplaced data is detected. */
 function bytes(length: number, seed: number): string {
   const out = Buffer.allocUnsafe(length);
   for (let at = 0; at < length; at++) out[at] = (at * 31 + (at >>> 8) * 17 + seed) & 255;

@@ -1,13 +1,14 @@
 /**
- * `node dist/test/conformance/modules-table.js [--write]`: how many answers of documents, filters and sketches are those of Redis 8, by command.
- * With `--write` the table goes into docs/reference/redis-suite.md.
+ * `node dist/test/conformance/modules-table.js [--write]`: how many answers of documents, filters and
+ * sketches are those of Redis 8, by command. With `--write` the table goes into
+ * docs/reference/redis-suite.md.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
-import { documentVerdicts, type Verdict } from './answers-documents.js';
-import { filterVerdicts } from './answers-filters.js';
+import { documentVerdicts, type Verdict } from './check-documents.js';
+import { filterVerdicts } from './check-filters.js';
 
 export const PAGE = join(packageRoot(), 'docs/reference/redis-suite.md');
 const TABLE = /(?<=<!-- modules -->\n).*(?=<!-- \/modules -->)/s;

@@ -1,6 +1,7 @@
 /**
- * Compares what Debian's Redis is too old for with Redis 8.8 and Valkey 9.1: the lag of consumer groups, released entries, idempotent producers,
- * trimming with regard to groups, the newer bit and set operations, and polygons.
+ * Compares what Debian's Redis is too old for with Redis 8.8 and Valkey 9.1: the lag of consumer groups,
+ * released entries, idempotent producers, trimming with regard to groups, the newer bit and set operations,
+ * and polygons.
  */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
@@ -8,7 +9,7 @@ import type { Reply } from '../../src/resp/reply.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { type CondaServer, startServer } from '../../testkit/redis-server.js';
 import { FakeSession } from '../commands/fake-node.js';
-import { show, words } from '../commands/harness.js';
+import { show, splitArgs } from '../commands/harness.js';
 import { streamsCorpus } from './corpus-streams.js';
 import { Pair } from './pair.js';
 import { randomStreams } from './random-streams.js';
@@ -29,11 +30,11 @@ async function compareAll(pair: Pair, lines: Iterable<string>): Promise<void> {
   const history: string[] = [];
   for (const line of lines) {
     history.push(line);
-    const { theirs, ours } = await pair.both(words(line));
+    const { theirs, ours } = await pair.both(splitArgs(line));
     if (withoutClocks(ours) === withoutClocks(theirs)) continue;
     const changes = history
       .slice(history.lastIndexOf('flushall'))
-      .filter((one) => !/^x(info|pending|range)/.test(one));
+      .filter((command) => !/^x(info|pending|range)/.test(command));
     assert.equal(withoutClocks(ours), withoutClocks(theirs), `${line}\nafter ${changes.join('; ')}`);
   }
 }
@@ -74,7 +75,7 @@ function* randomStreamHistory(seed: number): Generator<string> {
   }
 }
 
-test('random histories of a stream with two groups', async (context) => {
+test('random histories of a stream with two groups match Redis 8', async (context) => {
   const pair = await pairWith(context, 'redis-8');
   if (pair === undefined) return;
   for (let seed = 1; seed <= 100; seed++) await compareAll(pair, randomStreamHistory(seed));
@@ -84,11 +85,11 @@ test("groups count their progress like Redis 8 on the commands that are compared
   const pair = await pairWith(context, 'redis-8');
   if (pair === undefined) return;
   const sequences = [
-    ...streamsCorpus.map(({ lines }) => lines.map(words)),
+    ...streamsCorpus.map(({ lines }) => lines.map(splitArgs)),
     ...[1, 2, 3, 4].map((seed) => [...randomStreams(seed, 1000)]),
   ];
   for (const commands of sequences) {
-    await pair.both(words('flushall'));
+    await pair.both(splitArgs('flushall'));
     for (const argv of commands) {
       const { theirs, ours } = await pair.both(argv);
       if (/^xinfo groups /i.test(argv.join(' '))) assert.equal(withoutClocks(ours), withoutClocks(theirs));
@@ -115,7 +116,7 @@ const OPTIONS = `
   xidmprecord r p "" 1; xidmprecord n p b 1; xgroup create s far 0 entriesread 100; xinfo groups s
   bitop diff d k; bitop diff1 d k; bitop andor d k; bitop one d k; bitop diff d k s; zunion 1 s aggregate count`;
 
-test('newer options and their errors', async (context) => {
+test('newer options and their errors match Redis 8', async (context) => {
   const pair = await pairWith(context, 'redis-8');
   if (pair !== undefined) await compareAll(pair, OPTIONS.trim().split(/\s*[;\n]\s*/));
 });
@@ -137,7 +138,7 @@ function* randomAlgebra(random: Random): Generator<string> {
   }
 }
 
-test('the newer bit operations, and AGGREGATE COUNT', async (context) => {
+test('the newer bit operations and AGGREGATE COUNT match Redis 8', async (context) => {
   const pair = await pairWith(context, 'redis-8');
   if (pair !== undefined) await compareAll(pair, randomAlgebra(seededRandom(1)));
 });
@@ -163,7 +164,7 @@ function* randomPolygons(random: Random): Generator<string> {
   ].map((options) => `geosearchstore d g ${options}`);
 }
 
-test('searches in polygons', async (context) => {
+test('polygon searches match Valkey 9', async (context) => {
   const pair = await pairWith(context, 'valkey-9');
   if (pair !== undefined) await compareAll(pair, randomPolygons(seededRandom(1)));
 });

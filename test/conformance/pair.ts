@@ -1,8 +1,10 @@
 /**
- * Two machines given the same commands: a real Redis, and this project's state machine over one slot.
+ * Sends the same commands to a real Redis and to the Talus state machine on one slot, and compares the
+ * replies.
  *
- * Replies are compared after a trip through the wire format, so that what is compared is what a client of that protocol sees. In
- * RESP3 that is the shape as well: a map is no array, a score no string. Answers that hold a clock may differ by the time between the two calls; lists of keys have no order to agree on.
+ * Replies are encoded and decoded first, so the comparison covers exactly what a client sees. In RESP3 that
+ * includes the types: a map differs from an array, and a score from a string. Replies that depend on the
+ * clock may differ by the time between the two calls. Unordered replies are sorted.
  */
 import assert from 'node:assert/strict';
 import { isLocal, resolveCommand, validateRequest } from '../../src/commands/core/command-table.js';
@@ -16,7 +18,7 @@ import { FakeSession } from '../commands/fake-node.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { type Argv, execute, show } from '../commands/harness.js';
 
-/** Between the two calls a second boundary, and a busy machine, may lie. */
+/** Allows for a second boundary and a busy machine between the two calls. */
 const CLOCK_SLACK: Readonly<Record<string, number>> = {
   ttl: 3,
   expiretime: 3,
@@ -39,18 +41,18 @@ const UNORDERED = new Set([
   'hrandfield',
   'zrandmember',
 ]);
-/** Elements of two words, in no order. */
+/** Commands that return pairs in no particular order. */
 const UNORDERED_PAIRS = new Set(['hgetall', 'hscan', 'zscan']);
-/** Redis 7.0 prints doubles with 17 digits, 7.2 with the fewest that give the same double back, as we do. */
+/** Redis 7.0 prints doubles with 17 digits. Redis 7.2 and Talus use the shortest form that round-trips. */
 const DOUBLES = /^b?z/;
 
-/** Who answers what needs a slot. */
-export interface OwnSlot {
+/** Executes the commands that need a slot. */
+export interface TalusSlot {
   reply(argv: Argv, nowMs: number): Reply | Promise<Reply>;
 }
 
-/** Whole values in memory. */
-function plainSlot(): OwnSlot {
+/** Returns a slot that keeps plain values in memory. */
+function plainSlot(): TalusSlot {
   const slot = new FakeSlot(0);
   return {
     reply(argv, nowMs) {
@@ -64,7 +66,7 @@ export class Pair {
   private constructor(
     private readonly redis: RealRedis,
     private readonly session: FakeSession,
-    private readonly slot: OwnSlot,
+    private readonly slot: TalusSlot,
   ) {}
 
   static async start(protocol: Protocol = 2, slot = plainSlot()): Promise<Pair> {
@@ -78,7 +80,7 @@ export class Pair {
     slot = plainSlot(),
   ): Promise<Pair> {
     const pair = new Pair(redis, session, slot);
-    await pair.both(['hello', String(protocol)].map((word) => Buffer.from(word)));
+    await pair.both(['hello', String(protocol)].map((arg) => Buffer.from(arg)));
     return pair;
   }
 
@@ -86,17 +88,20 @@ export class Pair {
     return this.redis.stop();
   }
 
-  /** Runs the command on both and fails unless they answer alike. `story` goes into the message. */
+  /**
+   * Runs the command on both servers and fails unless the replies match. `scenario` is included in the
+   * failure message.
+   */
   async compare(argv: Argv, scenario: () => string): Promise<void> {
     const { theirs, ours } = await this.both(argv);
-    assertAlike(this.session.protocol, argv, theirs, ours, scenario);
+    assertEquivalent(this.session.protocol, argv, theirs, ours, scenario);
   }
 
   async both(argv: Argv): Promise<{ readonly theirs: Reply; readonly ours: Reply }> {
     return { theirs: await this.theirs(argv), ours: await this.ours(argv) };
   }
 
-  /** What the real one answers, for tests that compare less than whole replies. */
+  /** Returns the reply of the real Redis, for tests that compare only part of it. */
   theirs(argv: Argv): Promise<Reply> {
     return this.redis.send(argv);
   }
@@ -107,14 +112,17 @@ export class Pair {
   }
 
   private reply(argv: Argv): Reply | Promise<Reply> {
-    const gated = resolveCommand(argv);
-    if (gated.kind === 'rejected' || !isLocal(gated.spec)) return this.slot.reply(argv, Date.now());
-    return validateRequest(gated) ?? runLocal(gated.spec, this.session, argv);
+    const resolved = resolveCommand(argv);
+    if (resolved.kind === 'rejected' || !isLocal(resolved.spec)) return this.slot.reply(argv, Date.now());
+    return validateRequest(resolved) ?? runLocal(resolved.spec, this.session, argv);
   }
 }
 
-/** `story` goes into the message. */
-export function assertAlike(
+/**
+ * Asserts that the replies match, allowing for clock differences. `scenario` is included in the failure
+ * message.
+ */
+export function assertEquivalent(
   protocol: Protocol,
   argv: Argv,
   theirs: Reply,
@@ -128,7 +136,7 @@ function nameOf(argv: Argv): string {
   return argv[0]!.toString().toLowerCase();
 }
 
-/** As `assertAlike`, of two sides with one clock. */
+/** Like `assertEquivalent`, but for two sides that share a clock. */
 export function assertSame(
   protocol: Protocol,
   argv: Argv,
@@ -141,7 +149,7 @@ export function assertSame(
   const expected = showOne(comparable(name, theirs));
   const replied = showOne(comparable(name, ours));
   if (replied === expected) return;
-  assert.equal(replied, expected, `${argv.map((word) => word.toString('latin1')).join(' ')}\n${scenario()}`);
+  assert.equal(replied, expected, `${argv.map((arg) => arg.toString('latin1')).join(' ')}\n${scenario()}`);
 }
 
 const writer = new ReplyWriter();
@@ -151,7 +159,7 @@ export function overTheWire(reply: Reply, protocol: Protocol): Reply {
   const decoder = new ReplyDecoder();
   decoder.feed(writer.take());
   const decoded = decoder.next();
-  assert.ok(decoded !== undefined, 'a reply is whole');
+  assert.ok(decoded !== undefined, 'the reply is complete');
   return decoded;
 }
 
@@ -162,17 +170,20 @@ function withinSlack(name: string, theirs: Reply, ours: Reply): boolean {
   return Math.abs(Number(theirs.value) - Number(ours.value)) <= slack;
 }
 
-/** Redis 7.2 words it anew. */
+/** Redis 7.2 changed the wording of this error. */
 const REWORDED = /^ERR Unbalanced .*/;
 
 function comparable(name: string, reply: Reply): Reply {
   if (reply.kind === 'error') return { ...reply, text: reply.text.replace(REWORDED, 'ERR Unbalanced') };
-  if (name === 'xpending' || name === 'xinfo') return timeless(reply);
-  const read = DOUBLES.test(name) ? doublesRead(reply) : reply;
+  if (name === 'xpending' || name === 'xinfo') return withoutTimes(reply);
+  const read = DOUBLES.test(name) ? parseDoubles(reply) : reply;
   return UNORDERED.has(name) ? sorted(read) : UNORDERED_PAIRS.has(name) ? pairsSorted(read) : read;
 }
 
-/** With the kind of everything, as RESP3 tells it. Scores that are text in both are compared as numbers, see DOUBLES. */
+/**
+ * Formats a reply with its RESP3 types. Scores that are text on both sides are compared as numbers (see
+ * `DOUBLES`).
+ */
 function showShape(reply: Reply): string {
   switch (reply.kind) {
     case 'map':
@@ -185,42 +196,54 @@ function showShape(reply: Reply): string {
   }
 }
 
-/** Milliseconds since the epoch. */
-const MOMENT_MIN = 1e12;
-/** Names whose values tell times, of which Redis 7.0 lacks some, or what nodes Redis has. */
-const OWN = new Set(['idle', 'inactive', 'seen-time', 'active-time', 'radix-tree-keys', 'radix-tree-nodes']);
-/** Redis 7.0 miscounts these after a trim or a deletion. newer-writes.long.ts compares them with Redis 8, on the same commands. */
+/** Integers above this are treated as timestamps in milliseconds. */
+const TIMESTAMP_MIN = 1e12;
+/** Fields that hold times, some of which Redis 7.0 lacks, or that describe Redis's internal radix tree. */
+const SERVER_SPECIFIC = new Set([
+  'idle',
+  'inactive',
+  'seen-time',
+  'active-time',
+  'radix-tree-keys',
+  'radix-tree-nodes',
+]);
+/**
+ * Redis 7.0 miscounts these after a trim or a deletion. newer-writes.long.ts compares them with Redis 8, on
+ * the same commands.
+ */
 const MISCOUNTED = new Set(['entries-read', 'lag']);
 
-/** Streams' reports: without what the clocks say. */
-function timeless(reply: Reply): Reply {
-  if (reply.kind === 'integer') return { ...reply, value: reply.value > MOMENT_MIN ? 0 : reply.value };
+/** Removes the clock-dependent values from XINFO and XPENDING replies. */
+function withoutTimes(reply: Reply): Reply {
+  if (reply.kind === 'integer') return { ...reply, value: reply.value > TIMESTAMP_MIN ? 0 : reply.value };
   if (reply.kind === 'map') {
-    const entries = reply.entries.filter(([name]) => !isOwn(name));
-    return { ...reply, entries: entries.map(([name, value]) => [name, timeless(value)] as const) };
+    const entries = reply.entries.filter(([name]) => !isIgnored(name));
+    return { ...reply, entries: entries.map(([name, value]) => [name, withoutTimes(value)] as const) };
   }
   if (reply.kind !== 'array') return reply;
   const { items } = reply;
-  // Of XPENDING: id, consumer, how long ago, how often.
+  // An XPENDING entry has an ID, a consumer, an idle time and a delivery count.
   if (items.length === 4 && items[0]?.kind === 'bulk' && items[2]?.kind === 'integer') {
     return { ...reply, items: [items[0], items[1]!, items[3]!] };
   }
-  const isLeft = (_: Reply, at: number): boolean => !isOwn(items[at - (at % 2)]);
-  return { ...reply, items: items.filter(isLeft).map(timeless) };
+  const isCompared = (_: Reply, at: number): boolean => !isIgnored(items[at - (at % 2)]);
+  return { ...reply, items: items.filter(isCompared).map(withoutTimes) };
 }
 
-function isOwn(name: Reply | undefined): boolean {
-  return name?.kind === 'bulk' && [OWN, MISCOUNTED].some((names) => names.has(name.bytes.toString()));
+function isIgnored(name: Reply | undefined): boolean {
+  return (
+    name?.kind === 'bulk' && [SERVER_SPECIFIC, MISCOUNTED].some((names) => names.has(name.bytes.toString()))
+  );
 }
 
-function doublesRead(reply: Reply): Reply {
-  if (reply.kind === 'array') return { ...reply, items: reply.items.map(doublesRead) };
+function parseDoubles(reply: Reply): Reply {
+  if (reply.kind === 'array') return { ...reply, items: reply.items.map(parseDoubles) };
   if (reply.kind !== 'bulk' || !/^-?\d+\.?\d*(e[+-]?\d+)?$/.test(reply.bytes.toString('latin1')))
     return reply;
   return { kind: 'double', value: Number(reply.bytes.toString()) };
 }
 
-/** Of a walk the cursor stays in front. */
+/** Sorts the pairs of a reply. In a scan reply, the cursor stays first. */
 function pairsSorted(reply: Reply): Reply {
   if (reply.kind === 'map') return { ...reply, entries: [...reply.entries].sort(byText) };
   if (reply.kind !== 'array') return reply;

@@ -1,11 +1,11 @@
 /**
- * Seeded commands on a few JSON documents. Some values fit a cell of the document's rows and some don't, so that edits meet both forms, and
- * values that grow from one into the other.
+ * Generates seeded random commands on a few JSON documents. Some values fit into one cell of the storage
+ * format and others do not, so edits cover both forms and the transition between them.
  */
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 
 type Line = readonly string[];
-type Make = (rng: DocumentRng) => Line;
+type CommandGenerator = (rng: DocumentRng) => Line;
 
 const KEYS = ['j:0', 'j:0', 'j:0', 'j:1', '{j:0}2'];
 const NAMES = ['a', 'b', 'long', 'list', 'ü', '0'];
@@ -21,8 +21,8 @@ const FILTERS = [
     '?@.keys() subsetof $~',
   ],
 ];
-/** What makes a projection of a path. */
-const ENDINGS = ['~', '.length()', '.sum()', '.last()', '.append($.a)', ' * 2.5'];
+/** Suffixes that turn a path into a projection. */
+const PROJECTIONS = ['~', '.length()', '.sum()', '.last()', '.append($.a)', ' * 2.5'];
 
 class DocumentRng {
   constructor(private readonly random: Random) {}
@@ -78,13 +78,13 @@ class DocumentRng {
   }
 }
 
-const set: Make = (rng) => {
-  const isWhole = rng.below(5) === 0;
+const set: CommandGenerator = (rng) => {
+  const isRoot = rng.below(5) === 0;
   const only = rng.below(6) === 0 ? [rng.pick(['nx', 'xx'])] : [];
-  return ['json.set', rng.key(), isWhole ? '$' : rng.path(), rng.value(), ...only];
+  return ['json.set', rng.key(), isRoot ? '$' : rng.path(), rng.value(), ...only];
 };
 
-const MAKES: readonly Make[] = [
+const GENERATORS: readonly CommandGenerator[] = [
   set,
   set,
   set,
@@ -99,7 +99,7 @@ const MAKES: readonly Make[] = [
   (rng) => ['json.arrtrim', rng.key(), rng.path(), String(rng.below(3)), String(rng.below(9) - 2)],
   (rng) => ['json.numincrby', rng.key(), rng.path(), rng.pick(NUMBERS)],
   (rng) => ['json.numpowby', rng.key(), rng.path(), rng.pick(NUMBERS)],
-  (rng) => ['json.get', rng.key(), `$${rng.step()}${rng.pick(ENDINGS)}`],
+  (rng) => ['json.get', rng.key(), `$${rng.step()}${rng.pick(PROJECTIONS)}`],
   (rng) => ['json.set', rng.key(), rng.path(), '[0.123456,2049.5]', 'fpha', rng.pick(['fp16', 'bf16'])],
   (rng) => ['json.nummultby', rng.key(), rng.path(), rng.pick(NUMBERS)],
   (rng) => ['json.strappend', rng.key(), rng.path(), JSON.stringify('x'.repeat(rng.below(300)))],
@@ -119,8 +119,8 @@ const MAKES: readonly Make[] = [
 
 export function* randomDocuments(seed: number, count: number): Generator<Buffer[], void> {
   const rng = new DocumentRng(seededRandom(seed, 11));
-  for (let made = 0; made < count; made++)
+  for (let generated = 0; generated < count; generated++)
     yield rng
-      .pick(MAKES)(rng)
-      .map((word) => Buffer.from(word));
+      .pick(GENERATORS)(rng)
+      .map((arg) => Buffer.from(arg));
 }

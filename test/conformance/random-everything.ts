@@ -1,12 +1,12 @@
 /**
- * Seeded commands of all kinds together: those of random-sequence.ts and random-streams.ts, what neither has, and calls that make no sense,
- * which are others with a word too many, too few, or another one.
+ * Generates a seeded mix of all commands: those of random-sequence.ts and random-streams.ts, those that
+ * neither covers, and malformed commands with an added, missing or replaced argument.
  */
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { randomSequence } from './random-sequence.js';
 import { randomStreams } from './random-streams.js';
 
-type Make = (pick: Pick) => readonly string[];
+type CommandGenerator = (pick: Pick) => readonly string[];
 type Pick = <Item>(items: readonly Item[]) => Item;
 
 const STRINGS = ['a', 'b', 'c', 'd', 'e:1'];
@@ -15,18 +15,33 @@ const SETS = ['s:0', 's:1', 'a'];
 const SORTED = ['z:0', 'z:1', 'a'];
 const LISTS = ['l:0', 'l:1', 'a'];
 const GEO = ['g:0', 'g:1', 'a'];
-/** Nothing else goes there: Redis keeps a count in the value, which PFCOUNT changes, and looks at less of a spoiled one. */
+/**
+ * Only HyperLogLog commands use these keys. Redis caches a count in the value, which PFCOUNT changes, and
+ * validates a corrupt value less strictly.
+ */
 const SKETCHES = ['p:0', 'p:1'];
 const SMALL = ['0', '1', '-1', '3', '100', '-100'];
-/** Each at a place of its own: what lies at the same distance has no order. */
-const PLACES = Array.from({ length: 12 }, (_, at) => [
+/** The points are distinct, because members at the same distance have no defined order. */
+const POINTS = Array.from({ length: 12 }, (_, at) => [
   String(at * 7.3 - 40),
   String(at * 3.1 - 15),
   `place${at}`,
 ]);
-const nameOfPlace = (pick: Pick): string => pick(PLACES)[2]!;
-/** None is a time so short that it would be over on one side only. */
-const WORDS = ['', 'x', '0', '-1', '90000', '99999999999999999999', 'nx', 'count', '(', 'a', 'withscores'];
+const pointName = (pick: Pick): string => pick(POINTS)[2]!;
+/** None of these is an expiry so short that it could elapse on one side only. */
+const MUTATION_ARGS = [
+  '',
+  'x',
+  '0',
+  '-1',
+  '90000',
+  '99999999999999999999',
+  'nx',
+  'count',
+  '(',
+  'a',
+  'withscores',
+];
 
 const SCRIPTS = [
   "return redis.call('incr',KEYS[1])",
@@ -35,15 +50,15 @@ const SCRIPTS = [
   "return redis.pcall('hset',KEYS[1],'f','v')",
 ];
 
-const MAKERS: readonly Make[] = [
-  (pick) => ['geoadd', pick(GEO), ...pick([[], ['nx'], ['xx', 'ch']]), ...pick(PLACES), ...pick(PLACES)],
-  (pick) => ['geodist', pick(GEO), nameOfPlace(pick), nameOfPlace(pick), ...pick([[], ['km'], ['x']])],
-  (pick) => [pick(['geohash', 'geopos']), pick(GEO), nameOfPlace(pick), nameOfPlace(pick), 'none'],
+const GENERATORS: readonly CommandGenerator[] = [
+  (pick) => ['geoadd', pick(GEO), ...pick([[], ['nx'], ['xx', 'ch']]), ...pick(POINTS), ...pick(POINTS)],
+  (pick) => ['geodist', pick(GEO), pointName(pick), pointName(pick), ...pick([[], ['km'], ['x']])],
+  (pick) => [pick(['geohash', 'geopos']), pick(GEO), pointName(pick), pointName(pick), 'none'],
   (pick) => [
     'geosearch',
     pick(GEO),
     ...pick([
-      ['frommember', nameOfPlace(pick)],
+      ['frommember', pointName(pick)],
       ['fromlonlat', '3', '2'],
     ]),
     ...pick([
@@ -58,7 +73,7 @@ const MAKERS: readonly Make[] = [
   (pick) => [
     pick(['georadiusbymember', 'georadiusbymember_ro']),
     pick(GEO),
-    nameOfPlace(pick),
+    pointName(pick),
     '9000',
     'km',
     'asc',
@@ -77,46 +92,50 @@ const MAKERS: readonly Make[] = [
   (pick) => [pick(['eval', 'eval', 'eval_ro']), pick(SCRIPTS), '1', pick([...STRINGS, ...LISTS])],
 ];
 
-/** Never spoiled. */
-const LEFT_ALONE = new Set([
-  // Redis 7.0 takes fewer words, or makes fewer consumers where those that are made beforehand are missing (random-streams.ts).
+/** Commands that are never mutated. */
+const NEVER_MUTATED = new Set([
+  // Redis 7.0 accepts fewer arguments, or creates fewer consumers if the pre-created ones are missing (see
+  // random-streams.ts).
   ...['xgroup', 'xreadgroup', 'xclaim', 'xautoclaim', 'zrank', 'zrevrank'],
-  // It may become a cursor that nobody gave out, ...
+  // A mutation could produce a cursor that was never issued.
   ...['scan', 'hscan', 'sscan', 'zscan'],
-  // ... lose what gives the answer an order, ...
+  // A mutation could remove the argument that orders the reply.
   ...['sort', 'geosearch', 'georadius', 'georadius_ro', 'georadiusbymember', 'georadiusbymember_ro'],
-  // ... or ask for some and not for all.
+  // A mutation could request a random subset instead of all elements.
   ...['spop', 'srandmember', 'hrandfield', 'zrandmember'],
 ]);
 
-/** One in so many. */
-const FLUSH = 1500;
-const SPOILED = 25;
+/** A flush is inserted before one in this many commands. */
+const FLUSH_ONE_IN = 1500;
+const MUTATE_ONE_IN = 25;
 
 export function* randomEverything(seed: number, count: number): Generator<Buffer[]> {
   const random = seededRandom(seed, 5);
   const pick: Pick = (items) => items[random.below(items.length)]!;
   const sequence = randomSequence(seed, count);
   const others = [sequence, sequence, randomStreams(seed, count)];
-  for (let made = 0; made < count; made++) {
-    const argv = random.below(5) === 0 ? bytes(pick(MAKERS)(pick)) : pick(others).next().value!;
-    if (random.below(FLUSH) === 0) yield bytes([pick(['flushdb', 'flushall'])]);
-    const mayBeSpoiled = !LEFT_ALONE.has(argv[0]!.toString()) && !isOfOneScore(argv);
-    yield mayBeSpoiled && random.below(SPOILED) === 0 ? spoiled(argv, random) : argv;
+  for (let generated = 0; generated < count; generated++) {
+    const argv = random.below(5) === 0 ? bytes(pick(GENERATORS)(pick)) : pick(others).next().value!;
+    if (random.below(FLUSH_ONE_IN) === 0) yield bytes([pick(['flushdb', 'flushall'])]);
+    const mayMutate = !NEVER_MUTATED.has(argv[0]!.toString()) && !isOfOneScore(argv);
+    yield mayMutate && random.below(MUTATE_ONE_IN) === 0 ? mutate(argv, random) : argv;
   }
 }
 
-/** With another score in it, no two would agree on a range by names. */
+/**
+ * Returns true for writes to the single-score sorted set. With mixed scores, lexicographic ranges would be
+ * undefined.
+ */
 function isOfOneScore([name, key]: readonly Buffer[]): boolean {
   return name!.toString() === 'zadd' && key?.toString() === 'y';
 }
 
-function bytes(words: readonly string[]): Buffer[] {
-  return words.map((word) => Buffer.from(word, 'latin1'));
+function bytes(args: readonly string[]): Buffer[] {
+  return args.map((arg) => Buffer.from(arg, 'latin1'));
 }
 
-function spoiled(argv: readonly Buffer[], random: Random): Buffer[] {
+function mutate(argv: readonly Buffer[], random: Random): Buffer[] {
   const at = 1 + random.below(argv.length);
-  const word = Buffer.from(WORDS[random.below(WORDS.length)]!, 'latin1');
-  return argv.toSpliced(at, random.below(2), ...(random.below(3) === 0 ? [] : [word]));
+  const arg = Buffer.from(MUTATION_ARGS[random.below(MUTATION_ARGS.length)]!, 'latin1');
+  return argv.toSpliced(at, random.below(2), ...(random.below(3) === 0 ? [] : [arg]));
 }

@@ -1,6 +1,9 @@
-/** Seeded commands on filters and sketches: small ones that grow, large ones of many pages, and their values as DUMP gives them. */
+/**
+ * Generates seeded random commands on filters and sketches: small ones that grow, large ones with many pages,
+ * and DUMP of their values.
+ */
 type Pick = <Item>(items: readonly Item[]) => Item;
-type Make = (pick: Pick) => readonly string[];
+type CommandGenerator = (pick: Pick) => readonly string[];
 
 const BLOOM = ['bf:0', 'bf:1', 'bf:2', 'a'];
 const CUCKOO = ['cf:0', 'cf:1', 'cf:2', 'a'];
@@ -11,14 +14,17 @@ const ALL = [...BLOOM, ...CUCKOO, ...SKETCHES, ...LISTS, ...DIGESTS];
 const DIGITS = Array.from({ length: 12 }, (_, i) => String(i));
 const NUMBERS = ['0', '1', '2.5', '-3', '1e10', '7', '100', '55.5'];
 
-/** The last has more pages than are loaded together; it is rare, because each of its dumps takes as long as thousands of commands. */
+/**
+ * The last capacity needs more pages than are loaded at once. It is rare, because each of its dumps takes as
+ * long as thousands of commands.
+ */
 const CAPACITIES = [...Array.from({ length: 30 }, () => ['3', '100', '5000']).flat(), '1500000'];
 
 const element = (pick: Pick): string => pick(DIGITS) + pick(DIGITS);
 const elements = (pick: Pick): string[] => Array.from({ length: pick([1, 2, 3, 20]) }, () => element(pick));
 const numbers = (pick: Pick): string[] => Array.from({ length: pick([1, 3, 40]) }, () => pick(NUMBERS));
 
-export const FILTER_MAKERS: readonly Make[] = [
+export const FILTER_GENERATORS: readonly CommandGenerator[] = [
   (pick) => ['bf.reserve', pick(BLOOM), pick(['0.01', '0.0001']), pick(CAPACITIES)],
   (pick) => ['bf.madd', pick(BLOOM), ...elements(pick)],
   (pick) => ['bf.add', pick(BLOOM), element(pick)],
@@ -31,10 +37,10 @@ export const FILTER_MAKERS: readonly Make[] = [
   (pick) => ['cf.mexists', pick(CUCKOO), ...elements(pick)],
   (pick) => [pick(['cf.info', 'cf.compact']), pick(CUCKOO)],
   (pick) => ['cms.initbydim', pick(SKETCHES), '300', '4'],
-  (pick) => ['cms.incrby', pick(SKETCHES), ...elements(pick).flatMap((one) => [one, pick(DIGITS)])],
+  (pick) => ['cms.incrby', pick(SKETCHES), ...elements(pick).flatMap((item) => [item, pick(DIGITS)])],
   (pick) => ['cms.query', pick(SKETCHES), ...elements(pick)],
   (pick) => ['cms.merge', pick(SKETCHES), '2', pick(SKETCHES), pick(SKETCHES), 'weights', '1', pick(DIGITS)],
-  // A decay of 1 leaves nothing to chance: dice are not the same on both sides.
+  // A decay of 1 makes Top-K deterministic. The two sides have different random generators.
   (pick) => [
     'topk.reserve',
     pick(LISTS),

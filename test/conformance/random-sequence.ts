@@ -1,7 +1,8 @@
 /**
- * Seeded commands over few keys and telling values, so that they meet each other's effects.
+ * Generates seeded random commands on a few keys with edge-case values, so that the commands interact.
  *
- * Times are far away or long past, and no two are close: what one millisecond more or less decides would prove nothing.
+ * Expiry times are far in the future or in the past, and no two are close, so that no result depends on a
+ * millisecond of difference.
  */
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 
@@ -38,7 +39,7 @@ const INTEGERS = [
 ];
 const FLOATS = ['0.1', '-0.1', '1e10', '2.5e-3', '100', '1234.5678', '-1e17', '7', 'nan', '.5', '1e-19'];
 const ODD_SECONDS = ['-1', '0', 'x', '9223372036854775807'];
-const MOMENTS = ['32503680000', '1', '32503680999', '0', '-4'];
+const TIMESTAMPS = ['32503680000', '1', '32503680999', '0', '-4'];
 const INDEXES = ['0', '1', '-1', '3', '-3', '10', '-10', '100', '-100'];
 const ELEMENTS = ['a', 'b', 'c', 'd', '', '1', '2', '10', '-3', 'long '.repeat(20)];
 const SCORES = ['0', '1', '-1', '2.5', '1e3', '-inf', 'inf', '3', '3', 'x', '0.1'];
@@ -47,7 +48,7 @@ const LEX_BOUNDS = ['-', '+', '[a', '(a', '[c', '(c', '[', 'b'];
 const ADD_OPTIONS = ['nx', 'xx', 'gt', 'lt', 'ch', 'CH', 'incr'];
 const CONDITIONS = ['nx', 'xx', 'gt', 'lt', 'NX', 'foo'];
 
-type Make = (rng: Rng) => string[];
+type CommandGenerator = (rng: Rng) => string[];
 
 class Rng {
   constructor(private readonly random: Random) {}
@@ -72,7 +73,7 @@ class Rng {
     return this.keys().flatMap((key) => [key, this.value()]);
   }
 
-  /** Mostly of one type a key, so that commands of that type find something. */
+  /** Usually returns a key that is dedicated to the type, so that commands of that type find data. */
   of(type: string): string {
     return this.random.below(12) === 0 ? this.key() : `${type}:${this.random.below(3)}`;
   }
@@ -111,20 +112,23 @@ class Rng {
     return this.pick([[], ['count', this.pick(['0', '1', '2', '5', '-1'])]]);
   }
 
-  /** Only valid ranges: Redis 7.0 ignores an invalid one if the key is absent, and 7.4 rejects it. The corpora have the invalid ones. */
+  /**
+   * Only valid ranges: Redis 7.0 ignores an invalid one if the key is absent, and 7.4 rejects it. The corpora
+   * have the invalid ones.
+   */
   bitRange(lengths: readonly number[]): string[] {
     const range = [this.pick(INDEXES), this.pick(INDEXES), this.pick(['bit', 'byte'])];
     return range.slice(0, lengths[this.random.below(lengths.length)]);
   }
 
-  /** Mostly a time of its own, so that GT and LT never hang on the moment of the call. */
+  /** Usually returns a distinct duration, so that GT and LT never depend on the time of the call. */
   seconds(): string {
     return this.random.below(4) === 0
       ? this.pick(ODD_SECONDS)
       : String(100 * (1 + this.random.below(1_000_000)));
   }
 
-  /** None, one or two of the words. */
+  /** Returns zero, one or two of the items. */
   some(items: readonly string[]): string[] {
     return Array.from({ length: Math.max(0, this.random.below(4) - 1) }, () => this.pick(items));
   }
@@ -138,15 +142,15 @@ class Rng {
         ['keepttl'],
         ['ex', this.seconds()],
         ['px', `${this.seconds()}000`],
-        ['exat', this.pick(MOMENTS)],
-        ['pxat', `${this.pick(MOMENTS)}000`],
+        ['exat', this.pick(TIMESTAMPS)],
+        ['pxat', `${this.pick(TIMESTAMPS)}000`],
         ['persist'],
       ]);
     return Array.from({ length: this.random.below(3) }, option).flat();
   }
 }
 
-const MAKERS: readonly Make[] = [
+const GENERATORS: readonly CommandGenerator[] = [
   (rng) => ['set', rng.key(), rng.value()],
   (rng) => ['set', rng.key(), rng.value(), ...rng.setOptions()],
   (rng) => ['get', rng.key()],
@@ -177,15 +181,18 @@ const MAKERS: readonly Make[] = [
   (rng) => ['copy', rng.key(), rng.key(), ...rng.some(['replace'])],
   (rng) => ['expire', rng.key(), rng.seconds(), ...rng.some(CONDITIONS)],
   (rng) => ['pexpire', rng.key(), `${rng.seconds()}000`, ...rng.some(CONDITIONS)],
-  (rng) => ['expireat', rng.key(), rng.pick(MOMENTS), ...rng.some(CONDITIONS)],
-  (rng) => ['pexpireat', rng.key(), `${rng.pick(MOMENTS)}000`, ...rng.some(CONDITIONS)],
+  (rng) => ['expireat', rng.key(), rng.pick(TIMESTAMPS), ...rng.some(CONDITIONS)],
+  (rng) => ['pexpireat', rng.key(), `${rng.pick(TIMESTAMPS)}000`, ...rng.some(CONDITIONS)],
   (rng) => [rng.pick(['ttl', 'pttl', 'expiretime', 'pexpiretime']), rng.key()],
   (rng) => ['persist', rng.key()],
   (rng) => ['keys', rng.pick(['*', 'e:*', '[ab]', '?', 'e:[^1]'])],
 ];
 
-/** Picks at random are left out: what they take differs. Names are ordered within one score only, so that is what BYLEX meets. */
-const COLLECTION_MAKERS: readonly Make[] = [
+/**
+ * Commands that pick random elements are omitted, because their results differ. BYLEX is only used on a set
+ * with a single score, where the order is defined.
+ */
+const COLLECTION_GENERATORS: readonly CommandGenerator[] = [
   (rng) => ['hset', rng.of('h'), ...rng.valued(VALUES)],
   (rng) => ['hmset', rng.of('h'), ...rng.valued(VALUES)],
   (rng) => ['hsetnx', rng.of('h'), rng.pick(ELEMENTS), rng.value()],
@@ -260,7 +267,7 @@ const COLLECTION_MAKERS: readonly Make[] = [
 ];
 
 const BIT_OFFSETS = ['0', '1', '7', '8', '13', '64', '100', '-1', 'x', '9999999999'];
-/** Without the least of all, which Redis takes for too large and not for too small. */
+/** Excludes the minimum integer, which Redis treats as an overflow instead of an underflow. */
 const FIELD_VALUES = INTEGERS.filter((integer) => integer !== '-9223372036854775808');
 const FIELD_TYPES = ['u1', 'u8', 'i8', 'i5', 'u63', 'i64', 'u64', 'x'];
 const PATTERNS = ['*', 'e:*', 'h:*->a'];
@@ -272,8 +279,11 @@ const AGGREGATES = [
   ['weights', '0', '1'],
 ];
 
-/** Several keys at once, bits, and what sorts. No more than two operands: the order in which scores are added up is Redis' own. */
-const WIDE_MAKERS: readonly Make[] = [
+/**
+ * Multi-key commands, bit commands and SORT. Set operations have at most two operands, because Redis adds
+ * scores in its own order.
+ */
+const MULTI_KEY_GENERATORS: readonly CommandGenerator[] = [
   (rng) => [rng.pick(['sinter', 'sunion', 'sdiff']), ...rng.several('s')],
   (rng) => [rng.pick(['sinterstore', 'sunionstore', 'sdiffstore']), rng.of('s'), ...rng.several('s')],
   (rng) => ['sintercard', rng.pick(['1', '2', '2', '0']), rng.of('s'), rng.of('s'), ...rng.limitOf()],
@@ -325,7 +335,7 @@ const WIDE_MAKERS: readonly Make[] = [
   (rng) => [
     'sort',
     rng.of(rng.pick(['l', 'z'])),
-    // What compares alike by ALPHA and another key is in no order.
+    // With both ALPHA and BY, equal elements have no defined order.
     ...rng.pick([['by', rng.pick(PATTERNS)], rng.some(['alpha'])]),
     ...rng.some(['desc', 'asc']),
     ...rng.limit(),
@@ -338,9 +348,9 @@ const WIDE_MAKERS: readonly Make[] = [
 export function* randomSequence(seed: number, count: number): Generator<Buffer[]> {
   const random = seededRandom(seed);
   const rng = new Rng(random);
-  for (let made = 0; made < count; made++) {
+  for (let generated = 0; generated < count; generated++) {
     yield rng
-      .pick([MAKERS, COLLECTION_MAKERS, WIDE_MAKERS][random.below(3)]!)(rng)
-      .map((word) => Buffer.from(word, 'latin1'));
+      .pick([GENERATORS, COLLECTION_GENERATORS, MULTI_KEY_GENERATORS][random.below(3)]!)(rng)
+      .map((arg) => Buffer.from(arg, 'latin1'));
   }
 }

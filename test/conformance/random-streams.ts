@@ -1,21 +1,22 @@
 /**
- * Seeded commands on a few streams with their groups. Nearly all make sense: ids are new ones for what is added, and else those of entries
- * that are there or were.
+ * Generates seeded random commands on a few streams and their consumer groups. Nearly all are valid: added
+ * entries get new IDs, and other commands use the IDs of current or deleted entries.
  *
- * Every group has both its consumers from the start, because Redis 7.0 makes those that get nothing later than 7.2 does. Trimming by
- * about is left out: what it keeps depends on the bytes of Redis' nodes.
+ * Both consumers of every group are created up front, because Redis 7.0 creates a consumer that receives
+ * nothing later than 7.2 does. Approximate trimming is omitted, because its result depends on the size of
+ * Redis's internal nodes.
  */
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 
 type Line = readonly string[];
-type Make = (rng: StreamRng) => readonly Line[];
+type CommandGenerator = (rng: StreamRng) => readonly Line[];
 
 const KEYS = ['x', 'x', 'x', 'x', 'x', 'x', 'y'];
 const GROUPS = ['g', 'g', 'g', 'group two'];
 const CONSUMERS = ['one', 'two'];
 const WORDS = ['a', 'b', '', '12', 'long '.repeat(20), '\u0000\r\n\u00ff'];
 const ODD_IDS = ['-', '+', '0', 'x', '(', '18446744073709551615', '1-*', '$', '>'];
-/** Ids asked for are mostly as young as this. */
+/** Commands mostly refer to this many of the most recent IDs. */
 const RECENT = 25;
 
 class StreamRng {
@@ -40,20 +41,20 @@ class StreamRng {
     return this.pick(CONSUMERS);
   }
 
-  isOne(of: number): boolean {
+  oneIn(of: number): boolean {
     return this.random.below(of) === 0;
   }
 
   newId(): string {
-    if (this.isOne(20)) return this.id();
+    if (this.oneIn(20)) return this.id();
     const sequence = this.random.below(3);
     this.added.push(`${++this.newest}-${sequence}`);
-    if (this.isOne(8)) return `${this.newest - 1}-*`;
+    if (this.oneIn(8)) return `${this.newest - 1}-*`;
     return sequence === 0 ? `${this.newest}-*` : `${this.newest}-${sequence}`;
   }
 
   id(): string {
-    if (this.isOne(30)) return this.pick(ODD_IDS);
+    if (this.oneIn(30)) return this.pick(ODD_IDS);
     return this.pick(this.added.slice(-RECENT));
   }
 
@@ -71,23 +72,23 @@ class StreamRng {
   }
 
   count(): string[] {
-    return this.isOne(2) ? ['count', this.pick(['1', '2', '3', '10', '0'])] : [];
+    return this.oneIn(2) ? ['count', this.pick(['1', '2', '3', '10', '0'])] : [];
   }
 
   maybe(...words: readonly string[]): readonly string[] {
-    return this.isOne(3) ? words : [];
+    return this.oneIn(3) ? words : [];
   }
 }
 
-function makeConsumers(key: string, group: string): readonly Line[] {
+function createConsumers(key: string, group: string): readonly Line[] {
   return CONSUMERS.map((consumer) => ['xgroup', 'createconsumer', key, group, consumer]);
 }
 
-const add: Make = (rng) => [
+const add: CommandGenerator = (rng) => [
   ['xadd', rng.key(), rng.newId(), ...rng.some(() => rng.pick(WORDS)).flatMap((word) => [word, word])],
 ];
 
-const addTrimmed: Make = (rng) => {
+const addTrimmed: CommandGenerator = (rng) => {
   const trim = rng.pick([
     ['maxlen', rng.pick(['3', '15', '30'])],
     ['minid', rng.id()],
@@ -95,32 +96,32 @@ const addTrimmed: Make = (rng) => {
   return [['xadd', rng.key(), ...rng.maybe('nomkstream'), ...trim, rng.newId(), 'a', 'b']];
 };
 
-const createGroup: Make = (rng) => {
+const createGroup: CommandGenerator = (rng) => {
   const [key, group] = [rng.key(), rng.group()];
   const from = rng.pick(['0', '0', '$', rng.id()]);
-  return [['xgroup', 'create', key, group, from, 'mkstream'], ...makeConsumers(key, group)];
+  return [['xgroup', 'create', key, group, from, 'mkstream'], ...createConsumers(key, group)];
 };
 
-const deleteConsumer: Make = (rng) => {
+const deleteConsumer: CommandGenerator = (rng) => {
   const [key, group] = [rng.key(), rng.group()];
-  return [['xgroup', 'delconsumer', key, group, rng.consumer()], ...makeConsumers(key, group)];
+  return [['xgroup', 'delconsumer', key, group, rng.consumer()], ...createConsumers(key, group)];
 };
 
-const readGroup: Make = (rng) => {
-  const who = ['group', rng.group(), rng.consumer()];
-  const after = rng.isOne(3) ? rng.after() : '>';
-  const noack = rng.isOne(6) ? ['noack'] : [];
-  return [['xreadgroup', ...who, ...rng.count(), ...noack, 'streams', rng.key(), after]];
+const readGroup: CommandGenerator = (rng) => {
+  const groupArgs = ['group', rng.group(), rng.consumer()];
+  const after = rng.oneIn(3) ? rng.after() : '>';
+  const noack = rng.oneIn(6) ? ['noack'] : [];
+  return [['xreadgroup', ...groupArgs, ...rng.count(), ...noack, 'streams', rng.key(), after]];
 };
 
-const claim: Make = (rng) => {
+const claim: CommandGenerator = (rng) => {
   const options = [rng.maybe('force'), rng.maybe('justid'), rng.maybe('retrycount', '4')].flat();
   const idle = rng.pick(['0', '0', '0', '1000000']);
   const ids = rng.some(() => rng.id());
   return [['xclaim', rng.key(), rng.group(), rng.consumer(), idle, ...ids, ...options]];
 };
 
-const autoclaim: Make = (rng) => [
+const autoclaim: CommandGenerator = (rng) => [
   [
     'xautoclaim',
     rng.key(),
@@ -133,7 +134,7 @@ const autoclaim: Make = (rng) => [
   ],
 ];
 
-const MAKERS: readonly Make[] = [
+const GENERATORS: readonly CommandGenerator[] = [
   add,
   add,
   add,
@@ -175,8 +176,8 @@ const MAKERS: readonly Make[] = [
   (rng) => [['xgroup', 'setid', rng.key(), rng.group(), rng.pick(['$', '0', rng.id()])]],
 ];
 
-/** Seldom: they end much. */
-const ENDINGS: readonly Make[] = [
+/** Used rarely, because these commands destroy a lot of state. */
+const DESTRUCTIVE_GENERATORS: readonly CommandGenerator[] = [
   deleteConsumer,
   deleteConsumer,
   (rng) => [['xgroup', 'destroy', rng.key(), rng.group()]],
@@ -185,11 +186,11 @@ const ENDINGS: readonly Make[] = [
   (rng) => [['xtrim', rng.key(), 'maxlen', '0']],
 ];
 
-/** About `count` of them: some come in a row. */
+/** Generates approximately `count` commands, since some come in groups. */
 export function* randomStreams(seed: number, count: number): Generator<Buffer[]> {
   const rng = new StreamRng(seededRandom(seed));
-  for (let made = 0; made < count; made++) {
-    const make = rng.pick(rng.isOne(30) ? ENDINGS : MAKERS);
+  for (let generated = 0; generated < count; generated++) {
+    const make = rng.pick(rng.oneIn(30) ? DESTRUCTIVE_GENERATORS : GENERATORS);
     for (const line of make(rng)) yield line.map((word) => Buffer.from(word, 'latin1'));
   }
 }

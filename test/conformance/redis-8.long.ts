@@ -1,11 +1,14 @@
-/** Compares Talus, and the expectations that the short tests rely on, with a real Redis 8. Skipped if none can be had. */
+/**
+ * Compares Talus, and the recorded expectations that the short tests rely on, with a real Redis 8. Skipped if
+ * none is available.
+ */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import type { Reply } from '../../src/resp/reply.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { findServer, RealRedis } from '../../testkit/redis-server.js';
 import { FakeSlot } from '../commands/fake-slot.js';
-import { execute, show, words } from '../commands/harness.js';
+import { execute, show, splitArgs } from '../commands/harness.js';
 import { COMMON_LINES, eventScenarios } from './corpus-events.js';
 import { casesOf, replyScenarios } from './corpus-redis-8.js';
 import { ALL_CLASSES, differingEvents, RedisEvents } from './event-sources.js';
@@ -16,13 +19,13 @@ const skip = 'reasonMissing' in server && server.reasonMissing;
 const redis = ('program' in server ? await RealRedis.start([], server.program) : undefined)!;
 after(() => redis?.stop());
 
-const ours = (slot: FakeSlot, line: string): Reply => overTheWire(execute(slot, words(line)), 2);
+const ours = (slot: FakeSlot, line: string): Reply => overTheWire(execute(slot, splitArgs(line)), 2);
 
 test('Redis 8 gives the recorded replies', { skip }, async () => {
   for (const scenario of replyScenarios) {
-    await redis.send(words('flushall'));
+    await redis.send(splitArgs('flushall'));
     for (const { line, expected } of casesOf(scenario))
-      assert.equal(show(await redis.send(words(line))), expected, line);
+      assert.equal(show(await redis.send(splitArgs(line))), expected, line);
   }
 });
 
@@ -39,7 +42,7 @@ test('every event has the name, the order and the class that it has in Redis 8',
 test('Redis 8 sends hexpired for an expired field, and del with the last one', { skip }, async (context) => {
   const events = await RedisEvents.start(redis);
   context.after(() => events.close());
-  await redis.send(words('hsetex h px 100 fields 1 a 1'));
+  await redis.send(splitArgs('hsetex h px 100 fields 1 a 1'));
   assert.equal(await events.next(5), 'new h, hset h, hexpire h, hexpired h, del h');
 });
 
@@ -63,7 +66,7 @@ test('every command accepts the expiries that Redis 8 accepts, up to 2^52 ms', {
       const timed = template.replace('TIME', String(time)).replace('SECONDS', String(time / 1000n));
       const lines = ['set k 1', 'hset h f v', timed];
       const slot = new FakeSlot(Date.now());
-      const expected = show((await redis.sendAll(lines.map(words))).at(-1)!);
+      const expected = show((await redis.sendAll(lines.map(splitArgs))).at(-1)!);
       const actual = show(lines.map((line) => ours(slot, line)).at(-1)!);
       if (actual !== expected) differing.push(`${timed}: Redis ${expected}, Talus ${actual}`);
     }
@@ -73,13 +76,16 @@ test('every command accepts the expiries that Redis 8 accepts, up to 2^52 ms', {
 
 test('Redis 8 restores a hash whose field expiry was stored beyond its limit', { skip }, async () => {
   const slot = new FakeSlot(Date.now());
-  slot.rules = 6;
+  slot.featureLevel = 6;
   for (const line of ['hset h f v', 'hexpireat h 1800000000000 fields 1 f']) ours(slot, line);
-  slot.rules = 7;
+  slot.featureLevel = 7;
   const dumped = ours(slot, 'dump h');
   assert.ok(dumped.kind === 'bulk');
-  assert.equal(show(await redis.send([...words('restore h 0'), dumped.bytes, ...words('replace')])), '+OK');
-  assert.equal(show(await redis.send(words('hpexpiretime h fields 1 f'))), `[:${2 ** 46 - 1}]`);
+  assert.equal(
+    show(await redis.send([...splitArgs('restore h 0'), dumped.bytes, ...splitArgs('replace')])),
+    '+OK',
+  );
+  assert.equal(show(await redis.send(splitArgs('hpexpiretime h fields 1 f'))), `[:${2 ** 46 - 1}]`);
 });
 
 test('INCREX saturates and overflows as in Redis 8', { skip }, async () => {
@@ -103,7 +109,7 @@ test('INCREX saturates and overflows as in Redis 8', { skip }, async () => {
     const any = (): string => numbers[random.below(numbers.length)]!;
     const options = ['saturate', `lbound ${any()}`, `ubound ${any()}`].filter(() => random.below(2) === 0);
     const lines = [`set n ${any()}`, ['increx n', by, any(), ...options].join(' '), 'get n'];
-    const expected = (await redis.sendAll(lines.map(words))).map(show);
+    const expected = (await redis.sendAll(lines.map(splitArgs))).map(show);
     assert.deepEqual(
       lines.map((line) => show(ours(slot, line))),
       expected,
@@ -121,16 +127,16 @@ test('stored distances have the bits of Redis 8, except where its C library roun
     reply.kind === 'array' ? reply.items.map((item) => Number(JSON.parse(show(item)))) : [];
   let [same, all] = [0, 0];
   for (const spread of [0.001, 0.1, 10, 160]) {
-    const place = (): string =>
+    const randomPoint = (): string =>
       `${(13 + (random.float() - 0.5) * spread * 2).toFixed(7)} ${((random.float() - 0.5) * spread).toFixed(7)}`;
     const members = Array.from({ length: 2000 }, (_, at) => `m${at}`);
     const lines = [
       'del g',
-      `geoadd g ${members.map((member) => `${place()} ${member}`).join(' ')}`,
-      `geosearchstore d g fromlonlat ${place()} byradius 30000 km storedist`,
+      `geoadd g ${members.map((member) => `${randomPoint()} ${member}`).join(' ')}`,
+      `geosearchstore d g fromlonlat ${randomPoint()} byradius 30000 km storedist`,
       `zmscore d ${members.join(' ')}`,
     ];
-    const expected = scores((await redis.sendAll(lines.map(words))).at(-1)!);
+    const expected = scores((await redis.sendAll(lines.map(splitArgs))).at(-1)!);
     const actual = scores(lines.map((line) => ours(slot, line)).at(-1)!);
     expected.forEach((distance, at) => {
       assert.ok(Math.abs(actual[at]! - distance) <= distance * 1e-14, `${actual[at]} for ${distance}`);

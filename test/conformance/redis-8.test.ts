@@ -1,16 +1,22 @@
-/** Replies that follow Redis 7.4 and 8, and that log entries of the previous feature level keep the replies of their release. */
+/**
+ * Checks the replies that follow Redis 7.4 and 8, and that log entries of the previous feature level keep the
+ * replies of their release.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { stateMachine } from '../../src/scripting/state-machine.js';
 import { FakeSlot } from '../commands/fake-slot.js';
-import { show, words } from '../commands/harness.js';
+import { show, splitArgs } from '../commands/harness.js';
 import { casesOf, replyScenarios } from './corpus-redis-8.js';
 import { overTheWire } from './pair.js';
 
-/** Runs a command as part of a log entry of this level, as a transaction does with reads too, and shows the reply in RESP2. */
+/**
+ * Runs a command as part of a log entry of this level, as a transaction does with reads too, and shows the
+ * reply in RESP2.
+ */
 function applyAt(featureLevel: number, slot: FakeSlot, command: string | readonly string[]): string {
-  const argv = typeof command === 'string' ? words(command) : command.map((word) => Buffer.from(word));
+  const argv = typeof command === 'string' ? splitArgs(command) : command.map((word) => Buffer.from(word));
   const txn = slot.begin();
   const { reply, failed } = stateMachine.apply(txn, argv, { ...slot.context(), featureLevel });
   if (!failed) slot.commit(txn);
@@ -31,10 +37,10 @@ for (const scenario of replyScenarios) {
 
 /** The replies of a script at the current level and at level 6. */
 function atBothLevels(preparation: readonly string[], script: string): readonly string[] {
-  return [FEATURE_LEVEL, 6].map((rules) => {
+  return [FEATURE_LEVEL, 6].map((featureLevel) => {
     const slot = newSlot();
     for (const line of preparation) applyAt(6, slot, line);
-    return applyAt(rules, slot, ['eval', script, '1', 'k']);
+    return applyAt(featureLevel, slot, ['eval', script, '1', 'k']);
   });
 }
 
@@ -73,10 +79,10 @@ test('a library is loaded with the version of the entry that calls it, whichever
   const code =
     "#!lua name=lib\nredis.register_function('v' .. redis.REDIS_VERSION_NUM, function() return 1 end)";
   assert.equal(applyAt(6, slot, ['function', 'load', code]), '"lib"');
-  for (const rules of [6, FEATURE_LEVEL, 6]) {
+  for (const featureLevel of [6, FEATURE_LEVEL, 6]) {
     const found = [0x070206, 0x070401].filter(
-      (version) => applyAt(rules, slot, `fcall v${version} 0`) === ':1',
+      (version) => applyAt(featureLevel, slot, `fcall v${version} 0`) === ':1',
     );
-    assert.deepEqual(found, [rules === 6 ? 0x070206 : 0x070401]);
+    assert.deepEqual(found, [featureLevel === 6 ? 0x070206 : 0x070401]);
   }
 });

@@ -1,6 +1,6 @@
 /**
- * Three replicas of one slot that apply the same log, each with its own checkpoints, evictions, crashes and restarts: they must give the
- * same replies, and end up with the same state.
+ * Three replicas of one slot that apply the same log, each with its own checkpoints, evictions, crashes and
+ * restarts. They must return the same replies and end with the same state.
  */
 import assert from 'node:assert/strict';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
@@ -14,13 +14,13 @@ import type { CommandEntry } from '../../src/slot/model/log-entry.js';
 import type { StateMachine } from '../../src/slot/model/state-machine.js';
 import type { BodyLimits } from '../../src/slot/model/value-body.js';
 import type { Argv } from '../commands/harness.js';
-import { shownBy } from '../commands/shown.js';
-import { CHECKPOINT, Home } from '../slot/home.js';
-import { noLeftovers } from '../slot/leftovers.js';
+import { withTextReplies } from '../commands/text-machine.js';
+import { assertNoLeakedRows } from '../slot/leak-check.js';
+import { CHECKPOINT, StateHarness } from '../slot/state-harness.js';
 import { readRows } from '../storage/plain-state.js';
-import type { Machine, Step } from './steps.js';
+import type { Step, StepRunner } from './steps.js';
 
-/** So low that a handful of elements lies in pages. */
+/** Low enough that even a few elements are stored in pages. */
 export const LIMITS: BodyLimits = {
   inlineEntriesMax: 3,
   inlineBytesMax: 80,
@@ -29,26 +29,31 @@ export const LIMITS: BodyLimits = {
   chunkBytes: 24,
 };
 
-/** Steps that one entry of the log holds. */
+/** Maximum number of steps in one log entry. */
 const ENTRY_STEPS_MAX = 8;
 
-export class Replicas implements Machine {
+export class Replicas implements StepRunner {
   private readonly random: Random;
-  private readonly homes: readonly Home[];
+  private readonly harnesses: readonly StateHarness[];
   private timeMs = 0;
 
   private constructor(seed: number, protocol: Protocol) {
     this.random = seededRandom(seed, 77);
-    this.homes = [1, 2, 3].map((one) => new Home(seededRandom(seed, one), LIMITS, onTheWire(protocol)));
+    this.harnesses = [1, 2, 3].map(
+      (number) => new StateHarness(seededRandom(seed, number), LIMITS, onTheWire(protocol)),
+    );
   }
 
   static async open(seed: number, protocol: Protocol): Promise<Replicas> {
     const replicas = new Replicas(seed, protocol);
-    for (const home of replicas.homes) await home.open(CHECKPOINT);
+    for (const harness of replicas.harnesses) await harness.open(CHECKPOINT);
     return replicas;
   }
 
-  /** What changes something goes into the log, several steps an entry; each read is answered by one of the replicas. */
+  /**
+   * Runs the steps. Writes are appended to the log, several per entry. Each read is served by a random
+   * replica.
+   */
   async run(steps: readonly Step[], nowMs: number): Promise<readonly (readonly Reply[])[]> {
     const replies: (readonly Reply[])[] = [];
     let writes: Step[] = [];
@@ -56,7 +61,7 @@ export class Replicas implements Machine {
       if (writes.length > 0) replies.push(...(await this.append(writes)));
       writes = [];
     };
-    if (nowMs > this.timeMs) await this.moveTime(nowMs);
+    if (nowMs > this.timeMs) await this.advanceTime(nowMs);
     for (const step of steps) {
       const request = resolveCommand(step.commands[0]!);
       const isReading = !step.isAtomic && (request.kind === 'rejected' || isRead(request.spec));
@@ -68,20 +73,23 @@ export class Replicas implements Machine {
     return replies;
   }
 
-  /** The states are alike, and hold nothing that isn't reached. */
+  /** Checks that all replicas have the same state and contain no unreachable rows. */
   async compare(): Promise<void> {
     const states: (readonly string[])[] = [];
-    for (const home of this.homes) {
-      await noLeftovers(home);
-      states.push(readRows(home.state.stateId, await home.rows()).state);
+    for (const harness of this.harnesses) {
+      await assertNoLeakedRows(harness);
+      states.push(readRows(harness.state.stateId, await harness.rows()).state);
     }
     for (const state of states) assert.deepEqual(state, states[0]);
   }
 
   async stop(): Promise<void> {}
 
-  /** By an entry of its own, which removes what is due: nobody reads at a time that the log doesn't know. */
-  private async moveTime(nowMs: number): Promise<void> {
+  /**
+   * Advances the time with an empty entry, which removes expired keys. Reads never use a time that is not in
+   * the log.
+   */
+  private async advanceTime(nowMs: number): Promise<void> {
     this.timeMs = nowMs;
     await this.append([]);
   }
@@ -95,49 +103,49 @@ export class Replicas implements Machine {
       seedLow: random.u32(),
       bodies: steps.map(({ isAtomic, commands }) => ({ kind: isAtomic ? 'atomic' : 'pipelined', commands })),
     };
-    const [first, ...others] = this.homes;
-    const replies = await this.applied(first!, entry);
-    for (const home of others) {
-      const same = await this.applied(home, entry);
-      const isAlike = replies.every((group, i) => group.every((reply, at) => reply === same[i]![at]));
-      if (!isAlike) assert.deepEqual(same, replies, 'replicas answer differently');
+    const [first, ...others] = this.harnesses;
+    const replies = await this.applyOn(first!, entry);
+    for (const harness of others) {
+      const same = await this.applyOn(harness, entry);
+      const isEqual = replies.every((group, i) => group.every((reply, at) => reply === same[i]![at]));
+      if (!isEqual) assert.deepEqual(same, replies, 'replicas returned different replies');
     }
     return replies.map((group) => group.map(decoded));
   }
 
-  private async applied(home: Home, entry: CommandEntry): Promise<string[][]> {
-    await this.disturb(home);
-    return home.append(entry);
+  private async applyOn(harness: StateHarness, entry: CommandEntry): Promise<string[][]> {
+    await this.injectFault(harness);
+    return harness.append(entry);
   }
 
   private async read(argv: Argv): Promise<Reply> {
-    const home = this.homes[this.random.below(this.homes.length)]!;
-    await this.disturb(home);
-    return decoded(await home.readArgv(argv));
+    const harness = this.harnesses[this.random.below(this.harnesses.length)]!;
+    await this.injectFault(harness);
+    return decoded(await harness.readArgv(argv));
   }
 
-  private async disturb(home: Home): Promise<void> {
-    const rng = this.random.below(400);
-    if (rng === 0) await home.restart(this.random.below(2) === 0);
-    else if (rng < 20) await home.bag.until(home.checkpointer.runRound());
-    if (rng < 100) home.state.evict(0);
+  private async injectFault(harness: StateHarness): Promise<void> {
+    const roll = this.random.below(400);
+    if (roll === 0) await harness.restart(this.random.below(2) === 0);
+    else if (roll < 20) await harness.tasks.until(harness.checkpointer.runRound());
+    if (roll < 100) harness.state.evict(0);
   }
 }
 
-/** Commands with their replies as clients get them. */
+/** Returns a state machine whose replies are encoded as clients receive them. */
 export function onTheWire(protocol: Protocol): StateMachine<string> {
   const writer = new ReplyWriter();
   const encoded = (reply: Reply): string => {
     encodeReply(reply, protocol, writer);
     return writer.take().toString('latin1');
   };
-  return shownBy(encoded);
+  return withTextReplies(encoded);
 }
 
 function decoded(bytes: string): Reply {
   const decoder = new ReplyDecoder();
   decoder.feed(Buffer.from(bytes, 'latin1'));
   const reply = decoder.next();
-  assert.ok(reply !== undefined, 'a reply is whole');
+  assert.ok(reply !== undefined, 'the reply is complete');
   return reply;
 }

@@ -1,8 +1,9 @@
 /**
- * A sequence of commands that every Redis answers alike, one command a line; `""` is the empty argument. Each begins on an
- * empty table.
+ * A sequence of commands, one per line, to which every Redis replies the same. `""` is an empty argument.
+ * Each sequence starts with an empty table.
  *
- * The corner cases of options, of numbers and of ranges are there on purpose: they are what clients' own tests look at.
+ * The edge cases of options, numbers and ranges are deliberate, because the test suites of client libraries
+ * check them.
  */
 export interface Sequence {
   readonly title: string;

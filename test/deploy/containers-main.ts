@@ -1,4 +1,4 @@
-/** What containers.long.ts runs in namespaces of its own: see there. */
+/** The program that containers.long.ts runs in new namespaces. */
 import assert from 'node:assert/strict';
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -8,10 +8,10 @@ import { Namespaces } from '../../testkit/namespaces.js';
 import { isHttpOk } from '../../testkit/ports.js';
 import { RespClient } from '../../testkit/resp-client.js';
 import { eventually } from '../../testkit/wait.js';
-import { charted, composed } from './containers.js';
+import { chartDeployment, composeDeployment } from './containers.js';
 import { Machine, makeNetwork } from './machines.js';
 
-const PATIENCE_MS = 90_000;
+const TIMEOUT_MS = 90_000;
 const KEYS = 20;
 
 interface Status {
@@ -20,7 +20,8 @@ interface Status {
   readonly nodes: readonly { readonly name: string; readonly alive: boolean; readonly slots: number }[];
 }
 
-const { containers, files, password, status } = process.argv[2] === 'chart' ? charted() : composed();
+const { containers, files, password, status } =
+  process.argv[2] === 'chart' ? chartDeployment() : composeDeployment();
 assert.equal(containers.length, 3, 'three nodes, and nothing else');
 const home = makeNetwork([]);
 const network = Namespaces.create(containers.length, '10.0.0');
@@ -33,16 +34,16 @@ const hosts = containers.map(({ dnsName }, at) => `${network.hostOf(at + 1)} ${d
 const names = { '/etc/hosts': `127.0.0.1 localhost\n${hosts}`, '/etc/resolv.conf': 'nameserver 127.0.0.1\n' };
 for (const [path, content] of Object.entries({ ...names, ...files })) {
   mkdirSync(dirname(path), { recursive: true });
-  // A link would lead out of this test's own /etc.
+  // Remove any symbolic link, which could point outside this test's private /etc.
   rmSync(path, { force: true });
   writeFileSync(path, content);
 }
 
 const running: Child[] = [];
 
-/** As the image runs it: in the volume, with the container's variables alone. */
-function talus(at: number, words: readonly string[]): Child {
-  const command = `cd /var/lib/talus && exec ${process.execPath} ${TALUS} ${words.join(' ')}`;
+/** Runs `talus` as the image does: in the volume, with only the container's variables. */
+function talus(at: number, args: readonly string[]): Child {
+  const command = `cd /var/lib/talus && exec ${process.execPath} ${TALUS} ${args.join(' ')}`;
   return machines[at]!.start(command, { PATH: process.env.PATH, ...containers[at]!.env });
 }
 
@@ -58,13 +59,13 @@ async function loseVolume(at: number): Promise<void> {
 
 async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
   const describe = () => [what, ...running.map(({ stderr }) => stderr.slice(-1500))].join('\n');
-  await eventually(describe, holds, PATIENCE_MS, 250);
+  await eventually(describe, holds, TIMEOUT_MS, 250);
 }
 
 async function statusIn(at: number): Promise<Status | undefined> {
-  const { code, stdout: said } = await talus(at, [...status, '--json']).done;
-  console.log(said.slice(0, 1500));
-  return code === 0 ? JSON.parse(said) : undefined;
+  const { code, stdout: output } = await talus(at, [...status, '--json']).done;
+  console.log(output.slice(0, 1500));
+  return code === 0 ? JSON.parse(output) : undefined;
 }
 
 const isReady = (at: number): Promise<boolean> => isHttpOk(`http://${network.hostOf(at + 1)}:9621/readyz`);
@@ -72,16 +73,19 @@ const isReady = (at: number): Promise<boolean> => isHttpOk(`http://${network.hos
 const areAllReady = async (): Promise<boolean> => (await Promise.all([0, 1, 2].map(isReady))).every(Boolean);
 
 async function withClient(at: number, use: (client: RespClient) => Promise<void>): Promise<void> {
-  const client = await RespClient.connect({ host: network.hostOf(at + 1), port: 9221 }, PATIENCE_MS);
+  const client = await RespClient.connect({ host: network.hostOf(at + 1), port: 9221 }, TIMEOUT_MS);
   assert.equal((await client.call('AUTH', password)).kind, 'ok');
   await use(client);
   client.close();
 }
 
-/** The same cluster has all its copies on living nodes again, and this node answers for all keys. */
-async function untilWhole(at: number): Promise<void> {
+/**
+ * Waits until the same cluster has all its replicas on live nodes again, and checks that this node serves all
+ * keys.
+ */
+async function waitUntilHealthy(at: number): Promise<void> {
   await until('all are ready', areAllReady);
-  await until(`${containers[at]!.name} has its copies again`, async () => {
+  await until(`${containers[at]!.name} has its replicas again`, async () => {
     const now = await statusIn(at);
     if (now === undefined) return false;
     assert.equal(now.clusterId, clusterId);
@@ -96,7 +100,7 @@ async function untilWhole(at: number): Promise<void> {
   });
 }
 
-// --- nothing is founded before all are there ----------------------------------------------------------------
+// The cluster must not be initialized until all nodes are up.
 
 start(0);
 start(1);
@@ -111,21 +115,21 @@ await withClient(1, async (client) => {
     assert.equal((await client.call('SET', `${key}`, `${key}`)).kind, 'ok');
 });
 
-// --- each loses its volume in turn, the first as soon as all are ready --------------------------------------
+// Each node loses its volume in turn, the first as soon as all are ready.
 
 for (const at of [0, 1, 2]) {
   await loseVolume(at);
   start(at);
-  await untilWhole(at);
+  await waitUntilHealthy(at);
 }
 
-// --- the first loses it while the others are down: their silence founds nothing -----------------------------
+// The first node loses its volume while the others are down. It must not initialize a new cluster.
 
 await Promise.all([loseVolume(0), running[1]!.stop('SIGKILL'), running[2]!.stop('SIGKILL')]);
 start(0);
 await until('the first waits', () => running[0]!.stderr.includes('no reply from'));
 start(1);
 start(2);
-await untilWhole(0);
+await waitUntilHealthy(0);
 assert.doesNotMatch(running[0]!.stderr, /initialized a new cluster/);
 process.exit(0);

@@ -1,4 +1,7 @@
-/** What Docker and Kubernetes would start, read from the compose file and from the rendered chart. */
+/**
+ * Describes the containers that Docker and Kubernetes would start, based on the compose file and the rendered
+ * chart.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
@@ -9,17 +12,17 @@ export interface Container {
   readonly name: string;
   /** The name that other containers resolve. */
   readonly dnsName: string;
-  /** What follows `talus`. */
+  /** The arguments of `talus`. */
   readonly args: readonly string[];
   readonly env: Readonly<Record<string, string>>;
 }
 
 export interface Deployment {
   readonly containers: readonly Container[];
-  /** Texts of mounted files by their paths, the same in all containers. */
+  /** The contents of the mounted files by path. They are the same in all containers. */
   readonly files: Readonly<Record<string, string>>;
   readonly password: string;
-  /** What follows `talus` to see the cluster from inside a container. */
+  /** The arguments of `talus` that show the cluster status from inside a container. */
   readonly status: readonly string[];
 }
 
@@ -31,7 +34,7 @@ interface Service {
 const readDocker = (name: string): string =>
   readFileSync(join(packageRoot(), 'deploy', 'docker', name), 'utf8');
 
-export function composed(): Deployment {
+export function composeDeployment(): Deployment {
   const { services } = parse(readDocker('compose.yaml'), { merge: true }) as {
     services: Record<string, Service>;
   };
@@ -66,9 +69,10 @@ interface SetSpec {
   readonly template: { readonly spec: { readonly containers: readonly [PodContainer] } };
 }
 
-export function charted(): Deployment {
+export function chartDeployment(): Deployment {
   const objects = render();
-  const ofKind = (kind: string): readonly KubernetesObject[] => objects.filter((one) => one.kind === kind);
+  const ofKind = (kind: string): readonly KubernetesObject[] =>
+    objects.filter((object) => object.kind === kind);
   const sets = ofKind('StatefulSet');
   const [{ volumeMounts }] = (sets[0]!.spec as unknown as SetSpec).template.spec.containers;
   const mounted = (

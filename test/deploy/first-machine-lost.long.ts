@@ -1,15 +1,16 @@
 /**
- * The first screen of docs/guides/operations.md, run as it is written there: three machines become a cluster by one command each. Then the first of them is lost
- * with its disk, and a new one takes its place. The machines are namespaces that exist for this test only. Needs root.
+ * Runs the first section of docs/guides/operations.md as written: three machines form a cluster with one
+ * command each. Then the first machine is lost with its disk, and a new one replaces it. The machines are
+ * namespaces that exist only for this test. Requires root.
  */
 import test from 'node:test';
 import { reasonNoNamespaces } from '../../testkit/namespaces.js';
-import { runApart } from './machines.js';
+import { runIsolated } from './machines.js';
 
 test(
-  'three machines, by one command each; and the loss of the first',
+  'three machines form a cluster with one command each, and the first can be replaced',
   {
     skip: reasonNoNamespaces(false),
   },
-  () => void runApart('three-machines-main.js'),
+  () => void runIsolated('three-machines-main.js'),
 );

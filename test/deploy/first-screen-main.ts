@@ -1,4 +1,7 @@
-/** What first-screen.long.ts runs in namespaces of its own: see there. Its argument, if any, is the released program. */
+/**
+ * The program that readme-quick-start.long.ts runs in new namespaces. Its optional argument is the path of
+ * the released program.
+ */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
@@ -16,9 +19,9 @@ const directory = await writePackage(temporaryDirectory());
 process.on('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }));
 
 function shell(command: string): string {
-  const said = execFileSync('bash', ['-ec', command], { cwd: directory, encoding: 'utf8' });
-  console.log(`$ ${command}\n${said}`);
-  return said;
+  const output = execFileSync('bash', ['-ec', command], { cwd: directory, encoding: 'utf8' });
+  console.log(`$ ${command}\n${output}`);
+  return output;
 }
 
 async function start(command: string): Promise<Child> {
@@ -27,32 +30,32 @@ async function start(command: string): Promise<Child> {
   return child;
 }
 
-/** Each command of the page, with what it is shown to print. */
+/** Runs each command of the page and compares its output with the page. */
 async function followPage(page: string): Promise<string> {
   let all = '';
-  for (const [, command = '', shown = ''] of page.matchAll(/^\$ (.*)\n((?:[^$`\n].*\n)*)/gm)) {
-    // Into a pipe redis-cli prints bare values, unless it is told otherwise.
-    const said = shell(command.replace(/^redis-cli/, 'redis-cli --no-raw'));
-    if (shown !== '') assert.equal(said, shown);
-    // What is on its way to a node in the moment of its death is `UNCERTAIN`, and nobody types that fast.
+  for (const [, command = '', expectedOutput = ''] of page.matchAll(/^\$ (.*)\n((?:[^$`\n].*\n)*)/gm)) {
+    // By default, redis-cli prints raw values when its output is a pipe.
+    const output = shell(command.replace(/^redis-cli/, 'redis-cli --no-raw'));
+    if (expectedOutput !== '') assert.equal(output, expectedOutput);
+    // A request sent just as a node dies would be `UNCERTAIN`. A person does not type that fast.
     if (command.startsWith('kill')) await sleep(1000);
-    all += said;
+    all += output;
   }
   return all;
 }
 
-async function firstScreen(): Promise<void> {
+async function runQuickStart(): Promise<void> {
   const readme = readFileSync(join(packageRoot(), 'README.md'), 'utf8');
   // The examples of the admin API that need no other tool continue the session of the README.
   const page = readme + readFileSync(join(packageRoot(), 'docs/guides/admin-api.md'), 'utf8');
   const cluster = await start('npm start');
   assert.equal(existsSync(join(directory, 'data', 'pm-1')), false);
-  const said = await followPage(page);
+  const output = await followPage(page);
   for (const expected of [/node-2 .* is down/, /AdminService\/GetCluster/, /"leaderNodeId"/])
-    assert.match(said, expected);
-  const [board] = /http:\S+\/board\//.exec(page)!;
-  assert.match(await (await fetch(board)).text(), /<title>Talus/);
-  const { nodes } = (await (await fetch(`${board}api/overview`)).json()) as Overview;
+    assert.match(output, expected);
+  const [dashboardUrl] = /http:\S+\/board\//.exec(page)!;
+  assert.match(await (await fetch(dashboardUrl)).text(), /<title>Talus/);
+  const { nodes } = (await (await fetch(`${dashboardUrl}api/overview`)).json()) as Overview;
   assert.deepEqual(
     nodes.map(({ state }) => state),
     ['up', 'down', 'up'],
@@ -61,14 +64,14 @@ async function firstScreen(): Promise<void> {
 
   await start('npm start');
   shell('kill -9 $(cat data/node-1/pid)');
-  await eventually('the others manage', () =>
+  await eventually('the other nodes have taken over', () =>
     /node-1 .* down [\s\S]*every slot has a leader/.test(shell('npx talus status')),
   );
   assert.match(shell('npx talus table create orders'), /orders created/);
   assert.equal(shell('redis-cli -p 9222 get greeting'), 'hello\n');
 }
 
-async function releasedDirectory(program: string): Promise<void> {
+async function openReleasedDirectory(program: string): Promise<void> {
   const released = await start(`exec node ${program} start`);
   shell('redis-cli -p 9221 set greeting hello');
   const clusterId = (): string => JSON.parse(shell('npx talus status --json')).clusterId;
@@ -80,5 +83,5 @@ async function releasedDirectory(program: string): Promise<void> {
   assert.equal(shell('redis-cli -p 9223 get greeting'), 'hello\n');
 }
 
-await (process.argv[2] === undefined ? firstScreen() : releasedDirectory(process.argv[2]));
+await (process.argv[2] === undefined ? runQuickStart() : openReleasedDirectory(process.argv[2]));
 process.exit(0);

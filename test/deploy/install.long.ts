@@ -1,6 +1,6 @@
 /**
- * The package installed as users install it, in empty folders and without root's rights: what the README's first screen shows, and what
- * programs may import.
+ * Installs the package as users do, in empty directories and without root. Tests the README's quick start and
+ * the package's exports.
  */
 import assert from 'node:assert/strict';
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
@@ -9,7 +9,7 @@ import { after, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { freePorts } from '../../testkit/ports.js';
-import { bareClone, Installation, packedInto, writeInto } from './installation.js';
+import { bareClone, Installation, packInto, writeInto } from './installation.js';
 
 const installation = new Installation();
 after(() => installation.end());
@@ -27,22 +27,22 @@ await cluster.stop();
 console.log(JSON.stringify(names));
 `;
 
-test('from a tarball: the first screen of the README', async () => {
+test("the README's quick start works after installing from a tarball", async () => {
   const directory = installation.ownDirectory('tarball');
-  installation.run(directory, 'npm', 'install', packedInto(directory));
+  installation.run(directory, 'npm', 'install', packInto(directory));
 
-  // Node 1 to 3, their cluster, peer and HTTP ports, and PM behind them.
+  // The RESP, cluster, peer and HTTP ports of three nodes, followed by PM's ports.
   const port = await freePorts(
     [0, 100, 200, 400].flatMap((offset) => [offset, offset + 1, offset + 2]).concat(500, 501),
   );
   const pm = `${port + 500}`;
   await installation.start(directory, 'ready', 'npx', 'talus', 'start', '--port', `${port}`, '--pm-port', pm);
-  const redis = (node: number, ...words: readonly string[]): string =>
-    installation.run(directory, 'redis-cli', '-p', `${port + node - 1}`, ...words).trim();
+  const redis = (node: number, ...args: readonly string[]): string =>
+    installation.run(directory, 'redis-cli', '-p', `${port + node - 1}`, ...args).trim();
   assert.equal(redis(1, 'set', 'greeting', 'hello'), 'OK');
   assert.equal(redis(3, 'get', 'greeting'), 'hello');
   process.kill(Number(readFileSync(join(directory, 'data', 'node-2', 'pid'), 'utf8')), 'SIGKILL');
-  // What is on its way to a node in the moment of its death is `UNCERTAIN`, and nobody types that fast.
+  // A request sent just as a node dies would be `UNCERTAIN`. A person does not type that fast.
   await sleep(1000);
   assert.equal(redis(1, 'incr', 'visits'), '1');
   assert.match(
@@ -51,7 +51,7 @@ test('from a tarball: the first screen of the README', async () => {
   );
 });
 
-test('a program in TypeScript starts a cluster and asks it', () => {
+test('a TypeScript program can start a cluster and query it', () => {
   const directory = join(installation.directory, 'tarball');
   writeInto(directory, 'package.json', '{ "type": "module", "dependencies": { "talus": "*" } }');
   writeInto(directory, 'program.ts', PROGRAM);
@@ -71,13 +71,13 @@ test('a program in TypeScript starts a cluster and asks it', () => {
   assert.equal(installation.run(directory, process.execPath, 'out/program.js').trim(), '["default"]');
 });
 
-test('from a git address: built on the way', () => {
+test('installing from a Git URL builds the package', () => {
   const directory = installation.ownDirectory('git');
   installation.run(directory, 'npm', 'install', `git+file://${repository}`);
   assert.match(installation.run(directory, 'npx', 'talus', '--version'), /^\d+\.\d+\.\d+$/m);
 });
 
-test('a checkout without development dependencies: built by a borrowed compiler', () => {
+test('a checkout without development dependencies is built with a temporary compiler', () => {
   const directory = installation.ownDirectory('checkout');
   installation.run(directory, 'git', 'clone', '--quiet', repository, '.');
   installation.run(directory, 'npm', 'ci', '--omit=dev');

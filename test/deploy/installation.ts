@@ -1,5 +1,6 @@
 /**
- * A folder in which an ordinary user installs the package and runs it, as README and docs/guides/install.md say.
+ * A directory in which an unprivileged user installs and runs the package, as described in the README and
+ * docs/guides/install.md.
  */
 import { spawnSync } from 'node:child_process';
 import { chownSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -8,7 +9,10 @@ import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { Child, runSync } from '../../testkit/child.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 
-/** Whom root becomes: nobody, who owns nothing and may write nowhere else. Others stay who they are. */
+/**
+ * When the tests run as root, commands run as `nobody`, who cannot write anywhere else. Other users keep
+ * their identity.
+ */
 const NOBODY = 65_534;
 /** A command may have to install and build the package first. */
 const START_TIMEOUT_MS = 900_000;
@@ -24,7 +28,7 @@ export class Installation {
     if (isRoot) chownSync(this.directory, NOBODY, NOBODY);
   }
 
-  /** Below the folder, the user's own. */
+  /** Creates a subdirectory that the user owns. */
   ownDirectory(name: string): string {
     const path = join(this.directory, name);
     mkdirSync(path);
@@ -32,17 +36,22 @@ export class Installation {
     return path;
   }
 
-  /** What it printed; throws with all of it where the command fails. */
-  run(directory: string, command: string, ...words: readonly string[]): string {
-    return runSync(command, words, this.how(directory));
+  /** Runs a command and returns its output. Throws with the full output if it fails. */
+  run(directory: string, command: string, ...args: readonly string[]): string {
+    return runSync(command, args, this.spawnOptions(directory));
   }
 
-  /** Resolves once it has printed `word`; `end` stops it. */
-  async start(directory: string, word: string, command: string, ...words: readonly string[]): Promise<void> {
+  /** Starts a command and resolves once it has printed `readyText`. `end` stops it. */
+  async start(
+    directory: string,
+    readyText: string,
+    command: string,
+    ...args: readonly string[]
+  ): Promise<void> {
     // In a process group, because npx starts the command through a shell and does not forward signals.
-    const child = new Child([command, ...words], { ...this.how(directory), detached: true });
+    const child = new Child([command, ...args], { ...this.spawnOptions(directory), detached: true });
     this.running.push(child);
-    await child.waitFor(() => child.output.includes(word), START_TIMEOUT_MS);
+    await child.waitFor(() => child.output.includes(readyText), START_TIMEOUT_MS);
   }
 
   async end(): Promise<void> {
@@ -50,32 +59,35 @@ export class Installation {
     rmSync(this.directory, { recursive: true, force: true });
   }
 
-  private how(cwd: string) {
+  private spawnOptions(cwd: string) {
     const { PATH, NODE_EXTRA_CA_CERTS } = process.env;
     return { cwd, env: { PATH, NODE_EXTRA_CA_CERTS, HOME: this.home }, ...identity };
   }
 }
 
-/** The checkout as it is, changes that are not committed too, as a bare repository that `installation` owns. */
+/**
+ * Creates a bare repository, owned by the installation's user, with the current checkout including
+ * uncommitted changes.
+ */
 export function bareClone(installation: Installation): string {
   const bare = join(installation.directory, 'talus.git');
   const env = { ...process.env, GIT_INDEX_FILE: join(installation.directory, 'index') };
-  const git = (...words: readonly string[]) => runSync('git', words, { cwd: packageRoot(), env }).trim();
+  const git = (...args: readonly string[]) => runSync('git', args, { cwd: packageRoot(), env }).trim();
   git('read-tree', 'HEAD');
   git('add', '--all');
-  const who = ['-c', 'user.name=test', '-c', 'user.email=test@localhost'];
-  const commit = git(...who, 'commit-tree', git('write-tree'), '-m', 'The checkout as it is');
+  const authorArgs = ['-c', 'user.name=test', '-c', 'user.email=test@localhost'];
+  const commit = git(...authorArgs, 'commit-tree', git('write-tree'), '-m', 'The checkout as it is');
   git('init', '--quiet', '--bare', '--initial-branch=main', bare);
   git('push', '--quiet', bare, `${commit}:refs/heads/main`);
-  // Git trusts no repository that somebody else owns.
+  // Git does not trust a repository that another user owns.
   if (isRoot) spawnSync('chown', ['-R', `${NOBODY}:${NOBODY}`, bare]);
   return bare;
 }
 
-/** The package as `npm pack` makes it, in a folder of the installation. */
-export function packedInto(directory: string): string {
-  const words = ['pack', '--silent', '--pack-destination', directory];
-  const stdout = runSync('npm', words, { cwd: packageRoot() });
+/** Runs `npm pack` into the directory and returns the path of the tarball. */
+export function packInto(directory: string): string {
+  const args = ['pack', '--silent', '--pack-destination', directory];
+  const stdout = runSync('npm', args, { cwd: packageRoot() });
   return `./${stdout.trim().split('\n').at(-1)}`;
 }
 

@@ -1,5 +1,6 @@
 /**
- * As much of Kubernetes' API, on loopback, as Helm needs to look objects up while it renders a chart: which kinds there are, and objects by name.
+ * A loopback mock of the part of the Kubernetes API that Helm needs for lookups while it renders a chart:
+ * resource discovery and objects by name.
  */
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
@@ -16,12 +17,12 @@ const KINDS: Readonly<Record<string, readonly string[]>> = {
   'policy/v1': ['PodDisruptionBudget'],
 };
 
-/** Helm marks what it installs with these, and refuses to change objects without them. */
+/** Helm adds these annotations to the objects it installs, and does not modify objects without them. */
 const OWNER = { 'meta.helm.sh/release-name': 'shop', 'meta.helm.sh/release-namespace': 'data' };
 
 const pluralOf = (kind: string): string => `${kind.toLowerCase()}s`;
 
-/** Serves `objects` in namespace `data`. Resolves with the path of a kubeconfig file that leads to it. */
+/** Serves `objects` in the namespace `data`. Resolves with the path of a kubeconfig file for this server. */
 export async function serveObjects(
   context: TestContext,
   objects: readonly KubernetesObject[],

@@ -15,7 +15,10 @@ interface Section {
   readonly title: string;
   /** The lines of its code blocks, without comments. */
   readonly commands: readonly string[];
-  /** The `talus` commands that its text mentions, which may lack their arguments. Optional arguments in brackets are left out. */
+  /**
+   * The `talus` commands that its text mentions, which may lack their arguments. Optional arguments in
+   * brackets are left out.
+   */
   readonly mentions: readonly string[];
 }
 
@@ -49,7 +52,9 @@ export function parseSections(page: string): readonly Section[] {
 export function findCommand(sections: readonly Section[], { section, quoted, typed }: Quote): string {
   if (quoted === undefined) return typed ?? '';
   const commands = sections.find(({ title }) => title === section)?.commands ?? [];
-  const command = commands.find((one) => one === quoted) ?? commands.find((one) => one.startsWith(quoted));
+  const command =
+    commands.find((candidate) => candidate === quoted) ??
+    commands.find((candidate) => candidate.startsWith(quoted));
   assert.ok(command !== undefined, `section "${section}" has no command that begins with: ${quoted}`);
   return command;
 }
@@ -61,15 +66,18 @@ export function findYaml(name: string): string {
   return block[2]!;
 }
 
-/** Lists the sections, commands and mentioned commands that no step runs. `exempt` sections need no step unless they have commands. */
+/**
+ * Lists the sections, commands and mentioned commands that no step runs. `exempt` sections need no step
+ * unless they have commands.
+ */
 export function findUntested(page: string, steps: readonly Quote[], exempt: readonly string[]): string[] {
   const sections = parseSections(page);
   const allRun = steps.map((step) => `${findCommand(sections, step).replaceAll("'", '')} `);
   return sections.flatMap(({ title, commands, mentions }) => {
-    const own = steps.filter(({ section }) => section === title);
-    const run = own.map((step) => findCommand(sections, step));
+    const sectionSteps = steps.filter(({ section }) => section === title);
+    const run = sectionSteps.map((step) => findCommand(sections, step));
     const untested = [
-      ...(own.length === 0 && !exempt.includes(title) ? ['the whole section'] : []),
+      ...(sectionSteps.length === 0 && !exempt.includes(title) ? ['the whole section'] : []),
       ...commands.filter((command) => !run.includes(command)),
       ...mentions.filter((mention) => !allRun.some((command) => command.includes(`${mention} `))),
     ];

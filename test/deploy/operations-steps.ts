@@ -1,6 +1,7 @@
 /**
- * The steps that run the guides listed in operations-page.ts. `quote` takes a command from a code block of the current section, given its beginning. `type` runs a command
- * that the text only mentions, or one that checks a result. A procedure that is added to the page needs steps here.
+ * The steps that run the guides listed in operations-page.ts. `quote` takes a command from a code block of
+ * the current section, given its beginning. `type` runs a command that the text only mentions, or one that
+ * checks a result. A procedure that is added to the page needs steps here.
  */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
@@ -22,9 +23,9 @@ type Step = Action & Quote;
 
 /** Sections that describe behavior instead of a procedure, with the test that provokes it. */
 export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
-  'PM cannot write to etcd': 'pm/etcd-trouble.long.ts',
+  'PM cannot write to etcd': 'pm/etcd-failures.long.ts',
   'A disk is full': 'cluster/full-disk.long.ts',
-  'A disk was rolled back': 'cluster/identity.long.ts',
+  'A disk was rolled back': 'cluster/node-identity.long.ts',
   'A node was down for a long time': 'cluster/snapshot.test.ts',
   'An async table failed over': 'cluster/async-failover.test.ts',
   'A node runs out of memory': 'cluster/memory.long.ts',
@@ -32,7 +33,7 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   'Versions and feature levels': 'cluster/upgrade.test.ts',
   Downgrading: 'cluster/upgrade.test.ts',
   'Access control': 'cluster/secrets.long.ts',
-  Sizing: 'cluster/places.long.ts',
+  Sizing: 'cluster/placement-options.long.ts',
 };
 
 const PASSWORD = 'first-password';

@@ -1,11 +1,14 @@
-/** Runs every procedure of the operator's guides as it is written there, on machines that are network and mount namespaces. Needs root. */
+/**
+ * Runs every procedure of the operator's guides as it is written there, on machines that are network and
+ * mount namespaces. Needs root.
+ */
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'node:test';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { reasonNoNamespaces } from '../../testkit/namespaces.js';
-import { runApart } from './machines.js';
+import { runIsolated } from './machines.js';
 import { findUntested, PAGE, parseSections } from './operations-page.js';
 import { SCENARIOS, TESTED_ELSEWHERE } from './operations-steps.js';
 
@@ -41,5 +44,5 @@ test('a new section, a new command and a newly mentioned command are reported as
 
 for (const name of Object.keys(SCENARIOS))
   test(`the operations guide runs as written: ${name}`, { skip: reasonNoNamespaces(false) ?? false }, () => {
-    runApart('operations-main.js', name);
+    runIsolated('operations-main.js', name);
   });

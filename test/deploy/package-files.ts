@@ -1,6 +1,4 @@
-/**
- * What `npm pack` would put into the package, as built; and who imports what in it.
- */
+/** Lists the files that `npm pack` would include, and the imports between them. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
@@ -10,11 +8,14 @@ interface Listing {
   readonly files: readonly { readonly path: string }[];
 }
 
-/** Paths below the package's root. Nothing is built for it: what the build left is what is looked at. */
+/**
+ * Returns the paths relative to the package root. It does not build, so it reflects the existing build
+ * output.
+ */
 export function packedFiles(): readonly string[] {
-  const words = ['pack', '--dry-run', '--json', '--ignore-scripts'];
-  const text = execFileSync('npm', words, { cwd: packageRoot(), encoding: 'utf8', stdio: 'pipe' });
-  // npm answers with a list or, from version 12 on, with an object by package name.
+  const args = ['pack', '--dry-run', '--json', '--ignore-scripts'];
+  const text = execFileSync('npm', args, { cwd: packageRoot(), encoding: 'utf8', stdio: 'pipe' });
+  // npm returns a list or, since version 12, an object keyed by package name.
   const [listing] = Object.values(JSON.parse(text) as Record<string, Listing>);
   return listing!.files.map(({ path }) => path);
 }
@@ -28,7 +29,7 @@ export interface Reference {
 const IMPORT =
   /\bfrom\s*['"]([^'"\n]+)['"]|\b(?:import|require)\(\s*['"]([^'"\n]+)['"]\s*\)|^import ['"]([^'"\n]+)['"]/gm;
 
-/** Of compiled code and its declarations; Node's own modules are left out. */
+/** Returns the imports of a compiled file or declaration file, excluding Node.js built-in modules. */
 export function referencesOf(path: string): readonly Reference[] {
   const text = readFileSync(join(packageRoot(), path), 'utf8').replace(/^\s*(\/\/|\/?\*).*$/gm, '');
   return [...text.matchAll(IMPORT)]

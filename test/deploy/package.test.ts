@@ -1,5 +1,5 @@
 /**
- * The npm package holds what it needs to run, and nothing of what only a checkout needs.
+ * Checks that the npm package contains everything it needs to run, and nothing that only a checkout needs.
  */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -17,11 +17,11 @@ interface Manifest {
 
 const manifest = JSON.parse(readFileSync(join(packageRoot(), 'package.json'), 'utf8')) as Manifest;
 const files = packedFiles();
-/** The board's page is one bundle, which imports nothing. */
+/** The dashboard is a single bundle without imports. */
 const scripts = files.filter((path) => path.endsWith('.js') && !path.startsWith('dist/board/'));
 const declarations = files.filter((path) => path.endsWith('.d.ts'));
 
-test('every source file ships compiled, with the service definitions it reads', () => {
+test('the package contains every compiled source file and the proto files', () => {
   const listed = (directory: string, end: string): string[] =>
     (readdirSync(join(packageRoot(), directory), { recursive: true }) as string[]).filter((name) =>
       name.endsWith(end),
@@ -45,25 +45,25 @@ test('every source file ships compiled, with the service definitions it reads', 
   );
 });
 
-test('no tests, benches, sources or maps of them', () => {
-  const places =
+test('the package contains no tests, benchmarks, sources or source maps', () => {
+  const allowedPaths =
     /^(bin|deploy|docs|proto|dist\/(src|board))\/|^(package\.json|LICENSE|(README|CHANGELOG)\.md)$/;
-  const strange = files.filter(
+  const unexpected = files.filter(
     (path) =>
-      !places.test(path) || path.endsWith('.map') || (path.endsWith('.ts') && !path.endsWith('.d.ts')),
+      !allowedPaths.test(path) || path.endsWith('.map') || (path.endsWith('.ts') && !path.endsWith('.d.ts')),
   );
-  assert.deepEqual(strange, []);
+  assert.deepEqual(unexpected, []);
 });
 
-test('whatever a shipped file imports ships, too, or is a dependency', () => {
+test('every import of a shipped file is shipped too or is a dependency', () => {
   const missing = [...scripts, ...declarations]
     .flatMap(referencesOf)
     .filter(({ to }) => !files.includes(to) && !(to in manifest.dependencies))
     .map(({ from, to }) => `${from} -> ${to}`);
-  assert.deepEqual(missing, [], 'a missing .d.ts belongs into `files` of package.json');
+  assert.deepEqual(missing, [], 'add the missing .d.ts to `files` in package.json');
 });
 
-test('the only types are those that programs reach', () => {
+test('the package contains only the type declarations that are reachable from its entry point', () => {
   const entry = manifest.exports['.'].types.replace('./', '');
   const reached = new Set([entry]);
   for (const path of reached) {

@@ -1,6 +1,7 @@
 /**
- * The program of service.long.ts. /etc, /home and /var/lib are private to it. No systemd runs here: `systemd-analyze` checks each unit, and `setpriv`
- * starts it with the user and the capabilities that it names.
+ * The program of service.long.ts. /etc, /home and /var/lib are private to it. No systemd runs here:
+ * `systemd-analyze` checks each unit, and `setpriv` starts it with the user and the capabilities that it
+ * names.
  */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -26,7 +27,7 @@ function shell(command: string, exitCode = 0): string {
 }
 
 /** Runs the command until the node serves clients, then runs `redisCommand` and stops the node. */
-async function askNode(command: string, port: number, redisCommand: string): Promise<string> {
+async function runAndQuery(command: string, port: number, redisCommand: string): Promise<string> {
   const env = { PATH: process.env.PATH };
   const child = new Child(['sh', '-c', `exec ${command}`], { cwd: '/', env, detached: true });
   await child.waitFor(async () =>
@@ -45,9 +46,9 @@ function commandOf(unit: string): string {
   if (spawnSync('systemd-analyze', ['--version']).status === 0)
     assert.doesNotMatch(shell(`systemd-analyze verify ${UNITS}/${unit}.service`), /talus/);
   assert.ok(Number(settingOf(unit, 'StartLimitIntervalSec')) > 0, 'systemd gives up eventually');
-  const kept = settingOf(unit, 'CapabilityBoundingSet')!.toLowerCase().replace('cap_', ',+');
+  const retainedCapabilities = settingOf(unit, 'CapabilityBoundingSet')!.toLowerCase().replace('cap_', ',+');
   const identity = `--reuid=${settingOf(unit, 'User') ?? 0} --regid=${settingOf(unit, 'Group') ?? 0}`;
-  return `setpriv ${identity} --clear-groups --inh-caps=-all --bounding-set=-all${kept} ${settingOf(unit, 'ExecStart')}`;
+  return `setpriv ${identity} --clear-groups --inh-caps=-all --bounding-set=-all${retainedCapabilities} ${settingOf(unit, 'ExecStart')}`;
 }
 
 makeNetwork([]);
@@ -65,19 +66,19 @@ assert.match(
 assert.equal(existsSync(ALICES_DATA), false);
 
 // The hint turns the user's existing node into a service. A plain `sudo` does not create a second cluster.
-assert.equal(await askNode(`${as('alice')} ${TALUS} init`, 9221, 'set owner alice'), 'OK');
+assert.equal(await runAndQuery(`${as('alice')} ${TALUS} init`, 9221, 'set owner alice'), 'OK');
 const [, hinted] = /Run: sudo (.*)/.exec(shell(`${as('alice')} ${TALUS} init --service`, 1)) ?? [];
 assert.match(shell(`SUDO_UID=${uid} ${TALUS} init --service`, 1), /you already have a node in \/home\/alice/);
 assert.match(shell(`SUDO_UID=${uid} ${hinted}`), /enable --now talus$/m);
 assert.equal(existsSync('/var/lib/talus/keys'), false);
 assert.equal(settingOf('talus', 'User'), uid);
-assert.equal(await askNode(commandOf('talus'), 9221, 'get owner'), 'alice');
+assert.equal(await runAndQuery(commandOf('talus'), 9221, 'get owner'), 'alice');
 
 // Root's node gets a unit of its own, which can read the installation. Repeating the command keeps that unit.
 const second = `${TALUS} init --service --name second --port 9222 --manager-port 9302`;
 for (const _attempt of [1, 2])
   assert.match(shell(second), /enable --now talus-second\n.*CAP_DAC_READ_SEARCH/);
-assert.equal(await askNode(commandOf('talus-second'), 9222, 'exists owner'), '0');
+assert.equal(await runAndQuery(commandOf('talus-second'), 9222, 'exists owner'), '0');
 assert.match(settingOf('talus', 'ExecStart')!, /\/home\/alice\/\.local/);
 
 // A service that could not start is not installed.

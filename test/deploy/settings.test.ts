@@ -1,6 +1,6 @@
 /**
- * What `deploy/` tells the processes is what they understand: each file is read as the process would read it, so a setting that was renamed,
- * a value out of its bounds, a port that moved or an old version is found here.
+ * Checks the files in `deploy/` by loading each as the process would. This detects renamed settings,
+ * out-of-range values, changed ports and outdated versions.
  */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -18,7 +18,7 @@ import { environmentName, loadConfig } from '../../src/runtime/config.js';
 const DEPLOY = join(packageRoot(), 'deploy');
 const read = (...path: readonly string[]): string => readFileSync(join(DEPLOY, ...path), 'utf8');
 
-/** Beside what the settings say: leaderships are handed over before, and files are closed after. */
+/** Time needed in addition to the drain settings, to transfer leaderships before and close files after. */
 const STOP_MARGIN_MS = 10_000;
 const stopMs = ({ drainNoticeMs, drainTimeoutMs }: NodeConfig): number =>
   drainNoticeMs + drainTimeoutMs + STOP_MARGIN_MS;
@@ -27,7 +27,7 @@ const defaults = loadConfig(nodeConfigSchema, {});
 const ports = resolvePorts(defaults);
 const pmPort = loadConfig(pmConfigSchema, {}).port;
 
-test('no file of deploy names a variable that is no setting', () => {
+test('every TALUS_ variable in deploy/ is a known setting', () => {
   const known = new Set(
     [nodeConfigSchema, pmConfigSchema].flatMap((schema: z.ZodObject) =>
       Object.keys(schema.shape).flatMap((key) => [environmentName(key), environmentName(`${key}File`)]),
@@ -44,7 +44,7 @@ test('no file of deploy names a variable that is no setting', () => {
   );
 });
 
-test('systemd waits for a node longer than it drains', () => {
+test("systemd's stop timeout exceeds the drain time", () => {
   for (const unit of ['talus-node@.service', 'talus-pm.service']) {
     const seconds = Number(/^TimeoutStopSec=(\d+)$/m.exec(read('systemd', unit))?.[1]);
     assert.ok(seconds * 1000 >= stopMs(defaults), `${unit}: ${seconds} s`);
@@ -68,7 +68,7 @@ function envOf({ environment }: Service): Record<string, string> {
   return Object.fromEntries(Object.entries(environment).map(([name, value]) => [name, filled(value)]));
 }
 
-test('the containers of the compose file understand their settings, and name each other as they name themselves', () => {
+test('the containers of the compose file have valid settings and consistent addresses', () => {
   const services = Object.entries(servicesIn('compose.yaml'));
   const managers = services.map(([name]) => `${name}:${pmPort}`);
   for (const [at, [name, service]] of services.entries()) {
@@ -81,7 +81,7 @@ test('the containers of the compose file understand their settings, and name eac
   }
 });
 
-test('the containers of the compose file with a PM understand their settings, and find each other', () => {
+test('the containers of the compose file with a separate PM have valid settings and consistent addresses', () => {
   const { pm, ...nodes } = servicesIn('compose.pm.yaml');
   const pmConfig = loadConfig(pmConfigSchema, { env: envOf(pm!) });
   assert.deepEqual(pm!.command, ['pm']);
@@ -96,7 +96,7 @@ test('the containers of the compose file with a PM understand their settings, an
   }
 });
 
-test('the image says which ports there are, and asks for the health of either process', () => {
+test('the image exposes the default ports and has a health check for both node and PM', () => {
   const image = read('docker', 'Dockerfile');
   const exposed = /^EXPOSE (.*)$/m.exec(image)![1]!.split(' ').map(Number);
   assert.deepEqual(exposed, [ports.resp, ports.cluster, ports.peer, ports.http, pmPort, pmPort + 1]);
@@ -104,7 +104,7 @@ test('the image says which ports there are, and asks for the health of either pr
   assert.ok(image.includes(`--tag talus:${packageVersion()}`), 'the line that builds it');
 });
 
-test('the image is built from all folders that the build reads', () => {
+test('the build context of the image includes every directory that the build reads', () => {
   const { scripts } = JSON.parse(read('..', 'package.json')) as { scripts: Record<string, string> };
   const bundled = [...scripts['build:board']!.matchAll(/ (\w+)\/[\w.]+/g)].map(([, directory]) => directory);
   const copied = read('docker', 'Dockerfile.dockerignore').split('\n');
@@ -113,12 +113,12 @@ test('the image is built from all folders that the build reads', () => {
     assert.ok(copied.includes(`!${directory}`), directory);
 });
 
-test("the chart's values are settings, and its version is the package's", () => {
+test("the chart's values are valid settings, and its version matches the package", () => {
   const chart = parse(read('helm', 'talus', 'Chart.yaml')) as { version: string; appVersion: string };
   assert.deepEqual([chart.version, chart.appVersion], [packageVersion(), packageVersion()]);
   const values = parse(read('helm', 'talus', 'values.yaml')) as Record<'node' | 'pm', { config: object }>;
   const file = 'values.yaml';
   const node = loadConfig(nodeConfigSchema, { file, text: JSON.stringify(values.node.config) });
-  assert.deepEqual(resolvePorts(node), ports, 'the templates count on the usual ports');
+  assert.deepEqual(resolvePorts(node), ports, 'the templates assume the default ports');
   loadConfig(pmConfigSchema, { file, text: JSON.stringify(values.pm.config) });
 });

@@ -1,4 +1,4 @@
-/** Faults reach the processes they are meant for, and nothing that was started stays behind. */
+/** Tests that faults reach the intended processes, and that the harness leaves no process running. */
 import assert from 'node:assert/strict';
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,13 +9,13 @@ import { Cluster } from '../../jepsen-style/cluster.js';
 import { readHistory } from '../../jepsen-style/history.js';
 import { Nemesis } from '../../jepsen-style/nemesis.js';
 import { Recorder } from '../../jepsen-style/recorder.js';
-import { serves } from '../../jepsen-style/topology.js';
+import { isServing } from '../../jepsen-style/topology.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { isAlive, waitUntil } from '../../testkit/processes.js';
 
 const STAND_IN = fileURLToPath(new URL('./stand-in.js', import.meta.url));
 
-async function clusterOf(t: TestContext, program = STAND_IN) {
+async function launchCluster(t: TestContext, program = STAND_IN) {
   const directory = temporaryDirectory();
   const cluster = await Cluster.prepare({ directory, nodes: 3, metadata: undefined, program });
   t.after(async () => {
@@ -26,8 +26,8 @@ async function clusterOf(t: TestContext, program = STAND_IN) {
   return { cluster, directory, pidOf };
 }
 
-test('strikes kill and restart the processes, and the history names them', async (t) => {
-  const { cluster, directory, pidOf } = await clusterOf(t);
+test('faults kill and restart processes, and are recorded in the history', async (t) => {
+  const { cluster, directory, pidOf } = await launchCluster(t);
   await cluster.start();
   const before = ['node-1', 'node-2', 'node-3', 'pm-1'].map(pidOf);
   const recorder = new Recorder(join(directory, 'history.ndjson'));
@@ -41,7 +41,7 @@ test('strikes kill and restart the processes, and the history names them', async
   recorder.close();
   assert.deepEqual(before.map(isAlive), [false, false, false, true]);
   assert.deepEqual(cluster.running, [1, 2, 3]);
-  assert.deepEqual(await cluster.silentNodes(), []);
+  assert.deepEqual(await cluster.unresponsiveNodes(), []);
   assert.deepEqual(cluster.crashes, []);
   const { faults } = await readHistory(recorder.path);
   assert.deepEqual(
@@ -58,12 +58,12 @@ test('strikes kill and restart the processes, and the history names them', async
   assert.deepEqual(after.map(isAlive), [false, false, false, false]);
 });
 
-test('strikes wait for slow clients, so that the run is valid', async (t) => {
-  const { cluster, directory } = await clusterOf(t);
+test('the nemesis waits for slow clients, so that the run is valid', async (t) => {
+  const { cluster, directory } = await launchCluster(t);
   await cluster.start();
   const recorder = new Recorder(join(directory, 'history.ndjson'));
   const read = { process: recorder.newProcess(), node: 1, f: 'read', key: 'k' };
-  // Three of its operations take longer than the shortest quiet after a strike.
+  // Three operations of this client take longer than the minimum pause after a fault.
   const client = setInterval(() => {
     recorder.invoke(read.process, read.node, read.f, read.key, null);
     recorder.complete('ok', read, null);
@@ -77,8 +77,8 @@ test('strikes wait for slow clients, so that the run is valid', async (t) => {
   assert.equal(verdict, 'pass', summary);
 });
 
-test('a process that ends by itself is a crash, one that the harness ends is not', async (t) => {
-  const { cluster, pidOf } = await clusterOf(t);
+test('an unexpected exit is reported as a crash, but a kill by the harness is not', async (t) => {
+  const { cluster, pidOf } = await launchCluster(t);
   await cluster.start();
   await cluster.kill('node-1');
   process.kill(pidOf('node-2'), 'SIGKILL');
@@ -88,18 +88,18 @@ test('a process that ends by itself is a crash, one that the harness ends is not
   assert.deepEqual(cluster.running, [3]);
 });
 
-test('a paused process is silent and comes back as it was', async (t) => {
-  const { cluster, pidOf } = await clusterOf(t);
+test('a paused process does not reply, and keeps its pid when it resumes', async (t) => {
+  const { cluster, pidOf } = await launchCluster(t);
   await cluster.start();
   const pid = pidOf('node-3');
   cluster.pause('node-3');
-  assert.equal(await serves(cluster.nodes[2]!), false);
+  assert.equal(await isServing(cluster.nodes[2]!), false);
   cluster.resume('node-3');
-  assert.deepEqual(await cluster.silentNodes(), []);
+  assert.deepEqual(await cluster.unresponsiveNodes(), []);
   assert.equal(pidOf('node-3'), pid);
 });
 
-test('a program that never gets ready is told with its last words', async (t) => {
-  const { cluster } = await clusterOf(t, '/nowhere/talus.js');
+test('a launcher that never becomes ready is reported with the end of its log', async (t) => {
+  const { cluster } = await launchCluster(t, '/nowhere/talus.js');
   await assert.rejects(cluster.start(), /not ready: it exited with 1[\s\S]*Cannot find module/);
 });

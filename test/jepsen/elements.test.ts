@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkElements } from '../../jepsen-style/checkers/elements.js';
-import { history, type Line } from './events.js';
+import { type EventSpec, history } from './events.js';
 
-const pushed = (process: number, elements: string, end: 'ok' | 'fail' | 'info'): Line[] => [
+const pushed = (process: number, elements: string, end: 'ok' | 'fail' | 'info'): EventSpec[] => [
   [process, 'invoke', 'push', 'x:waiting:0', elements],
   [process, end, 'push', 'x:waiting:0', elements],
 ];
-const moved = (f: 'start' | 'finish', key: string, element: string): Line[] => [
+const moved = (f: 'start' | 'finish', key: string, element: string): EventSpec[] => [
   [8, 'invoke', f, key, null],
   [8, 'ok', f, key, element],
 ];
@@ -20,9 +20,9 @@ const OPERATIONS = [
   ...moved('finish', 'x:finished:0', 'a'),
 ];
 
-function check(waiting: string[], finished: string[], ...more: Line[]) {
+function check(waiting: string[], finished: string[], ...more: EventSpec[]) {
   const lists = JSON.stringify({ 'x:waiting:0': waiting, 'x:finished:0': finished });
-  const read: Line[] = [
+  const read: EventSpec[] = [
     [9, 'invoke', 'list', 'x', null],
     [9, 'ok', 'list', 'x', lists],
   ];

@@ -1,16 +1,16 @@
-/** Short hands for histories written down by hand. */
+/** Shorthand for writing histories in tests. */
 import {
+  buildHistory,
   type History,
   type HistoryEvent,
-  historyOf,
   NEMESIS_PROCESS,
   type Value,
 } from '../../jepsen-style/history.js';
 
 type Type = HistoryEvent['type'];
 
-/** One event, its `seq` given by its place in `history`. */
-export type Line = readonly [
+/** One event. Its `seq` is its position among the arguments of `history`. */
+export type EventSpec = readonly [
   process: number,
   type: Type,
   f: string,
@@ -19,8 +19,8 @@ export type Line = readonly [
   node?: number,
 ];
 
-export function history(...lines: readonly Line[]): History {
-  return historyOf(
+export function history(...lines: readonly EventSpec[]): History {
+  return buildHistory(
     lines.map(([process, type, f, key, value, node = 1], seq) => ({
       seq,
       process,
@@ -34,4 +34,4 @@ export function history(...lines: readonly Line[]): History {
   );
 }
 
-export const strike: Line = [NEMESIS_PROCESS, 'info', 'strike', '', 'kill-leader node-1'];
+export const faultEvent: EventSpec = [NEMESIS_PROCESS, 'info', 'strike', '', 'kill-leader node-1'];

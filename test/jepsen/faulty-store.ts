@@ -1,7 +1,8 @@
 /**
- * A little server of strings, numbers, lists and transactions that is honest, or lies in one named way now and then.
+ * A small in-memory server for strings, counters, lists and transactions. It either behaves correctly or
+ * regularly commits one chosen kind of error, which the harness must detect.
  *
- * It is what the harness must see through. It listens on several ports over one map, as nodes of a cluster do.
+ * It serves the same data on several ports, like the nodes of a cluster.
  */
 import { createServer, type Server, type Socket } from 'node:net';
 import { RespParser, type RespReply } from '../../testkit/resp-parser.js';
@@ -15,7 +16,7 @@ export type Fault =
   | 'half a transaction'
   | 'swapped reply';
 
-const LIE_EVERY = 7;
+const FAULT_EVERY = 7;
 
 export class FaultyStore {
   private readonly data = new Map<string, string>();
@@ -49,41 +50,41 @@ export class FaultyStore {
       parser.push(chunk);
       let replies = '';
       for (let next = parser.next(); next; next = parser.next())
-        replies += this.take(wordsOf(next), transaction);
+        replies += this.handle(requestArgs(next), transaction);
       socket.write(replies);
     });
   }
 
-  /** `transaction`: what stands since MULTI, with it. */
-  private take(words: string[], transaction: string[][]): string {
-    if (words[0] === 'EXEC') {
+  /** `transaction` holds the commands queued since MULTI, including MULTI itself. */
+  private handle(args: string[], transaction: string[][]): string {
+    if (args[0] === 'EXEC') {
       const [, ...commands] = transaction.splice(0);
-      const lies = this.fault === 'half a transaction' && ++this.commands % LIE_EVERY === 0;
+      const isFaulty = this.fault === 'half a transaction' && ++this.commands % FAULT_EVERY === 0;
       const replies = commands.map((command, at) =>
-        lies && at === 0 && /PUSH|BY/.test(command[0]!) ? ':1\r\n' : this.execute(command),
+        isFaulty && at === 0 && /PUSH|BY/.test(command[0]!) ? ':1\r\n' : this.execute(command),
       );
       return `*${replies.length}\r\n${replies.join('')}`;
     }
-    if (transaction.length === 0 && words[0] !== 'MULTI') return this.execute(words);
-    transaction.push(words);
+    if (transaction.length === 0 && args[0] !== 'MULTI') return this.execute(args);
+    transaction.push(args);
     return transaction.length === 1 ? '+OK\r\n' : '+QUEUED\r\n';
   }
 
   private execute([name = '', key = '', value = '']: string[]): string {
-    const lies = ++this.commands % LIE_EVERY === 0;
+    const isFaulty = ++this.commands % FAULT_EVERY === 0;
     switch (name) {
       case 'GET': {
-        const stale = lies && this.fault === 'stale read' ? this.older.get(key) : undefined;
-        if (lies && this.fault === 'swapped reply') return '+OK\r\n';
+        const stale = isFaulty && this.fault === 'stale read' ? this.older.get(key) : undefined;
+        if (isFaulty && this.fault === 'swapped reply') return '+OK\r\n';
         return bulk(stale ?? this.data.get(key));
       }
       case 'SET':
-        if (!(lies && this.fault === 'lost write')) this.put(key, value);
-        return lies && this.fault === 'refused, yet done' ? '-CLUSTERDOWN no leader\r\n' : '+OK\r\n';
+        if (!(isFaulty && this.fault === 'lost write')) this.put(key, value);
+        return isFaulty && this.fault === 'refused, yet done' ? '-CLUSTERDOWN no leader\r\n' : '+OK\r\n';
       case 'DEL':
         return `:${this.data.delete(key) ? 1 : 0}\r\n`;
       case 'INCR': {
-        const step = lies && this.fault === 'increment twice' ? 2 : 1;
+        const step = isFaulty && this.fault === 'increment twice' ? 2 : 1;
         const next = Number(this.data.get(key) ?? 0) + step;
         this.put(key, `${next}`);
         return `:${next}\r\n`;
@@ -111,7 +112,7 @@ export class FaultyStore {
   }
 }
 
-function wordsOf(request: RespReply): string[] {
+function requestArgs(request: RespReply): string[] {
   return request.kind === 'array' ? request.items.map((item) => (item.kind === 'bulk' ? item.text : '')) : [];
 }
 

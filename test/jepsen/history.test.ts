@@ -1,4 +1,4 @@
-/** What the recorder writes is what the judges read, and a history that breaks its own rules is refused. */
+/** Tests that recorded histories are read back unchanged, and that malformed histories are rejected. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import { Recorder } from '../../jepsen-style/recorder.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { history } from './events.js';
 
-test('operations survive the file, in the order in which they began', async (t) => {
+test('operations are read back from the file in order of invocation', async (t) => {
   const directory = temporaryDirectory(t);
   const recorder = new Recorder(join(directory, 'history.ndjson'));
   const [a, b] = [recorder.newProcess(), recorder.newProcess()];
@@ -37,7 +37,7 @@ test('operations survive the file, in the order in which they began', async (t) 
   assert.deepEqual(acknowledged, [2]);
 });
 
-test('a history larger than a chunk is whole and its times never go back', async (t) => {
+test('a history larger than one chunk is complete, and its timestamps never decrease', async (t) => {
   const directory = temporaryDirectory(t);
   const recorder = new Recorder(join(directory, 'history.ndjson'));
   const process = recorder.newProcess();
@@ -53,13 +53,13 @@ test('a history larger than a chunk is whole and its times never go back', async
   assert.equal((await readHistory(recorder.path)).operations.length, 5000);
 });
 
-test('an invoke without completion has an unknown fate', () => {
+test('an invoke without a completion has an unknown outcome', () => {
   const { operations } = history([0, 'invoke', 'write', 'k', 'v']);
   assert.equal(operations[0]!.outcome, 'unknown');
   assert.equal(operations[0]!.end, Infinity);
 });
 
-test('a process that may still have an operation under way can not begin another', () => {
+test('a process cannot invoke while its previous operation may still be in flight', () => {
   assert.throws(
     () => history([0, 'invoke', 'read', 'k', null], [0, 'invoke', 'read', 'k', null]),
     HistoryError,

@@ -1,15 +1,15 @@
 /**
- * The judge is judged: agreement with an oracle that tries everything, legal histories that must pass, and the
- * faults that a store may have, each of which must be caught.
+ * Tests of the linearizability checker: it must agree with a brute-force oracle, accept linearizable
+ * histories, and detect each kind of anomaly.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { minimise } from '../../jepsen-style/checkers/explain.js';
+import { minimize } from '../../jepsen-style/checkers/explain.js';
 import { checkKeys } from '../../jepsen-style/checkers/keys.js';
 import { checkLinearizable, type TimedAction } from '../../jepsen-style/checkers/linearizable.js';
 import { type RegisterAction, registerModel, type State } from '../../jepsen-style/checkers/models.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
-import { isLinearizableByTrial, legalHistory, randomHistory } from './oracle.js';
+import { isLinearizableByBruteForce, legalHistory, randomHistory } from './oracle.js';
 
 type Timed = TimedAction<RegisterAction>;
 
@@ -18,19 +18,19 @@ const write = (value: string): RegisterAction => ({ kind: 'write', value });
 const read = (found: State): RegisterAction => ({ kind: 'read', found });
 const verdictOf = (history: readonly Timed[]) => checkLinearizable(registerModel, history).kind;
 
-test('the search agrees with trying every order, on 10,000 small histories', () => {
+test('the search agrees with brute force on 10,000 small histories', () => {
   const random = seededRandom(1);
   const found = { legal: 0, illegal: 0 };
   for (let round = 0; round < 10_000; round++) {
     const history = randomHistory(random, 2 + random.below(6));
-    const expected = isLinearizableByTrial(registerModel, history) ? 'legal' : 'illegal';
+    const expected = isLinearizableByBruteForce(registerModel, history) ? 'legal' : 'illegal';
     assert.equal(verdictOf(history), expected, JSON.stringify(history));
     found[expected]++;
   }
   assert.ok(found.legal > 1000 && found.illegal > 1000, JSON.stringify(found));
 });
 
-test('the order of a legal verdict is a witness: legal step by step, and true to real time', () => {
+test('the returned linearization is legal at every step and respects real time', () => {
   const random = seededRandom(2);
   for (let round = 0; round < 200; round++) {
     const history = legalHistory(random, 60, 5, 0.05);
@@ -42,7 +42,7 @@ test('the order of a legal verdict is a witness: legal step by step, and true to
       const { action, start, end } = history[index]!;
       state = registerModel.step(state!, action);
       assert.notEqual(state, undefined);
-      assert.ok(end > latestStart, 'an operation stands after one that began when it had ended');
+      assert.ok(end > latestStart, 'an operation is ordered after one that started after it ended');
       latestStart = Math.max(latestStart, start);
     }
     const completed = history.flatMap(({ end }, index) => (end === Infinity ? [] : [index]));
@@ -51,7 +51,7 @@ test('the order of a legal verdict is a witness: legal step by step, and true to
   }
 });
 
-test('histories of the size that a run makes pass: 300 operations a key, 5 at a time, some unknown', () => {
+test('accepts realistic histories: 300 operations per key, 5 concurrent, some with unknown outcomes', () => {
   const random = seededRandom(3);
   const histories = new Map(
     Array.from({ length: 40 }, (_, key) => [`k${key}`, legalHistory(random, 300, 5, 0.03)]),
@@ -61,18 +61,18 @@ test('histories of the size that a run makes pass: 300 operations a key, 5 at a 
   assert.deepEqual(verdict.undecided, []);
 });
 
-test('a long history of one key stays cheap', () => {
+test('a long history of one key is decided within the budget', () => {
   assert.equal(verdictOf(legalHistory(seededRandom(4), 5000, 4, 0)), 'legal');
 });
 
-test('damaged histories are judged as the oracle judges them, and each kind of damage is caught', () => {
+test('agrees with brute force on corrupted histories, and detects each kind of corruption', () => {
   const random = seededRandom(5);
   for (const [name, corruption] of Object.entries(corruptions)) {
     let caught = 0;
     for (let round = 0; round < 1500; round++) {
       const corrupt = corruption(random, legalHistory(random, 7, 2, 0.1));
       if (!corrupt) continue;
-      const expected = isLinearizableByTrial(registerModel, corrupt) ? 'legal' : 'illegal';
+      const expected = isLinearizableByBruteForce(registerModel, corrupt) ? 'legal' : 'illegal';
       assert.equal(verdictOf(corrupt), expected, `${name}: ${JSON.stringify(corrupt)}`);
       if (expected === 'illegal') caught++;
     }
@@ -105,7 +105,7 @@ const corruptions: Record<string, (random: Random, history: readonly Timed[]) =>
       history.filter(({ action }) => action.kind === 'write'),
     );
     if (lost?.action.kind !== 'write') return undefined;
-    // The write is answered, and who reads last finds what was there before.
+    // The write is acknowledged, but the final read returns an earlier value.
     const last = Math.max(...history.map(({ start, end }) => (end === Infinity ? start : end)));
     return [...history, at(last + 1, last + 2, lost.action), at(last + 3, last + 4, read('before it'))];
   },
@@ -143,18 +143,18 @@ function pick<Item>(random: Random, items: readonly Item[]): Item | undefined {
   return items[random.below(Math.max(1, items.length))];
 }
 
-test('a write of unknown fate may appear late, but not vanish again', () => {
+test('a write with an unknown outcome may appear late, but must not disappear again', () => {
   const late = [at(0, Infinity, write('a')), at(1, 2, read(null)), at(3, 4, read('a'))];
   assert.equal(verdictOf(late), 'legal');
   assert.equal(verdictOf([...late, at(5, 6, read(null))]), 'illegal');
 });
 
-test('a spent budget is never taken for a verdict', () => {
+test('an exhausted budget yields an unknown verdict', () => {
   const verdict = checkLinearizable(registerModel, legalHistory(seededRandom(6), 300, 5, 0.05), 10);
   assert.equal(verdict.kind, 'unknown');
 });
 
-test('a failure is minimised to what contradicts itself', () => {
+test('a failing history is minimized to the conflicting operations', () => {
   const history = [...legalHistory(seededRandom(7), 100, 4, 0, false)];
   const last = Math.max(...history.map(({ end }) => end));
   history.push(
@@ -162,12 +162,12 @@ test('a failure is minimised to what contradicts itself', () => {
     at(last + 3, last + 4, write('y')),
     at(last + 5, last + 6, read('x')),
   );
-  const small = minimise(registerModel, history);
+  const small = minimize(registerModel, history);
   assert.equal(verdictOf(small), 'illegal');
   assert.deepEqual(new Set(small), new Set(history.slice(-3)));
 });
 
-test('renaming values and stretching time changes no verdict, dropping a read only ever weakens one', () => {
+test('stretching time preserves the verdict, and dropping reads keeps a history linearizable', () => {
   const random = seededRandom(8);
   for (let round = 0; round < 1000; round++) {
     const history = randomHistory(random, 6);

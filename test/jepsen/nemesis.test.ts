@@ -1,77 +1,77 @@
-/** The schedule is the seed's, and the command line means what it says. */
+/** Tests of the fault schedule and the command line options. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { planStrikes } from '../../jepsen-style/nemesis.js';
+import { planFaults } from '../../jepsen-style/nemesis.js';
 import { OptionError, parseOptions } from '../../jepsen-style/options.js';
 import { countLeaders } from '../../jepsen-style/topology.js';
 
-test('one seed, one schedule: six kills of a leader, then all at once, with quiet between', () => {
-  const strikes = planStrikes('kill', 42, 60_000);
-  assert.deepEqual(strikes, planStrikes('kill', 42, 60_000));
-  assert.notDeepEqual(strikes, planStrikes('kill', 43, 60_000));
+test('the seed determines the schedule: six leader kills, then a kill of all nodes, with pauses between', () => {
+  const faults = planFaults('kill', 42, 60_000);
+  assert.deepEqual(faults, planFaults('kill', 42, 60_000));
+  assert.notDeepEqual(faults, planFaults('kill', 43, 60_000));
   assert.deepEqual(
-    strikes.map((strike) => strike.kind),
+    faults.map((fault) => fault.kind),
     [...Array.from({ length: 6 }, () => 'kill-leader'), 'kill-all'],
   );
   for (const timeMs of [10_000, 60_000, 600_000]) {
-    const planned = planStrikes('kill', 42, timeMs);
+    const planned = planFaults('kill', 42, timeMs);
     planned.forEach(({ atMs, downMs }, index) => {
       const nextMs = planned[index + 1]?.atMs ?? timeMs;
       assert.ok(downMs > 0 && nextMs - atMs >= 1.5 * downMs, JSON.stringify(planned));
     });
   }
-  assert.deepEqual(planStrikes('none', 42, 60_000), []);
+  assert.deepEqual(planFaults('none', 42, 60_000), []);
 });
 
-test('a node sleeps long enough to be succeeded, as often as that fits', () => {
+test('pauses are long enough for an election, and are repeated as often as they fit', () => {
   for (const nemesis of ['pause', 'block'] as const) {
     const counts = [20_000, 60_000, 600_000].map((timeMs) => {
-      const strikes = planStrikes(nemesis, 5, timeMs);
-      for (const { kind, downMs } of strikes) {
+      const faults = planFaults(nemesis, 5, timeMs);
+      for (const { kind, downMs } of faults) {
         assert.equal(kind, `${nemesis}-leader`);
         assert.ok(downMs >= 5000 && downMs <= 7000, `${downMs} ms`);
       }
-      return strikes.length;
+      return faults.length;
     });
     assert.deepEqual(counts, [1, 3, 6]);
   }
   assert.deepEqual(
-    planStrikes('reset', 5, 60_000).map(({ kind }) => kind),
+    planFaults('reset', 5, 60_000).map(({ kind }) => kind),
     Array.from({ length: 6 }, () => 'reset-leader'),
   );
 });
 
-test('a mixed run has kills, pauses and partitions in turn, with quiet between', () => {
-  const strikes = planStrikes('mixed', 5, 600_000);
-  assert.equal(strikes.length, 30);
+test('a mixed run rotates through kills, pauses and partitions, with time to recover', () => {
+  const faults = planFaults('mixed', 5, 600_000);
+  assert.equal(faults.length, 30);
   assert.deepEqual(
-    strikes.slice(0, 4).map(({ kind }) => kind),
+    faults.slice(0, 4).map(({ kind }) => kind),
     ['kill-leader', 'pause-leader', 'part-leader', 'kill-leader'],
   );
-  for (const [at, { atMs, downMs }] of strikes.entries())
-    assert.ok((strikes[at + 1]?.atMs ?? 600_000) - atMs > 2 * downMs - 1000);
+  for (const [at, { atMs, downMs }] of faults.entries())
+    assert.ok((faults[at + 1]?.atMs ?? 600_000) - atMs > 2 * downMs - 1000);
 });
 
-test('as many leaders as asked for are severed and killed', () => {
-  const strikes = planStrikes('sever', 5, 160_000, 20);
+test('the sever nemesis plans the requested number of faults', () => {
+  const faults = planFaults('sever', 5, 160_000, 20);
   assert.deepEqual(
-    strikes.map(({ kind }) => kind),
+    faults.map(({ kind }) => kind),
     Array.from({ length: 20 }, () => 'sever-leader'),
   );
-  for (const { downMs } of strikes) assert.ok(downMs >= 300 && downMs <= 2500, `${downMs} ms`);
+  for (const { downMs } of faults) assert.ok(downMs >= 300 && downMs <= 2500, `${downMs} ms`);
 });
 
-test('a power cut every six seconds: of one, of a majority, of all', () => {
-  const strikes = planStrikes('power', 5, 120_000);
-  assert.equal(strikes.length, 20);
+test('a power failure every six seconds hits the leader, a majority and all nodes in rotation', () => {
+  const faults = planFaults('power', 5, 120_000);
+  assert.equal(faults.length, 20);
   assert.deepEqual(
-    strikes.slice(0, 4).map(({ kind }) => kind),
+    faults.slice(0, 4).map(({ kind }) => kind),
     ['cut-leader', 'cut-majority', 'cut-all', 'cut-leader'],
   );
-  assert.deepEqual(strikes, planStrikes('power', 5, 120_000));
+  assert.deepEqual(faults, planFaults('power', 5, 120_000));
 });
 
-test('leaders are counted in hash slots, by the first node of each range', () => {
+test('hash slots are counted for the first node of each range', () => {
   const node = (port: number) => ({
     kind: 'array' as const,
     items: [
@@ -97,7 +97,7 @@ test('leaders are counted in hash slots, by the first node of each range', () =>
   );
 });
 
-test('options have defaults, and contradictions are refused', () => {
+test('options have defaults, and invalid or conflicting options are rejected', () => {
   const options = parseOptions([], 7);
   assert.deepEqual([options.timeMs, options.nemesis, options.seed, options.clients], [60_000, 'kill', 7, 20]);
   assert.equal(parseOptions(['--against', 'localhost:6379'], 7).nemesis, 'none');

@@ -1,8 +1,9 @@
 /**
- * An oracle that is slow and plainly right, and a maker of small register histories for it to judge.
+ * A brute-force linearizability oracle, and generators of small register histories.
  *
- * The oracle tries every order of the completed operations and of every subset of the others, with no memo and
- * no reduction: it shares nothing with the search but the model. Good for up to seven operations.
+ * The oracle tries every order of the completed operations and of every subset of the others, without
+ * memoization or reductions. It shares only the model with the real search, and is practical for up to seven
+ * operations.
  */
 import type { TimedAction } from '../../jepsen-style/checkers/linearizable.js';
 import {
@@ -13,7 +14,7 @@ import {
 } from '../../jepsen-style/checkers/models.js';
 import type { Random } from '../../src/runtime/random.js';
 
-export function isLinearizableByTrial<Action>(
+export function isLinearizableByBruteForce<Action>(
   model: Model<Action>,
   history: readonly TimedAction<Action>[],
   state: State = model.initial,
@@ -25,7 +26,7 @@ export function isLinearizableByTrial<Action>(
     if (operation.start > firstEnd) return false;
     const after = model.step(state, operation.action);
     if (after === undefined) return false;
-    return isLinearizableByTrial(
+    return isLinearizableByBruteForce(
       model,
       history.filter((other) => other !== operation),
       after,
@@ -38,7 +39,7 @@ interface Interval {
   readonly end: number;
 }
 
-/** Intervals over shuffled positions; about a fifth never end. */
+/** Returns random intervals. About `unknownShare` of them never end. */
 function randomIntervals(random: Random, count: number, unknownShare: number): Interval[] {
   const positions = shuffled(
     random,
@@ -50,7 +51,7 @@ function randomIntervals(random: Random, count: number, unknownShare: number): I
   });
 }
 
-/** Results are drawn like inputs, so that most histories are just barely legal or illegal. */
+/** Results are random too, so most histories are close to the boundary between legal and illegal. */
 export function randomHistory(random: Random, count: number): TimedAction<RegisterAction>[] {
   return randomIntervals(random, count, 0.2).map((interval) => {
     const isKnown = interval.end !== Infinity;
@@ -79,8 +80,8 @@ function randomFound(random: Random, value: string): State {
 }
 
 /**
- * A history that is legal by construction: every operation takes effect at a moment inside its interval, or
- * never when its fate is unknown. At most `width` are under way at a time.
+ * Returns a history that is linearizable by construction. Every operation takes effect at a point inside its
+ * interval, or possibly never if its outcome is unknown. `width` limits the concurrency.
  */
 export function legalHistory(
   random: Random,

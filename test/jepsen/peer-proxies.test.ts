@@ -1,15 +1,15 @@
-/** What breaks the way between nodes reaches the connections it is meant for, and no others. */
+/** Tests that network faults affect the intended connections and no others. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { PeerProxies } from '../../jepsen-style/peer-proxies.js';
-import { ownerOf } from '../../jepsen-style/socket-owners.js';
+import { findSocketOwner } from '../../jepsen-style/socket-owners.js';
 import { freePorts, listen, portOf } from '../../testkit/ports.js';
 import { waitUntil } from '../../testkit/processes.js';
 
-/** A server that echoes, and the ends of its connections. */
-async function echo(t: TestContext) {
+/** Starts an echo server that records the errors of its connections. */
+async function startEchoServer(t: TestContext) {
   const errors: string[] = [];
   const server = createServer((socket) => {
     socket.on('error', (error: NodeJS.ErrnoException) => errors.push(error.code ?? ''));
@@ -20,14 +20,14 @@ async function echo(t: TestContext) {
   return { port: portOf(server), errors };
 }
 
-async function say(socket: Socket, text: string): Promise<string> {
+async function roundTrip(socket: Socket, text: string): Promise<string> {
   socket.write(text);
   const [chunk] = (await once(socket, 'data')) as [Buffer];
   return chunk.toString();
 }
 
-test('a reset breaks the connections to one node and leaves the others', async (t) => {
-  const [first, second] = [await echo(t), await echo(t)];
+test('a reset breaks only the connections to the given node', async (t) => {
+  const [first, second] = [await startEchoServer(t), await startEchoServer(t)];
   const port = await freePorts([0, 1]);
   const proxies = await PeerProxies.start([
     { port, target: first.port },
@@ -36,20 +36,20 @@ test('a reset breaks the connections to one node and leaves the others', async (
   t.after(() => proxies.close());
   const one = connect(port, '127.0.0.1');
   const other = connect(port + 1, '127.0.0.1');
-  assert.equal(await say(one, 'a'), 'a');
-  assert.equal(await say(other, 'b'), 'b');
+  assert.equal(await roundTrip(one, 'a'), 'a');
+  assert.equal(await roundTrip(other, 'b'), 'b');
   const broken = once(one, 'error') as Promise<[NodeJS.ErrnoException]>;
   proxies.reset([1]);
   assert.equal((await broken)[0].code, 'ECONNRESET');
   assert.equal(proxies.resetCount, 1);
-  assert.equal(await say(other, 'c'), 'c');
+  assert.equal(await roundTrip(other, 'c'), 'c');
   const again = connect(port, '127.0.0.1');
-  assert.equal(await say(again, 'd'), 'd');
+  assert.equal(await roundTrip(again, 'd'), 'd');
   assert.deepEqual([first.errors, second.errors], [['ECONNRESET'], []]);
   for (const socket of [other, again]) socket.destroy();
 });
 
-test('a node that is down looks down', async (t) => {
+test('a connection to a node that is down is reset', async (t) => {
   const port = await freePorts([0, 1]);
   const proxies = await PeerProxies.start([{ port, target: port + 1 }]);
   t.after(() => proxies.close());
@@ -58,8 +58,8 @@ test('a node that is down looks down', async (t) => {
   assert.equal(error.code, 'ECONNRESET');
 });
 
-test('an isolated node hears nothing and says nothing until it is healed; what was said meanwhile comes late', async (t) => {
-  const [first, second] = [await echo(t), await echo(t)];
+test('traffic to and from an isolated node is held back, and delivered after healing', async (t) => {
+  const [first, second] = [await startEchoServer(t), await startEchoServer(t)];
   const port = await freePorts([0, 1]);
   const proxies = await PeerProxies.start([
     { port, target: first.port },
@@ -69,26 +69,26 @@ test('an isolated node hears nothing and says nothing until it is healed; what w
   const toFirst = connect(port, '127.0.0.1');
   const fromFirst = connect(port + 1, '127.0.0.1');
   const other = connect(port + 1, '127.0.0.1');
-  for (const socket of [toFirst, fromFirst, other]) assert.equal(await say(socket, 'a'), 'a');
-  proxies.isolate(1, (dialler) => (dialler === fromFirst.localPort ? 1 : 2));
-  const heard: string[] = [];
+  for (const socket of [toFirst, fromFirst, other]) assert.equal(await roundTrip(socket, 'a'), 'a');
+  proxies.isolate(1, (dialerPort) => (dialerPort === fromFirst.localPort ? 1 : 2));
+  const received: string[] = [];
   for (const socket of [toFirst, fromFirst]) {
-    socket.on('data', (chunk) => heard.push(chunk.toString()));
+    socket.on('data', (chunk) => received.push(chunk.toString()));
     socket.write('late');
   }
-  assert.equal(await say(other, 'b'), 'b');
-  assert.deepEqual(heard, []);
+  assert.equal(await roundTrip(other, 'b'), 'b');
+  assert.deepEqual(received, []);
   proxies.heal(false);
-  await waitUntil(() => heard.length === 2, 10_000);
-  assert.deepEqual(heard, ['late', 'late']);
+  await waitUntil(() => received.length === 2, 10_000);
+  assert.deepEqual(received, ['late', 'late']);
   for (const socket of [toFirst, fromFirst, other]) socket.destroy();
 });
 
-test('the kernel tells whose connection it is', async (t) => {
-  const { port } = await echo(t);
+test('finds the process that owns a connection', async (t) => {
+  const { port } = await startEchoServer(t);
   const socket = connect(port, '127.0.0.1');
-  assert.equal(await say(socket, 'a'), 'a');
-  assert.equal(ownerOf(socket.localPort!, port, [1, process.pid]), process.pid);
-  assert.equal(ownerOf(socket.localPort!, port, [1]), undefined);
+  assert.equal(await roundTrip(socket, 'a'), 'a');
+  assert.equal(findSocketOwner(socket.localPort!, port, [1, process.pid]), process.pid);
+  assert.equal(findSocketOwner(socket.localPort!, port, [1]), undefined);
   socket.destroy();
 });

@@ -1,9 +1,9 @@
 /**
- * Reads the histories with known verdicts that lie beside the checkout, `../shared/testdata/porcupine`.
+ * Reads histories with known verdicts from `../shared/testdata/porcupine`.
  *
- * Two formats: Jepsen's log of one etcd register (tab or blank separated), and lines of EDN maps over several
- * string keys. Positions are line numbers: the files hold no times. Not every checkout has the data; tests
- * that need it are then skipped with that reason.
+ * There are two formats: Jepsen's log of one etcd register, and lines of EDN maps over several string keys.
+ * The files have no timestamps, so line numbers serve as positions. Tests that need the data are skipped if
+ * it is missing.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -45,7 +45,7 @@ export function readRegisterLog(path: string): TimedAction<RegisterAction>[] {
       }
       const { action, start } = open.get(process)!;
       open.delete(process);
-      // A read that failed has no answer; a compare-and-set that failed found another value.
+      // A failed read has no result. A failed compare-and-set found a different value.
       if (action.kind === 'read' && type !== 'ok') return;
       if (type === 'info') history.push({ action, start, end: Infinity });
       else history.push({ action: registerResult(action, type === 'ok', value), start, end: at });

@@ -1,6 +1,6 @@
 /**
- * The search against 72 histories whose verdicts are known: the etcd runs that made Jepsen's name, and the
- * key-value runs of Porcupine.
+ * Runs the linearizability checker on 72 histories with known verdicts: Jepsen's etcd runs and Porcupine's
+ * key-value runs.
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -11,9 +11,9 @@ import { registerModel, textModel } from '../../jepsen-style/checkers/models.js'
 import { porcupineDirectory, readRegisterLog, readTextLog, verdictsOf } from './porcupine-data.js';
 
 const directory = porcupineDirectory();
-const skip = directory ? false : 'no ../shared/testdata/porcupine beside this checkout';
+const skip = directory ? false : '../shared/testdata/porcupine not found';
 
-test('every known verdict of a register history is found', { skip }, () => {
+test('matches the known verdict of every register history', { skip }, () => {
   const files = verdictsOf(directory!).filter(([file]) => file.startsWith('jepsen/'));
   assert.equal(files.length, 68);
   for (const [file, isLinearizable] of files) {
@@ -22,7 +22,7 @@ test('every known verdict of a register history is found', { skip }, () => {
   }
 });
 
-test('every known verdict of a key-value history is found', { skip }, () => {
+test('matches the known verdict of every key-value history', { skip }, () => {
   const files = verdictsOf(directory!).filter(([file]) => file.startsWith('kv/'));
   assert.equal(files.length, 4);
   for (const [file, isLinearizable] of files) {

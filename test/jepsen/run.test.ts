@@ -1,4 +1,7 @@
-/** Whole runs against a store that lies: the harness must say so, and must believe the same store when honest. */
+/**
+ * Complete runs against a mock store. The harness must detect each injected error, and must pass the store
+ * when it behaves correctly.
+ */
 import assert from 'node:assert/strict';
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,19 +12,21 @@ import { newWorkload, Run } from '../../jepsen-style/run.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { type Fault, FaultyStore } from './faulty-store.js';
 
-interface Judged {
+interface RunSummary {
   readonly verdict: CheckResult['verdict'];
   readonly failed: readonly string[];
   readonly isKept: boolean;
 }
 
-/** Six clients: five share a key, and the sixth is alone with its own, where no lie can hide in concurrency. */
-async function judge(
+/**
+ * Uses six clients. Five share a key, and the sixth has its own, so that concurrency cannot mask an error.
+ */
+async function runAgainstStore(
   t: TestContext,
   workload: WorkloadName,
   fault: Fault,
   more: string[] = [],
-): Promise<Judged> {
+): Promise<RunSummary> {
   const store = new FaultyStore(fault);
   const directory = temporaryDirectory();
   t.after(() => {
@@ -32,10 +37,11 @@ async function judge(
   const against = nodes.map(({ host, port }) => `${host}:${port}`).join(',');
   const sizes = ['--time', '1', '--operations-min', '100', '--clients', '6'];
   const args = ['--against', against, ...sizes, '--workload', workload, ...more];
-  // Only a valid run can pass, and on a busy machine the least number of operations may take longer than a lie takes to show.
+  // Only a valid run can pass, and on a busy machine reaching the minimum number of operations takes longer
+  // than detecting an error.
   const options = { ...parseOptions(args, 1), timeMs: fault === 'none' ? 1000 : 150 };
   const run = new Run(options, newWorkload(workload), join(directory, 'run'), () => {});
-  const results = await run.judge();
+  const results = await run.runAndCheck();
   const failed = results.filter((result) => result.verdict === 'fail').map((result) => result.check);
   return {
     verdict: overallVerdict(results),
@@ -44,18 +50,26 @@ async function judge(
   };
 }
 
-test('an honest store passes both workloads, and nothing is left behind', async (t) => {
-  assert.deepEqual(await judge(t, 'register', 'none'), { verdict: 'pass', failed: [], isKept: false });
-  assert.deepEqual(await judge(t, 'set-counter', 'none'), { verdict: 'pass', failed: [], isKept: false });
+test('a correct store passes both workloads, and the files of the run are deleted', async (t) => {
+  assert.deepEqual(await runAgainstStore(t, 'register', 'none'), {
+    verdict: 'pass',
+    failed: [],
+    isKept: false,
+  });
+  assert.deepEqual(await runAgainstStore(t, 'set-counter', 'none'), {
+    verdict: 'pass',
+    failed: [],
+    isKept: false,
+  });
 });
 
 test('lost writes fail both workloads, and the history is kept', async (t) => {
-  assert.deepEqual(await judge(t, 'register', 'lost write'), {
+  assert.deepEqual(await runAgainstStore(t, 'register', 'lost write'), {
     verdict: 'fail',
     failed: ['linearizable'],
     isKept: true,
   });
-  assert.deepEqual(await judge(t, 'set-counter', 'lost write'), {
+  assert.deepEqual(await runAgainstStore(t, 'set-counter', 'lost write'), {
     verdict: 'fail',
     failed: ['set'],
     isKept: true,
@@ -63,35 +77,38 @@ test('lost writes fail both workloads, and the history is kept', async (t) => {
 });
 
 test('stale reads fail the register workload', async (t) => {
-  assert.deepEqual((await judge(t, 'register', 'stale read')).failed, ['linearizable']);
+  assert.deepEqual((await runAgainstStore(t, 'register', 'stale read')).failed, ['linearizable']);
 });
 
-test('an increment that counts twice fails the counter', async (t) => {
-  assert.deepEqual((await judge(t, 'set-counter', 'increment twice')).failed, ['counter']);
+test('an increment that is applied twice fails the counter check', async (t) => {
+  assert.deepEqual((await runAgainstStore(t, 'set-counter', 'increment twice')).failed, ['counter']);
 });
 
-test('a refusal of what was done fails both workloads', async (t) => {
-  assert.deepEqual((await judge(t, 'register', 'refused, yet done')).failed, ['linearizable']);
-  assert.deepEqual((await judge(t, 'set-counter', 'refused, yet done')).failed, ['set']);
+test('a rejected write that took effect fails both workloads', async (t) => {
+  assert.deepEqual((await runAgainstStore(t, 'register', 'refused, yet done')).failed, ['linearizable']);
+  assert.deepEqual((await runAgainstStore(t, 'set-counter', 'refused, yet done')).failed, ['set']);
 });
 
-test('transactions pass where they are whole, and half of one is noticed', async (t) => {
+test('atomic transactions pass, and partially applied ones fail', async (t) => {
   for (const workload of ['append', 'bank'] as const)
-    assert.deepEqual((await judge(t, workload, 'none')).failed, []);
-  assert.deepEqual((await judge(t, 'append', 'half a transaction')).failed, ['one order']);
-  assert.deepEqual((await judge(t, 'bank', 'half a transaction')).failed, ['bank']);
+    assert.deepEqual((await runAgainstStore(t, workload, 'none')).failed, []);
+  assert.deepEqual((await runAgainstStore(t, 'append', 'half a transaction')).failed, ['one order']);
+  assert.deepEqual((await runAgainstStore(t, 'bank', 'half a transaction')).failed, ['bank']);
 });
 
-test('a reply that belongs to another command is noticed', async (t) => {
-  assert.ok((await judge(t, 'register', 'swapped reply')).failed.includes('replies'));
+test('a reply that belongs to another command is detected', async (t) => {
+  assert.ok((await runAgainstStore(t, 'register', 'swapped reply')).failed.includes('replies'));
 });
 
-test('the planted stale read fails a run against an honest store', async (t) => {
-  const { verdict, failed } = await judge(t, 'register', 'none', ['--plant', 'stale-read']);
+test('an injected stale read fails a run against a correct store', async (t) => {
+  const { verdict, failed } = await runAgainstStore(t, 'register', 'none', ['--plant', 'stale-read']);
   assert.equal(verdict, 'fail');
   assert.deepEqual(failed, ['linearizable']);
 });
 
-test('too few operations make a run invalid, not passed', async (t) => {
-  assert.equal((await judge(t, 'register', 'none', ['--operations-min', '100000000'])).verdict, 'invalid');
+test('a run with too few operations is invalid', async (t) => {
+  assert.equal(
+    (await runAgainstStore(t, 'register', 'none', ['--operations-min', '100000000'])).verdict,
+    'invalid',
+  );
 });

@@ -1,9 +1,9 @@
 /**
- * A program with the front door of `talus.js` and nothing behind it: `start`, `node --config`, `pm --config`.
+ * A fake `talus.js` that supports only `start`, `node --config` and `pm --config`.
  *
- * The "placement manager" holds all the data in memory and the nodes only pass bytes on, so that killing nodes
- * loses nothing but the operations under way. It lets the harness' own handling of processes be tested in
- * seconds, apart from the cluster that it is for.
+ * The fake placement manager holds all data in memory, and the nodes only proxy to it, so killing a node
+ * loses only the operations in flight. This allows testing the harness's process handling in seconds, without
+ * a real cluster.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';

@@ -1,12 +1,12 @@
-/** Which reads a leader that slept could have answered falsely, and which say nothing of it. */
+/** Tests which reads count as ones that a paused leader could have served with stale data. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkWakeReads } from '../../jepsen-style/checkers/wake-reads.js';
-import { type HistoryEvent, historyOf, NEMESIS_PROCESS } from '../../jepsen-style/history.js';
+import { buildHistory, type HistoryEvent, NEMESIS_PROCESS } from '../../jepsen-style/history.js';
 
 type Step = readonly [what: 'strike' | 'woke' | 'invoke' | 'ok', f?: string, process?: number, node?: number];
 
-/** Node 1 is the one that sleeps; everything is about one key. */
+/** Node 1 is the paused node. All operations use one key. */
 function check(...steps: readonly Step[]) {
   const events = steps.map(([what, f = '', process = 0, node = 1], seq): HistoryEvent => {
     const common = { seq, t: seq, node, value: null };
@@ -15,7 +15,7 @@ function check(...steps: readonly Step[]) {
     }
     return { ...common, process, f, key: 'k', type: what };
   });
-  return checkWakeReads(historyOf(events));
+  return checkWakeReads(buildHistory(events));
 }
 
 const overwrite: readonly Step[] = [
@@ -23,12 +23,12 @@ const overwrite: readonly Step[] = [
   ['ok', 'write', 1, 2],
 ];
 
-test('a read that waited while its key was written through another node', () => {
+test('a read counts if its key was written through another node during the pause', () => {
   const [result] = check(['strike'], ...overwrite, ['invoke', 'read'], ['woke'], ['ok', 'read']);
   assert.equal(result?.verdict, 'pass');
 });
 
-test('a read sent before the write, to another node, or answered before the awakening shows nothing', () => {
+test('a read does not count if it precedes the write, goes to another node, or returns before the node resumes', () => {
   const early = check(['strike'], ['invoke', 'read'], ...overwrite, ['woke'], ['ok', 'read']);
   const elsewhere = check(['strike'], ...overwrite, ['invoke', 'read', 0, 3], ['woke'], ['ok', 'read', 0, 3]);
   const replied = check(['strike'], ...overwrite, ['invoke', 'read'], ['ok', 'read'], ['woke']);
@@ -36,6 +36,6 @@ test('a read sent before the write, to another node, or answered before the awak
   for (const [result] of [early, elsewhere, replied, written]) assert.equal(result?.verdict, 'invalid');
 });
 
-test('of a run in which nobody slept there is nothing to say', () => {
+test('there is no result if no node was paused', () => {
   assert.deepEqual(check(['strike'], ...overwrite, ['strike']), []);
 });

@@ -1,4 +1,7 @@
-/** A new machine is let in by a ticket, and by nothing else; and it tells nobody its ticket but the cluster that made it. */
+/**
+ * Tests that a new node can only join with a valid join token, and only reveals the token to the cluster that
+ * issued it.
+ */
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -20,7 +23,7 @@ import { loadSecurityFromSettings } from '../../src/rpc/security/credentials.js'
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { freePort, listen } from '../../testkit/ports.js';
 import { realEnv } from '../../testkit/real-env.js';
-import { address as nodeAddress } from '../pm/world.js';
+import { address as nodeAddress } from '../pm/pm-harness.js';
 
 const DAY_MS = 86_400_000;
 const NOW_MS = Date.now();
@@ -37,7 +40,7 @@ interface Cluster {
   joinToken(untilMs?: number): string;
 }
 
-/** Its names: `old` lives, `lost` is down. */
+/** Starts a join service for a cluster with two nodes: `old` is up, and `lost` is down. */
 async function startCluster(t: TestContext): Promise<Cluster> {
   const ca = await createCa(NOW_MS);
   const member = await issueCertificate(ca, 'old', NOW_MS);
@@ -61,14 +64,14 @@ async function startCluster(t: TestContext): Promise<Cluster> {
   };
 }
 
-/** Files of a process that shows the certificate `shown` and trusts `ca`. */
-function filesWith(t: TestContext, shown: CertificateAndKey, ca: CertificateAndKey) {
+/** Writes the TLS files of a process that presents the certificate `presented` and trusts `ca`. */
+function filesWith(t: TestContext, presented: CertificateAndKey, ca: CertificateAndKey) {
   const directory = temporaryDirectory(t);
   const file = (name: string, text: string): string => {
     writeFileSync(join(directory, name), text);
     return join(directory, name);
   };
-  const own = file('own', shown.key + shown.certificate + ca.certificate);
+  const own = file('own', presented.key + presented.certificate + ca.certificate);
   return {
     ...{ tlsCertFile: own, tlsKeyFile: own },
     tlsCaFile: file('ca', ca.certificate),
@@ -76,12 +79,12 @@ function filesWith(t: TestContext, shown: CertificateAndKey, ca: CertificateAndK
   };
 }
 
-test('a ticket lets machines in, each under a name of its own', async (t) => {
+test('a join token admits nodes, each with a unique name', async (t) => {
   const { ca, address, joinToken } = await startCluster(t);
   const read = parseJoinToken(joinToken());
-  const enter = (name: string, isNameChosen: boolean) =>
+  const tryJoin = (name: string, isNameChosen: boolean) =>
     joinCluster(read, read.addresses, { name, isNameChosen }, realEnv);
-  const welcome = await enter('ubuntu', false);
+  const welcome = await tryJoin('ubuntu', false);
   assert.deepEqual(welcome, {
     name: 'ubuntu',
     clusterToken: 'the-token',
@@ -92,25 +95,24 @@ test('a ticket lets machines in, each under a name of its own', async (t) => {
     manager: address,
     ownAddress: '127.0.0.1',
   });
-  assert.equal((await enter('ubuntu', false)).name, 'ubuntu-2');
-  assert.equal((await enter('old', false)).name, 'old-2');
-  assert.equal((await enter('lost', false)).name, 'lost', 'a reinstalled machine keeps its name');
-  assert.equal(
-    (await enter('lost', true)).name,
-    'lost',
-    'a lost node gives its name to the one in its place',
+  assert.equal((await tryJoin('ubuntu', false)).name, 'ubuntu-2');
+  assert.equal((await tryJoin('old', false)).name, 'old-2');
+  assert.equal((await tryJoin('lost', false)).name, 'lost', 'a reinstalled machine keeps its name');
+  assert.equal((await tryJoin('lost', true)).name, 'lost', 'a replacement can take the name of a dead node');
+  await assert.rejects(
+    tryJoin('old', true),
+    /a running node is already named old; choose a different --name/,
   );
-  await assert.rejects(enter('old', true), /a running node is already named old; choose a different --name/);
 });
 
-test('a ticket that is over, or of another cluster, or cut, is refused with what to do', async (t) => {
+test('an expired, foreign, forged or truncated join token is rejected with a helpful error', async (t) => {
   const [here, elsewhere] = [await startCluster(t), await startCluster(t)];
-  const enter = (joinToken: string) => joinCluster(parseJoinToken(joinToken), [here.address], ANY, realEnv);
-  await assert.rejects(enter(here.joinToken(NOW_MS - 60_000)), /expired at .*talus join-token/);
-  await assert.rejects(enter(elsewhere.joinToken()), /belongs to a different cluster than the join token/);
+  const tryJoin = (joinToken: string) => joinCluster(parseJoinToken(joinToken), [here.address], ANY, realEnv);
+  await assert.rejects(tryJoin(here.joinToken(NOW_MS - 60_000)), /expired at .*talus join-token/);
+  await assert.rejects(tryJoin(elsewhere.joinToken()), /belongs to a different cluster than the join token/);
   const forged = { certificate: here.ca.certificate, key: elsewhere.ca.key };
   await assert.rejects(
-    enter(createJoinToken(forged, NOW_MS + DAY_MS, [here.address])),
+    tryJoin(createJoinToken(forged, NOW_MS + DAY_MS, [here.address])),
     /is not valid for this cluster/,
   );
   for (const text of [
@@ -123,7 +125,7 @@ test('a ticket that is over, or of another cluster, or cut, is refused with what
     assert.throws(() => parseJoinToken(text), /join token is incomplete or malformed/, text);
 });
 
-test('the other addresses of a ticket serve where the first is lost', async (t) => {
+test('the other addresses in a join token are tried if the first is unreachable', async (t) => {
   const { address, joinToken } = await startCluster(t);
   const closed = await freePort();
   const { managers } = await joinCluster(
@@ -135,12 +137,12 @@ test('the other addresses of a ticket serve where the first is lost', async (t) 
   assert.equal(managers.length, 2);
 });
 
-test('what is no cluster is named, and hears nothing of the ticket', async (t) => {
+test('a server that is not a Talus cluster is reported, and never receives the token', async (t) => {
   const { joinToken } = await startCluster(t);
-  let heard = '';
+  let received = '';
   const plain = createServer((socket) => {
     socket.on('data', (bytes) => {
-      heard += bytes.toString('latin1');
+      received += bytes.toString('latin1');
       socket.end('-ERR what?\r\n');
     });
     socket.on('error', () => {});
@@ -149,17 +151,17 @@ test('what is no cluster is named, and hears nothing of the ticket', async (t) =
   t.after(() => plain.close());
   const read = parseJoinToken(joinToken());
   await assert.rejects(joinCluster(read, [`127.0.0.1:${port}`], ANY, realEnv), /does not use TLS/);
-  assert.ok(heard !== '' && !heard.includes(read.secret.toString('latin1')));
+  assert.ok(received !== '' && !received.includes(read.secret.toString('latin1')));
   await assert.rejects(
     joinCluster(read, [`127.0.0.1:${await freePort()}`], ANY, realEnv),
     /cannot reach any node of the cluster: .*connection refused/,
   );
 });
 
-test('without a certificate nothing but joining is answered', async (t) => {
+test('without a trusted certificate, only join requests are served', async (t) => {
   const { address, ca } = await startCluster(t);
-  const stranger = await issueCertificate(await createCa(NOW_MS), 'old', NOW_MS);
-  const security = loadSecurityFromSettings(filesWith(t, stranger, ca));
+  const untrusted = await issueCertificate(await createCa(NOW_MS), 'old', NOW_MS);
+  const security = loadSecurityFromSettings(filesWith(t, untrusted, ca));
   const admin = new AdminClient({ addresses: [address], security, env: realEnv });
   t.after(() => admin.close());
   await assert.rejects(
@@ -168,7 +170,7 @@ test('without a certificate nothing but joining is answered', async (t) => {
   );
 });
 
-test('a process renews its certificate in time, and no other that somebody gave it', async (t) => {
+test('a process renews its own certificate before it expires, but not one that an operator provided', async (t) => {
   const ca = await createCa(NOW_MS);
   const files = filesWith(t, await issueCertificate(ca, 'one', NOW_MS), ca);
   assert.equal(await renewCertificate(files, NOW_MS + 200 * DAY_MS), false);
@@ -181,7 +183,7 @@ test('a process renews its certificate in time, and no other that somebody gave 
   assert.equal(await renewCertificate(operators, NOW_MS + 29 * 365 * DAY_MS), false);
 });
 
-test('a certificate that nobody renews is at risk in its last month', async (t) => {
+test('a certificate that is not renewed is reported as a risk in its last month', async (t) => {
   const ca = await createCa(NOW_MS);
   const security = loadSecurityFromSettings(filesWith(t, await issueCertificate(ca, 'one', NOW_MS), ca));
   const report = { nodeId: 1, epoch: 1, pid: 1, replicas: [], goneGroupIds: [] };

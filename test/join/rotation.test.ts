@@ -1,4 +1,7 @@
-/** Long-running processes pick up new certificates, tokens and passwords from their files, for years and whatever the clock does. */
+/**
+ * Long-running processes pick up new certificates, tokens and passwords from their files, for years and
+ * whatever the clock does.
+ */
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
@@ -106,10 +109,10 @@ test('for three years a process has a valid certificate and the current token, a
   assert.deepEqual([readdirSync(directory), time.timers.size], [names, timers]);
 });
 
-test('a cluster that was founded with a wrong clock has valid certificates once the clock is corrected', async (t) => {
-  for (const foundedMs of [NOW_MS + 10 * YEAR_MS, DAY_MS]) {
+test('a cluster that was initialized with a wrong clock has valid certificates once the clock is corrected', async (t) => {
+  for (const createdMs of [NOW_MS + 10 * YEAR_MS, DAY_MS]) {
     const { files, write } = keyFiles(t);
-    await write(await createCa(foundedMs), 'node', foundedMs);
+    await write(await createCa(createdMs), 'node', createdMs);
     assert.equal(await renewCertificate(files, NOW_MS), true);
     for (const file of [files.tlsCaFile, files.tlsCertFile]) assert.ok(isValidAt(readFileSync(file), NOW_MS));
   }
@@ -117,12 +120,11 @@ test('a cluster that was founded with a wrong clock has valid certificates once 
 
 const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
 
-test('certificates pass strict verification, and an authority without a key identifier can still issue them', {
+test('certificates pass strict verification, and a CA without a key identifier can still issue them', {
   skip: hasOpenssl ? false : 'needs openssl',
 }, async (t) => {
   const { files, write } = keyFiles(t);
-  const openssl = (...words: string[]): string =>
-    execFileSync('openssl', words, { stdio: 'pipe' }).toString();
+  const openssl = (...args: string[]): string => execFileSync('openssl', args, { stdio: 'pipe' }).toString();
   const verify = (...flags: string[]) =>
     openssl('verify', ...flags, '-CAfile', files.tlsCaFile, files.tlsCertFile);
   const { key } = await createCa(NOW_MS).then(async (ca) => {
@@ -141,7 +143,7 @@ test('certificates pass strict verification, and an authority without a key iden
   }
 });
 
-test('new clients are shown a replaced certificate, once its key has been replaced too', async (t) => {
+test('new clients get a replaced certificate once its key has been replaced too', async (t) => {
   const { files, write } = keyFiles(t);
   const [time, ca] = [new ManualTime(), await createCa(NOW_MS)];
   await write(ca, 'first');
@@ -150,7 +152,7 @@ test('new clients are shown a replaced certificate, once its key has been replac
     time.env,
   )!;
   const { port } = await startRespServer(t, { tls: tls.current });
-  const shownName = async (): Promise<string> => {
+  const presentedName = async (): Promise<string> => {
     await time.tick();
     const socket = connect({
       host: '127.0.0.1',
@@ -165,12 +167,12 @@ test('new clients are shown a replaced certificate, once its key has been replac
   };
   const next = await issueCertificate(ca, 'second', NOW_MS);
   writeFileSync(files.tlsCertFile, next.certificate);
-  assert.equal(await shownName(), 'CN=first');
+  assert.equal(await presentedName(), 'CN=first');
   writeFileSync(files.tlsKeyFile, next.key);
-  assert.equal(await shownName(), 'CN=second');
+  assert.equal(await presentedName(), 'CN=second');
 });
 
-test('a running admin command reaches a server whose authority and token were replaced', {
+test('a running admin command reaches a server whose CA and token were replaced', {
   timeout: 60_000,
 }, async (t) => {
   const { files, write } = keyFiles(t);

@@ -1,4 +1,7 @@
-/** What a node tells PM of its work, and Prometheus: differences that add up to what happened, whoever sets INFO's counters back. */
+/**
+ * Tests the activity that a node reports to PM and Prometheus. The deltas must add up to the real totals,
+ * even if the INFO counters are reset.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Registry } from 'prom-client';
@@ -11,7 +14,7 @@ import { bulk, error } from '../../src/resp/reply.js';
 
 const CALLER = { connection: { remoteAddress: '127.0.0.1:1' }, name: '', context: { databaseId: 0 } };
 
-class World {
+class ActivityHarness {
   nowMs = 1000;
   readonly commandStats = new CommandStats({
     monotonicMs: () => this.nowMs,
@@ -46,9 +49,9 @@ class World {
   });
 
   call(name: string, micros: number, reply = bulk('x')): void {
-    const answer = this.commandStats.startCall(lookupCommand([Buffer.from(name)])!, () => {});
+    const finish = this.commandStats.startCall(lookupCommand([Buffer.from(name)])!, () => {});
     this.nowMs += micros / 1000;
-    answer(reply);
+    finish(reply);
   }
 
   take() {
@@ -57,12 +60,12 @@ class World {
   }
 }
 
-test('each report tells what happened since the last, and only that', () => {
-  const world = new World();
-  world.call('get', 100);
-  world.call('get', 100, error('ERR no'));
-  world.runCounts.get(7)!.runs += 2;
-  const first = world.take();
+test('each report contains only the activity since the previous one', () => {
+  const harness = new ActivityHarness();
+  harness.call('get', 100);
+  harness.call('get', 100, error('ERR no'));
+  harness.runCounts.get(7)!.runs += 2;
+  const first = harness.take();
   assert.deepEqual(
     first.commands.map(({ name, calls, failed }) => [name, calls, failed]),
     [['get', 2, 1]],
@@ -70,48 +73,48 @@ test('each report tells what happened since the last, and only that', () => {
   assert.deepEqual(first.errors, [{ code: 'ERR', count: 1 }]);
   assert.deepEqual(first.slots, [{ groupId: 7, commands: 2, cuts: [] }]);
   assert.equal(first.process!.cpuMs, 500);
-  const second = world.take();
+  const second = harness.take();
   assert.deepEqual([second.commands, second.errors, second.slots], [[], [], []]);
-  assert.equal(world.reader.take(), undefined, 'a burst of reports has nothing to tell');
+  assert.equal(harness.reader.take(), undefined, 'an immediate second report is skipped');
 });
 
-test('followers count nothing, and what they applied is not told when they lead', () => {
-  const world = new World();
-  world.isLeader = false;
-  world.runCounts.get(7)!.runs += 100;
-  assert.deepEqual(world.take().slots, []);
-  world.isLeader = true;
-  world.runCounts.get(7)!.runs += 1;
-  assert.deepEqual(world.take().slots, [{ groupId: 7, commands: 1, cuts: [] }]);
+test('commands applied as a follower are not reported, even after the replica becomes leader', () => {
+  const harness = new ActivityHarness();
+  harness.isLeader = false;
+  harness.runCounts.get(7)!.runs += 100;
+  assert.deepEqual(harness.take().slots, []);
+  harness.isLeader = true;
+  harness.runCounts.get(7)!.runs += 1;
+  assert.deepEqual(harness.take().slots, [{ groupId: 7, commands: 1, cuts: [] }]);
 });
 
-test('slow commands are told once, and long ones cut', () => {
-  const world = new World();
+test('slow commands are reported once, with long argument lists truncated', () => {
+  const harness = new ActivityHarness();
   const long = Array.from({ length: 20 }, (_, at) => Buffer.from(`word-${at}`));
-  world.slowCalls.record('mset', 50, long, CALLER);
-  const [slow] = world.take().slowCommands;
+  harness.slowCalls.record('mset', 50, long, CALLER);
+  const [slow] = harness.take().slowCommands;
   assert.deepEqual([slow!.words.length, `${slow!.words.at(-1)}`], [9, '...']);
-  assert.deepEqual(world.take().slowCommands, []);
-  world.slowCalls.record('get', 50, [Buffer.from('get')], CALLER);
-  assert.equal(world.take().slowCommands.length, 1);
+  assert.deepEqual(harness.take().slowCommands, []);
+  harness.slowCalls.record('get', 50, [Buffer.from('get')], CALLER);
+  assert.equal(harness.take().slowCommands.length, 1);
 });
 
-test('a command that is meant to wait says nothing of latency', () => {
-  const world = new World();
-  world.call('blpop', 0);
-  const [blpop] = world.take().commands;
+test('blocking commands report no latency', () => {
+  const harness = new ActivityHarness();
+  harness.call('blpop', 0);
+  const [blpop] = harness.take().commands;
   assert.deepEqual([blpop!.calls, blpop!.latencies], [1, []]);
 });
 
-test('metrics go on where CONFIG RESETSTAT sets INFO back, and a histogram is one', async () => {
-  const world = new World();
+test('metrics are not affected by CONFIG RESETSTAT, and latencies form a valid histogram', async () => {
+  const harness = new ActivityHarness();
   const registry = new Registry();
-  commandMetrics(registry, () => world.commandStats);
-  world.call('get', 100);
-  world.call('get', 5000);
+  commandMetrics(registry, () => harness.commandStats);
+  harness.call('get', 100);
+  harness.call('get', 5000);
   await registry.metrics();
-  world.commandStats.reset();
-  world.call('get', 100, error('ERR no'));
+  harness.commandStats.reset();
+  harness.call('get', 100, error('ERR no'));
   const text = await registry.metrics();
   const value = (name: string): string | undefined => text.split('\n').find((line) => line.startsWith(name));
   assert.equal(value('talus_commands_total'), 'talus_commands_total{command="get"} 3');

@@ -1,4 +1,7 @@
-/** A client's call that waits: what it asks whom, what it hears, and what it leaves behind. */
+/**
+ * Tests a blocking command on the client's node: which slots it queries, how it is woken, and how it cleans
+ * up.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -12,14 +15,14 @@ import { VirtualClock } from '../pm/virtual-env.js';
 const NOTHING: RouteOutcome = { kind: 'done', replies: [NULL_ARRAY] };
 const done = (text: string): RouteOutcome => ({ kind: 'done', replies: [bulk(text)] });
 
-/** Groups 1, 2, ... are led by nodes 1, 2, ... */
-class World {
+/** Group n is led by node n. */
+class BlockedCallHarness {
   readonly clock = new VirtualClock();
   readonly env = this.clock.env(1).env;
   readonly calls = new BlockedCalls(this.env);
-  /** What was asked, what its client was told, and which lines it left; in order. */
+  /** The requests sent, the replies to the client and the wait queues left, in order. */
   readonly log: string[] = [];
-  private readonly asked: { readonly groupId: number; readonly request: RouteRequest }[] = [];
+  private readonly pending: { readonly groupId: number; readonly request: RouteRequest }[] = [];
   rejection: Reply | undefined;
 
   wait(
@@ -35,7 +38,7 @@ class World {
         queue: { name: 's', execute: (groupId, request) => this.take(groupId, request) },
         leave: (node, groupId, _session, part) => void this.log.push(`leave ${node} ${groupId} ${part}`),
         rejection: () => this.rejection,
-        // After each split the keys are in the group with the next number.
+        // Each reroute simulates a split that moves the keys to the next group.
         route: () => {
           const offset = routes++;
           const argv = [Buffer.from('blpop')];
@@ -44,146 +47,146 @@ class World {
         rerouteMsMax: 1000,
       },
       { tableId: 0, kind: 'write', timeoutMs },
-      (reply) => void this.log.push(`told ${described(reply)}`),
+      (reply) => void this.log.push(`told ${formatReply(reply)}`),
     );
     call.start();
     return call;
   }
 
   reply(outcome: RouteOutcome): void {
-    const { groupId, request } = this.asked.shift()!;
+    const { groupId, request } = this.pending.shift()!;
     request.done(outcome, { nodeId: groupId, term: 1 });
   }
 
-  get news(): string {
+  get newEvents(): string {
     return this.log.splice(0).join(', ');
   }
 
   private take(groupId: number, request: RouteRequest): void {
     this.log.push(`${request.kind} ${groupId}`);
-    this.asked.push({ groupId, request });
+    this.pending.push({ groupId, request });
   }
 }
 
-function described(reply: Completion): string {
+function formatReply(reply: Completion): string {
   if (reply.kind === 'bulk') return reply.bytes.toString();
   return reply.kind === 'error' ? reply.text.split(' ')[0]! : reply.kind;
 }
 
-test('slots are asked one after the other; then it rests, and goes where something has come', async () => {
-  const world = new World();
-  world.wait([1, 2, 1]);
+test('queries the slots in order, blocks, and retries at the slot that wakes it', async () => {
+  const harness = new BlockedCallHarness();
+  harness.wait([1, 2, 1]);
   for (const part of [0, 1, 2]) {
-    assert.equal(world.news, `write ${[1, 2, 1][part]}`);
-    world.reply(NOTHING);
+    assert.equal(harness.newEvents, `write ${[1, 2, 1][part]}`);
+    harness.reply(NOTHING);
   }
-  await world.clock.pass(1e9);
-  assert.equal(world.news, '');
-  assert.ok(world.calls.wake(2, 's', 1));
-  assert.equal(world.news, 'write 2');
-  // It may have come in vain; and what it hears of meanwhile is not forgotten.
-  world.calls.wake(1, 's', 2);
-  world.reply(NOTHING);
-  assert.equal(world.news, 'write 1');
-  world.reply(done('x'));
-  assert.equal(world.news, 'leave 1 1 0, leave 2 2 1, told x');
-  assert.equal(world.calls.wake(1, 's', 0), false);
+  await harness.clock.pass(1e9);
+  assert.equal(harness.newEvents, '');
+  assert.ok(harness.calls.wake(2, 's', 1));
+  assert.equal(harness.newEvents, 'write 2');
+  // A wake-up may be spurious. A wake-up from another slot during the retry must not be lost.
+  harness.calls.wake(1, 's', 2);
+  harness.reply(NOTHING);
+  assert.equal(harness.newEvents, 'write 1');
+  harness.reply(done('x'));
+  assert.equal(harness.newEvents, 'leave 1 1 0, leave 2 2 1, told x');
+  assert.equal(harness.calls.wake(1, 's', 0), false);
 });
 
-test('time that runs out is told to the millisecond, but not before each slot was asked, nor while one may answer', async () => {
-  const world = new World();
-  world.wait([1], 1500);
-  world.reply(NOTHING);
-  await world.clock.pass(1499);
-  assert.equal(world.news, 'write 1');
-  await world.clock.pass(1);
-  assert.equal(world.news, 'leave 1 1 0, told null');
-  world.wait([1, 2], 1);
-  await world.clock.pass(100);
-  world.reply(NOTHING);
-  assert.equal(world.news, 'write 1, write 2');
-  world.reply(done('y'));
-  assert.equal(world.news, 'leave 1 1 0, told y');
+test('times out to the millisecond, but only after every slot has replied', async () => {
+  const harness = new BlockedCallHarness();
+  harness.wait([1], 1500);
+  harness.reply(NOTHING);
+  await harness.clock.pass(1499);
+  assert.equal(harness.newEvents, 'write 1');
+  await harness.clock.pass(1);
+  assert.equal(harness.newEvents, 'leave 1 1 0, told null');
+  harness.wait([1, 2], 1);
+  await harness.clock.pass(100);
+  harness.reply(NOTHING);
+  assert.equal(harness.newEvents, 'write 1, write 2');
+  harness.reply(done('y'));
+  assert.equal(harness.newEvents, 'leave 1 1 0, told y');
   const month = 30 * 24 * 3600 * 1000;
-  world.wait([1], month);
-  world.reply(NOTHING);
-  await world.clock.pass(month - 1);
-  assert.equal(world.news, 'write 1');
-  await world.clock.pass(1);
-  assert.match(world.news, /told null/);
+  harness.wait([1], month);
+  harness.reply(NOTHING);
+  await harness.clock.pass(month - 1);
+  assert.equal(harness.newEvents, 'write 1');
+  await harness.clock.pass(1);
+  assert.match(harness.newEvents, /told null/);
 });
 
-test('with a leader a client that only waits loses nothing; one whose pop was under way is cut off', async () => {
-  const world = new World();
-  world.wait([1, 2]);
-  world.reply(NOTHING);
-  world.reply(NOTHING);
-  assert.equal(world.news, 'write 1, write 2');
-  world.calls.peerDown(2);
-  assert.equal(world.news, 'read 2');
-  world.reply({ kind: 'rejected', reason: 'noLeader' });
-  await world.clock.pass(100);
-  assert.equal(world.news, 'read 2');
-  // There is something: now it is taken.
-  world.reply({ kind: 'done', replies: [integer(1)] });
-  assert.equal(world.news, 'write 2');
-  world.reply({ kind: 'unknown' });
-  assert.equal(world.news, 'leave 1 1 0, told close');
+test('a blocked client survives a leader failure, and a client with a pop in flight is disconnected', async () => {
+  const harness = new BlockedCallHarness();
+  harness.wait([1, 2]);
+  harness.reply(NOTHING);
+  harness.reply(NOTHING);
+  assert.equal(harness.newEvents, 'write 1, write 2');
+  harness.calls.peerDown(2);
+  assert.equal(harness.newEvents, 'read 2');
+  harness.reply({ kind: 'rejected', reason: 'noLeader' });
+  await harness.clock.pass(100);
+  assert.equal(harness.newEvents, 'read 2');
+  // The probe finds an element, so the call pops it.
+  harness.reply({ kind: 'done', replies: [integer(1)] });
+  assert.equal(harness.newEvents, 'write 2');
+  harness.reply({ kind: 'unknown' });
+  assert.equal(harness.newEvents, 'leave 1 1 0, told close');
 });
 
-test('a client that is gone is taken out of its lines, also of one that it enters at that moment', () => {
-  const world = new World();
-  const call = world.wait([1, 2]);
-  world.reply(NOTHING);
+test('a disconnected client leaves all wait queues, including one that it is just entering', () => {
+  const harness = new BlockedCallHarness();
+  const call = harness.wait([1, 2]);
+  harness.reply(NOTHING);
   call.onDisconnect();
-  assert.equal(world.news, 'write 1, write 2, leave 1 1 0, told close');
-  world.reply(NOTHING);
-  assert.equal(world.news, 'leave 2 2 1');
+  assert.equal(harness.newEvents, 'write 1, write 2, leave 1 1 0, told close');
+  harness.reply(NOTHING);
+  assert.equal(harness.newEvents, 'leave 2 2 1');
 });
 
-test('CLIENT UNBLOCK ends a wait, unless something comes all the same, and only in tables that the asking one may use', async () => {
-  const world = new World();
+test('CLIENT UNBLOCK ends a wait in a permitted table, unless an element arrives first', async () => {
+  const harness = new BlockedCallHarness();
   const mayUse = (tableId: number): boolean => tableId === 0;
-  world.wait([1]);
-  const late = world.calls.unblock('s', 'error', mayUse);
-  world.reply(done('x'));
+  harness.wait([1]);
+  const late = harness.calls.unblock('s', 'error', mayUse);
+  harness.reply(done('x'));
   assert.equal(await late, false);
-  assert.equal(world.news, 'write 1, told x');
-  for (const [by, told] of [
+  assert.equal(harness.newEvents, 'write 1, told x');
+  for (const [by, expected] of [
     ['timeout', 'null'],
     ['error', 'UNBLOCKED'],
   ] as const) {
-    world.wait([1]);
-    world.reply(NOTHING);
-    assert.equal(await world.calls.unblock('s', by, () => false), false);
-    assert.equal(await world.calls.unblock('s', by, mayUse), true);
-    assert.equal(world.news, `write 1, leave 1 1 0, told ${told}`);
+    harness.wait([1]);
+    harness.reply(NOTHING);
+    assert.equal(await harness.calls.unblock('s', by, () => false), false);
+    assert.equal(await harness.calls.unblock('s', by, mayUse), true);
+    assert.equal(harness.newEvents, `write 1, leave 1 1 0, told ${expected}`);
   }
-  assert.equal(await world.calls.unblock('s', 'error', mayUse), false);
+  assert.equal(await harness.calls.unblock('s', 'error', mayUse), false);
 });
 
-test('a command that needs other slots, too, is run over them, and waits where its element comes from', async () => {
-  const world = new World();
+test('a cross-slot blocking command runs as a transaction, and blocks at the slot of its source key', async () => {
+  const harness = new BlockedCallHarness();
   const outcomes = [done('x'), NOTHING, NOTHING];
-  world.wait([1], undefined, async () => {
-    world.log.push('unit');
+  harness.wait([1], undefined, async () => {
+    harness.log.push('unit');
     return outcomes.pop()!;
   });
   await turn();
-  assert.equal(world.news, 'unit, read 1');
-  world.reply(NOTHING);
-  world.calls.wake(1, 's', 0);
+  assert.equal(harness.newEvents, 'unit, read 1');
+  harness.reply(NOTHING);
+  harness.calls.wake(1, 's', 0);
   await turn();
-  assert.equal(world.news, 'unit, read 1');
-  world.reply({ kind: 'done', replies: [integer(1)] });
+  assert.equal(harness.newEvents, 'unit, read 1');
+  harness.reply({ kind: 'done', replies: [integer(1)] });
   await turn();
-  assert.equal(world.news, 'unit, leave 1 1 0, told x');
+  assert.equal(harness.newEvents, 'unit, leave 1 1 0, told x');
 });
 
-test('a node that stops ends what only waits, without an answer', () => {
-  const world = new World();
-  world.wait([1]);
-  world.reply(NOTHING);
-  world.calls.disconnectAll();
-  assert.equal(world.news, 'write 1, leave 1 1 0, told close');
+test('a stopping node disconnects blocked clients without a reply', () => {
+  const harness = new BlockedCallHarness();
+  harness.wait([1]);
+  harness.reply(NOTHING);
+  harness.calls.disconnectAll();
+  assert.equal(harness.newEvents, 'write 1, leave 1 1 0, told close');
 });

@@ -1,4 +1,7 @@
-/** When the first node of several that are started alike founds a cluster. The whole way is in test/deploy/containers.long.ts. */
+/**
+ * Tests when the first of several identically configured nodes initializes a cluster.
+ * test/deploy/containers.long.ts covers the whole procedure.
+ */
 import assert from 'node:assert/strict';
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,9 +13,9 @@ import { IDENTITY_FILE, TOPOLOGY_FILE } from '../../src/node/identity/data-direc
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { freePorts } from '../../testkit/ports.js';
 import { eventually } from '../../testkit/wait.js';
-import { startTestPm } from '../pm/cluster.js';
+import { startTestPm } from '../pm/grpc-harness.js';
 
-test('only the answers of all others found a cluster, and one member is enough to join', () => {
+test('initializes a cluster only if all other nodes are new, and joins if any is a member', () => {
   const [fresh, member] = [{ state: 'new' }, { state: 'member' }] as const;
   const silent = { state: 'unknown', address: 'node-3:9300', why: 'refused' } as const;
   assert.equal(decideBootstrap([]), 'initialize');
@@ -22,7 +25,7 @@ test('only the answers of all others found a cluster, and one member is enough t
   assert.equal(decideBootstrap([silent, member]), 'join');
 });
 
-test('a first node founds nothing beside a cluster, nor while another is silent, and can be stopped meanwhile', async (context) => {
+test('the first node does not initialize a cluster if one exists or a peer is unreachable, and can be stopped while it waits', async (context) => {
   const pm = await startTestPm(context);
   await eventually('leading', () => pm.leadership.isLeading);
   const managerPort = await freePorts([0, 1]);
@@ -31,15 +34,15 @@ test('a first node founds nothing beside a cluster, nor while another is silent,
     const settings = { dataDir, manager: true, bootstrap: true, managerPort };
     const config = nodeConfigSchema.parse({ ...settings, pm: [`127.0.0.1:${managerPort}`, ...others] });
     const mayStart = await bootstrap(config, stopped);
-    return { mayStart, isFounded: readdirSync(dataDir).includes(IDENTITY_FILE) };
+    return { mayStart, isInitialized: readdirSync(dataDir).includes(IDENTITY_FILE) };
   };
   const silent = `127.0.0.1:${managerPort + 1}`;
-  assert.deepEqual(await outcomeWith([]), { mayStart: true, isFounded: true });
-  assert.deepEqual(await outcomeWith([silent, pm.address]), { mayStart: true, isFounded: false });
-  assert.deepEqual(await outcomeWith([silent], Promise.resolve()), { mayStart: false, isFounded: false });
+  assert.deepEqual(await outcomeWith([]), { mayStart: true, isInitialized: true });
+  assert.deepEqual(await outcomeWith([silent, pm.address]), { mayStart: true, isInitialized: false });
+  assert.deepEqual(await outcomeWith([silent], Promise.resolve()), { mayStart: false, isInitialized: false });
 });
 
-test('the log says so where the folder is that of a cluster with a PM process', async (context) => {
+test('warns if the data directory belongs to a cluster with a separate PM process', async (context) => {
   const dataDir = temporaryDirectory(context);
   const config = nodeConfigSchema.parse({ dataDir, manager: true, bootstrap: true, pm: ['127.0.0.1:9300'] });
   assert.deepEqual(await bootstrapWarnings(config), []);
@@ -49,5 +52,5 @@ test('the log says so where the folder is that of a cluster with a PM process', 
   assert.match((await bootstrapWarnings(config)).join(), /stored by a separate PM process/);
 });
 
-test('bootstrap without the manager is refused', () =>
+test('bootstrap is rejected without the manager setting', () =>
   assert.rejects(runNodeProcess(nodeConfigSchema.parse({ bootstrap: true })), /set manager to true/));

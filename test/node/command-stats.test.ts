@@ -1,62 +1,62 @@
-/** What INFO counts of commands: on the road that requests take, and figures that add up. */
+/** Tests the command statistics in INFO. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { lookupCommand } from '../../src/commands/core/command-table.js';
 import { CommandStats } from '../../src/node/stats/command-stats.js';
 import { Rates } from '../../src/node/stats/rates.js';
 import { bulk, error } from '../../src/resp/reply.js';
-import { SessionWorld, table } from './session-world.js';
+import { SessionHarness, table } from './session-harness.js';
 
-const rowOf = (name: string) => lookupCommand([Buffer.from(name)])!;
+const specOf = (name: string) => lookupCommand([Buffer.from(name)])!;
 
-test('a session counts calls, mistakes, and what it refuses before it runs', async () => {
-  const world = new SessionWorld(table(0, 'default', 4));
-  const client = world.connect();
+test('a session counts calls, failed calls and rejected calls', async () => {
+  const harness = new SessionHarness(table(0, 'default', 4));
+  const client = harness.connect();
   await client.send('SET a 1', 'GET a', 'GET a', 'INCR h', 'LPUSH a 1', 'GET', 'NONSENSE', 'SET a 1 EX 0');
-  const stats = new Map(world.commandStats.commandSection());
+  const stats = new Map(harness.commandStats.commandSection());
   assert.match(
     stats.get('cmdstat_get')!,
     /^calls=2,usec=\d+,usec_per_call=[\d.]+,rejected_calls=1,failed_calls=0$/,
   );
   assert.match(stats.get('cmdstat_set')!, /^calls=2,.*failed_calls=1$/);
   assert.match(stats.get('cmdstat_lpush')!, /^calls=1,.*failed_calls=1$/);
-  assert.deepEqual(world.commandStats.errorSection(), [
+  assert.deepEqual(harness.commandStats.errorSection(), [
     ['errorstat_ERR', 'count=3'],
     ['errorstat_WRONGTYPE', 'count=1'],
   ]);
-  assert.equal(world.commandStats.errorCount, 4);
+  assert.equal(harness.commandStats.errorCount, 4);
 });
 
-test('what a script calls counts as well, its errors once', async () => {
-  const world = new SessionWorld(table(0, 'default', 4));
-  const client = world.connect();
+test('commands called by a script are counted, and their errors are counted once', async () => {
+  const harness = new SessionHarness(table(0, 'default', 4));
+  const client = harness.connect();
   await client.send('SET a x', `EVAL "redis.call('get', KEYS[1]) return redis.pcall('incr', KEYS[1])" 1 a`);
-  const stats = new Map(world.commandStats.commandSection());
+  const stats = new Map(harness.commandStats.commandSection());
   assert.match(stats.get('cmdstat_get')!, /^calls=1,/);
   assert.match(stats.get('cmdstat_incr')!, /^calls=1,.*failed_calls=1$/);
-  assert.deepEqual(world.commandStats.errorSection(), [['errorstat_ERR', 'count=1']]);
+  assert.deepEqual(harness.commandStats.errorSection(), [['errorstat_ERR', 'count=1']]);
 });
 
-test('percentiles are those of the latencies, to an eighth', () => {
+test('latency percentiles are accurate to one eighth', () => {
   let nowMs = 0;
   const stats = new CommandStats({ monotonicMs: () => nowMs, cachedMonotonicMs: () => nowMs });
   for (let call = 1; call <= 1000; call++) {
-    const reply = stats.startCall(rowOf('get'), () => {});
+    const reply = stats.startCall(specOf('get'), () => {});
     nowMs += call / 1000;
     reply(bulk('x'));
   }
   const [[name, line] = assert.fail()] = stats.latencySection([50, 99, 99.9]);
   assert.equal(name, 'latency_percentiles_usec_get');
-  const figures = /^p50=([\d.]+),p99=([\d.]+),p99.9=([\d.]+)$/.exec(line)!.slice(1).map(Number);
+  const percentiles = /^p50=([\d.]+),p99=([\d.]+),p99.9=([\d.]+)$/.exec(line)!.slice(1).map(Number);
   [500, 990, 999].forEach((exact, i) => {
-    assert.ok(figures[i]! >= exact && figures[i]! <= exact * 1.13, line);
+    assert.ok(percentiles[i]! >= exact && percentiles[i]! <= exact * 1.13, line);
   });
 });
 
-test('who waits in a command that makes wait is blocked; codes that nobody knows are bounded', () => {
+test('a pending WAIT counts as blocked, and the number of distinct error codes is limited', () => {
   const stats = new CommandStats({ monotonicMs: () => 0, cachedMonotonicMs: () => 0 });
-  const reply = stats.startCall(rowOf('wait'), () => {});
-  stats.startCall(rowOf('get'), () => {});
+  const reply = stats.startCall(specOf('wait'), () => {});
+  stats.startCall(specOf('get'), () => {});
   assert.equal(stats.waitCommandCount, 1);
   reply(bulk(''));
   assert.equal(stats.waitCommandCount, 0);
@@ -66,7 +66,7 @@ test('who waits in a command that makes wait is blocked; codes that nobody knows
   assert.ok(section.some(([name]) => name === 'errorstat_OTHER'));
 });
 
-test('rates are those of the last second or more, whoever asks in between', () => {
+test('rates cover at least one second, regardless of how often they are read', () => {
   const rates = new Rates();
   const at = (seconds: number, requests: number): number =>
     rates.perSecond(

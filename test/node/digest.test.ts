@@ -1,4 +1,7 @@
-/** The digest of a range of rows depends only on the log, sees what the engine holds, and does a bounded amount of work. */
+/**
+ * Tests that the digest of a row range depends only on the log, reflects what the engine holds, and takes a
+ * limited amount of work.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NEW_PASS, type RowCursor } from '../../src/cluster/consistency.js';
@@ -11,15 +14,15 @@ import type { Argv } from '../../src/slot/model/state-machine.js';
 import type { EngineWrite } from '../../src/storage/engine/engine.js';
 import { randomModules, randomNewer } from '../conformance/random-newer.js';
 import { LIMITS, onTheWire } from '../conformance/replicas.js';
-import { Home } from '../slot/home.js';
+import { StateHarness } from '../slot/state-harness.js';
 import { argv } from '../slot/tiny-machine.js';
 
 const START: RowCursor = { row: NEW_PASS.row, page: NEW_PASS.page };
 const START_MS = 1_700_000_000_000;
 const EVERYTHING = 1 << 30;
 
-async function openReplica(seed: number, isByRange = false): Promise<Home> {
-  const replica = new Home(seededRandom(seed), LIMITS, onTheWire(2));
+async function openReplica(seed: number, isByRange = false): Promise<StateHarness> {
+  const replica = new StateHarness(seededRandom(seed), LIMITS, onTheWire(2));
   replica.isByRange = isByRange;
   await replica.open();
   return replica;
@@ -35,20 +38,20 @@ function entryOf(commands: readonly Argv[], timeMs = START_MS): CommandEntry {
   };
 }
 
-async function write(replica: Home, lines: readonly string[]): Promise<void> {
+async function write(replica: StateHarness, lines: readonly string[]): Promise<void> {
   await replica.append(entryOf(lines.map(argv)));
 }
 
-function checkpoint(replica: Home): Promise<void> {
-  return replica.bag.until(replica.checkpointer.runRound());
+function checkpoint(replica: StateHarness): Promise<void> {
+  return replica.tasks.until(replica.checkpointer.runRound());
 }
 
-function digest(replica: Home, from = START, bytes = EVERYTHING): Promise<DigestResult> {
-  return replica.bag.until(digestRange(replica.engine, replica.state, { from, bytes }));
+function digest(replica: StateHarness, from = START, bytes = EVERYTHING): Promise<DigestResult> {
+  return replica.tasks.until(digestRange(replica.engine, replica.state, { from, bytes }));
 }
 
-/** The digests of a whole pass. */
-async function pass(replica: Home, bytes: number): Promise<readonly RangeDigest[]> {
+/** Returns the digests of a complete pass. */
+async function pass(replica: StateHarness, bytes: number): Promise<readonly RangeDigest[]> {
   const digests: RangeDigest[] = [];
   for (let from: RowCursor | undefined = START; from !== undefined; from = digests.at(-1)!.next) {
     const result = await digest(replica, from, bytes);
@@ -66,8 +69,9 @@ for (const [name, generate, isByRange] of [
   test(`replicas have equal digests whatever they have checkpointed, cached or applied since: ${name}`, async () => {
     const random = seededRandom(isByRange ? 2 : 1);
     const replicas = await Promise.all([1, 2, 3].map((seed) => openReplica(seed, isByRange)));
-    // The first replica never writes a checkpoint, the second is always in the middle of one, and the third also restarts and evicts.
-    const [, writing, restarting] = replicas as [Home, Home, Home];
+    // The first replica never writes a checkpoint, the second is always in the middle of one, and the third
+    // also restarts and evicts.
+    const [, writing, restarting] = replicas as [StateHarness, StateHarness, StateHarness];
     const writes = [...generate(3, 400)].filter((command) => {
       const request = resolveCommand(command);
       return request.kind !== 'rejected' && !isRead(request.spec);
@@ -77,9 +81,9 @@ for (const [name, generate, isByRange] of [
     let round = Promise.resolve();
     for (let at = 0; at < writes.length; at += 4) {
       if (random.below(4) === 0) {
-        await writing.bag.until(round);
+        await writing.tasks.until(round);
         round = writing.checkpointer.runRound();
-        await writing.bag.draw();
+        await writing.tasks.runOne();
       }
       if (random.below(3) === 0) await checkpoint(restarting);
       if (random.below(30) === 0) await restarting.restart(true);
@@ -89,7 +93,7 @@ for (const [name, generate, isByRange] of [
       const entry = entryOf(writes.slice(at, at + 4), START_MS + 100 * at);
       for (const replica of replicas) await replica.append(entry);
       const [first, ...others] = await Promise.all(
-        pending.map((result, i) => replicas[i]!.bag.until(result)),
+        pending.map((result, i) => replicas[i]!.tasks.until(result)),
       );
       // A flush in the next entry makes all of them skip.
       for (const other of others) assert.deepEqual(other, first, `at write ${at}`);
@@ -134,7 +138,7 @@ const DATA = [
   'bf.add filter element',
 ];
 
-async function replicaWithData(): Promise<Home> {
+async function replicaWithData(): Promise<StateHarness> {
   const replica = await openReplica(1);
   await write(replica, DATA);
   replica.state.internal.publish(new Map([['script/1', Buffer.from('return 1')]]));
@@ -147,18 +151,18 @@ test('any row that is changed in the engine or missing from it changes the diges
   const before = await digest(replica);
   const { poolBytes } = replica.state;
   const put = (write: EngineWrite): Promise<void> =>
-    replica.bag.until(replica.engine.write([write], { sync: true }));
+    replica.tasks.until(replica.engine.write([write], { sync: true }));
   const areas = new Set<number>();
   // The last row is the meta row, which may differ between replicas.
   for (const [key, value] of (await replica.rows()).slice(0, -1)) {
     areas.add(key[4]! & (key[4]! < 0x80 ? 0x40 : 0xff));
     const changed = Buffer.concat([value.subarray(0, -1), Buffer.from([(value.at(-1) ?? 0) ^ 1])]);
-    for (const harm of [
+    for (const corruption of [
       { kind: 'put', key, value: changed },
       { kind: 'delete', key },
     ] as const) {
-      await put(harm);
-      assert.notDeepEqual(await digest(replica), before, `${harm.kind} ${key.toString('hex')}`);
+      await put(corruption);
+      assert.notDeepEqual(await digest(replica), before, `${corruption.kind} ${key.toString('hex')}`);
     }
     await put({ kind: 'put', key, value });
   }
@@ -170,7 +174,7 @@ test('any row that is changed in the engine or missing from it changes the diges
 test('a record that cannot be decoded is reported as unreadable', async () => {
   const replica = await replicaWithData();
   const [key] = (await replica.rows())[0]!;
-  await replica.bag.until(
+  await replica.tasks.until(
     replica.engine.write([{ kind: 'put', key, value: Buffer.from('junk') }], { sync: true }),
   );
   assert.equal((await digest(replica)).kind, 'unreadable');
@@ -196,7 +200,7 @@ test('there is no digest if a later checkpoint begins during the read', async ()
   const result = digestRange(replica.engine, replica.state, { from: START, bytes: EVERYTHING });
   await write(replica, ['set plain other']);
   replica.state.freeze();
-  assert.deepEqual(await replica.bag.until(result), { kind: 'skipped' });
+  assert.deepEqual(await replica.tasks.until(result), { kind: 'skipped' });
 });
 
 test('digests stay the same across releases, which compare them with each other during an upgrade', async () => {

@@ -1,4 +1,6 @@
-/** The serving side of a forwarded request, and what a malformed peer may and may not do. */
+/**
+ * Tests the forwarder: serving forwarded requests, chunking large replies, and handling malformed replies.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Forwarder, type LocalSlots } from '../../src/node/routing/forwarder.js';
@@ -13,8 +15,8 @@ import type { SlotRequest } from '../../src/slot/requests/request.js';
 import type { AckQuery } from '../../src/slot/requests/wait-acks.js';
 import { FormatError } from '../../src/util/bytes.js';
 import { VirtualClock } from '../pm/virtual-env.js';
-import { encoded } from '../resp/feeding.js';
-import { Fleet } from './fleet.js';
+import { encoded } from '../resp/chunking.js';
+import { RouterHarness } from './router-harness.js';
 
 interface Served {
   readonly forwarder: Forwarder;
@@ -22,12 +24,12 @@ interface Served {
   readonly replies: { readonly to: number; readonly message: ReturnType<typeof decodeReplyMessage> }[];
 }
 
-/** `bytesMax`: the lane has no room for more in one message. */
-function serving(bytesMax = Number.POSITIVE_INFINITY): Served {
+/** Creates a forwarder whose reply stream rejects messages larger than `bytesMax`. */
+function createForwarder(bytesMax = Number.POSITIVE_INFINITY): Served {
   const requests: Served['requests'] = [];
   const replies: Served['replies'] = [];
-  const send = (to: number, lane: string, bytes: Buffer): boolean => {
-    assert.equal(lane, 'reply');
+  const send = (to: number, stream: string, bytes: Buffer): boolean => {
+    assert.equal(stream, 'reply');
     if (bytes.length > bytesMax) return false;
     replies.push({ to, message: decodeReplyMessage(bytes) });
     return true;
@@ -64,8 +66,8 @@ const REQUEST = {
   body: { kind: 'pipelined', commands: [[Buffer.from('x')]] },
 } as const;
 
-test('a request is executed here with its term, session and what is left of its time, and answered to whom it came from', () => {
-  const { forwarder, requests, replies } = serving();
+test('executes a forwarded request with its term, session and remaining time, and replies to the sender', () => {
+  const { forwarder, requests, replies } = createForwarder();
   forwarder.onRequest(5, encodeRequest(REQUEST));
   const [{ request, expectedTerm } = assert.fail('not executed')] = requests;
   assert.deepEqual(
@@ -78,8 +80,8 @@ test('a request is executed here with its term, session and what is left of its 
   ]);
 });
 
-test('for an answer that finds no room a word goes: a read was not done, of a write nobody knows', () => {
-  const { forwarder, requests, replies } = serving(1000);
+test('if a reply cannot be sent, a read is reported as rejected and a write as unknown', () => {
+  const { forwarder, requests, replies } = createForwarder(1000);
   forwarder.onRequest(5, encodeRequest({ ...REQUEST, access: 'read' }));
   forwarder.onRequest(5, encodeRequest({ ...REQUEST, requestId: 12 }));
   for (const { request } of requests) request.done({ kind: 'done', replies: [bulk('x'.repeat(2000))] });
@@ -92,8 +94,8 @@ test('for an answer that finds no room a word goes: a read was not done, of a wr
   );
 });
 
-test('a refusal says who leads; an unknown outcome says just that', () => {
-  const { forwarder, requests, replies } = serving();
+test('a rejection includes a leader hint, and an unknown outcome does not', () => {
+  const { forwarder, requests, replies } = createForwarder();
   forwarder.onRequest(5, encodeRequest(REQUEST));
   forwarder.onRequest(5, encodeRequest({ ...REQUEST, requestId: 12 }));
   requests[0]!.request.done({ kind: 'rejected', reason: 'notLeader' });
@@ -107,14 +109,14 @@ test('a refusal says who leads; an unknown outcome says just that', () => {
   );
 });
 
-test('the question who leads is answered from the own replica', () => {
-  const { forwarder, replies } = serving();
+test('a leader query is served by the local replica', () => {
+  const { forwarder, replies } = createForwarder();
   forwarder.onRequest(5, encodeRequest({ kind: 'leader', requestId: 1, groupId: 7 }));
   assert.deepEqual(replies, [{ to: 5, message: { kind: 'leader', requestId: 1, leaderNodeId: 9, term: 4 } }]);
 });
 
-test('the question of a member is answered from the own replica; the answer goes to who asked, once', async () => {
-  const { forwarder, replies } = serving();
+test('a removal proof comes from the local replica, and is delivered to the requester once', async () => {
+  const { forwarder, replies } = createForwarder();
   const question = { kind: 'removalProof', requestId: 1, groupId: 7, memberId: 4294967298, term: 3 } as const;
   forwarder.onRequest(5, encodeRequest(question));
   forwarder.onRequest(5, encodeRequest({ ...question, requestId: 2, memberId: 2 }));
@@ -126,57 +128,57 @@ test('the question of a member is answered from the own replica; the answer goes
     ],
   );
   const clock = new VirtualClock();
-  const asked: Buffer[] = [];
-  const send = (_to: number, _lane: string, bytes: Buffer): boolean => asked.push(bytes) > 0;
-  const asking = new Forwarder(clock.env(1).env, { send, unsentBytes: () => 0 }, {} as LocalSlots, 5000);
-  const heard: string[] = [];
+  const sentRequests: Buffer[] = [];
+  const send = (_to: number, _stream: string, bytes: Buffer): boolean => sentRequests.push(bytes) > 0;
+  const requester = new Forwarder(clock.env(1).env, { send, unsentBytes: () => 0 }, {} as LocalSlots, 5000);
+  const proofs: string[] = [];
   for (const term of [4, 5]) {
-    asking.requestRemovalProof(
+    requester.requestRemovalProof(
       2,
       7,
       9,
       1,
-      ({ verdict, term: of }) => void heard.push(`${term}: ${verdict} in ${of}`),
+      ({ verdict, term: of }) => void proofs.push(`${term}: ${verdict} in ${of}`),
     );
-    const { requestId } = decodeRequest(asked.at(-1)!);
+    const { requestId } = decodeRequest(sentRequests.at(-1)!);
     const reply = encodeReplyMessage({ kind: 'removalProof', requestId, verdict: 'removed', term });
     if (term === 5) await clock.pass(1000);
-    asking.onReply(reply);
-    asking.onReply(reply);
+    requester.onReply(reply);
+    requester.onReply(reply);
   }
-  assert.deepEqual(heard, ['4: removed in 4'], 'too late is not at all');
+  assert.deepEqual(proofs, ['4: removed in 4'], 'a late reply is ignored');
 });
 
-test('a reply to nothing, a late one and a second one change nothing; a torn one is malformed', () => {
-  const fleet = new Fleet();
-  fleet.leads(2, 1);
-  fleet.ask('write', 'w');
-  const [sent] = fleet.sent;
+test('unexpected, late and duplicate replies are ignored, and a truncated reply throws FormatError', () => {
+  const harness = new RouterHarness();
+  harness.setLeader(2, 1);
+  harness.submit('write', 'w');
+  const [sent] = harness.sent;
   const { requestId } = sent!.request;
-  fleet.forwarder.onReply(encodeReplyMessage({ kind: 'unknown', requestId: requestId + 99 }));
+  harness.forwarder.onReply(encodeReplyMessage({ kind: 'unknown', requestId: requestId + 99 }));
   assert.throws(
     () =>
-      fleet.forwarder.onReply(
+      harness.forwarder.onReply(
         encodeReplyMessage({ kind: 'done', requestId, replies: [Buffer.from('$5\r\nab')] }),
       ),
     FormatError,
   );
-  assert.deepEqual(fleet.replies, []);
-  fleet.done(sent!);
-  fleet.done(sent!);
-  fleet.down(2);
-  assert.deepEqual(fleet.replies, ['w -> ok']);
+  assert.deepEqual(harness.replies, []);
+  harness.done(sent!);
+  harness.done(sent!);
+  harness.down(2);
+  assert.deepEqual(harness.replies, ['w -> ok']);
 });
 
-test('a large reply comes in parts, small ones pass between them, and what arrives is the reply', async () => {
+test('a large reply is sent in chunks, which small replies can overtake', async () => {
   const clock = new VirtualClock();
   const { env } = clock.env(1);
   const sizes: number[] = [];
   const arrived: string[] = [];
   let unsent = 0;
-  const asking = new Forwarder(
+  const requester = new Forwarder(
     env,
-    { send: (_to, _lane, bytes) => requests.push(bytes) > 0, unsentBytes: () => 0 },
+    { send: (_to, _stream, bytes) => requests.push(bytes) > 0, unsentBytes: () => 0 },
     {} as LocalSlots,
     5000,
   );
@@ -186,39 +188,39 @@ test('a large reply comes in parts, small ones pass between them, and what arriv
     readNow: () => undefined,
     execute: (_groupId: number, request: SlotRequest<Reply>): void => void toLeader.push(request),
   } as unknown as LocalSlots;
-  const send = (_to: number, _lane: string, bytes: Buffer): boolean => {
+  const send = (_to: number, _stream: string, bytes: Buffer): boolean => {
     sizes.push(bytes.length);
     unsent += bytes.length;
-    asking.onReply(bytes);
+    requester.onReply(bytes);
     return true;
   };
   const leader = new Forwarder(env, { send, unsentBytes: () => unsent }, slots, 5000);
   const large = array(Array.from({ length: 60 }, (_, at) => bulk(`${at}`.repeat(50_000))));
   const expected: Readonly<Record<string, Reply>> = { large, small: bulk('small') };
-  const ask = (session: string): void =>
-    asking.send(2, 7, 3, {
+  const sendRead = (session: string): void =>
+    requester.send(2, 7, 3, {
       ...{ session, kind: 'read', allowFollowerRead: false, body: REQUEST.body, deadlineMs: 5000 },
       onForwardOutcome: (outcome) => {
-        // Compared as bytes: of megabytes that differ nobody wants to see the difference.
+        // Compare bytes, because a diff of several megabytes would be unreadable.
         const [reply] = outcome.kind === 'done' ? outcome.replies : [];
         arrived.push(
           reply !== undefined && bytesOf(reply).equals(bytesOf(expected[session]!)) ? session : 'other',
         );
       },
     });
-  ask('large');
-  ask('small');
+  sendRead('large');
+  sendRead('small');
   for (const bytes of requests) leader.onRequest(1, bytes);
   toLeader[0]!.done({ kind: 'done', replies: [large] });
   await clock.pass(5);
   const before = sizes.length;
   assert.ok(
     before > 2 && unsent < 1_500_000,
-    `${before} parts, ${unsent} bytes, and the stream takes no more`,
+    `${before} chunks and ${unsent} bytes were sent before the stream was full`,
   );
   toLeader[1]!.done({ kind: 'done', replies: [bulk('small')] });
   assert.deepEqual(arrived, ['small']);
-  for (let turn = 0; turn < 20 && arrived.length < 2; turn++) {
+  for (let round = 0; round < 20 && arrived.length < 2; round++) {
     unsent = 0;
     await clock.pass(5);
   }
@@ -226,8 +228,8 @@ test('a large reply comes in parts, small ones pass between them, and what arriv
   assert.ok(sizes.every((size) => size < 200_000));
 });
 
-test('a node of a version that knows no parts gets its reply whole', () => {
-  const { forwarder, requests, replies } = serving();
+test('a node that does not support chunks gets its reply in one message', () => {
+  const { forwarder, requests, replies } = createForwarder();
   forwarder.onRequest(5, encodeRequest({ ...REQUEST, access: 'read' }));
   const value = 'x'.repeat(1_000_000);
   requests[0]!.request.done({ kind: 'done', replies: [bulk(value)] });

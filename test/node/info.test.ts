@@ -1,16 +1,16 @@
-/** What INFO, HELLO and MODULE LIST tell tools about the server, its databases and its clients. */
+/** Tests what INFO, HELLO and MODULE LIST report about the server and its clients. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SessionWorld, table } from './session-world.js';
+import { SessionHarness, table } from './session-harness.js';
 
 test('INFO, HELLO and scripts report the same version, 7.4', async () => {
-  const client = new SessionWorld(table(0, 'default', 1)).connect();
+  const client = new SessionHarness(table(0, 'default', 1)).connect();
   for (const line of ['INFO server', 'HELLO', 'EVAL "return redis.REDIS_VERSION" 0'])
     assert.match(await client.send(line), /\b7\.4\.1\b/, line);
 });
 
 test('MODULE LIST, HELLO and INFO name the modules that are built in', async () => {
-  const client = new SessionWorld(table(0, 'default', 1)).connect();
+  const client = new SessionHarness(table(0, 'default', 1)).connect();
   const list = await client.send('MODULE LIST');
   assert.match(
     list,
@@ -24,11 +24,11 @@ test('MODULE LIST, HELLO and INFO name the modules that are built in', async () 
 });
 
 test('INFO and CLIENT INFO count subscribers and watched keys', async () => {
-  const world = new SessionWorld(table(0, 'default', 1));
-  const [one, other] = [world.connect(), world.connect()];
+  const harness = new SessionHarness(table(0, 'default', 1));
+  const [one, other] = [harness.connect(), harness.connect()];
   await one.send('WATCH a b a');
   await other.send('WATCH b c');
-  await world.connect().send('SUBSCRIBE news');
+  await harness.connect().send('SUBSCRIBE news');
   assert.match(await one.send('CLIENT INFO'), / multi=-1 watch=2 /);
   assert.match(
     await one.send('INFO clients'),
@@ -39,7 +39,7 @@ test('INFO and CLIENT INFO count subscribers and watched keys', async () => {
 });
 
 test('EXEC and DISCARD without MULTI leave the keys watched', async () => {
-  const client = new SessionWorld(table(0, 'default', 1)).connect();
+  const client = new SessionHarness(table(0, 'default', 1)).connect();
   assert.equal(
     await client.send('WATCH a', 'DISCARD', 'EXEC'),
     '+OK|-ERR DISCARD without MULTI|-ERR EXEC without MULTI',
@@ -48,7 +48,7 @@ test('EXEC and DISCARD without MULTI leave the keys watched', async () => {
 });
 
 test('CLIENT KILL MAXAGE and COMMAND GETKEYS reject invalid numbers as Redis 7.4 does', async () => {
-  const client = new SessionWorld(table(0, 'default', 1)).connect();
+  const client = new SessionHarness(table(0, 'default', 1)).connect();
   assert.equal(await client.send('CLIENT KILL MAXAGE old'), '-ERR maxage is not an integer or out of range');
   assert.equal(await client.send('CLIENT KILL MAXAGE 0'), '-ERR maxage should be greater than 0');
   assert.equal(

@@ -1,4 +1,7 @@
-/** Large replies over real streams between two nodes: they arrive whole, side by side, and others' small ones don't wait for them. */
+/**
+ * Tests large replies over real streams between two nodes. They must arrive intact and must not delay small
+ * replies.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Forwarder, type ForwardOutcome, type LocalSlots } from '../../src/node/routing/forwarder.js';
@@ -10,15 +13,15 @@ import { joinAll, startNode, type TestNode } from '../rpc/loopback.js';
 const ITEMS = 50;
 const ITEM_BYTES = 400_000;
 
-/** Answers at once: `large` with twenty megabytes, anything else with itself. */
+/** Replies immediately: with 20 MB to the command `large`, and with an echo to any other. */
 const slots = {
   readNow: (
     _groupId: number,
     _session: string,
     { commands }: { commands: readonly (readonly Buffer[])[] },
   ) => {
-    const word = commands[0]![0]!;
-    if (word.toString() !== 'large') return [bulk(word)];
+    const name = commands[0]![0]!;
+    if (name.toString() !== 'large') return [bulk(name)];
     return [array(Array.from({ length: ITEMS }, (_, at) => bulk(Buffer.alloc(ITEM_BYTES, `${at}`))))];
   },
 } as unknown as LocalSlots;
@@ -26,9 +29,9 @@ const slots = {
 function forwarderOf({ transport }: TestNode): Forwarder {
   const forwarder = new Forwarder(systemEnv(silentLog), transport, slots, 5000);
   transport.handlers = {
-    onMessage: (from, lane, message) => {
-      if (lane === 'request') forwarder.onRequest(from, message);
-      if (lane === 'reply') forwarder.onReply(message);
+    onMessage: (from, stream, message) => {
+      if (stream === 'request') forwarder.onRequest(from, message);
+      if (stream === 'reply') forwarder.onReply(message);
     },
     onUp: () => {},
     onDown: (peer) => forwarder.peerDown(peer),
@@ -36,17 +39,17 @@ function forwarderOf({ transport }: TestNode): Forwarder {
   return forwarder;
 }
 
-test('twenty megabytes each, three at once, and a small one that was asked last arrives first', {
+test('a small reply overtakes three concurrent 20 MB replies, which arrive intact', {
   timeout: 30_000,
 }, async (t) => {
   const nodes = [await startNode(1), await startNode(2)] as const;
   t.after(() => Promise.all(nodes.map((node) => node.close())));
   await joinAll(...nodes);
-  const [asking] = nodes.map(forwarderOf);
+  const [requester] = nodes.map(forwarderOf);
   const arrived: string[] = [];
-  const ask = (word: string): Promise<readonly Reply[]> =>
+  const sendRead = (name: string): Promise<readonly Reply[]> =>
     new Promise((resolve, reject) => {
-      const body = { kind: 'pipelined', commands: [[Buffer.from(word)]] } as const;
+      const body = { kind: 'pipelined', commands: [[Buffer.from(name)]] } as const;
       const request = {
         session: 's',
         kind: 'read',
@@ -55,19 +58,19 @@ test('twenty megabytes each, three at once, and a small one that was asked last 
         deadlineMs: performance.now() + 20_000,
       } as const;
       const onForwardOutcome = (outcome: ForwardOutcome): void => {
-        arrived.push(word);
+        arrived.push(name);
         if (outcome.kind === 'done') resolve(outcome.replies);
         else reject(new Error(outcome.kind));
       };
-      asking!.send(2, 7, 1, { ...request, onForwardOutcome });
+      requester!.send(2, 7, 1, { ...request, onForwardOutcome });
     });
-  const all = await Promise.all(['large', 'large', 'large', 'small'].map(ask));
+  const all = await Promise.all(['large', 'large', 'large', 'small'].map(sendRead));
   assert.deepEqual(arrived, ['small', 'large', 'large', 'large']);
   for (const [reply] of all.slice(0, 3)) {
     const items = reply?.kind === 'array' ? reply.items : [];
     assert.equal(items.length, ITEMS);
-    const isWhole = (item: Reply, at: number): boolean =>
+    const isIntact = (item: Reply, at: number): boolean =>
       item.kind === 'bulk' && item.bytes.equals(Buffer.alloc(ITEM_BYTES, `${at}`));
-    assert.ok(items.every(isWhole));
+    assert.ok(items.every(isIntact));
   }
 });

@@ -1,4 +1,6 @@
-/** A follower's lag is the age of the oldest entry that it lacks. */
+/**
+ * Tests the measurement of a follower's lag, which is the age of the oldest entry that the follower lacks.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LogHistory } from '../../src/node/peers/log-history.js';
@@ -12,7 +14,7 @@ test('a follower that stays 30 seconds behind a busy log is never reported as ca
   }
 });
 
-test('a follower that is away for a day neither fills memory nor hides the lag of another', () => {
+test('a follower that is down for a day neither fills memory nor hides the lag of another', () => {
   const history = new LogHistory();
   const day = 86_400;
   for (let second = 1; second <= day; second++) history.record(second, 0, second * 1000);

@@ -1,6 +1,6 @@
 /**
- * The leader's plan against a model of the core: from any members to any wish, one change at a time, and never into a
- * configuration whose majority isn't there.
+ * Tests the leader's membership planner against a model of Raft. It must reach any desired membership from
+ * any current one, one change at a time, and never enter a configuration without a live quorum.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -17,7 +17,7 @@ import type { Configuration, MemberId } from '../../src/raft/message.js';
 import type { PeerProgress } from '../../src/raft/progress.js';
 import type { ConfigurationChange } from '../../src/raft/ready.js';
 import { nodeIdOf, toMemberId } from '../../src/slot/model/replica-descriptor.js';
-import { plain } from '../raft/network.js';
+import { simpleConfiguration } from '../raft/network.js';
 
 const LAST_INDEX = 10_000;
 const NOW_MS = 50_000;
@@ -31,10 +31,12 @@ interface Situation {
   readonly leader: number;
 }
 
-/** Nodes 1-7; a wished member is one that is there already, or a newcomer of a higher incarnation. */
+/**
+ * Uses nodes 1 to 7. A desired member is either an existing member or a new one with a higher incarnation.
+ */
 const situation: fc.Arbitrary<Situation> = fc
   .record({
-    // Of each node: what it is now, and what is wished of it.
+    // The current role of each node, and the desired change for it.
     now: fc.array(fc.constantFrom('voter', 'voter', 'voter', 'learner', 'nothing'), {
       minLength: 7,
       maxLength: 7,
@@ -43,13 +45,13 @@ const situation: fc.Arbitrary<Situation> = fc
     dead: fc.array(fc.integer({ min: 1, max: 7 }), { maxLength: 3 }),
     leader: fc.nat(6),
   })
-  .map(({ now, desired: wished, dead, leader }) => {
+  .map(({ now, desired: choices, dead, leader }) => {
     const nodes = [1, 2, 3, 4, 5, 6, 7];
     const is = (nodeId: number, what: string): boolean => now[nodeId - 1] === what;
     const old = (nodeId: number): MemberId => toMemberId(nodeId, nodeId % 2);
     const desired = nodes.flatMap((nodeId) => {
-      if (wished[nodeId - 1] === 'nothing') return [];
-      const stays = wished[nodeId - 1] === 'stay' && !is(nodeId, 'nothing');
+      if (choices[nodeId - 1] === 'nothing') return [];
+      const stays = choices[nodeId - 1] === 'stay' && !is(nodeId, 'nothing');
       return [stays ? old(nodeId) : toMemberId(nodeId, 10 + nodeId)];
     });
     return {
@@ -61,24 +63,27 @@ const situation: fc.Arbitrary<Situation> = fc
     };
   })
   .filter(({ voters, desired, dead }) => {
-    const living = voters.filter((voter) => !dead.has(nodeIdOf(voter)));
-    // A group that can't elect can't change; and PM never wishes for nobody.
-    return desired.length > 0 && living.length * 2 > voters.length;
+    const live = voters.filter((voter) => !dead.has(nodeIdOf(voter)));
+    // A group without a quorum cannot change, and PM never desires an empty membership.
+    return desired.length > 0 && live.length * 2 > voters.length;
   });
 
-/** A group whose core does at once what it is asked for, and whose living members catch up at once where they may be born. */
+/**
+ * A group that applies every change immediately. A live member catches up as soon as its replica can be
+ * created.
+ */
 class ModelGroup {
   configuration: Configuration;
   leader: MemberId;
   changes = 0;
-  private readonly standing = new Map<number, MemberId>();
+  private readonly replicaByNode = new Map<number, MemberId>();
 
   constructor(readonly at: Situation) {
     const sorted = (members: readonly MemberId[]): MemberId[] => [...members].sort((a, b) => a - b);
-    this.configuration = plain(sorted(at.voters), sorted(at.learners));
-    for (const member of [...at.voters, ...at.learners]) this.standing.set(nodeIdOf(member), member);
-    const living = at.voters.filter((voter) => this.lives(voter));
-    this.leader = living[at.leader % living.length]!;
+    this.configuration = simpleConfiguration(sorted(at.voters), sorted(at.learners));
+    for (const member of [...at.voters, ...at.learners]) this.replicaByNode.set(nodeIdOf(member), member);
+    const live = at.voters.filter((voter) => this.isAlive(voter));
+    this.leader = live[at.leader % live.length]!;
   }
 
   get settled(): boolean {
@@ -89,12 +94,15 @@ class ModelGroup {
     const step = planMembershipStep(this.progress());
     if (step.kind === 'change') this.change(step.change);
     if (step.kind === 'transferLeader') {
-      assert.ok(this.at.desired.includes(step.to) && this.hasAll(step.to), 'a wished one that has all');
+      assert.ok(
+        this.at.desired.includes(step.to) && this.isCaughtUp(step.to),
+        'leadership goes to a desired member that is caught up',
+      );
       assert.ok(this.configuration.voters.includes(step.to));
       this.leader = step.to;
     }
-    this.bury();
-    this.bear();
+    this.destroyRemoved();
+    this.createMissing();
     return step;
   }
 
@@ -114,70 +122,73 @@ class ModelGroup {
   }
 
   private peer(id: MemberId): PeerProgress {
-    const hasAll = this.hasAll(id);
+    const isCaughtUp = this.isCaughtUp(id);
     return {
       id,
-      state: hasAll ? 'replicate' : 'probe',
-      match: hasAll ? LAST_INDEX : 0,
-      ackedSentAtMs: hasAll ? NOW_MS : Number.NEGATIVE_INFINITY,
+      state: isCaughtUp ? 'replicate' : 'probe',
+      match: isCaughtUp ? LAST_INDEX : 0,
+      ackedSentAtMs: isCaughtUp ? NOW_MS : Number.NEGATIVE_INFINITY,
     };
   }
 
-  /** What the core does, up to leaving the joint configuration by itself. */
+  /** Applies a change as Raft does, including leaving the joint configuration automatically. */
   private change(change: ConfigurationChange): void {
     this.changes++;
     const plan = planMembershipChange(this.configuration, change);
     assert.ok(plan.kind === 'planned', JSON.stringify(change));
-    this.become(applyMembershipChange(this.configuration, plan.step));
+    this.applyResult(applyMembershipChange(this.configuration, plan.step));
     if (this.configuration.votersOutgoing.length > 0)
-      this.become(applyMembershipChange(this.configuration, { kind: 'leaveJoint' }));
+      this.applyResult(applyMembershipChange(this.configuration, { kind: 'leaveJoint' }));
     if (this.configuration.voters.includes(this.leader)) return;
-    const successor = this.configuration.voters.find((voter) => this.hasAll(voter));
-    assert.ok(successor !== undefined, 'somebody takes over from a leader that removed itself');
+    const successor = this.configuration.voters.find((voter) => this.isCaughtUp(voter));
+    assert.ok(successor !== undefined, 'a caught-up voter succeeds a leader that removed itself');
     this.leader = successor;
   }
 
-  private become(result: ReturnType<typeof applyMembershipChange>): void {
+  private applyResult(result: ReturnType<typeof applyMembershipChange>): void {
     assert.ok(result.kind === 'changed');
     this.configuration = result.configuration;
     for (const half of [this.configuration.voters, this.configuration.votersOutgoing]) {
-      const able = half.filter((voter) => this.hasAll(voter));
-      assert.ok(half.length === 0 || able.length * 2 > half.length, `majority of ${half} lost: ${able}`);
+      const caughtUp = half.filter((voter) => this.isCaughtUp(voter));
+      assert.ok(
+        half.length === 0 || caughtUp.length * 2 > half.length,
+        `voters ${half} lost their quorum; caught up: ${caughtUp}`,
+      );
     }
   }
 
-  /** Removed replicas of living nodes go. */
-  private bury(): void {
+  /** Destroys removed replicas on live nodes. */
+  private destroyRemoved(): void {
     const { voters, learners } = this.configuration;
-    for (const [nodeId, member] of [...this.standing]) {
+    for (const [nodeId, member] of [...this.replicaByNode]) {
       const isMember = voters.includes(member) || learners.includes(member);
-      if (!isMember && this.lives(member)) this.standing.delete(nodeId);
+      if (!isMember && this.isAlive(member)) this.replicaByNode.delete(nodeId);
     }
   }
 
-  /** Members that are called are born where nobody else stands. */
-  private bear(): void {
+  /** Creates replicas for new members on nodes that have no other replica of the group. */
+  private createMissing(): void {
     const { voters, learners } = this.configuration;
     for (const member of [...voters, ...learners]) {
-      if (this.lives(member) && !this.standing.has(nodeIdOf(member)))
-        this.standing.set(nodeIdOf(member), member);
+      if (this.isAlive(member) && !this.replicaByNode.has(nodeIdOf(member)))
+        this.replicaByNode.set(nodeIdOf(member), member);
     }
   }
 
-  private hasAll(member: MemberId): boolean {
-    return this.lives(member) && this.standing.get(nodeIdOf(member)) === member;
+  private isCaughtUp(member: MemberId): boolean {
+    return this.isAlive(member) && this.replicaByNode.get(nodeIdOf(member)) === member;
   }
 
-  private lives(member: MemberId): boolean {
+  private isAlive(member: MemberId): boolean {
     return !this.at.dead.has(nodeIdOf(member));
   }
 }
 
 const STEPS_MAX = 60;
 
-test('from any members to any wish whose nodes live; a majority of living voters at every moment', () => {
-  const living = situation.filter(({ voters, desired, dead }) => {
-    // The one wish that can't come true: the same node anew, with nobody to hold the data meanwhile.
+test('reaches any desired membership on live nodes, and always keeps a live quorum', () => {
+  const live = situation.filter(({ voters, desired, dead }) => {
+    // Exclude the one impossible change: replacing the only voter with a new member on the same node.
     const isImpossible =
       voters.length === 1 && desired.length === 1 && nodeIdOf(desired[0]!) === nodeIdOf(voters[0]!);
     return (
@@ -185,7 +196,7 @@ test('from any members to any wish whose nodes live; a majority of living voters
     );
   });
   fc.assert(
-    fc.property(living, (at) => {
+    fc.property(live, (at) => {
       const group = new ModelGroup(at);
       for (let step = 0; step < STEPS_MAX && !group.settled; step++) group.step();
       assert.ok(group.settled, `stuck at ${JSON.stringify(group.configuration)}`);
@@ -195,23 +206,23 @@ test('from any members to any wish whose nodes live; a majority of living voters
   );
 });
 
-test('with nodes away it goes as far as is safe, waits, and goes on by itself when they are back', () => {
+test('with nodes down, the planner makes only safe changes and then waits', () => {
   fc.assert(
     fc.property(situation, (at) => {
       const group = new ModelGroup(at);
       let waits = 0;
       for (let step = 0; step < STEPS_MAX && !group.settled; step++)
         waits += Number(group.step().kind === 'wait');
-      assert.ok(group.settled || waits > 0, 'what does not come true waits for somebody');
-      assert.ok(group.changes < STEPS_MAX / 2, 'and does not go round in circles');
+      assert.ok(group.settled || waits > 0, 'a group that has not settled is waiting');
+      assert.ok(group.changes < STEPS_MAX / 2, 'the planner does not loop');
     }),
     { numRuns: 3000 },
   );
 });
 
-/** A led group for the stories below: member 1 leads. */
-function progress(more: Partial<GroupProgress>, behind: readonly MemberId[] = []): GroupProgress {
-  const configuration = more.configuration ?? plain([1, 2, 3]);
+/** Returns the progress of a group that member 1 leads. */
+function progress(overrides: Partial<GroupProgress>, behind: readonly MemberId[] = []): GroupProgress {
+  const configuration = overrides.configuration ?? simpleConfiguration([1, 2, 3]);
   const others = [...configuration.voters, ...configuration.learners].filter((id) => id !== 1);
   return {
     self: 1,
@@ -228,25 +239,25 @@ function progress(more: Partial<GroupProgress>, behind: readonly MemberId[] = []
     })),
     nowMs: NOW_MS,
     aliveMs: ALIVE_MS,
-    ...more,
+    ...overrides,
   };
 }
 
 const NEW_4 = toMemberId(4, 1);
 const NEW_5 = toMemberId(5, 2);
 
-test('three become five: learners, then one joint change of both', () => {
+test('growing from three to five adds learners, and then promotes both in one joint change', () => {
   const desired = [1, 2, 3, NEW_4, NEW_5];
-  const called = planMembershipStep(progress({ desired }));
-  assert.deepEqual(called, {
+  const first = planMembershipStep(progress({ desired }));
+  assert.deepEqual(first, {
     kind: 'change',
     change: { add: [], addLearners: [NEW_4, NEW_5], remove: [], transition: 'auto' },
   });
-  const configuration = plain([1, 2, 3], [NEW_4, NEW_5]);
+  const configuration = simpleConfiguration([1, 2, 3], [NEW_4, NEW_5]);
   assert.equal(
     planMembershipStep(progress({ desired, configuration }, [NEW_5])).kind,
     'wait',
-    'one has not caught up',
+    'one learner has not caught up',
   );
   assert.deepEqual(planMembershipStep(progress({ desired, configuration })), {
     kind: 'change',
@@ -254,13 +265,13 @@ test('three become five: learners, then one joint change of both', () => {
   });
 });
 
-test('a change under way, or a hand-over, is waited for', () => {
-  const joint = { ...plain([1, 2, 3, 4]), votersOutgoing: [1, 2, 3], autoLeave: true };
+test('waits for a membership change or leadership transfer in progress', () => {
+  const joint = { ...simpleConfiguration([1, 2, 3, 4]), votersOutgoing: [1, 2, 3], autoLeave: true };
   assert.equal(planMembershipStep(progress({ desired: [1, 2, 3, 4], configuration: joint })).kind, 'wait');
   assert.equal(planMembershipStep(progress({ desired: [1], transferring: true })).kind, 'wait');
 });
 
-test('an unwished leader hands over to the wished voter that has most; when that fails, it removes itself', () => {
+test('a leader that must leave transfers to the most up-to-date desired voter, or removes itself if that fails', () => {
   const group = progress({ desired: [2, 3] });
   const peers = group.peers.map((peer) => (peer.id === 2 ? { ...peer, match: LAST_INDEX - 1 } : peer));
   assert.deepEqual(planMembershipStep({ ...group, peers }), { kind: 'transferLeader', to: 3 });
@@ -270,8 +281,8 @@ test('an unwished leader hands over to the wished voter that has most; when that
   });
 });
 
-test('five do not become three of whom two are away', () => {
-  const configuration = plain([1, 2, 3, 4, 5]);
+test('does not shrink from five to three if two of the three are down', () => {
+  const configuration = simpleConfiguration([1, 2, 3, 4, 5]);
   const group = progress({ desired: [1, 2, 3], configuration });
   const peers = group.peers.map((peer) =>
     peer.id <= 3 ? { ...peer, ackedSentAtMs: NOW_MS - ALIVE_MS } : peer,

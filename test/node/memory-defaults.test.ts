@@ -1,4 +1,4 @@
-/** The defaults of memory budgets follow the memory of the container or machine. */
+/** Tests that the default memory budgets follow the memory of the container or host. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { memoryPercent, v8Flags } from '../../src/cli/start/child-processes.js';
@@ -15,7 +15,10 @@ import { loadConfig } from '../../src/runtime/config.js';
 import { memoryLimits } from '../../src/runtime/memory-limit.js';
 
 const LARGEST = nodeConfigSchema.parse({});
-/** Settings whose value does not add to a node's memory: disk space, a rate, or the size of the largest single request. */
+/**
+ * Settings whose value does not add to a node's memory: disk space, a rate, or the size of the largest single
+ * request.
+ */
 const NOT_MEMORY = /^(logTail|snapshotLog|snapshotBytesPer|binlog|segment|free|split|proposal|protoMax)/;
 
 test('the budgets of a node fit into its container and its heap', () => {

@@ -1,4 +1,4 @@
-/** Peers that fall silent, and those that are heard again. */
+/** Tests failure detection by node heartbeats. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HeartbeatContent } from '../../src/node/peers/heartbeat-content.js';
@@ -7,7 +7,7 @@ import type { Replicas } from '../../src/node/replicas/replicas.js';
 import { DISK_OK } from '../../src/storage/disk-space.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 
-class Stand {
+class HeartbeatHarness {
   readonly clock = new VirtualClock();
   readonly events: string[] = [];
   readonly nodeHeartbeat = new NodeHeartbeat(
@@ -25,56 +25,56 @@ class Stand {
   }
 }
 
-test('a word goes to the peers at every beat', async () => {
-  const stand = new Stand();
-  stand.nodeHeartbeat.start();
-  await stand.clock.pass(1000);
-  assert.deepEqual(stand.events, ['beat', 'beat', 'beat']);
+test('a heartbeat is sent at every interval', async () => {
+  const harness = new HeartbeatHarness();
+  harness.nodeHeartbeat.start();
+  await harness.clock.pass(1000);
+  assert.deepEqual(harness.events, ['beat', 'beat', 'beat']);
 });
 
-test('a connected peer that says nothing is gone, and back with its next word', async () => {
-  const stand = new Stand();
-  stand.nodeHeartbeat.start();
-  stand.nodeHeartbeat.onConnected(2);
-  stand.nodeHeartbeat.onConnected(3);
+test('a silent peer is marked down, and is marked up on its next message', async () => {
+  const harness = new HeartbeatHarness();
+  harness.nodeHeartbeat.start();
+  harness.nodeHeartbeat.onConnected(2);
+  harness.nodeHeartbeat.onConnected(3);
   for (let at = 0; at < 10; at++) {
-    await stand.clock.pass(300);
-    stand.nodeHeartbeat.onMessage(3);
+    await harness.clock.pass(300);
+    harness.nodeHeartbeat.onMessage(3);
   }
-  assert.deepEqual(stand.take(), ['2 back', '3 back', '2 gone']);
-  assert(!stand.nodeHeartbeat.isReachable(2) && stand.nodeHeartbeat.isReachable(3));
-  assert(stand.nodeHeartbeat.isAnyPeerAvailable && !stand.nodeHeartbeat.isAvailable(2));
-  stand.nodeHeartbeat.onMessage(2);
-  assert.deepEqual(stand.take(), ['2 back']);
-  assert(stand.nodeHeartbeat.isReachable(2));
+  assert.deepEqual(harness.take(), ['2 back', '3 back', '2 gone']);
+  assert(!harness.nodeHeartbeat.isReachable(2) && harness.nodeHeartbeat.isReachable(3));
+  assert(harness.nodeHeartbeat.isAnyPeerAvailable && !harness.nodeHeartbeat.isAvailable(2));
+  harness.nodeHeartbeat.onMessage(2);
+  assert.deepEqual(harness.take(), ['2 back']);
+  assert(harness.nodeHeartbeat.isReachable(2));
 });
 
-test('a broken connection is told at once, also of a peer that was silent already', async () => {
-  const stand = new Stand();
-  stand.nodeHeartbeat.start();
-  stand.nodeHeartbeat.onConnected(2);
-  await stand.clock.pass(2000);
-  stand.nodeHeartbeat.onDisconnected(2);
-  assert.deepEqual(stand.take(), ['2 back', '2 gone', '2 gone']);
-  stand.nodeHeartbeat.onMessage(2);
-  assert.deepEqual(stand.take(), [], 'a late word over the old connection');
-  stand.nodeHeartbeat.onConnected(2);
-  assert(stand.nodeHeartbeat.isReachable(2));
+test('a broken connection is reported immediately, even if the peer was already marked down', async () => {
+  const harness = new HeartbeatHarness();
+  harness.nodeHeartbeat.start();
+  harness.nodeHeartbeat.onConnected(2);
+  await harness.clock.pass(2000);
+  harness.nodeHeartbeat.onDisconnected(2);
+  assert.deepEqual(harness.take(), ['2 back', '2 gone', '2 gone']);
+  harness.nodeHeartbeat.onMessage(2);
+  assert.deepEqual(harness.take(), [], 'a late message from the old connection is ignored');
+  harness.nodeHeartbeat.onConnected(2);
+  assert(harness.nodeHeartbeat.isReachable(2));
 });
 
-test('a node that was stopped itself listens anew before it judges', async () => {
-  const stand = new Stand();
+test('a node that was paused waits a full timeout before it marks peers down', async () => {
+  const harness = new HeartbeatHarness();
   let lateMs = 0;
-  const env = { ...stand.clock.env(1).env };
+  const env = { ...harness.clock.env(1).env };
   const now = env.monotonicMs;
   env.monotonicMs = () => now() + lateMs;
-  const gone: number[] = [];
+  const downPeers: number[] = [];
   const nodeHeartbeat = new NodeHeartbeat(
     env,
     { heartbeatMs: 300, peerSilenceMs: 1500 },
     {
       sendHeartbeat: () => {},
-      onPeerDown: (peer) => void gone.push(peer),
+      onPeerDown: (peer) => void downPeers.push(peer),
       onPeerUp: () => {},
     },
   );
@@ -82,18 +82,21 @@ test('a node that was stopped itself listens anew before it judges', async () =>
   nodeHeartbeat.onConnected(2);
   assert.equal(nodeHeartbeat.mayReadStaleMessages, false);
   lateMs = 60_000;
-  assert.equal(nodeHeartbeat.mayReadStaleMessages, true, 'what waited for it tells of the time before');
-  await stand.clock.pass(1200);
+  assert.equal(nodeHeartbeat.mayReadStaleMessages, true, 'queued messages date from before the pause');
+  await harness.clock.pass(1200);
   assert.equal(nodeHeartbeat.mayReadStaleMessages, true);
-  assert.deepEqual(gone, []);
-  await stand.clock.pass(900);
+  assert.deepEqual(downPeers, []);
+  await harness.clock.pass(900);
   assert.equal(nodeHeartbeat.mayReadStaleMessages, false);
-  assert.deepEqual(gone, [2]);
+  assert.deepEqual(downPeers, [2]);
 });
 
-test('what time it is in a slot is not learned from words that waited while this node stood still', () => {
-  const told: number[] = [];
-  const slot = { leaderNodeId: 2, clock: { onPeerReport: (timeMs: number) => void told.push(timeMs) } };
+test('slot times in heartbeats that were queued during a pause are ignored', () => {
+  const reportedTimes: number[] = [];
+  const slot = {
+    leaderNodeId: 2,
+    clock: { onPeerReport: (timeMs: number) => void reportedTimes.push(timeMs) },
+  };
   const replicas = { get: () => slot, diskPressure: { onPeerReport: () => {} } } as unknown as Replicas;
   const content = new HeartbeatContent({ monotonicMs: () => 0 }, replicas);
   const frame = { space: DISK_OK, stopping: false, busyMs: 0 } as const;
@@ -103,39 +106,39 @@ test('what time it is in a slot is not learned from words that waited while this
       { ...frame, times: [{ groupId: 1, timeMs: mayReadStaleMessages ? 5 : 7 }] },
       { onHeartbeat: () => {}, mayReadStaleMessages },
     );
-  assert.deepEqual(told, [7]);
+  assert.deepEqual(reportedTimes, [7]);
 });
 
-test('after close there is no beat', async () => {
-  const stand = new Stand();
-  stand.nodeHeartbeat.start();
-  stand.nodeHeartbeat.close();
-  await stand.clock.pass(1000);
-  assert.deepEqual(stand.events, []);
+test('no heartbeats are sent after close', async () => {
+  const harness = new HeartbeatHarness();
+  harness.nodeHeartbeat.start();
+  harness.nodeHeartbeat.close();
+  await harness.clock.pass(1000);
+  assert.deepEqual(harness.events, []);
 });
 
-test('nobody hands anything to a peer that is about to stop, until it is connected anew', () => {
-  const stand = new Stand();
-  stand.nodeHeartbeat.onConnected(2);
-  assert(stand.nodeHeartbeat.isAvailable(2) && stand.nodeHeartbeat.isAnyPeerAvailable);
-  stand.nodeHeartbeat.onHeartbeat(2, { stopping: true, busyMs: 0 });
+test('a stopping peer is unavailable until it reconnects', () => {
+  const harness = new HeartbeatHarness();
+  harness.nodeHeartbeat.onConnected(2);
+  assert(harness.nodeHeartbeat.isAvailable(2) && harness.nodeHeartbeat.isAnyPeerAvailable);
+  harness.nodeHeartbeat.onHeartbeat(2, { stopping: true, busyMs: 0 });
   assert(
-    stand.nodeHeartbeat.isReachable(2) &&
-      !stand.nodeHeartbeat.isAvailable(2) &&
-      !stand.nodeHeartbeat.isAnyPeerAvailable,
+    harness.nodeHeartbeat.isReachable(2) &&
+      !harness.nodeHeartbeat.isAvailable(2) &&
+      !harness.nodeHeartbeat.isAnyPeerAvailable,
   );
-  stand.nodeHeartbeat.onConnected(2);
-  assert(stand.nodeHeartbeat.isAvailable(2));
+  harness.nodeHeartbeat.onConnected(2);
+  assert(harness.nodeHeartbeat.isAvailable(2));
 });
 
-test('a peer that says how long it will be busy is not missed before, and is afterwards', async () => {
-  const stand = new Stand();
-  stand.nodeHeartbeat.start();
-  stand.nodeHeartbeat.onConnected(2);
-  stand.nodeHeartbeat.onHeartbeat(2, { stopping: false, busyMs: 3000 });
-  stand.nodeHeartbeat.onMessage(2);
-  await stand.clock.pass(4200);
-  assert.deepEqual(stand.take(), ['2 back']);
-  await stand.clock.pass(600);
-  assert.deepEqual(stand.take(), ['2 gone']);
+test('a peer that announces a stall is marked down only after the stall and the timeout', async () => {
+  const harness = new HeartbeatHarness();
+  harness.nodeHeartbeat.start();
+  harness.nodeHeartbeat.onConnected(2);
+  harness.nodeHeartbeat.onHeartbeat(2, { stopping: false, busyMs: 3000 });
+  harness.nodeHeartbeat.onMessage(2);
+  await harness.clock.pass(4200);
+  assert.deepEqual(harness.take(), ['2 back']);
+  await harness.clock.pass(600);
+  assert.deepEqual(harness.take(), ['2 gone']);
 });

@@ -1,4 +1,7 @@
-/** Raft messages on their way out: each on its lane, in order, one letter a turn, cut where it gets long. */
+/**
+ * Tests the outbox, which batches outgoing Raft messages in order per node and stream, and sends large
+ * batches early.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Outbox } from '../../src/node/peers/outbox.js';
@@ -8,11 +11,11 @@ import { decodeEntries, encodeEntries } from '../../src/storage/binlog/record.js
 
 const codec = createRaftCodec({ encodeEntries, decodeEntries });
 
-function sending(): { outbox: Outbox; letters: string[] } {
-  const letters: string[] = [];
-  const send = (to: number, lane: string, bytes: Buffer): boolean => {
+function createOutbox(): { outbox: Outbox; batches: string[] } {
+  const batches: string[] = [];
+  const send = (to: number, stream: string, bytes: Buffer): boolean => {
     const frames = codec.decodeFrames(bytes).map(({ groupId, message }) => `${groupId}:${message.kind}`);
-    letters.push(`${to} ${lane} ${frames.join(' ')}`);
+    batches.push(`${to} ${stream} ${frames.join(' ')}`);
     return true;
   };
   const transport = {
@@ -22,7 +25,7 @@ function sending(): { outbox: Outbox; letters: string[] } {
     close: async () => {},
     handlers: undefined as never,
   };
-  return { outbox: new Outbox(transport, codec), letters };
+  return { outbox: new Outbox(transport, codec), batches };
 }
 
 const envelope = { from: 1, to: 2, term: 3 };
@@ -48,27 +51,27 @@ function append(bytes: number): Message {
   return { ...envelope, kind: 'append', previousIndex: 0, previousTerm: 0, commit: 0, entries };
 }
 
-test('a turn becomes one letter a node and lane, in the order of the messages; what a client waits for leaves first', () => {
-  const { outbox, letters } = sending();
+test('a flush sends one ordered batch per node and stream, with latency-critical streams first', () => {
+  const { outbox, batches } = createOutbox();
   outbox.enqueue(2, 7, append(10));
   outbox.enqueue(2, 8, heartbeat);
   outbox.enqueue(2, 8, append(10));
   outbox.enqueue(3, 7, append(10));
   outbox.enqueue(2, 7, reply);
-  assert.deepEqual(letters, []);
+  assert.deepEqual(batches, []);
   outbox.flush();
-  assert.deepEqual(letters, [
+  assert.deepEqual(batches, [
     '2 sync 7:append 8:append',
     '2 ack 7:appendReply',
     '2 control 8:heartbeat',
     '3 sync 7:append',
   ]);
   outbox.flush();
-  assert.equal(letters.length, 4);
+  assert.equal(batches.length, 4);
 });
 
-test('bulk leaves in pieces, so that slots take turns', () => {
-  const { outbox, letters } = sending();
+test('large appends are sent separately, so that slots share the stream', () => {
+  const { outbox, batches } = createOutbox();
   for (const groupId of [7, 8]) outbox.enqueue(2, groupId, append(300_000));
-  assert.deepEqual(letters, ['2 sync 7:append', '2 sync 8:append']);
+  assert.deepEqual(batches, ['2 sync 7:append', '2 sync 8:append']);
 });

@@ -1,4 +1,7 @@
-/** /readyz as a balancer sees it: no while every command would be refused, and steady while elections come and go. */
+/**
+ * Tests /readyz as a load balancer sees it. A node is not ready while it would reject every command, and
+ * stays ready during elections.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Topology } from '../../src/cluster/topology.js';
@@ -9,15 +12,15 @@ import { VirtualClock } from '../pm/virtual-env.js';
 
 const NO_LEADER_MS = 5000;
 
-/** Node 1 of three, with two slots on the nodes that `members` names. */
-function world(members: readonly number[]) {
+/** Sets up node 1 of three, with two slots whose replicas are on `members`. */
+function createHarness(members: readonly number[]) {
   const clock = new VirtualClock();
   const { env } = clock.env(1);
-  const asked: number[] = [];
+  const queriedGroups: number[] = [];
   const leaders = new LeaderCache(env, {
     membersOf: () => members,
     queryLeader: (_, groupId, reply) => {
-      asked.push(groupId);
+      queriedGroups.push(groupId);
       if (groupId === 2) reply({ nodeId: 2, term: 1 });
     },
   });
@@ -51,11 +54,11 @@ function world(members: readonly number[]) {
     members: () => members,
   };
   const readiness = new Readiness(host satisfies ReadinessDeps);
-  return { clock, host, leaders, asked, topology, reasons: () => readiness.reasons().join('; ') };
+  return { clock, host, leaders, queriedGroups, topology, reasons: () => readiness.reasons().join('; ') };
 }
 
-test('it says in a line why it is not ready, and what PM has against it', () => {
-  const { host, topology, reasons } = world([1, 2, 3]);
+test('reports in one line why the node is not ready, including the error from PM', () => {
+  const { host, topology, reasons } = createHarness([1, 2, 3]);
   host.placement.sessionError = 'pm:9300: the cluster token is missing or incorrect';
   assert.equal(
     reasons(),
@@ -71,8 +74,8 @@ test('it says in a line why it is not ready, and what PM has against it', () => 
   assert.equal(reasons(), 'the node is shutting down');
 });
 
-test('an election is no reason, and neither is a slot that others can not help with; no leader for as long as clients wait is one', async () => {
-  const { clock, leaders, reasons } = world([1, 2, 3]);
+test('a node stays ready during an election or with one leaderless slot, but not if all slots stay leaderless past the timeout', async () => {
+  const { clock, leaders, reasons } = createHarness([1, 2, 3]);
   leaders.update(1, { nodeId: 2, term: 1 });
   assert.equal(reasons(), '1 slot has no leader known to this node');
   leaders.update(2, { nodeId: 3, term: 1 });
@@ -90,23 +93,23 @@ test('an election is no reason, and neither is a slot that others can not help w
   assert.equal(reasons(), '');
 });
 
-test('a slot that has lost its majority does not keep a node that starts from being ready for ever', async () => {
-  const { clock, leaders, reasons } = world([1, 2, 3]);
+test('a slot without a quorum does not keep a starting node unready forever', async () => {
+  const { clock, leaders, reasons } = createHarness([1, 2, 3]);
   leaders.update(1, { nodeId: 2, term: 1 });
   assert.notEqual(reasons(), '');
   await clock.pass(10_001);
   assert.equal(reasons(), '');
 });
 
-test('a node without replicas asks for a leader, one group after the other, and is ready when it knows one', async () => {
-  const { clock, asked, reasons } = world([2, 3]);
+test('a node without replicas queries groups for their leader, and is ready once it knows one', async () => {
+  const { clock, queriedGroups, reasons } = createHarness([2, 3]);
   assert.notEqual(reasons(), '');
   await clock.pass(200);
-  assert.notEqual(reasons(), '', 'group 1 has none');
+  assert.notEqual(reasons(), '', 'group 1 has no leader');
   await clock.pass(200);
   assert.equal(reasons(), '');
-  assert.deepEqual([...new Set(asked)], [1, 2]);
-  const { length } = asked;
+  assert.deepEqual([...new Set(queriedGroups)], [1, 2]);
+  const { length } = queriedGroups;
   await clock.pass(1000);
-  assert.equal(asked.length, length, 'and asks no more');
+  assert.equal(queriedGroups.length, length, 'the queries stop');
 });

@@ -1,4 +1,4 @@
-/** What a node that gets no clients says it waits for: to /readyz and in its log. */
+/** Tests the reasons that a node gives for not being ready, in /readyz and in its log. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Topology } from '../../src/cluster/topology.js';
@@ -13,7 +13,7 @@ const nodes = [1, 2, 3].map((nodeId) => ({
 const groups = [1, 2].map((groupId) => ({ groupId, birthNodeIds: [1, 2, 3] }));
 const table = { tableId: 0, name: 'default', slots: 2, replicas: 3, mode: 'quorum', groups } as const;
 
-function hostOf(
+function createDeps(
   tables: Topology['tables'],
   reachable: readonly number[],
   led: readonly number[],
@@ -34,26 +34,26 @@ function hostOf(
   };
 }
 
-test('a new cluster without its table: what the placement manager said it waits for', () => {
-  const readiness = new Readiness(hostOf([], [2], []));
+test("a new cluster without a table reports PM's notice", () => {
+  const readiness = new Readiness(createDeps([], [2], []));
   assert.deepEqual(readiness.reasons(), ['there is no table yet']);
   readiness.setNotice('1 of 3 nodes are here');
   assert.deepEqual(readiness.reasons(), ['there is no table yet: 1 of 3 nodes are here']);
 });
 
-test('after a restart: who is missing for the slots that nobody leads', () => {
-  const readiness = new Readiness(hostOf([table], [], []));
+test('leaderless slots are reported with the nodes that are unreachable', () => {
+  const readiness = new Readiness(createDeps([table], [], []));
   const reason = '2 slots have no leader known to this node; not reached: node-2 (h:9422), node-3 (h:9423)';
   assert.deepEqual(readiness.reasons(), [reason]);
   assert.equal(readiness.waitReason(), reason);
 });
 
-test('a node that serves some slots is ready, and still tells what the others wait for', () => {
-  const host = { ...hostOf([table], [2], [1, 2]) };
+test('a node that serves some slots is ready, and still reports the leaderless ones', () => {
+  const host = { ...createDeps([table], [2], [1, 2]) };
   const readiness = new Readiness(host);
   assert.deepEqual(readiness.reasons(), []);
   assert.equal(readiness.waitReason(), '');
-  Object.assign(host, hostOf([table], [2], [1]));
+  Object.assign(host, createDeps([table], [2], [1]));
   assert.deepEqual(readiness.reasons(), []);
   assert.match(readiness.waitReason(), /^1 slots have no leader .*not reached: node-3/);
 });

@@ -1,11 +1,14 @@
-/** What a binlog tells of a replica that was here before the restart and never got anything. */
+/**
+ * Returns the binlog's recovery result for a replica that was created before the restart and received no
+ * entries.
+ */
 import { encodeDescriptor, type ReplicaDescriptor } from '../../src/slot/model/replica-descriptor.js';
 import type { RecoveredReplica } from '../../src/storage/binlog/binlog.js';
 
 export function recoveredReplica(
   replicaId: number,
   descriptor: Pick<ReplicaDescriptor, 'groupId' | 'memberId' | 'voters'>,
-  more: Partial<RecoveredReplica> = {},
+  overrides: Partial<RecoveredReplica> = {},
 ): RecoveredReplica {
   return {
     replicaId,
@@ -21,6 +24,6 @@ export function recoveredReplica(
     runs: [],
     entries: [],
     corruptionReason: undefined,
-    ...more,
+    ...overrides,
   };
 }

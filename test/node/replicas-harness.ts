@@ -14,8 +14,8 @@ import { RaftScheduler } from '../../src/slot/raft-scheduler.js';
 import { SharedPool } from '../../src/slot/state/pool/shared-pool.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { VirtualClock } from '../pm/virtual-env.js';
-import { HandBinlog, noSnapshots, SETTINGS } from '../slot/group.js';
-import { CHECKPOINT } from '../slot/home.js';
+import { ManualBinlog, noSnapshots, SETTINGS } from '../slot/group-harness.js';
+import { CHECKPOINT } from '../slot/state-harness.js';
 
 export class ReplicasHarness {
   readonly clock = new VirtualClock();
@@ -24,7 +24,7 @@ export class ReplicasHarness {
   readonly events: string[] = [];
   /** Leaders that sent a message to a member that is not on this node. */
   readonly heard: string[] = [];
-  readonly binlog = new HandBinlog((what) => void this.events.push(what));
+  readonly binlog = new ManualBinlog((what) => void this.events.push(what));
   readonly engine = new RangeMappedEngine(new MemoryEngine());
   readonly checkpointer = new Checkpointer(this.env, this.engine, CHECKPOINT, 0, fail);
   readonly scheduler = new RaftScheduler<Reply>(this.env, this.binlog, 10, fail, () => {});

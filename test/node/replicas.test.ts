@@ -1,4 +1,7 @@
-/** How replicas come to be on a node and how they go: births and tombstones are durable before anyone can tell. */
+/**
+ * Tests how a node creates and destroys replicas. Descriptor records and tombstones must be durable before
+ * they have any visible effect.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TopologyView } from '../../src/node/topology/topology-view.js';
@@ -47,68 +50,71 @@ function topology(
   });
 }
 
-test('a replica is born where the birth set says so, once, and speaks only when its birth is durable', async () => {
-  const ground = new Ground();
-  ground.binlog.prompt = false;
-  const following = ground.replicas.applyTopology(topology(1, { 10: [1, 2, 3], 11: [2, 3, 4] }), SELF);
-  await ground.clock.pass(5000);
-  assert.deepEqual([ground.groups, ground.events], [[], ['append birth']]);
-  ground.binlog.prompt = true;
-  ground.binlog.flush();
-  await ground.clock.settle(following);
-  await ground.clock.settle(
-    ground.replicas.applyTopology(topology(2, { 10: [1, 2, 3], 11: [2, 3, 4] }), SELF),
+test('a replica is created once on each initial voter, and sends messages only after its descriptor is durable', async () => {
+  const harness = new Ground();
+  harness.binlog.autoFlush = false;
+  const applying = harness.replicas.applyTopology(topology(1, { 10: [1, 2, 3], 11: [2, 3, 4] }), SELF);
+  await harness.clock.pass(5000);
+  assert.deepEqual([harness.groups, harness.events], [[], ['append birth']]);
+  harness.binlog.autoFlush = true;
+  harness.binlog.flush();
+  await harness.clock.settle(applying);
+  await harness.clock.settle(
+    harness.replicas.applyTopology(topology(2, { 10: [1, 2, 3], 11: [2, 3, 4] }), SELF),
   );
-  await ground.clock.pass(5000);
-  assert.deepEqual(ground.groups, [10]);
-  assert.equal(ground.events.filter((event) => event === 'append birth').length, 1);
-  assert.ok(ground.events.indexOf('10 to 2: preVote') > ground.events.indexOf('durable'));
-  assert.deepEqual(ground.replicas.get(10)!.descriptor.voters, [1, 2, 3]);
+  await harness.clock.pass(5000);
+  assert.deepEqual(harness.groups, [10]);
+  assert.equal(harness.events.filter((event) => event === 'append birth').length, 1);
+  assert.ok(harness.events.indexOf('10 to 2: preVote') > harness.events.indexOf('durable'));
+  assert.deepEqual(harness.replicas.get(10)!.descriptor.voters, [1, 2, 3]);
 });
 
-test('a table that is merely missing loses nothing; one that is named as dropped goes, for good, tombstone first', async () => {
-  const ground = new Ground();
+test('a missing table keeps its replicas, and a dropped table loses them permanently, tombstone first', async () => {
+  const harness = new Ground();
   const descriptor = topology(1, { 10: [SELF] });
-  await ground.clock.settle(ground.replicas.applyTopology(descriptor, SELF));
-  await ground.clock.pass(3000);
-  await ground.clock.settle(ground.checkpointer.runRound());
-  await ground.clock.settle(ground.replicas.applyTopology(topology(2, {}), SELF));
-  assert.deepEqual(ground.groups, [10]);
-  ground.binlog.prompt = false;
-  const burying = ground.replicas.applyTopology(topology(3, {}, [4]), SELF);
-  await ground.clock.pass(100);
-  assert.equal(ground.events.at(-1), 'append tombstone');
-  assert.equal((await readStoredStates(ground.engine)).byReplica.size, 1);
-  ground.binlog.prompt = true;
-  ground.binlog.flush();
-  await ground.clock.settle(burying);
-  assert.equal((await readStoredStates(ground.engine)).byReplica.size, 0);
-  await ground.clock.settle(ground.replicas.applyTopology(descriptor, SELF));
-  assert.deepEqual(ground.groups, []);
+  await harness.clock.settle(harness.replicas.applyTopology(descriptor, SELF));
+  await harness.clock.pass(3000);
+  await harness.clock.settle(harness.checkpointer.runRound());
+  await harness.clock.settle(harness.replicas.applyTopology(topology(2, {}), SELF));
+  assert.deepEqual(harness.groups, [10]);
+  harness.binlog.autoFlush = false;
+  const dropping = harness.replicas.applyTopology(topology(3, {}, [4]), SELF);
+  await harness.clock.pass(100);
+  assert.equal(harness.events.at(-1), 'append tombstone');
+  assert.equal((await readStoredStates(harness.engine)).byReplica.size, 1);
+  harness.binlog.autoFlush = true;
+  harness.binlog.flush();
+  await harness.clock.settle(dropping);
+  assert.equal((await readStoredStates(harness.engine)).byReplica.size, 0);
+  await harness.clock.settle(harness.replicas.applyTopology(descriptor, SELF));
+  assert.deepEqual(harness.groups, []);
 });
 
-test('what was buried or is damaged stays shut after a restart, and is not born again', async () => {
-  const recovered = (replicaId: number, groupId: number, more: Partial<RecoveredReplica>): RecoveredReplica =>
-    recoveredReplica(replicaId, { groupId, memberId: SELF, voters: [SELF] }, more);
-  const ground = new Ground();
-  await ground.replicas.reopen(recovered(1, 10, { tombstone: Buffer.from('x') }), undefined);
-  await ground.replicas.reopen(recovered(2, 11, { corruptionReason: 'a frame is missing' }), undefined);
-  await ground.replicas.reopen(recovered(3, 12, {}), undefined);
-  await ground.clock.settle(
-    ground.replicas.applyTopology(topology(1, { 10: [SELF], 11: [SELF], 12: [SELF], 13: [SELF] }), SELF),
+test('destroyed and corrupt replicas stay closed after a restart, and are not recreated', async () => {
+  const recovered = (
+    replicaId: number,
+    groupId: number,
+    overrides: Partial<RecoveredReplica>,
+  ): RecoveredReplica => recoveredReplica(replicaId, { groupId, memberId: SELF, voters: [SELF] }, overrides);
+  const harness = new Ground();
+  await harness.replicas.reopen(recovered(1, 10, { tombstone: Buffer.from('x') }), undefined);
+  await harness.replicas.reopen(recovered(2, 11, { corruptionReason: 'a frame is missing' }), undefined);
+  await harness.replicas.reopen(recovered(3, 12, {}), undefined);
+  await harness.clock.settle(
+    harness.replicas.applyTopology(topology(1, { 10: [SELF], 11: [SELF], 12: [SELF], 13: [SELF] }), SELF),
   );
-  assert.deepEqual(ground.groups, [12, 13]);
-  const births = ground.binlog.batches.flat().filter((record) => record.kind === 'birth');
+  assert.deepEqual(harness.groups, [12, 13]);
+  const descriptors = harness.binlog.batches.flat().filter((record) => record.kind === 'birth');
   assert.deepEqual(
-    births.map(({ descriptor }) => decodeDescriptor(descriptor).groupId),
+    descriptors.map(({ descriptor }) => decodeDescriptor(descriptor).groupId),
     [13],
   );
 });
 
-test('a message for another member, or another group, reaches nobody', async () => {
-  const ground = new Ground();
-  await ground.clock.settle(ground.replicas.applyTopology(topology(1, { 10: [1, 2, 3] }), SELF));
-  const before = ground.replicas.get(10)!.status.term;
+test('a message for another member or group is ignored', async () => {
+  const harness = new Ground();
+  await harness.clock.settle(harness.replicas.applyTopology(topology(1, { 10: [1, 2, 3] }), SELF));
+  const before = harness.replicas.get(10)!.status.term;
   const heartbeat = {
     kind: 'heartbeat',
     from: 2,
@@ -118,26 +124,26 @@ test('a message for another member, or another group, reaches nobody', async () 
     sentAtMs: 0,
     quiesce: false,
   } as const;
-  ground.replicas.receive(10, { ...heartbeat, to: 4294967296 + SELF });
-  ground.replicas.receive(11, { ...heartbeat, to: SELF });
-  assert.equal(ground.replicas.get(10)!.status.term, before);
-  ground.replicas.receive(10, { ...heartbeat, to: SELF });
-  assert.equal(ground.replicas.get(10)!.status.term, 99);
+  harness.replicas.receive(10, { ...heartbeat, to: 4294967296 + SELF });
+  harness.replicas.receive(11, { ...heartbeat, to: SELF });
+  assert.equal(harness.replicas.get(10)!.status.term, before);
+  harness.replicas.receive(10, { ...heartbeat, to: SELF });
+  assert.equal(harness.replicas.get(10)!.status.term, 99);
 });
 
-test('where a split is over and left no replica of the new slot here, one is created that votes when a candidate asks, and not before', async () => {
-  const ground = new Ground();
-  const cut = { groupId: 10, at: 8192, sisterId: 11 };
+test('if a completed split left no replica of the new slot here, a vote request creates one that votes', async () => {
+  const harness = new Ground();
+  const split = { groupId: 10, at: 8192, sisterId: 11 };
   const { topology: plain } = topology(1, { 10: [SELF] });
   const view = new TopologyView({
     ...plain,
-    tables: plain.tables.map((table) => ({ ...table, cuts: [cut] })),
+    tables: plain.tables.map((table) => ({ ...table, cuts: [split] })),
   });
-  await ground.clock.settle(ground.replicas.applyTopology(view, SELF));
-  await ground.clock.settle(ground.replicas.finishRecovery(view, SELF));
-  await ground.clock.pass(1000);
-  const ask = async (kind: 'preVote' | 'vote'): Promise<void> => {
-    ground.replicas.receive(11, {
+  await harness.clock.settle(harness.replicas.applyTopology(view, SELF));
+  await harness.clock.settle(harness.replicas.finishRecovery(view, SELF));
+  await harness.clock.pass(1000);
+  const requestVote = async (kind: 'preVote' | 'vote'): Promise<void> => {
+    harness.replicas.receive(11, {
       kind,
       lastIndex: 5,
       lastTerm: 1,
@@ -146,24 +152,24 @@ test('where a split is over and left no replica of the new slot here, one is cre
       to: SELF,
       term: 2,
     });
-    await ground.clock.pass(100);
+    await harness.clock.pass(100);
   };
-  await ask('preVote');
-  assert.deepEqual(ground.groups, [10]);
-  const { splitMerge } = ground.replicas.get(10)!;
-  const [from, at, to] = [ALL_HASH_SLOTS.from, cut.at, ALL_HASH_SLOTS.to];
+  await requestVote('preVote');
+  assert.deepEqual(harness.groups, [10]);
+  const { splitMerge } = harness.replicas.get(10)!;
+  const [from, at, to] = [ALL_HASH_SLOTS.from, split.at, ALL_HASH_SLOTS.to];
   const newSlot = { groupId: 11, interval: { from: at, to }, keys: 0, members: [2, 3] };
   splitMerge.pauseWrites();
   splitMerge.propose({ kind: 'split', interval: { from, to: at }, newSlot });
-  await ground.clock.pass(1000);
-  assert.deepEqual(ground.groups, [10]);
-  await ask('preVote');
-  await ask('vote');
-  await ground.clock.pass(10_000);
-  assert.deepEqual(ground.groups, [10, 11]);
-  const said = ground.events.filter((event) => event.startsWith('11 to'));
-  assert.deepEqual(said, ['11 to 2: voteReply'], 'it never stands for election itself');
-  const [vote] = ground.binlog.batches
+  await harness.clock.pass(1000);
+  assert.deepEqual(harness.groups, [10]);
+  await requestVote('preVote');
+  await requestVote('vote');
+  await harness.clock.pass(10_000);
+  assert.deepEqual(harness.groups, [10, 11]);
+  const sent = harness.events.filter((event) => event.startsWith('11 to'));
+  assert.deepEqual(sent, ['11 to 2: voteReply'], 'the new replica never campaigns');
+  const [vote] = harness.binlog.batches
     .flat()
     .filter((record) => record.kind === 'hardState')
     .slice(-1);

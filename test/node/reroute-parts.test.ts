@@ -1,4 +1,4 @@
-/** Where a part of a command without keys goes when its slot has been split or merged meanwhile. */
+/** Tests where a part of a keyless command is rerouted after its slot is split or merged. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TableInfo } from '../../src/cluster/topology.js';
@@ -6,11 +6,14 @@ import { type Request, resolveCommand } from '../../src/commands/core/command-ta
 import { replan } from '../../src/node/routing/reroute.js';
 import type { RoutedCommand } from '../../src/node/routing/route.js';
 import type { Router } from '../../src/node/routing/router.js';
-import { table } from './session-world.js';
+import { table } from './session-harness.js';
 
 const tableOf = (slots: number): TableInfo => table(0, 'default', slots);
 
-/** The slots of `now` that get the part which was meant for slot 0 of `before`; undefined if the part is refused. */
+/**
+ * Returns the slots of `now` that get the part meant for slot 0 of `before`, or undefined if the part is
+ * rejected.
+ */
 function slotsAfter(name: string, before: TableInfo, now: TableInfo): readonly number[] | undefined {
   const { spec, argv } = resolveCommand([Buffer.from(name)]) as Request;
   const node = { topology: () => ({ tableById: () => now }) };
@@ -20,7 +23,7 @@ function slotsAfter(name: string, before: TableInfo, now: TableInfo): readonly n
 }
 
 for (const name of ['FLUSHDB', 'FLUSHALL', 'DBSIZE']) {
-  test(`a part of ${name} goes to both halves of its slot, but never to a slot that has another part's keys, too`, () => {
+  test(`a part of ${name} goes to both halves of a split slot, but never to a merged slot`, () => {
     assert.deepEqual(slotsAfter(name, tableOf(2), tableOf(4)), [0, 1]);
     assert.equal(slotsAfter(name, tableOf(2), tableOf(1)), undefined);
   });

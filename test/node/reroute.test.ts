@@ -1,4 +1,7 @@
-/** Commands that a changed slot sent back: whatever comes back again, each is answered, in the order in which they came. */
+/**
+ * Tests commands that a slot rejects after a split. Each must get a reply, in order, even if it is rerouted
+ * several times.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TableInfo } from '../../src/cluster/topology.js';
@@ -6,25 +9,27 @@ import type { Args, CommandSpec } from '../../src/commands/core/command-spec.js'
 import { isWrite, type Request, resolveCommand } from '../../src/commands/core/command-table.js';
 import type { CommandSender, RouteOutcome } from '../../src/node/routing/route.js';
 import { slotOfKey } from '../../src/slot/model/table-layout.js';
-import { Fleet } from './fleet.js';
-import { table } from './session-world.js';
+import { RouterHarness } from './router-harness.js';
+import { table } from './session-harness.js';
 
 const [before, now] = [table(0, 'default', 1), table(0, 'default', 2)];
 const keys = Array.from({ length: 20 }, (_, at) => `key${at}`);
 const [left, right] = [0, 1].map((slot) => keys.find((key) => slotOfKey(now, Buffer.from(key)) === slot)!);
 
-/** A client whose node sends by the table of one slot, and reroutes by the table of two. Node 2 leads both. */
+/**
+ * A client whose node routes by a table of one slot and reroutes by a table of two. Node 2 leads both slots.
+ */
 class Client implements CommandSender {
-  readonly fleet = new Fleet();
+  readonly harness = new RouterHarness();
   readonly replied: string[] = [];
 
   constructor() {
-    this.fleet.table = now;
-    for (const { groupId } of now.groups) this.fleet.leads(2, 1, groupId);
+    this.harness.table = now;
+    for (const { groupId } of now.groups) this.harness.setLeader(2, 1, groupId);
   }
 
-  send(words: string): void {
-    const { spec, argv } = resolveCommand(words.split(' ').map((word) => Buffer.from(word))) as Request;
+  send(command: string): void {
+    const { spec, argv } = resolveCommand(command.split(' ').map((arg) => Buffer.from(arg))) as Request;
     this.route(before, 0, spec, argv, ({ kind }) => this.replied.push(`${spec.name} ${kind}`));
   }
 
@@ -36,7 +41,7 @@ class Client implements CommandSender {
     done: (outcome: RouteOutcome) => void,
     rerouteDeadlineMs?: number,
   ): void {
-    this.fleet.session.add(to.groups[slot]!.groupId, {
+    this.harness.session.add(to.groups[slot]!.groupId, {
       kind: isWrite(spec) ? 'write' : 'read',
       allowFollowerRead: false,
       body: { kind: 'pipelined', commands: [argv] },
@@ -51,51 +56,51 @@ class Client implements CommandSender {
   }
 }
 
-test('a command whose keys were parted waits for one before it, also when that one comes back again', async () => {
+test('a command whose keys were split apart waits for an earlier command, even if that is rerouted again', async () => {
   const client = new Client();
-  const { fleet } = client;
-  for (const words of [`SET ${left} 1`, `RENAME ${left} ${right}`, `GET ${right}`]) client.send(words);
-  for (const sent of fleet.sent.slice()) fleet.rejected(sent, 'moved');
-  fleet.rejected(fleet.sent[3]!, 'moved');
-  await fleet.clock.pass(100);
-  assert.deepEqual(fleet.sentWords.slice(3), [`2: SET ${left} 1`, `2: SET ${left} 1`]);
+  const { harness } = client;
+  for (const command of [`SET ${left} 1`, `RENAME ${left} ${right}`, `GET ${right}`]) client.send(command);
+  for (const sent of harness.sent.slice()) harness.rejected(sent, 'moved');
+  harness.rejected(harness.sent[3]!, 'moved');
+  await harness.clock.pass(100);
+  assert.deepEqual(harness.sentCommands.slice(3), [`2: SET ${left} 1`, `2: SET ${left} 1`]);
   assert.deepEqual(client.replied, []);
-  fleet.done(fleet.sent[4]!);
-  await fleet.clock.pass(100);
-  fleet.done(fleet.sent[5]!);
+  harness.done(harness.sent[4]!);
+  await harness.clock.pass(100);
+  harness.done(harness.sent[5]!);
   assert.deepEqual(client.replied, ['set done', 'rename done', 'get done']);
 });
 
-test('WAIT looks for a rerouted write in the log of its new slot, and for earlier writes where they were made', () => {
+test('WAIT tracks a rerouted write in its new slot, and earlier writes in their original slot', () => {
   const client = new Client();
-  const { fleet } = client;
+  const { harness } = client;
   const [first, second] = [
     { index: 900, term: 4 },
     { index: 7, term: 5 },
   ];
   client.send(`SET ${left} 1`);
   client.send(`SET ${right} 1`);
-  fleet.done(fleet.sent[0]!, 'ok', first);
-  fleet.rejected(fleet.sent[1]!, 'moved');
-  fleet.done(fleet.sent[2]!, 'ok', second);
-  assert.deepEqual(Object.fromEntries(fleet.session.writes), {
+  harness.done(harness.sent[0]!, 'ok', first);
+  harness.rejected(harness.sent[1]!, 'moved');
+  harness.done(harness.sent[2]!, 'ok', second);
+  assert.deepEqual(Object.fromEntries(harness.session.writes), {
     [now.groups[0]!.groupId]: first,
     [now.groups[1]!.groupId]: second,
   });
 });
 
-test('a command that was held behind rerouted ones is rerouted in its turn, although those ran after it had come', async () => {
+test('a command held behind rerouted commands can itself be rerouted', async () => {
   const client = new Client();
-  const { fleet } = client;
-  for (const words of [`SET ${right} 1`, `SET ${left} 1`]) client.send(words);
-  for (const sent of fleet.sent.slice()) fleet.rejected(sent, 'moved');
+  const { harness } = client;
+  for (const command of [`SET ${right} 1`, `SET ${left} 1`]) client.send(command);
+  for (const sent of harness.sent.slice()) harness.rejected(sent, 'moved');
   client.send(`GET ${right}`);
-  fleet.done(fleet.sent[2]!);
-  fleet.rejected(fleet.sent[3]!, 'moved');
-  await fleet.clock.pass(100);
-  fleet.done(fleet.sent[4]!);
-  fleet.rejected(fleet.sent[5]!, 'moved');
-  assert.deepEqual(fleet.sentWords.slice(4), [`2: SET ${left} 1`, `2: GET ${right}`, `2: GET ${right}`]);
-  fleet.done(fleet.sent[6]!);
+  harness.done(harness.sent[2]!);
+  harness.rejected(harness.sent[3]!, 'moved');
+  await harness.clock.pass(100);
+  harness.done(harness.sent[4]!);
+  harness.rejected(harness.sent[5]!, 'moved');
+  assert.deepEqual(harness.sentCommands.slice(4), [`2: SET ${left} 1`, `2: GET ${right}`, `2: GET ${right}`]);
+  harness.done(harness.sent[6]!);
   assert.deepEqual(client.replied, ['set done', 'set done', 'get done']);
 });

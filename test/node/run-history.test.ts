@@ -1,4 +1,6 @@
-/** When a data directory counts as rolled back, on real files, and how long its replicas stay guarded. */
+/**
+ * Tests, on real files, when a data directory counts as rolled back, and how long its replicas stay guarded.
+ */
 import assert from 'node:assert/strict';
 import { cp, mkdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -57,7 +59,7 @@ test('a copy of a running node is recognized; a crash, a rename and a copy after
   assert.equal((await start(await copy(`${dataDir}-renamed`, 'stopped'))).isCopy, false);
 });
 
-test('a mark that a peer saw after the snapshot reveals the rollback, once', async (t) => {
+test('a run marker that a peer saw after the disk snapshot reveals the rollback, once', async (t) => {
   const dataDir = await directory(t);
   const { history } = await start(dataDir);
   const before = history.own!;
@@ -72,7 +74,7 @@ test('a mark that a peer saw after the snapshot reveals the rollback, once', asy
     [sameStart, history.own!],
     [laterStart, restarted.history.own!],
   ] as const) {
-    // Repeated starts raise the start number beyond the one that peers know.
+    // Repeated starts raise the boot counter beyond the value that peers know.
     for (let count = 0; count < 3; count++) await start(snapshot);
     const rolledBack = await start(snapshot);
     rolledBack.history.checkOwn(2, before);
@@ -86,7 +88,7 @@ test('a mark that a peer saw after the snapshot reveals the rollback, once', asy
   }
 });
 
-test("a peer's mark survives a restart", async (t) => {
+test("a peer's run marker survives a restart", async (t) => {
   const dataDir = await directory(t);
   const { history } = await start(dataDir);
   history.recordSeen(2, { number: 4, id: 'ab', tick: 9 });

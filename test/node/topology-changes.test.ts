@@ -1,4 +1,7 @@
-/** A node takes a change of the topology without the rest: on the wire, on its disk and in its view it comes to the same as the whole would. */
+/**
+ * Tests incremental topology changes. On the wire, on disk and in the view, applying a change must give the
+ * same result as loading the whole topology.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TABLE_CHANGES_LEVEL } from '../../src/cluster/features.js';
@@ -17,27 +20,27 @@ import { SimFiles } from '../sim/sim-files.js';
 import { TopologyHistory } from './topology-history.js';
 
 const { responseSerialize, responseDeserialize } = placementService().Session!;
-/** Of a topology with room for some changes. */
+/** A topology large enough that several changes are saved as separate files. */
 const SLOTS = 300;
 
 function messageOf(before: Topology, after: Topology): Buffer {
   return responseSerialize({ change: encodeTopologyChange(diffTopology(before, after)) });
 }
 
-test('changes on the wire lead to the same topology; nodes of the release before get what they can read', () => {
+test('changes on the wire reproduce the topology, in a format that the previous release can read if necessary', () => {
   for (const level of [TABLE_CHANGES_LEVEL - 1, TABLE_CHANGES_LEVEL]) {
     const history = new TopologyHistory(level, 4, level);
-    let heard = history.topology;
+    let received = history.topology;
     for (let count = 0; count < 200; count++) {
       const { change } = responseDeserialize(messageOf(history.topology, history.next())) as SessionResponse;
       if (level < TABLE_CHANGES_LEVEL) assert.deepEqual(change!.tableChanges, []);
-      heard = applyTopologyChange(heard, decodeTopologyChange(change!));
-      assert.deepEqual(heard, history.topology);
+      received = applyTopologyChange(received, decodeTopologyChange(change!));
+      assert.deepEqual(received, history.topology);
     }
   }
 });
 
-test('a split, a merge or a move takes a few bytes on the wire and concerns few groups, however many slots the table has', () => {
+test('a split, merge or move takes few bytes and affects few groups, regardless of the number of slots', () => {
   const history = new TopologyHistory(1, 2000);
   let view = new TopologyView(history.next(['split']));
   for (let count = 0; count < 30; count++) {
@@ -48,7 +51,7 @@ test('a split, a merge or a move takes a few bytes on the wire and concerns few 
   }
 });
 
-test('starts of a table by range cross the wire as the bytes that they are', () => {
+test('the start keys of a range-partitioned table are sent as raw bytes', () => {
   const { topology } = new TopologyHistory(1, 1);
   const table: TableInfo = { ...topology.tables[0]!, by: 'range' };
   const members = [{ nodeId: 1, incarnation: 0 }];
@@ -59,17 +62,18 @@ test('starts of a table by range cross the wire as the bytes that they are', () 
   assert.deepEqual(applyTopologyChange(before, decodeTopologyChange(change!)), after);
 });
 
-test('a view that follows another answers as a new one does, and so do all before it', () => {
+test('an incrementally built view equals a new one, and does not change earlier views', () => {
   const history = new TopologyHistory(2, 6);
   const views = [new TopologyView(history.topology)];
   const replies = (view: TopologyView) => ({
-    places: Array.from({ length: history.lastGroupId + 2 }, (_, groupId) => view.locate(groupId)),
+    locations: Array.from({ length: history.lastGroupId + 2 }, (_, groupId) => view.locate(groupId)),
     on: new Set(view.groupsOnNode(2).map(({ group }) => group.groupId)),
     survivors: new Map(view.survivors()),
     layout: view.layout,
   });
   for (let count = 0; count < 150; count++) {
-    // As a node does that has heard from a slot before it hears from PM.
+    // Sometimes build on an older view, as a node does when it learns of a change from a slot before it does
+    // from PM.
     const before = count % 7 === 0 ? views.at(-2) : views.at(-1);
     const view = new TopologyView(history.next(), before);
     assert.deepEqual(replies(view), replies(new TopologyView(view.topology)));
@@ -78,18 +82,18 @@ test('a view that follows another answers as a new one does, and so do all befor
   for (const view of views) assert.deepEqual(replies(view), replies(new TopologyView(view.topology)));
 });
 
-test('a power cut at any moment leaves the topology that was saved last, or the one being saved', async () => {
+test('a power loss at any point leaves the last saved topology or the one being saved', async () => {
   const rng = seededRandom(3, 1);
   const history = new TopologyHistory(3, SLOTS);
   let files = new SimFiles();
   let changeFiles = 0;
   await new TopologyFile(files).save(history.topology);
-  for (let effectsMax = 1; effectsMax < 60; effectsMax++) {
+  for (let operationsMax = 1; operationsMax < 60; operationsMax++) {
     let saved = (await readTopology(files))!;
-    await new Promise<void>((cut) => {
-      let effects = 0;
+    await new Promise<void>((crash) => {
+      let operations = 0;
       const file = new TopologyFile(
-        files.incarnation((_, run) => (++effects > effectsMax ? cut() : queueMicrotask(run))),
+        files.incarnation((_, run) => (++operations > operationsMax ? crash() : queueMicrotask(run))),
       );
       void file.read().then(async () => {
         for (;;) {
@@ -114,7 +118,7 @@ async function savedWithChanges(files: SimFiles, history: TopologyHistory): Prom
   return file;
 }
 
-test('a node that stops leaves all in topology.json, and what an earlier version writes there counts', async () => {
+test('a clean shutdown writes everything to topology.json, and a file written by an earlier version takes precedence', async () => {
   const [files, history] = [new SimFiles(), new TopologyHistory(4, SLOTS)];
   await (await savedWithChanges(files, history)).close();
   assert.deepEqual(await readJson(files, TOPOLOGY_FILE), history.topology);
@@ -124,7 +128,7 @@ test('a node that stops leaves all in topology.json, and what an earlier version
   assert.deepEqual(await readTopology(files), history.topology);
 });
 
-test('on a full disk a change waits and a stop succeeds; a damaged change is refused by name', async () => {
+test('a full disk fails a save but not a shutdown, and a corrupt change file is reported by name', async () => {
   const [files, history] = [new SimFiles(), new TopologyHistory(5, SLOTS)];
   const file = await savedWithChanges(files, history);
   const { epoch } = history.topology;
@@ -138,7 +142,7 @@ test('on a full disk a change waits and a stop succeeds; a damaged change is ref
   await assert.rejects(readTopology(files), new RegExp(`topology-changes/${epoch}.json is damaged`));
 });
 
-test('a topology that is saved once more, as after a full disk, leaves no change that leads nowhere', async () => {
+test('saving the same topology again leaves the stored changes consistent', async () => {
   const [files, history] = [new SimFiles(), new TopologyHistory(6, SLOTS)];
   const file = await savedWithChanges(files, history);
   await file.save(history.topology);

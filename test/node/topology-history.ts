@@ -1,4 +1,7 @@
-/** Topologies that follow each other as PM makes them: copies move, slots are split and merged, tables come and go. */
+/**
+ * Generates a random sequence of topologies as PM would: replicas move, slots split and merge, and tables are
+ * created and dropped.
+ */
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { GroupInfo, TableInfo, Topology } from '../../src/cluster/topology.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
@@ -10,8 +13,15 @@ import {
 } from '../../src/slot/model/table-layout.js';
 
 export const NODES = 5;
-export type Happening = 'move' | 'recover' | 'split' | 'merge' | 'create' | 'drop';
-export const HAPPENINGS: readonly Happening[] = ['move', 'recover', 'split', 'merge', 'create', 'drop'];
+export type TopologyEvent = 'move' | 'recover' | 'split' | 'merge' | 'create' | 'drop';
+export const TOPOLOGY_EVENTS: readonly TopologyEvent[] = [
+  'move',
+  'recover',
+  'split',
+  'merge',
+  'create',
+  'drop',
+];
 
 export class TopologyHistory {
   topology: Topology;
@@ -23,39 +33,39 @@ export class TopologyHistory {
     this.topology = { clusterId: 'c', epoch: 1, featureLevel, nodes: [], tables: [this.newTable(0, slots)] };
   }
 
-  next(happenings: readonly Happening[] = HAPPENINGS): Topology {
-    const tables = this.tablesAfter(happenings[this.rng.below(happenings.length)]!);
+  next(events: readonly TopologyEvent[] = TOPOLOGY_EVENTS): Topology {
+    const tables = this.tablesAfter(events[this.rng.below(events.length)]!);
     this.topology = { ...this.topology, epoch: this.topology.epoch + 1 + this.rng.below(2), tables };
     return this.topology;
   }
 
-  private tablesAfter(happening: Happening): readonly TableInfo[] {
+  private tablesAfter(event: TopologyEvent): readonly TableInfo[] {
     const { tables, epoch } = this.topology;
-    if (happening === 'create') return [...tables, this.newTable(epoch, 3)];
+    if (event === 'create') return [...tables, this.newTable(epoch, 3)];
     const at = this.rng.below(tables.length);
-    if (happening === 'drop') return tables.filter((_, other) => other !== at || other === 0);
-    return tables.with(at, this.changed(tables[at]!, happening));
+    if (event === 'drop') return tables.filter((_, other) => other !== at || other === 0);
+    return tables.with(at, this.changed(tables[at]!, event));
   }
 
-  private changed(table: TableInfo, happening: Happening): TableInfo {
+  private changed(table: TableInfo, event: TopologyEvent): TableInfo {
     const slot = this.rng.below(table.slots);
     const group = table.groups[slot]!;
     const { groupId } = group;
     const member = { nodeId: this.nodeId(), incarnation: this.topology.epoch };
-    if (happening === 'split') {
+    if (event === 'split') {
       const { first, last } = hashRangeOf(table, slot);
       if (first === last) return table;
       return tableAfterSplit(table, { groupId, at: (first + last + 1) >> 1, sisterId: ++this.lastGroupId }, [
         member,
       ]);
     }
-    if (happening === 'merge') {
+    if (event === 'merge') {
       const next = slotAfter(table, slot);
       return next === undefined
         ? table
         : tableAfterMerge(table, { groupId, guestId: table.groups[next]!.groupId });
     }
-    const recovery = happening === 'recover' && {
+    const recovery = event === 'recover' && {
       recovery: { survivor: member, givenUp: [{ nodeId: 1, incarnation: 0 }] },
     };
     const moved: GroupInfo = {

@@ -1,138 +1,144 @@
-/** Client tracking as a connection sees it: what it is told to drop, when, and what it may choose. */
+/**
+ * Tests client-side caching (CLIENT TRACKING): which invalidations a connection gets, in which order, and the
+ * tracking options.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { bulk } from '../../src/resp/reply.js';
-import { type Client, SessionWorld, table } from './session-world.js';
+import { type Client, SessionHarness, table } from './session-harness.js';
 
-/** As the replica tells it that served the read: the slots here are no real ones. */
-function changed(world: SessionWorld, ...names: readonly string[]): void {
-  world.host.pubsub.invalidateKeys([{ nodeId: 1, names: [...names], writer: 'another' }]);
+/** Sends the invalidations that a real replica would send. The fake slots send none. */
+function invalidate(harness: SessionHarness, ...names: readonly string[]): void {
+  harness.deps.pubsub.invalidateKeys([{ nodeId: 1, names: [...names], writer: 'another' }]);
 }
 
-async function tracking(world: SessionWorld, options = ''): Promise<Client> {
-  const client = world.connect();
+async function trackingClient(harness: SessionHarness, options = ''): Promise<Client> {
+  const client = harness.connect();
   await client.send('HELLO 3');
   assert.equal(await client.send(`CLIENT TRACKING ON ${options}`.trim()), '+OK');
   return client;
 }
 
-const drop = (...names: readonly string[]): string =>
+const invalidation = (...names: readonly string[]): string =>
   `>2|$10|invalidate|*${names.length}|${names.map((name) => `$${name.length}|${name}`).join('|')}`;
 
-test('a client is told once of each key that it read', async () => {
-  const world = new SessionWorld(table(0, 'default', 16));
-  const client = await tracking(world);
+test('a client gets one invalidation for each key that it read', async () => {
+  const harness = new SessionHarness(table(0, 'default', 16));
+  const client = await trackingClient(harness);
   await client.send('GET a', 'MGET b c', 'SET d 1');
-  changed(world, 'a', 'c', 'd', 'e');
-  assert.equal(await client.send('PING'), `${drop('a', 'c')}|+PONG`);
-  changed(world, 'a');
+  invalidate(harness, 'a', 'c', 'd', 'e');
+  assert.equal(await client.send('PING'), `${invalidation('a', 'c')}|+PONG`);
+  invalidate(harness, 'a');
   assert.equal(await client.send('PING'), '+PONG');
   assert.equal(await client.send('CLIENT TRACKING OFF'), '+OK');
-  changed(world, 'b');
+  invalidate(harness, 'b');
   assert.equal(await client.send('PING'), '+PONG');
 });
 
-test('what a client has read is forgotten with it, though the keys never change', async () => {
-  const world = new SessionWorld(table(0, 'default', 16));
-  const { trackingTable } = world.host.pubsub;
-  const [leaving, staying] = [await tracking(world), await tracking(world)];
+test("a client's tracked keys are dropped when it stops tracking, even if they never change", async () => {
+  const harness = new SessionHarness(table(0, 'default', 16));
+  const { trackingTable } = harness.deps.pubsub;
+  const [leaving, staying] = [await trackingClient(harness), await trackingClient(harness)];
   await leaving.send('GET a', 'GET b', 'GET c');
   await staying.send('GET a');
-  changed(world, 'c');
+  invalidate(harness, 'c');
   await leaving.send('CLIENT TRACKING OFF');
   assert.deepEqual([trackingTable.keyCount, trackingTable.itemCount], [1, 1]);
-  changed(world, 'a');
-  assert.equal(await staying.send('PING'), `${drop('a')}|+PONG`);
+  invalidate(harness, 'a');
+  assert.equal(await staying.send('PING'), `${invalidation('a')}|+PONG`);
 });
 
-test('the keys of a script count as read; with BCAST nothing does', async () => {
-  const world = new SessionWorld(table(0, 'default', 16));
-  const client = await tracking(world);
+test('the keys of a script are tracked, and BCAST mode tracks no individual keys', async () => {
+  const harness = new SessionHarness(table(0, 'default', 16));
+  const client = await trackingClient(harness);
   await client.send('EVAL return 1 a', 'EVAL return 1 b', 'GET c');
-  changed(world, 'a');
-  assert.equal(await client.send('PING'), `${drop('a')}|+PONG`);
+  invalidate(harness, 'a');
+  assert.equal(await client.send('PING'), `${invalidation('a')}|+PONG`);
   await client.send('CLIENT TRACKING OFF', 'CLIENT TRACKING ON BCAST');
-  changed(world, 'b', 'c');
+  invalidate(harness, 'b', 'c');
   assert.equal(await client.send('PING'), '+PONG');
 });
 
-test('the word never overtakes the reply that it concerns', async () => {
-  const world = new SessionWorld(table(0, 'default', 16));
-  const client = await tracking(world);
-  let answer = (): void => {};
-  world.fleet.onLocal = ({ request }) => {
-    answer = () => request.done({ kind: 'done', replies: [bulk('old')] });
+test('an invalidation never overtakes the reply that it invalidates', async () => {
+  const harness = new SessionHarness(table(0, 'default', 16));
+  const client = await trackingClient(harness);
+  let sendReply = (): void => {};
+  harness.routing.onLocal = ({ request }) => {
+    sendReply = () => request.done({ kind: 'done', replies: [bulk('old')] });
   };
   const reply = client.send('GET a');
   await new Promise(setImmediate);
-  changed(world, 'a');
+  invalidate(harness, 'a');
   await new Promise(setImmediate);
-  answer();
-  assert.equal(await reply, `$3|old|${drop('a')}`);
+  sendReply();
+  assert.equal(await reply, `$3|old|${invalidation('a')}`);
 });
 
-test('when a node is lost everything may be old', async () => {
-  const world = new SessionWorld(table(0, 'default', 16));
-  const client = await tracking(world);
-  world.host.pubsub.peerDown(2);
+test('a node failure invalidates all keys', async () => {
+  const harness = new SessionHarness(table(0, 'default', 16));
+  const client = await trackingClient(harness);
+  harness.deps.pubsub.peerDown(2);
   assert.equal(await client.send('PING'), '>2|$10|invalidate|_|+PONG');
 });
 
 test('OPTIN and OPTOUT follow CLIENT CACHING for the next command, or the next transaction', async () => {
-  const world = new SessionWorld(table(0, 'default', 1));
-  const client = await tracking(world, 'OPTIN');
+  const harness = new SessionHarness(table(0, 'default', 1));
+  const client = await trackingClient(harness, 'OPTIN');
   await client.send('GET a', 'CLIENT CACHING yes', 'GET b', 'GET c');
   await client.send('CLIENT CACHING yes', 'MULTI', 'GET {d}1', 'GET {d}2', 'EXEC', 'GET e');
-  changed(world, 'a', 'b', 'c', '{d}1', '{d}2', 'e');
-  assert.equal(await client.send('PING'), `${drop('b', '{d}1', '{d}2')}|+PONG`);
+  invalidate(harness, 'a', 'b', 'c', '{d}1', '{d}2', 'e');
+  assert.equal(await client.send('PING'), `${invalidation('b', '{d}1', '{d}2')}|+PONG`);
   assert.match(await client.send('CLIENT TRACKING ON OPTOUT'), /^-ERR You can't switch OPTIN\/OPTOUT mode/);
   await client.send('CLIENT TRACKING OFF', 'CLIENT TRACKING ON OPTOUT');
   await client.send('GET a', 'CLIENT CACHING no', 'GET b');
-  changed(world, 'a', 'b');
-  assert.equal(await client.send('PING'), `${drop('a')}|+PONG`);
+  invalidate(harness, 'a', 'b');
+  assert.equal(await client.send('PING'), `${invalidation('a')}|+PONG`);
 });
 
-test('another connection may be told instead, in either protocol, and its end is noticed', async () => {
-  const world = new SessionWorld(table(0, 'default', 16));
-  const ear = world.connect();
-  const id = (await ear.send('CLIENT ID')).slice(1);
-  await ear.send('SUBSCRIBE __redis__:invalidate');
-  const client = await tracking(world, `REDIRECT ${id}`);
+test('REDIRECT sends invalidations to another connection, and reports when that connection closes', async () => {
+  const harness = new SessionHarness(table(0, 'default', 16));
+  const redirectTarget = harness.connect();
+  const id = (await redirectTarget.send('CLIENT ID')).slice(1);
+  await redirectTarget.send('SUBSCRIBE __redis__:invalidate');
+  const client = await trackingClient(harness, `REDIRECT ${id}`);
   assert.equal(await client.send('CLIENT GETREDIR'), `:${id}`);
   await client.send('GET a');
-  changed(world, 'a');
-  assert.match(await ear.send('PING'), /^\*3\|\$7\|message\|\$20\|__redis__:invalidate\|\*1\|\$1\|a\|/);
-  ear.connection.closed();
+  invalidate(harness, 'a');
+  assert.match(
+    await redirectTarget.send('PING'),
+    /^\*3\|\$7\|message\|\$20\|__redis__:invalidate\|\*1\|\$1\|a\|/,
+  );
+  redirectTarget.connection.closed();
   await client.send('GET a');
-  changed(world, 'a');
+  invalidate(harness, 'a');
   assert.equal(await client.send('PING'), `>2|$21|tracking-redir-broken|:${id}|+PONG`);
   assert.match(await client.send('CLIENT TRACKINGINFO'), /broken_redirect/);
   assert.match(await client.send('CLIENT TRACKING ON REDIRECT 999'), /^-ERR The client ID you want redirect/);
 });
 
-test('with BCAST a client hears of all changes under its prefixes, which must not overlap', async () => {
-  const world = new SessionWorld(table(0, 'default', 16));
-  const client = await tracking(world, 'BCAST PREFIX a: PREFIX b:');
-  assert.ok(world.host.pubsub.needsKeyEvents);
+test('BCAST invalidates all keys with the given prefixes, which must not overlap', async () => {
+  const harness = new SessionHarness(table(0, 'default', 16));
+  const client = await trackingClient(harness, 'BCAST PREFIX a: PREFIX b:');
+  assert.ok(harness.deps.pubsub.needsKeyEvents);
   const event = (name: string) => ({ key: Buffer.from(name), eventClass: '$', event: 'set' });
-  world.host.pubsub.publishNotices([event('a:1'), event('c:1'), event('b:1'), event('a:2')], 1);
-  assert.equal(await client.send('PING'), `${drop('a:1', 'a:2')}|${drop('b:1')}|+PONG`);
+  harness.deps.pubsub.publishNotices([event('a:1'), event('c:1'), event('b:1'), event('a:2')], 1);
+  assert.equal(await client.send('PING'), `${invalidation('a:1', 'a:2')}|${invalidation('b:1')}|+PONG`);
   assert.match(
     await client.send('CLIENT TRACKING ON BCAST PREFIX a:b'),
     /^-ERR Prefix 'a:b' overlaps with an existing/,
   );
   await client.send('CLIENT TRACKING OFF');
-  assert.equal(world.host.pubsub.needsKeyEvents, false);
+  assert.equal(harness.deps.pubsub.needsKeyEvents, false);
 });
 
-test('with NOLOOP a client hears nothing of what it did itself, also with BCAST', async () => {
-  const world = new SessionWorld(table(0, 'default', 16));
+test("NOLOOP suppresses invalidations for the client's own writes, including in BCAST mode", async () => {
+  const harness = new SessionHarness(table(0, 'default', 16));
   let own = '';
-  world.fleet.onLocal = ({ request }) => {
+  harness.routing.onLocal = ({ request }) => {
     own = request.session;
     request.done({ kind: 'done', replies: [bulk('x')] });
   };
-  const client = await tracking(world, 'BCAST NOLOOP');
+  const client = await trackingClient(harness, 'BCAST NOLOOP');
   await client.send('GET a');
   assert.notEqual(own, '');
   const event = (name: string, writer: string) => ({
@@ -141,6 +147,6 @@ test('with NOLOOP a client hears nothing of what it did itself, also with BCAST'
     event: 'set',
     writer,
   });
-  world.host.pubsub.publishNotices([event('a', own), event('b', 'another'), event('c', own)], 1);
-  assert.equal(await client.send('PING'), `${drop('b')}|+PONG`);
+  harness.deps.pubsub.publishNotices([event('a', own), event('b', 'another'), event('c', own)], 1);
+  assert.equal(await client.send('PING'), `${invalidation('b')}|+PONG`);
 });

@@ -1,17 +1,20 @@
-/** Users (ACL) on the road of a request: let in, kept from what is not theirs, in MULTI and scripts, too, and sent away when they are gone. */
+/**
+ * Tests ACL users end to end: authentication, permissions (including in MULTI and scripts), and disconnecting
+ * deleted users.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { hashPassword } from '../../src/util/password.js';
-import { SessionWorld, table } from './session-world.js';
+import { SessionHarness, table } from './session-harness.js';
 
 const NO_KEY = '-NOPERM No permissions to access a key';
 const noCommand = (user: string, command: string) =>
   `-NOPERM User ${user} has no permissions to run the '${command}' command`;
 
-test('a user does what its rules allow, as they are now, at once and in a transaction', async () => {
-  const world = new SessionWorld(table(0, 'default', 1));
-  const [boss, al] = [world.connect(), world.connect()];
-  assert.equal(await boss.send('ACL SETUSER al on >pw ~a* +@all -flushall +@transaction'), '+OK');
+test("a user's current rules apply to single commands and transactions", async () => {
+  const harness = new SessionHarness(table(0, 'default', 1));
+  const [admin, al] = [harness.connect(), harness.connect()];
+  assert.equal(await admin.send('ACL SETUSER al on >pw ~a* +@all -flushall +@transaction'), '+OK');
   assert.match(await al.send('AUTH al no', 'AUTH al pw', 'ACL WHOAMI'), /^-WRONGPASS[^|]*\|\+OK\|\$2\|al$/);
   assert.equal(
     await al.send('SET a1 1', 'SET b 1', 'FLUSHALL'),
@@ -19,21 +22,21 @@ test('a user does what its rules allow, as they are now, at once and in a transa
   );
   assert.match(await al.send('MULTI', 'GET b', 'EXEC'), /EXECABORT/);
   assert.equal(await al.send('MULTI', 'INCR a1'), '+OK|+QUEUED');
-  await boss.send('ACL SETUSER al -incr');
+  await admin.send('ACL SETUSER al -incr');
   assert.equal(await al.send('EXEC', 'GET a1'), `${noCommand('al', 'incr')}|$1|1`);
-  assert.match(await boss.send('CLIENT LIST USER al'), /user=al/);
-  const log = await boss.send('ACL LOG 1');
-  for (const words of ['reason|$7|command', 'context|$5|multi', 'object|$4|incr', 'username|$2|al'])
-    assert.ok(log.includes(words), log);
-  assert.match(await boss.send('INFO stats'), /acl_access_denied_auth:1\|?\s*\|?acl_access_denied_cmd:2/);
-  assert.equal(await boss.send('ACL SETUSER al off', 'ACL DELUSER al nobody'), '+OK|:1');
-  assert.ok(al.stream.ended, 'who is removed is sent away');
+  assert.match(await admin.send('CLIENT LIST USER al'), /user=al/);
+  const log = await admin.send('ACL LOG 1');
+  for (const field of ['reason|$7|command', 'context|$5|multi', 'object|$4|incr', 'username|$2|al'])
+    assert.ok(log.includes(field), log);
+  assert.match(await admin.send('INFO stats'), /acl_access_denied_auth:1\|?\s*\|?acl_access_denied_cmd:2/);
+  assert.equal(await admin.send('ACL SETUSER al off', 'ACL DELUSER al nobody'), '+OK|:1');
+  assert.ok(al.stream.ended, 'a deleted user is disconnected');
 });
 
-test('a script may do no more than its user, whatever keys it builds', async () => {
-  const world = new SessionWorld(table(0, 'default', 1));
-  const [boss, al] = [world.connect(), world.connect()];
-  await boss.send('ACL SETUSER al on nopass ~a* +@all -del');
+test("a script is limited to its user's permissions, even for keys that it builds", async () => {
+  const harness = new SessionHarness(table(0, 'default', 1));
+  const [admin, al] = [harness.connect(), harness.connect()];
+  await admin.send('ACL SETUSER al on nopass ~a* +@all -del');
   await al.send('AUTH al x');
   const run = (line: string) => al.send(`EVAL "${line}" 1 a1`);
   assert.equal(await run("return redis.call('set', KEYS[1], 'x')"), '+OK');
@@ -49,32 +52,32 @@ test('a script may do no more than its user, whatever keys it builds', async () 
     await al.send('MULTI', `EVAL "return redis.call('get', 'b')" 0`, 'EXEC'),
     /ACL failure in script/,
   );
-  const asked = "return {redis.acl_check_cmd('get', KEYS[1]), redis.acl_check_cmd('del', KEYS[1])}";
-  assert.equal(await run(asked), '*2|:1|$-1');
-  assert.equal(await boss.send(`EVAL "return redis.call('del', 'a1')" 0`), ':1');
+  const script = "return {redis.acl_check_cmd('get', KEYS[1]), redis.acl_check_cmd('del', KEYS[1])}";
+  assert.equal(await run(script), '*2|:1|$-1');
+  assert.equal(await admin.send(`EVAL "return redis.call('del', 'a1')" 0`), ':1');
 });
 
-test('a user has the tables that are named, or those that are open to all; nobody gives away what is closed to him', async () => {
-  const world = new SessionWorld(
+test('a user can access the granted tables or else the open ones, and can only be granted tables that the admin can access', async () => {
+  const harness = new SessionHarness(
     table(0, 'default', 1),
     table(3, '3', 1),
     table(16, 'orders', 1, await hashPassword('orders')),
     table(17, 'open', 1),
   );
-  const [boss, al] = [world.connect(), world.connect()];
-  await boss.send('ACL SETUSER al on nopass allkeys +@all');
+  const [admin, al] = [harness.connect(), harness.connect()];
+  await admin.send('ACL SETUSER al on nopass allkeys +@all');
   assert.match(
     await al.send('AUTH al x', 'SELECT 3', 'SELECT open', 'SELECT orders'),
     /^\+OK\|\+OK\|\+OK\|-NOPERM/,
   );
   assert.match(
-    await boss.send('ACL SETUSER al db=orders'),
+    await admin.send('ACL SETUSER al db=orders'),
     /^-ERR table 'orders' does not exist, or this connection has not authenticated/,
   );
-  await boss.send('AUTH orders orders', 'SELECT 0');
-  assert.equal(await boss.send('ACL SETUSER al db=3,orders'), '+OK');
+  await admin.send('AUTH orders orders', 'SELECT 0');
+  assert.equal(await admin.send('ACL SETUSER al db=3,orders'), '+OK');
   assert.match(
-    await boss.send('ACL LIST'),
+    await admin.send('ACL LIST'),
     /user al on nopass sanitize-payload ~\* resetchannels \+@all db=3,orders/,
   );
   assert.match(
@@ -85,31 +88,35 @@ test('a user has the tables that are named, or those that are open to all; nobod
     await al.send('CONFIG SET slowlog-max-len 1', 'ACL SETUSER al alldbs'),
     /^-NOPERM[^|]*\|-NOPERM/,
   );
-  await boss.send('ACL SETUSER al resetdbs db=3');
+  await admin.send('ACL SETUSER al resetdbs db=3');
   assert.match(await al.send('GET a'), /^-NOPERM User al has no permissions to use this database/);
-  const fresh = world.connect();
+  const fresh = harness.connect();
   assert.equal(
     await fresh.send('AUTH al x', 'CLIENT GETNAME', 'SET a 3'),
     '+OK|$-1|+OK',
-    'it begins in its first table',
+    'the user starts in its first table',
   );
-  assert.equal(await boss.send('SELECT 3', 'GET a'), '+OK|$1|3');
+  assert.equal(await admin.send('SELECT 3', 'GET a'), '+OK|$1|3');
 });
 
-test('the default user can be limited or turned off, if somebody is left who may change users', async () => {
-  const world = new SessionWorld(table(0, 'default', 1));
-  const boss = world.connect();
+test('the default user can be restricted or disabled if another user can still manage users', async () => {
+  const harness = new SessionHarness(table(0, 'default', 1));
+  const admin = harness.connect();
   assert.match(
-    await boss.send('ACL SETUSER default off'),
+    await admin.send('ACL SETUSER default off'),
     /^-ERR this change would leave no user who can run ACL SETUSER/,
   );
   assert.match(
-    await boss.send('ACL SETUSER default >pw'),
+    await admin.send('ACL SETUSER default >pw'),
     /^-ERR the default user's password is the password of table default/,
   );
-  await boss.send('ACL SETUSER root on >pw allkeys +@all');
-  assert.equal(await boss.send('ACL SETUSER default nopass off', 'PING'), '+OK|+PONG', 'who is there stays');
-  const fresh = world.connect();
+  await admin.send('ACL SETUSER root on >pw allkeys +@all');
+  assert.equal(
+    await admin.send('ACL SETUSER default nopass off', 'PING'),
+    '+OK|+PONG',
+    'existing connections stay authenticated',
+  );
+  const fresh = harness.connect();
   assert.match(
     await fresh.send('PING', 'AUTH default x', 'HELLO 2 AUTH root pw', 'PING'),
     /^-NOAUTH[^|]*\|-WRONGPASS[^|]*\|\*14\|.*\|\+PONG$/,
@@ -119,15 +126,15 @@ test('the default user can be limited or turned off, if somebody is left who may
     /^-ERR nobody[^|]*\|-ERR nobody/,
   );
   assert.equal(await fresh.send('ACL SETUSER default on -@all +ping'), '+OK');
-  assert.equal(await world.connect().send('PING', 'GET a'), `+PONG|${noCommand('default', 'get')}`);
+  assert.equal(await harness.connect().send('PING', 'GET a'), `+PONG|${noCommand('default', 'get')}`);
   assert.equal(await fresh.send('ACL SETUSER default allcommands', 'ACL DELUSER root'), '+OK|:1');
-  assert.equal(world.topology.users, undefined, 'nothing is left to look at');
+  assert.equal(harness.topology.users, undefined, 'the topology stores no users');
 });
 
-test('channels are kept from users like keys; who loses one that it listens to is sent away', async () => {
-  const world = new SessionWorld(table(0, 'default', 1));
-  const [boss, al, bo] = [world.connect(), world.connect(), world.connect()];
-  await boss.send(
+test('channel permissions are enforced, and a subscriber that loses a channel is disconnected', async () => {
+  const harness = new SessionHarness(table(0, 'default', 1));
+  const [admin, al, bo] = [harness.connect(), harness.connect(), harness.connect()];
+  await admin.send(
     'ACL SETUSER al on nopass +@all resetchannels &news:* &own',
     'ACL SETUSER bo on nopass +@all &own',
   );
@@ -136,30 +143,26 @@ test('channels are kept from users like keys; who loses one that it listens to i
     await al.send('AUTH al x', 'PUBLISH news:1 x', 'PUBLISH other x', 'SUBSCRIBE other'),
     `+OK|:0|${none}|${none}`,
   );
-  assert.equal(
-    await al.send('PSUBSCRIBE news:1*'),
-    none,
-    'a pattern is allowed as it stands in the rules only',
-  );
+  assert.equal(await al.send('PSUBSCRIBE news:1*'), none, 'a pattern must match a rule literally');
   assert.match(await al.send('PSUBSCRIBE news:*'), /psubscribe/);
   assert.match(await bo.send('AUTH bo x', 'SUBSCRIBE own'), /subscribe/);
-  await boss.send('ACL SETUSER al &more', 'ACL SETUSER bo allchannels');
+  await admin.send('ACL SETUSER al &more', 'ACL SETUSER bo allchannels');
   assert.ok(!al.stream.ended && !bo.stream.ended);
-  await boss.send('ACL SETUSER al resetchannels &own');
+  await admin.send('ACL SETUSER al resetchannels &own');
   assert.ok(al.stream.ended && !bo.stream.ended);
 });
 
-test('who waits for a key that is taken from him gets nothing of it', async () => {
-  const world = new SessionWorld(table(0, 'default', 1));
-  const [boss, al] = [world.connect(), world.connect()];
-  await boss.send('ACL SETUSER al on nopass ~list +@all');
+test('a blocked client gets no element from a key that it has lost access to', async () => {
+  const harness = new SessionHarness(table(0, 'default', 1));
+  const [admin, al] = [harness.connect(), harness.connect()];
+  await admin.send('ACL SETUSER al on nopass ~list +@all');
   await al.send('AUTH al x');
   al.connection.received(Buffer.from('BLPOP list 0\r\n'));
-  await boss.send('PING');
-  await boss.send('ACL SETUSER al resetkeys', 'RPUSH list x');
-  // As the leader says that there is something.
-  assert.ok(world.fleet.router.forwarder.blocked.wake(1, 'life:2', 0));
-  await boss.send('PING');
+  await admin.send('PING');
+  await admin.send('ACL SETUSER al resetkeys', 'RPUSH list x');
+  // Wake the client, as the leader would.
+  assert.ok(harness.routing.router.forwarder.blocked.wake(1, 'life:2', 0));
+  await admin.send('PING');
   assert.ok(al.stream.text.endsWith(`${NO_KEY}\r\n`), al.stream.text);
-  assert.equal(await boss.send('LLEN list'), ':1');
+  assert.equal(await admin.send('LLEN list'), ':1');
 });

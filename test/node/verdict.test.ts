@@ -1,4 +1,4 @@
-/** Which replicas the consistency check condemns, and how its messages are encoded. */
+/** Tests which replicas the consistency check quarantines, and the encoding of its messages. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
@@ -9,7 +9,10 @@ import {
 import { compareDigests, type Finding, type Verdict } from '../../src/node/consistency/verdict.js';
 import { FormatError } from '../../src/util/bytes.js';
 
-/** One letter for each of the members 1, 2, ...: its digest, `?` for no answer, `!` for unreadable rows, or `-` if it is no voter. */
+/**
+ * `replies` has one character for each of the members 1, 2, ...: its digest, `?` for no reply, `!` for
+ * unreadable rows, or `-` if it is not a voter.
+ */
 function verdictOf(replies: string, earlier?: Finding): Verdict {
   const members = [...replies]
     .map((reply, at) => [at + 1, reply] as const)
@@ -25,13 +28,13 @@ function findingOf(replies: string, earlier?: Finding): Finding {
   return verdict.finding;
 }
 
-/** The members that are ordered into quarantine. */
+/** Returns the members that must be quarantined. */
 function quarantined(replies: string, earlier?: Finding): readonly number[] {
   const { hasMajority, condemned } = findingOf(replies, earlier);
   return hasMajority ? condemned : [];
 }
 
-test('equal digests are no mismatch, however few there are', () => {
+test('equal digests are not a mismatch, however few there are', () => {
   for (const replies of ['aaa', 'aa?', 'a??', 'a']) assert.deepEqual(verdictOf(replies), { kind: 'equal' });
 });
 
@@ -55,7 +58,7 @@ test('a replica that is already condemned does not help to outvote another, and 
   assert.equal(verdictOf('-aaa', earlier).kind, 'equal');
 });
 
-test('a replica that was away breaks a tie, but a new copy of the leader does not', () => {
+test('a replica that was down breaks a tie, but a new replica copied from the leader does not', () => {
   assert.deepEqual(quarantined('abb', findingOf('ab?')), [1]);
   assert.deepEqual(quarantined('ab-a', findingOf('ab?')), []);
   assert.deepEqual(quarantined('aba', findingOf('ab')), []);
@@ -65,7 +68,7 @@ test('after all replicas have disagreed, a mismatch elsewhere in the slot condem
   assert.deepEqual(quarantined('aab', findingOf('abc')), []);
 });
 
-test('messages survive encoding, and malformed ones are rejected', () => {
+test('messages round-trip, and malformed ones are rejected', () => {
   const head = { groupId: 3, term: 4, index: 9 };
   const messages: readonly CheckMessage[] = [
     { ...head, kind: 'digestRequest', memberId: 2 ** 32 + 1 },

@@ -1,4 +1,7 @@
-/** What nodes say to each other about requests: round trips, and noise is refused, never believed and never fatal. */
+/**
+ * Tests the wire format of forwarded requests and replies: they round-trip, and malformed input is rejected
+ * safely.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -18,7 +21,9 @@ import { FormatError } from '../../src/util/bytes.js';
 const PLAIN = { noNullPrototype: true } as const;
 const id = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
 const bytes = fc.uint8Array({ maxLength: 40 }).map((one) => Buffer.from(one));
-/** No name begins with a byte by which steps, users and units are written. */
+/**
+ * Command names never start with the bytes that mark internal commands, users and cross-slot transactions.
+ */
 const command = fc
   .array(bytes, { maxLength: 4 })
   .filter(([name]) => name === undefined || name.length === 0 || name[0]! > 1);
@@ -76,12 +81,12 @@ const reply: fc.Arbitrary<WireReply> = fc.oneof(
   ) as fc.Arbitrary<WireReply>,
 );
 
-test('requests and replies come back as they were sent', () => {
+test('requests and replies round-trip', () => {
   fc.assert(fc.property(request, (one) => assert.deepEqual(decodeRequest(encodeRequest(one)), one)));
   fc.assert(fc.property(reply, (one) => assert.deepEqual(decodeReplyMessage(encodeReplyMessage(one)), one)));
 });
 
-test('a time left is never sent as less than nothing', () => {
+test('a negative remaining time is sent as zero', () => {
   const sent = encodeRequest({
     kind: 'execute',
     requestId: 1,
@@ -96,13 +101,13 @@ test('a time left is never sent as less than nothing', () => {
   assert.equal(back.kind === 'execute' && back.remainingMs, 0);
 });
 
-test('cut or tampered messages, and noise, throw FormatError or mean something; they throw nothing else', () => {
-  const whole = fc.oneof(request.map(encodeRequest), reply.map(encodeReplyMessage));
+test('truncated, mutated and random messages either decode or throw FormatError', () => {
+  const encoded = fc.oneof(request.map(encodeRequest), reply.map(encodeReplyMessage));
   const change = fc.array(fc.tuple(fc.nat(60), fc.integer({ min: 0, max: 255 })), { maxLength: 3 });
-  const tampered = fc.tuple(whole, change, fc.nat(80)).map(([message, changes, cut]) => {
-    const copy = Buffer.from(message);
-    for (const [at, value] of changes) if (at < copy.length) copy[at] = value;
-    return copy.subarray(0, cut);
+  const tampered = fc.tuple(encoded, change, fc.nat(80)).map(([message, changes, length]) => {
+    const mutated = Buffer.from(message);
+    for (const [at, value] of changes) if (at < mutated.length) mutated[at] = value;
+    return mutated.subarray(0, length);
   });
   const noise = fc.uint8Array({ maxLength: 40 }).map((one) => Buffer.from([1, ...one]));
   fc.assert(
@@ -119,7 +124,7 @@ test('cut or tampered messages, and noise, throw FormatError or mean something; 
   );
 });
 
-test('a verdict that this version does not know proves nothing', () => {
+test('an unrecognized removal verdict decodes as unknown', () => {
   const sent = encodeReplyMessage({ kind: 'removalProof', requestId: 1, verdict: 'removed', term: 9 });
   sent[3] = 77;
   assert.deepEqual(decodeReplyMessage(sent), {
@@ -130,19 +135,19 @@ test('a verdict that this version does not know proves nothing', () => {
   });
 });
 
-test('a count beyond all reason is a malformed message, not an allocation', () => {
-  const vast = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x0f];
-  assert.throws(() => decodeReplyMessage(Buffer.from([1, 0, 1, ...vast])), FormatError);
-  assert.throws(() => decodeRequest(Buffer.from([1, 0, 1, 1, 1, 1, 0, 1, 0, ...vast])), FormatError);
+test('a huge count throws FormatError without allocating', () => {
+  const hugeCount = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x0f];
+  assert.throws(() => decodeReplyMessage(Buffer.from([1, 0, 1, ...hugeCount])), FormatError);
+  assert.throws(() => decodeRequest(Buffer.from([1, 0, 1, 1, 1, 1, 0, 1, 0, ...hugeCount])), FormatError);
 });
 
-test('what a client leans on, and units, are said in the words of version 859279b', () => {
+test('watched keys and cross-slot transactions use the wire format of the released version', () => {
   const key = Buffer.from('a');
   const get = [Buffer.from('get'), key];
-  const eval_ = ['eval', 'return 1', '0'].map((word) => Buffer.from(word));
+  const eval_ = ['eval', 'return 1', '0'].map((arg) => Buffer.from(arg));
   const user = { name: 'anna', permissions: '+@all' };
   const watched = [{ token: '7:1', keys: [key] }];
-  const cases: readonly (readonly [asked: Payload, lines: readonly string[]])[] = [
+  const cases: readonly (readonly [payload: Payload, lines: readonly string[]])[] = [
     [{ kind: 'atomic', commands: [get], watched }, ['WATCH 7:1 a', 'get a']],
     [
       {
@@ -168,18 +173,18 @@ test('what a client leans on, and units, are said in the words of version 859279
       ],
     ],
   ];
-  for (const [asked, lines] of cases) {
-    const written = encodePayload(asked);
+  for (const [payload, lines] of cases) {
+    const written = encodePayload(payload);
     assert.deepEqual(
       written.map((argv) => argv.join(' ')),
       lines,
     );
-    assert.ok(isAtomic(asked));
-    assert.deepEqual(decodePayload('atomic', written), asked);
+    assert.ok(isAtomic(payload));
+    assert.deepEqual(decodePayload('atomic', written), payload);
   }
 });
 
-test('errors by which a node decides what comes next keep their kind between nodes', () => {
+test('errors that affect routing keep their kind between nodes', () => {
   const kinds: readonly (readonly [text: string, reason: ErrorKind])[] = [
     ['ERR Script attempted to access a non local key in a cluster node', 'foreignKeys'],
     ['NOSCRIPT No matching script. Please use EVAL.', 'noScript'],

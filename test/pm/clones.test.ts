@@ -1,20 +1,23 @@
-/** The manager tells a clone from a restart, and reports what a rolled-back disk has done. */
+/**
+ * Checks that PM distinguishes a cloned node from a restarted one, and reports the effects of a rolled-back
+ * disk.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { lostCommitsReason } from '../../src/cluster/lost-commits.js';
 import { rejectClone } from '../../src/pm/nodes/clones.js';
-import { address, registrationKey, World, type WorldNode } from './world.js';
+import { address, type HarnessNode, PmHarness, registrationKey } from './pm-harness.js';
 
-test('a new start or address is rejected only while another process of the node answers', async () => {
-  const world = new World();
-  const { manager } = await world.pm();
+test('a new boot or address is rejected only while another process of the same node responds', async () => {
+  const harness = new PmHarness();
+  const { manager } = await harness.pm();
   const registration = (port: number, number: number, id: string) => ({
     ...{ registrationKey: registrationKey('a'), address: address('a', port), boot: { number, id } },
   });
-  const { clusterId, nodeId } = await world.clock.settle(manager.register(registration(7000, 1, 'aa')));
+  const { clusterId, nodeId } = await harness.clock.settle(manager.register(registration(7000, 1, 'aa')));
   const original = { clusterId, nodeId, bootId: 'aa' };
-  const check = (asking: ReturnType<typeof registration>, running: typeof original | undefined) =>
-    rejectClone(manager.state(), asking, async () => running);
+  const check = (request: ReturnType<typeof registration>, running: typeof original | undefined) =>
+    rejectClone(manager.state(), request, async () => running);
   for (const clone of [
     registration(8000, 1, 'aa'),
     registration(8000, 2, 'bb'),
@@ -32,12 +35,12 @@ test('a new start or address is rejected only while another process of the node 
 });
 
 test('a replica with lost writes is the first risk, and is not rebuilt', async () => {
-  const world = new World();
-  const pm = await world.pm();
+  const harness = new PmHarness();
+  const pm = await harness.pm();
   const { manager } = pm;
-  const nodes: WorldNode[] = [];
-  for (const key of ['a', 'b', 'c']) nodes.push(await world.node(pm, key));
-  await world.clock.pass(100);
+  const nodes: HarnessNode[] = [];
+  for (const key of ['a', 'b', 'c']) nodes.push(await harness.node(pm, key));
+  await harness.clock.pass(100);
   const { cluster, tables } = manager.state();
   const corrupt = [
     { groupId: tables[0]!.groups[0]!.groupId, incarnation: 0, why: lostCommitsReason(5, 9, 3) },
@@ -45,7 +48,7 @@ test('a replica with lost writes is the first risk, and is not rebuilt', async (
   for (const node of nodes)
     manager.report({ ...node.reportOf(() => 1), ...(node === nodes[1] && { damaged: corrupt }) });
   manager.nodeRegistry.noteRollbackWarning(3, 'was rolled back');
-  await world.clock.pass(1500);
+  await harness.clock.pass(1500);
   assert.equal(manager.state().cluster.epoch, cluster.epoch);
   const [lost, rolledBack] = manager.risks();
   assert.equal(lost?.kind, 'lost-writes');

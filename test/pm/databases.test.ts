@@ -1,35 +1,38 @@
-/** Numbered databases: made once, with default's settings, also while a node is away. */
+/**
+ * Tests numbered databases. Each is created once with the default table's settings, even while a node is
+ * down.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TableInfo } from '../../src/cluster/topology.js';
-import { World, type WorldNode, type WorldPm } from './world.js';
+import { type HarnessNode, type HarnessPm, PmHarness } from './pm-harness.js';
 
 async function cluster(
-  world: World,
+  harness: PmHarness,
   names = ['a', 'b', 'c'],
-): Promise<readonly [WorldPm, readonly WorldNode[]]> {
-  const pm = await world.pm();
-  const nodes: WorldNode[] = [];
-  for (const name of names) nodes.push(await world.node(pm, name));
-  await world.clock.pass(1500);
+): Promise<readonly [HarnessPm, readonly HarnessNode[]]> {
+  const pm = await harness.pm();
+  const nodes: HarnessNode[] = [];
+  for (const name of names) nodes.push(await harness.node(pm, name));
+  await harness.clock.pass(1500);
   return [pm, nodes];
 }
 
-function tableOf(node: WorldNode, name: string): TableInfo {
+function tableOf(node: HarnessNode, name: string): TableInfo {
   return node.topology.tables.find((table) => table.name === name) ?? assert.fail(`no table ${name}`);
 }
 
-test('a database is made once, however many ask, and named tables keep off its id', async () => {
-  const world = new World();
-  const [pm, [node]] = await cluster(world);
-  const asked = Promise.all([3, 3, 5, 3].map((number) => pm.manager.openDatabase(number)));
-  await world.clock.settle(asked);
+test('concurrent requests create a database only once, and named tables do not use its ID', async () => {
+  const harness = new PmHarness();
+  const [pm, [node]] = await cluster(harness);
+  const requests = Promise.all([3, 3, 5, 3].map((number) => pm.manager.openDatabase(number)));
+  await harness.clock.settle(requests);
   const { tableId, slots, replicas, mode } = tableOf(node!, '3');
   assert.deepEqual({ tableId, slots, replicas, mode }, { tableId: 3, slots: 1, replicas: 3, mode: 'quorum' });
   const { epoch } = node!.topology;
-  await world.clock.settle(pm.manager.openDatabase(3));
+  await harness.clock.settle(pm.manager.openDatabase(3));
   assert.equal(node!.topology.epoch, epoch);
-  await world.clock.settle(pm.manager.createTable({ name: 'orders', mode: 'quorum' }));
+  await harness.clock.settle(pm.manager.createTable({ name: 'orders', mode: 'quorum' }));
   assert.equal(tableOf(node!, 'orders').tableId, 16);
   await assert.rejects(
     pm.manager.openDatabase(16),
@@ -37,25 +40,28 @@ test('a database is made once, however many ask, and named tables keep off its i
   );
 });
 
-test('its replicas are as many as default has while a node is down, and no slot is without a majority', async () => {
-  const world = new World();
-  const [pm, nodes] = await cluster(world);
+test("a database gets the default table's replica count while a node is down, but is not created without a live majority", async () => {
+  const harness = new PmHarness();
+  const [pm, nodes] = await cluster(harness);
   pm.manager.closeSession(nodes[2]!);
-  await world.clock.settle(pm.manager.openDatabase(1));
+  await harness.clock.settle(pm.manager.openDatabase(1));
   for (const { birthNodeIds } of tableOf(nodes[0]!, '1').groups) {
     assert.deepEqual([...birthNodeIds].sort(), [1, 2, 3]);
-    assert.equal(birthNodeIds[2], 3, 'who is away does not campaign first');
+    assert.equal(birthNodeIds[2], 3, 'the down node does not campaign first');
   }
   pm.manager.closeSession(nodes[1]!);
-  await assert.rejects(world.clock.settle(pm.manager.openDatabase(2)), /1 nodes are alive, and a slot of 3/);
+  await assert.rejects(
+    harness.clock.settle(pm.manager.openDatabase(2)),
+    /1 nodes are alive, and a slot of 3/,
+  );
 });
 
-test('a database that was dropped comes back under another id: nodes clear the data of the old one', async () => {
-  const world = new World();
-  const [pm, [node]] = await cluster(world);
-  await world.clock.settle(pm.manager.openDatabase(4));
-  await world.clock.settle(pm.manager.dropTable('4'));
-  await world.clock.settle(pm.manager.openDatabase(4));
+test('a dropped database is recreated with a new ID, because nodes delete the data of the old ID', async () => {
+  const harness = new PmHarness();
+  const [pm, [node]] = await cluster(harness);
+  await harness.clock.settle(pm.manager.openDatabase(4));
+  await harness.clock.settle(pm.manager.dropTable('4'));
+  await harness.clock.settle(pm.manager.openDatabase(4));
   const { tableId } = tableOf(node!, '4');
   assert.equal(tableId, 16);
   assert.ok(!node!.topology.droppedTableIds!.includes(tableId));

@@ -1,5 +1,5 @@
 /**
- * The embedded store keeps the contract, and what it answered is there after it was closed and opened again.
+ * Runs the store contract against the embedded store, and checks that acknowledged writes survive reopening.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -15,7 +15,7 @@ storeContract('embedded store', async (context) => {
   return [store, store];
 });
 
-test('embedded store: records and revisions survive a reopening, and revisions go on from there', async (context) => {
+test('embedded store: records and revisions survive reopening, and revisions continue from there', async (context) => {
   const directory = `${temporaryDirectory(context)}/metadata`;
   const first = await EmbeddedStore.open(directory, realEnv);
   await first.txn([], [{ kind: 'put', key: 'k', value: '1' }]);
@@ -30,7 +30,7 @@ test('embedded store: records and revisions survive a reopening, and revisions g
   assert.ok(result.kind === 'committed' && result.revision === before.revision + 1);
 });
 
-test('embedded store: a second opening of the same folder says that it is in use', async (context) => {
+test('embedded store: opening the same directory twice reports that it is in use', async (context) => {
   const directory = `${temporaryDirectory(context)}/metadata`;
   const store = await EmbeddedStore.open(directory, realEnv);
   context.after(() => store.close());

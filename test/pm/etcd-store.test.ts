@@ -1,6 +1,4 @@
-/**
- * The etcd store on a real etcd: the contract, and etcd going away and coming back.
- */
+/** Tests the etcd store against a real etcd: the store contract, and outages of etcd. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -14,7 +12,7 @@ import { TcpProxy } from '../../testkit/tcp-proxy.js';
 import { eventually } from '../../testkit/wait.js';
 import { storeContract } from './store-contract.js';
 
-// For the web, and not for the way to etcd: everything below would fail if it went there.
+// Connections to etcd must ignore the HTTP proxy. All tests below would fail if they used it.
 process.env.http_proxy = 'http://127.0.0.1:1';
 
 const LEASE_SECONDS = 2;
@@ -48,17 +46,17 @@ test('etcd store', async (outer) => {
     run,
   );
 
-  run('two candidates: one leads, and the other takes over when it resigns', async (context) => {
+  run('one of two candidates is elected, and the other takes over when it resigns', async (context) => {
     const elected: string[] = [];
-    const stand = (name: string) =>
+    const startCampaign = (name: string) =>
       connect(context, etcd, '/election/').campaign(name, {
         onElected: () => elected.push(name),
         onLost: () => {},
         onLeader: () => {},
       });
-    const first = stand('one:1');
+    const first = startCampaign('one:1');
     await eventually('one elected', () => elected.length === 1);
-    const second = stand('two:2');
+    const second = startCampaign('two:2');
     await first.resign();
     await eventually('two elected', () => elected.length === 2);
     await second.resign();
@@ -66,7 +64,7 @@ test('etcd store', async (outer) => {
   });
 
   run(
-    'etcd killed: calls reject, leadership is lost; back again: the watch resumes and leadership returns',
+    'calls fail and leadership is lost while etcd is down, and the watch and leadership resume when it returns',
     async (context) => {
       const store = connect(context, etcd, '/outage/');
       const events: string[] = [];
@@ -99,7 +97,7 @@ test('etcd store', async (outer) => {
       await campaign.resign();
     },
   );
-  run('one connection reset: who leads goes on leading', async (context) => {
+  run('the leader keeps its leadership after a connection reset', async (context) => {
     const proxy = await TcpProxy.to(Number(etcd.address.split(':')[1]));
     const store = connect(context, { address: `127.0.0.1:${proxy.port}` }, '/reset/');
     context.after(() => proxy.close());
@@ -116,29 +114,32 @@ test('etcd store', async (outer) => {
     store.watch('a', { onSnapshot: () => {}, onChanges: () => {} });
     await eventually('elected', () => fence);
     proxy.cut();
-    // Beyond the time after which etcd would have taken the key of a silent leader.
+    // Wait longer than it takes etcd to expire the lease of a silent leader.
     await sleep(2 * LEASE_SECONDS * 1000);
     assert.equal((await store.txn([fence!], [{ kind: 'put', key: 'a', value: 'b' }])).kind, 'committed');
     assert.deepEqual(events, ['elected']);
     await campaign.resign();
   });
 
-  run('more than a gRPC message takes is listed whole, as of one revision', async (context) => {
-    const store = connect(context, etcd, '/large/');
-    const keys = Array.from({ length: 70 }, (_, at) => `r${String(at).padStart(2, '0')}`);
-    for (const [at, key] of keys.entries())
-      await store.txn([], [{ kind: 'put', key, value: 'x'.repeat(at % 10 === 0 ? 1_000_000 : 10) }]);
-    const { records, revision } = await store.list('r');
-    assert.deepEqual(
-      records.map(({ key }) => key),
-      keys,
-    );
-    assert.ok(revision >= Math.max(...records.map((record) => record.revision)));
-  });
+  run(
+    'a listing larger than one gRPC message is returned completely, at a single revision',
+    async (context) => {
+      const store = connect(context, etcd, '/large/');
+      const keys = Array.from({ length: 70 }, (_, at) => `r${String(at).padStart(2, '0')}`);
+      for (const [at, key] of keys.entries())
+        await store.txn([], [{ kind: 'put', key, value: 'x'.repeat(at % 10 === 0 ? 1_000_000 : 10) }]);
+      const { records, revision } = await store.list('r');
+      assert.deepEqual(
+        records.map(({ key }) => key),
+        keys,
+      );
+      assert.ok(revision >= Math.max(...records.map((record) => record.revision)));
+    },
+  );
   await Promise.all(subtests);
 });
 
-test('etcd without space refuses: nothing was changed, and what to do about it', async (context) => {
+test('when etcd is out of space, the error says that nothing was changed and what to do', async (context) => {
   const etcd = await startEtcd(context, { 'quota-backend-bytes': '4000000' });
   const store = connect(context, etcd, '/full/');
   const fence = { key: LEADER_KEY, revision: 0 };
@@ -156,7 +157,7 @@ test('etcd without space refuses: nothing was changed, and what to do about it',
   );
 });
 
-test('an etcd that is away is named with its address until it is back', async (context) => {
+test('an unreachable etcd is reported with its address until it returns', async (context) => {
   const etcd = await startEtcd(context);
   const store = connect(context, etcd, '/away/');
   store.watch('', { onSnapshot: () => {}, onChanges: () => {} });
@@ -164,14 +165,14 @@ test('an etcd that is away is named with its address until it is back', async (c
   assert.equal(store.unavailableReason, undefined);
   await etcd.kill();
   await eventually(
-    'it is missed',
+    'etcd is reported as unavailable',
     () => store.unavailableReason === `etcd at ${etcd.address} does not answer`,
   );
   await etcd.start();
-  await eventually('it is back', () => store.unavailableReason === undefined);
+  await eventually('etcd is available again', () => store.unavailableReason === undefined);
 });
 
-test('etcd URLs: hosts, prefix and its default', () => {
+test('an etcd URL is parsed into hosts and a prefix, which has a default', () => {
   assert.deepEqual(parseEtcdUrl('etcd://a:1,b:2/x/y/'), {
     hosts: ['http://a:1', 'http://b:2'],
     prefix: '/x/y/',

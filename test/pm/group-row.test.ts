@@ -1,4 +1,7 @@
-/** How groups stand in a table's record: what earlier versions wrote is read for ever. */
+/**
+ * Tests the encoding of groups in a table's record. Rows written by earlier versions must always remain
+ * readable.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -17,18 +20,18 @@ const group: fc.Arbitrary<GroupInfo> = fc.oneof(
   fc.record({ ...changed, recovery: fc.record({ survivor: member, givenUp: members }, PLAIN) }, PLAIN),
 );
 
-test('a group comes back from its row as it was, through JSON', () => {
+test('a group survives a round trip through its row and JSON', () => {
   fc.assert(
-    fc.property(group, (one) => {
-      assert.deepEqual(decodeGroupRow(JSON.parse(JSON.stringify(encodeGroupRow(one)))), one);
+    fc.property(group, (original) => {
+      assert.deepEqual(decodeGroupRow(JSON.parse(JSON.stringify(encodeGroupRow(original)))), original);
     }),
   );
 });
 
-test('a row that an earlier version wrote is a group with the members of its birth', () => {
+test('a row written by an earlier version decodes to a group with only its initial voters', () => {
   assert.deepEqual(decodeGroupRow([7, 1, 2, 3]), { groupId: 7, birthNodeIds: [1, 2, 3] });
 });
 
-test('a group whose members were never changed is written as before', () => {
+test('a group whose members never changed is encoded in the original format', () => {
   assert.deepEqual(encodeGroupRow({ groupId: 7, birthNodeIds: [1, 2, 3] }), [7, 1, 2, 3]);
 });

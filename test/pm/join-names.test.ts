@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type JoinMembers, JoinNames } from '../../src/pm/services/join-names.js';
-import { address } from './world.js';
+import { address } from './pm-harness.js';
 
 const PORT = 9221;
 
@@ -39,7 +39,7 @@ test('at its old address a machine keeps its name even before PM notices the los
   );
 });
 
-test('machines that share a host name are told apart by their addresses', () => {
+test('machines that share a host name are distinguished by their addresses', () => {
   const cluster = members(['ubuntu', 'ubuntu-2', 'ubuntu-3'], [1, 2]);
   assert.equal(assign(machine('ubuntu', 2), cluster), 'ubuntu-2');
   assert.equal(assign(machine('ubuntu', 1), cluster), 'ubuntu');

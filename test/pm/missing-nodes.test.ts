@@ -1,4 +1,7 @@
-/** PM is founded anew on another machine: nodes whose configuration names the old one hear where it is, and come. */
+/**
+ * When PM is recovered on another machine, nodes that are configured with its old address are told the new
+ * one and reconnect.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Topology } from '../../src/cluster/topology.js';
@@ -11,33 +14,33 @@ import { GrpcTransport } from '../../src/rpc/transport/grpc-transport.js';
 import { realEnv } from '../../testkit/real-env.js';
 import { eventually } from '../../testkit/wait.js';
 import { SimMetadata } from '../sim/sim-metadata-store.js';
-import { startTestPm } from './cluster.js';
-import { address, registrationKey, World } from './world.js';
+import { startTestPm } from './grpc-harness.js';
+import { address, PmHarness, registrationKey } from './pm-harness.js';
 
-test('only nodes that stay away are told, again and again, and none while another PM leads', async () => {
-  const world = new World();
-  const pm = await world.pm();
-  for (const name of ['a', 'b']) await world.node(pm, name, name === 'a' ? 7000 : 7010);
-  const told: string[] = [];
+test('only nodes that stay disconnected are notified, repeatedly, and only by the PM leader', async () => {
+  const harness = new PmHarness();
+  const pm = await harness.pm();
+  for (const name of ['a', 'b']) await harness.node(pm, name, name === 'a' ? 7000 : 7010);
+  const notified: string[] = [];
   const isAlive = (nodeId: number): boolean => nodeId === 1;
-  const tell = async ({ name }: { readonly name: string }): Promise<void> => void told.push(name);
-  const { env } = world.clock.env(9);
-  const missing = new MissingNodes(env, { isAlive }, tell);
+  const announce = async ({ name }: { readonly name: string }): Promise<void> => void notified.push(name);
+  const { env } = harness.clock.env(9);
+  const missing = new MissingNodes(env, { isAlive }, announce);
   const pass = async (seconds: number, isLeading = true): Promise<void> => {
     for (let second = 0; second < seconds; second++) {
       missing.tick(isLeading ? pm.manager.state() : undefined);
-      await world.clock.pass(1000);
+      await harness.clock.pass(1000);
     }
   };
   await pass(4);
-  assert.deepEqual(told, [], 'it may come by itself');
+  assert.deepEqual(notified, [], 'the node may still reconnect on its own');
   await pass(8);
-  assert.deepEqual(told, ['b', 'b']);
+  assert.deepEqual(notified, ['b', 'b']);
   await pass(20, false);
-  assert.equal(told.length, 2);
+  assert.equal(notified.length, 2);
 });
 
-test('a node that is told where PM is now finds it there', async (context) => {
+test('a node that is told the new PM address connects to it', async (context) => {
   const metadata = new SimMetadata(realEnv, { leaseMs: 600 });
   const first = await startTestPm(context, { bootstrapNodes: 1 }, metadata.connect(realEnv));
   const security = loadSecurity({});
@@ -50,8 +53,8 @@ test('a node that is told where PM is now finds it there', async (context) => {
   });
   client.start({
     onRegistered: async (given) => void Object.assign(identity, given),
-    onTopology: (told) => {
-      topology = told;
+    onTopology: (notified) => {
+      topology = notified;
     },
     onTransfers: () => {},
     onUp: () => {
@@ -74,16 +77,16 @@ test('a node that is told where PM is now finds it there', async (context) => {
   const second = await startTestPm(context, { bootstrapNodes: 1 }, metadata.connect(realEnv));
   await eventually('another leads', () => second.leadership.isLeading);
   const { clusterId } = identity;
-  const tell = (of: string): Promise<void> => {
+  const announce = (announcedClusterId: string): Promise<void> => {
     const port = second.address.split(':')[1];
     return announcePmAddress(
       `127.0.0.1:${peers.port}`,
-      { address: `0.0.0.0:${port}`, clusterId: of },
+      { address: `0.0.0.0:${port}`, clusterId: announcedClusterId },
       security,
       realEnv,
     );
   };
-  await assert.rejects(tell('another'), /belongs to another cluster/);
-  await tell(clusterId);
+  await assert.rejects(announce('another'), /belongs to another cluster/);
+  await announce(clusterId);
   await eventually('the node is up again', () => isUp);
 });

@@ -1,18 +1,25 @@
-/** Which copies move: never two of a slot in one place, never more than needed, and always to an end. */
+/**
+ * Tests the planner for replica moves. It never puts two replicas of a slot on one machine, never moves more
+ * than necessary, and always converges.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { type Move, type MoveGroup, type MoveNode, planMoves } from '../../src/pm/operations/move-plan.js';
 
-function node(nodeId: number, role: MoveNode['role'] = 'accepting', place: Partial<MoveNode> = {}): MoveNode {
-  return { nodeId, role, host: `host-${nodeId}`, zone: '', ...place };
+function node(
+  nodeId: number,
+  role: MoveNode['role'] = 'accepting',
+  overrides: Partial<MoveNode> = {},
+): MoveNode {
+  return { nodeId, role, host: `host-${nodeId}`, zone: '', ...overrides };
 }
 
-/** As if every leader had done what is desired. */
-function after(groups: readonly MoveGroup[], moves: readonly Move[]): readonly MoveGroup[] {
+/** Returns the groups as they are after all moves have completed. */
+function applyMoves(groups: readonly MoveGroup[], moves: readonly Move[]): readonly MoveGroup[] {
   return groups.map((group) => {
     const nodeIds = group.nodeIds.map(
-      (id) => moves.find((one) => one.groupId === group.groupId && one.fromNodeId === id)?.toNodeId ?? id,
+      (id) => moves.find((item) => item.groupId === group.groupId && item.fromNodeId === id)?.toNodeId ?? id,
     );
     return { ...group, nodeIds };
   });
@@ -42,35 +49,39 @@ const cluster = fc
       node(i + 1, role, { machine: `m${i % machines}`, zone: `z${i % zones}` }),
     );
     const groups = slots.map(([first, weight], i): MoveGroup => {
-      const apart: MoveNode[] = [];
-      for (let k = 0; k < nodes.length && apart.length < 3; k++) {
+      const chosen: MoveNode[] = [];
+      for (let k = 0; k < nodes.length && chosen.length < 3; k++) {
         const next = nodes[(first + k) % nodes.length]!;
-        if (!apart.some(({ machine }) => machine === next.machine)) apart.push(next);
+        if (!chosen.some(({ machine }) => machine === next.machine)) chosen.push(next);
       }
-      return { groupId: i + 1, nodeIds: apart.map(({ nodeId }) => nodeId), weight };
+      return { groupId: i + 1, nodeIds: chosen.map(({ nodeId }) => nodeId), weight };
     });
     return { nodes, groups };
   });
 
-test('whatever moves, copies of a slot stay apart, go only where they may, and nothing is left to move then', () => {
+test('replicas of a slot stay on separate machines, move only to eligible nodes, and need no further moves afterwards', () => {
   fc.assert(
     fc.property(cluster, ({ nodes, groups }) => {
-      const byId = new Map(nodes.map((one) => [one.nodeId, one]));
+      const byId = new Map(nodes.map((item) => [item.nodeId, item]));
       const { moves, stuck } = planMoves(nodes, groups, { even: true });
-      assert.deepEqual(planMoves(nodes, groups, { even: true }), { moves, stuck }, 'the same answer again');
+      assert.deepEqual(
+        planMoves(nodes, groups, { even: true }),
+        { moves, stuck },
+        'the plan is deterministic',
+      );
       for (const { toNodeId, fromNodeId } of moves) {
         assert.equal(byId.get(toNodeId)!.role, 'accepting');
         assert.notEqual(byId.get(fromNodeId)!.role, 'inactive');
       }
-      const then = after(groups, moves);
-      for (const { nodeIds } of then) {
+      const moved = applyMoves(groups, moves);
+      for (const { nodeIds } of moved) {
         const machines = nodeIds.map((id) => byId.get(id)!.machine);
-        assert.equal(new Set(machines).size, nodeIds.length, 'two copies on one machine');
+        assert.equal(new Set(machines).size, nodeIds.length, 'two replicas are on one machine');
       }
       const leaving = nodes.filter(({ role }) => role === 'leaving').map(({ nodeId }) => nodeId);
-      const left = then.flatMap(({ nodeIds }) => nodeIds).filter((id) => leaving.includes(id)).length;
-      assert.equal(left, stuck, 'what can leave has left');
-      assert.deepEqual(planMoves(nodes, then, { even: true }).moves, []);
+      const left = moved.flatMap(({ nodeIds }) => nodeIds).filter((id) => leaving.includes(id)).length;
+      assert.equal(left, stuck, 'only stuck replicas remain on leaving nodes');
+      assert.deepEqual(planMoves(nodes, moved, { even: true }).moves, []);
     }),
     { numRuns: 300 },
   );
@@ -80,13 +91,13 @@ test('two new nodes take their share, and nothing else moves', () => {
   const groups = Array.from({ length: 64 }, (_, i) => ({ groupId: i + 1, nodeIds: [1, 2, 3], weight: 1 }));
   const nodes = [1, 2, 3, 4, 5].map((id) => node(id));
   const { moves } = planMoves(nodes, groups, { even: true });
-  const counts = [...loads(nodes, after(groups, moves)).values()];
+  const counts = [...loads(nodes, applyMoves(groups, moves)).values()];
   assert.ok(Math.max(...counts) - Math.min(...counts) <= 4, counts.join());
   assert.ok(moves.length <= 78, `${moves.length} moves where 2 x 192 / 5 are enough`);
   assert.ok(moves.every(({ toNodeId }) => toNodeId > 3));
 });
 
-test('bytes count: one large slot weighs as much as many small ones', () => {
+test('balancing is by size, so one large slot weighs as much as many small ones', () => {
   const groups = [10, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1].map((weight, i) => ({
     groupId: i + 1,
     nodeIds: [1],
@@ -94,11 +105,11 @@ test('bytes count: one large slot weighs as much as many small ones', () => {
   }));
   const nodes = [node(1), node(2)];
   const { moves } = planMoves(nodes, groups, { even: true });
-  assert.deepEqual([...loads(nodes, after(groups, moves)).values()], [10, 10]);
-  assert.equal(moves.length, 1, 'the large one alone');
+  assert.deepEqual([...loads(nodes, applyMoves(groups, moves)).values()], [10, 10]);
+  assert.equal(moves.length, 1, 'only the large slot moves');
 });
 
-test('a zone that has a copy gets no second one to even things out, and does to save a copy', () => {
+test('a zone gets a second replica of a slot only to drain a node, never for balance', () => {
   const zones = [
     node(1, 'accepting', { zone: 'a' }),
     node(2, 'accepting', { zone: 'b' }),
@@ -114,7 +125,7 @@ test('a zone that has a copy gets no second one to even things out, and does to 
   assert.equal(planMoves(emptied, groups, { even: false }).moves.length, 6);
 });
 
-test('1,000 nodes with 100,000 slots are planned, and even then', () => {
+test('the plan for 1,000 nodes and 100,000 slots is balanced', () => {
   const nodes = Array.from({ length: 1000 }, (_, i) =>
     node(i + 1, i < 10 ? 'leaving' : 'accepting', { zone: `z${i % 3}` }),
   );
@@ -124,17 +135,25 @@ test('1,000 nodes with 100,000 slots are planned, and even then', () => {
   });
   const { moves, stuck } = planMoves(nodes, groups, { even: true });
   assert.equal(stuck, 0);
-  const kept = [...loads(nodes, after(groups, []))].length;
-  assert.equal(kept, 1000);
-  const taking = [...loads(nodes, byMoves(groups, moves))].filter(([id]) => id > 10).map(([, load]) => load);
-  const average = taking.reduce((sum, one) => sum + one, 0) / taking.length;
-  assert.ok(Math.max(...taking) <= average * 1.06, `${Math.max(...taking)} beside ${average}`);
-  assert.ok(Math.min(...taking) >= average * 0.94, `${Math.min(...taking)} beside ${average}`);
+  const nodeCount = [...loads(nodes, applyMoves(groups, []))].length;
+  assert.equal(nodeCount, 1000);
+  const taking = [...loads(nodes, applyMovesIndexed(groups, moves))]
+    .filter(([id]) => id > 10)
+    .map(([, load]) => load);
+  const average = taking.reduce((sum, item) => sum + item, 0) / taking.length;
+  assert.ok(
+    Math.max(...taking) <= average * 1.06,
+    `${Math.max(...taking)} compared with an average of ${average}`,
+  );
+  assert.ok(
+    Math.min(...taking) >= average * 0.94,
+    `${Math.min(...taking)} compared with an average of ${average}`,
+  );
 });
 
-/** As `after`, for many. */
-function byMoves(groups: readonly MoveGroup[], moves: readonly Move[]): readonly MoveGroup[] {
-  const ofGroup = new Map<number, Move[]>();
-  for (const move of moves) ofGroup.set(move.groupId, [...(ofGroup.get(move.groupId) ?? []), move]);
-  return groups.map((group) => after([group], ofGroup.get(group.groupId) ?? [])[0]!);
+/** Like `applyMoves`, but efficient for many groups. */
+function applyMovesIndexed(groups: readonly MoveGroup[], moves: readonly Move[]): readonly MoveGroup[] {
+  const movesByGroup = new Map<number, Move[]>();
+  for (const move of moves) movesByGroup.set(move.groupId, [...(movesByGroup.get(move.groupId) ?? []), move]);
+  return groups.map((group) => applyMoves([group], movesByGroup.get(group.groupId) ?? [])[0]!);
 }

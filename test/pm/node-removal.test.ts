@@ -1,31 +1,32 @@
 /**
- * A node is lost: what status says, who gets its replicas, when its entry may go, and what a removed node hears when it comes back.
+ * Tests the loss of a node: what status reports, which nodes get its replicas, when it can be removed, and
+ * how a removed node is rejected if it returns.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { desiredMembers, desiredNodeIds } from '../../src/cluster/group-members.js';
 import type { GroupInfo, GroupMember } from '../../src/cluster/topology.js';
 import { tablesPlacedOn } from '../../src/pm/nodes/removal.js';
+import { type HarnessNode, type HarnessPm, PmHarness } from './pm-harness.js';
 import { rejection } from './rejection.js';
-import { World, type WorldNode, type WorldPm } from './world.js';
 
 interface Cluster {
-  readonly world: World;
-  readonly pm: WorldPm;
-  readonly nodes: WorldNode[];
+  readonly harness: PmHarness;
+  readonly pm: HarnessPm;
+  readonly nodes: HarnessNode[];
 }
 
-/** Table default on the first three, which they lead in turn; those after them hold nothing. */
+/** Starts a cluster with the default table on the first three nodes. Any further nodes are empty. */
 async function clusterOf(names: readonly string[], replaceAfterMs = 0): Promise<Cluster> {
-  const world = new World();
-  world.replaceAfterMs = replaceAfterMs;
-  const pm = await world.pm();
-  const nodes: WorldNode[] = [];
+  const harness = new PmHarness();
+  harness.replaceAfterMs = replaceAfterMs;
+  const pm = await harness.pm();
+  const nodes: HarnessNode[] = [];
   for (const [at, name] of names.entries()) {
-    nodes.push(await world.node(pm, name, 7000 + 10 * at));
-    if (at === 2) await world.clock.pass(50);
+    nodes.push(await harness.node(pm, name, 7000 + 10 * at));
+    if (at === 2) await harness.clock.pass(50);
   }
-  const cluster = { world, pm, nodes };
+  const cluster = { harness, pm, nodes };
   report(cluster);
   return cluster;
 }
@@ -34,7 +35,7 @@ function groupsOf({ pm }: Cluster): readonly GroupInfo[] {
   return pm.manager.state().tables.flatMap(({ groups }) => groups);
 }
 
-/** Those alive, whose first wished member leads. */
+/** Sends a report from every live node. Each group is led by its first live desired member. */
 function report(
   cluster: Cluster,
   votersOf: (group: GroupInfo) => readonly GroupMember[] = desiredMembers,
@@ -51,7 +52,7 @@ function report(
 }
 
 function kill({ pm, nodes }: Cluster, nodeId: number): void {
-  const node = nodes.find((one) => one.nodeId === nodeId)!;
+  const node = nodes.find((candidate) => candidate.nodeId === nodeId)!;
   node.end('killed');
   pm.manager.closeSession(node);
 }
@@ -59,7 +60,7 @@ function kill({ pm, nodes }: Cluster, nodeId: number): void {
 async function pass(cluster: Cluster, seconds: number): Promise<void> {
   for (let second = 0; second < seconds; second++) {
     report(cluster);
-    await cluster.world.clock.pass(1000);
+    await cluster.harness.clock.pass(1000);
   }
 }
 
@@ -71,7 +72,7 @@ function risks({ pm }: Cluster): readonly string[] {
   return pm.manager.risks().map(({ text }) => text);
 }
 
-test('status says which copies are missing and why, and what no majority means', async () => {
+test('status reports which replicas are missing and why, and reports a loss of quorum', async () => {
   const cluster = await clusterOf(['a', 'b', 'c']);
   assert.deepEqual(risks(cluster), []);
   kill(cluster, 2);
@@ -81,125 +82,125 @@ test('status says which copies are missing and why, and what no majority means',
   ]);
   kill(cluster, 3);
   kill(cluster, 1);
-  const away = 'a (1) is down, b (2) is down, c (3) is down';
+  const downNodes = 'a (1) is down, b (2) is down, c (3) is down';
   assert.deepEqual(risks(cluster), [
-    `table default, slots 0-15: no leader, 0 of 3 copies are no majority, ${away}`,
+    `table default, slots 0-15: no leader, 0 of 3 copies are no majority, ${downNodes}`,
   ]);
 });
 
-test('a new cluster says how many nodes it waits for', async () => {
-  const world = new World();
-  const pm = await world.pm();
-  const node = await world.node(pm, 'a');
+test('a new cluster reports how many nodes it is waiting for', async () => {
+  const harness = new PmHarness();
+  const pm = await harness.pm();
+  const node = await harness.node(pm, 'a');
   const text = 'table default is made when enough nodes are here: 1 of 3 (bootstrap-nodes)';
-  assert.equal(node.notice, text, 'the node is told, for its /readyz');
+  assert.equal(node.notice, text, 'the node is notified, for its /readyz');
   assert.deepEqual(
     pm.manager.risks().map(({ kind, text }) => [kind, text]),
     [['no-table', text]],
   );
-  for (const name of ['b', 'c']) await world.node(pm, name);
-  await world.clock.pass(1100);
+  for (const name of ['b', 'c']) await harness.node(pm, name);
+  await harness.clock.pass(1100);
   assert.equal(node.notice, '');
 });
 
-test('a node is removed only when it is down and no slot counts on it any more', async () => {
+test('a node can be removed only when it is down and no slot depends on it', async () => {
   const cluster = await clusterOf(['a', 'b', 'c', 'd']);
-  const { world, pm } = cluster;
+  const { harness, pm } = cluster;
   const { nodeChanges } = pm.manager;
   await assert.rejects(
-    world.clock.settle(nodeChanges.remove('b')),
+    harness.clock.settle(nodeChanges.remove('b')),
     rejection('FAILED_PRECONDITION', /lives/),
   );
   kill(cluster, 2);
   report(cluster);
   await assert.rejects(
-    world.clock.settle(nodeChanges.remove('b')),
+    harness.clock.settle(nodeChanges.remove('b')),
     rejection('FAILED_PRECONDITION', /16 slots count on node 2 \(b\).*default\/0, .*talus node replace b/),
   );
   const before = groupsOf(cluster);
-  assert.equal((await world.clock.settle(nodeChanges.replace('b', ''))).slots, 16);
+  assert.equal((await harness.clock.settle(nodeChanges.replace('b', ''))).slots, 16);
   report(cluster, (group) => desiredMembers(before.find(({ groupId }) => groupId === group.groupId)!));
   await assert.rejects(
-    world.clock.settle(nodeChanges.remove('2')),
+    harness.clock.settle(nodeChanges.remove('2')),
     rejection('FAILED_PRECONDITION', /16 slots would lose a replica/),
   );
   report(cluster);
-  assert.equal((await world.clock.settle(nodeChanges.remove('b'))).nodeId, 2);
+  assert.equal((await harness.clock.settle(nodeChanges.remove('b'))).nodeId, 2);
   assert.deepEqual(cluster.nodes[0]!.topology.removedNodeIds, [2]);
   assert.deepEqual(risks(cluster), []);
   await assert.rejects(
-    world.clock.settle(nodeChanges.remove('b')),
+    harness.clock.settle(nodeChanges.remove('b')),
     rejection('NOT_FOUND', /has already been removed/),
   );
 });
 
-test('a living node is not removed because it has not found the new PM yet', async () => {
-  const { world, pm } = await clusterOf(['a', 'b', 'c', 'd']);
-  await world.clock.settle(pm.leadership.resign());
-  const next = await world.pm('pm-2:9300');
-  const nodes: WorldNode[] = [];
+test('a live node cannot be removed just because it has not reached the new PM yet', async () => {
+  const { harness, pm } = await clusterOf(['a', 'b', 'c', 'd']);
+  await harness.clock.settle(pm.leadership.resign());
+  const next = await harness.pm('pm-2:9300');
+  const nodes: HarnessNode[] = [];
   for (const [at, name] of ['a', 'b', 'c'].entries())
-    nodes.push(await world.node(next, name, 7000 + 10 * at));
-  report({ world, pm: next, nodes });
+    nodes.push(await harness.node(next, name, 7000 + 10 * at));
+  report({ harness, pm: next, nodes });
   const rejected = assert.rejects(
     next.manager.nodeChanges.remove('d'),
     rejection('FAILED_PRECONDITION', /lives/),
   );
-  await world.clock.pass(500);
-  nodes.push(await world.node(next, 'd', 7030));
-  report({ world, pm: next, nodes });
-  await world.clock.settle(rejected);
+  await harness.clock.pass(500);
+  nodes.push(await harness.node(next, 'd', 7030));
+  report({ harness, pm: next, nodes });
+  await harness.clock.settle(rejected);
 });
 
-test('a removed node that comes back is refused for good, also by the next PM; its address is free', async () => {
-  const { world, pm, ...rest } = await clusterOf(['a', 'b', 'c', 'd']);
-  const cluster = { world, pm, ...rest };
+test('a removed node is rejected permanently, also by the next PM, and its address can be reused', async () => {
+  const { harness, pm, ...rest } = await clusterOf(['a', 'b', 'c', 'd']);
+  const cluster = { harness, pm, ...rest };
   kill(cluster, 2);
-  await world.clock.settle(pm.manager.nodeChanges.replace('b', 'd'));
+  await harness.clock.settle(pm.manager.nodeChanges.replace('b', 'd'));
   report(cluster);
-  await world.clock.settle(pm.manager.nodeChanges.remove('b'));
+  await harness.clock.settle(pm.manager.nodeChanges.remove('b'));
   await assert.rejects(
-    world.register(pm, 'b', 7010),
+    harness.register(pm, 'b', 7010),
     rejection('DATA_LOSS', /node 2 \(b\) was removed .* empty data-dir/),
   );
   pm.crash();
-  await world.clock.pass(8000);
-  const next = await world.pm('pm-2:9300');
-  await assert.rejects(world.register(next, 'b', 7010), rejection('DATA_LOSS', /was removed/));
-  assert.equal((await world.register(next, 'fresh', 7010)).nodeId, 5);
+  await harness.clock.pass(8000);
+  const next = await harness.pm('pm-2:9300');
+  await assert.rejects(harness.register(next, 'b', 7010), rejection('DATA_LOSS', /was removed/));
+  assert.equal((await harness.register(next, 'fresh', 7010)).nodeId, 5);
 });
 
-test('replicas go where they can: to the node that is named, else to others; each newcomer is a new member', async () => {
+test('replacement replicas go to the named node if possible, otherwise to others, and each is a new member', async () => {
   const cluster = await clusterOf(['a', 'b', 'c', 'd', 'e']);
-  const { world, pm } = cluster;
+  const { harness, pm } = cluster;
   kill(cluster, 2);
-  await world.clock.settle(pm.manager.nodeChanges.replace('b', 'd'));
+  await harness.clock.settle(pm.manager.nodeChanges.replace('b', 'd'));
   for (const group of groupsOf(cluster)) {
     assert.deepEqual([...desiredNodeIds(group)].sort(), [1, 3, 4]);
     assert.equal(desiredMembers(group).find(({ nodeId }) => nodeId === 4)!.incarnation, 1);
   }
-  await world.clock.settle(pm.manager.nodeChanges.replace('3', 'd'));
+  await harness.clock.settle(pm.manager.nodeChanges.replace('3', 'd'));
   assert.ok(groupsOf(cluster).every((group) => [...desiredNodeIds(group)].sort().join() === '1,4,5'));
   await assert.rejects(
-    world.clock.settle(pm.manager.nodeChanges.replace('a', 'b')),
+    harness.clock.settle(pm.manager.nodeChanges.replace('a', 'b')),
     rejection('FAILED_PRECONDITION', /b\) is down/),
   );
 });
 
-test('without another node there is no place, and nothing is changed', async () => {
+test('replacement fails and changes nothing if there is no other node', async () => {
   const cluster = await clusterOf(['a', 'b', 'c']);
   kill(cluster, 2);
   const { epoch } = cluster.pm.manager.state().cluster;
   await assert.rejects(
-    cluster.world.clock.settle(cluster.pm.manager.nodeChanges.replace('b', '')),
+    cluster.harness.clock.settle(cluster.pm.manager.nodeChanges.replace('b', '')),
     rejection('FAILED_PRECONDITION', /no live node can take over the replica from node 2/),
   );
   assert.equal(cluster.pm.manager.state().cluster.epoch, epoch);
 });
 
-test('of two nodes of one name the lost one is replaced by the one that lives', async () => {
+test('if two nodes share a name, the lost one is replaced by the live one', async () => {
   const cluster = await clusterOf(['a', 'b', 'c']);
-  const { world, pm } = cluster;
+  const { harness, pm } = cluster;
   kill(cluster, 2);
   const again = {
     name: 'b',
@@ -211,7 +212,7 @@ test('of two nodes of one name the lost one is replaced by the one that lives', 
     zone: '',
   };
   const registrationKey = 'b after its loss.';
-  const { nodeId, clusterId } = await world.clock.settle(
+  const { nodeId, clusterId } = await harness.clock.settle(
     pm.manager.register({ registrationKey, address: again }),
   );
   const session = Object.assign(Object.create(cluster.nodes[0]!), {
@@ -220,7 +221,7 @@ test('of two nodes of one name the lost one is replaced by the one that lives', 
     ended: undefined,
   });
   pm.manager.openSession(session, clusterId, registrationKey);
-  const done = await world.clock.settle(pm.manager.nodeChanges.replace('b', 'b'));
+  const done = await harness.clock.settle(pm.manager.nodeChanges.replace('b', 'b'));
   assert.equal(done.node.nodeId, 2);
   assert.ok(groupsOf(cluster).every((group) => desiredNodeIds(group).includes(nodeId)));
   kill(cluster, 3);
@@ -230,43 +231,48 @@ test('of two nodes of one name the lost one is replaced by the one that lives', 
   );
 });
 
-test('a node that stays away has its replicas made anew by itself, but not while several are away', async () => {
+test('a node that stays down is replaced automatically, but not while several nodes are down', async () => {
   const cluster = await clusterOf(['a', 'b', 'c', 'd', 'e'], 60_000);
   kill(cluster, 2);
   await pass(cluster, 50);
   assert.ok(isDesired(cluster, 2), 'it may come back');
   kill(cluster, 3);
   await pass(cluster, 70);
-  assert.ok(isDesired(cluster, 2) && isDesired(cluster, 3), 'two at once look like a network that is cut');
+  assert.ok(
+    isDesired(cluster, 2) && isDesired(cluster, 3),
+    'two simultaneous failures look like a network partition',
+  );
   await assert.rejects(
-    cluster.world.clock.settle(cluster.pm.manager.nodeChanges.replace('c', '')),
+    cluster.harness.clock.settle(cluster.pm.manager.nodeChanges.replace('c', '')),
     rejection('FAILED_PRECONDITION', /1 of 3 copies: start b or c again, .* talus slot recover default/),
   );
-  cluster.nodes.push(await cluster.world.node(cluster.pm, 'c', 7020));
+  cluster.nodes.push(await cluster.harness.node(cluster.pm, 'c', 7020));
   await pass(cluster, 5);
   assert.ok(!isDesired(cluster, 2));
 });
 
-test('after a long outage the last node to boot is not taken for lost', async () => {
+test('after a long outage, the last node to boot is not considered lost', async () => {
   const cluster = await clusterOf(['a', 'b', 'c', 'd'], 60_000);
   kill(cluster, 2);
   await pass(cluster, 2);
   kill(cluster, 3);
   await pass(cluster, 70);
-  cluster.nodes.push(await cluster.world.node(cluster.pm, 'c', 7020));
+  cluster.nodes.push(await cluster.harness.node(cluster.pm, 'c', 7020));
   await pass(cluster, 50);
   assert.ok(isDesired(cluster, 2));
   await pass(cluster, 15);
   assert.ok(!isDesired(cluster, 2));
 });
 
-test('a table without a machine to spare does not hold up the repair of later ones', async () => {
+test('a table without a spare machine does not delay the repair of later tables', async () => {
   const cluster = await clusterOf(['a', 'b', 'c', 'd', 'e'], 10_000);
-  const { world, pm } = cluster;
-  await world.clock.settle(
+  const { harness, pm } = cluster;
+  await harness.clock.settle(
     pm.manager.createTable({ name: 'everywhere', slots: 1, replicas: 5, mode: 'quorum' }),
   );
-  await world.clock.settle(pm.manager.createTable({ name: 'later', slots: 5, replicas: 3, mode: 'quorum' }));
+  await harness.clock.settle(
+    pm.manager.createTable({ name: 'later', slots: 5, replicas: 3, mode: 'quorum' }),
+  );
   const tablesOn = (nodeId: number): readonly string[] =>
     tablesPlacedOn(pm.manager.state(), nodeId).map(({ name }) => name);
   assert.deepEqual(tablesOn(2), ['default', 'everywhere', 'later']);
@@ -275,17 +281,17 @@ test('a table without a machine to spare does not hold up the repair of later on
   assert.deepEqual(tablesOn(2), ['everywhere']);
 });
 
-test('a node that is started again without its disk gets the copies of the lost one at once; another at its address does not', async () => {
+test('a node that restarts with an empty disk gets its old replicas at once, but a different node at its address does not', async () => {
   for (const [name, isReplaced] of [
     ['b', true],
     ['other', false],
   ] as const) {
     const cluster = await clusterOf(['a', 'b', 'c'], 600_000);
     kill(cluster, 2);
-    cluster.nodes.push(await cluster.world.node(cluster.pm, 'empty', 7010, { name }));
+    cluster.nodes.push(await cluster.harness.node(cluster.pm, 'empty', 7010, { name }));
     for (let second = 0; second < 5; second++) {
       report(cluster);
-      await cluster.world.clock.pass(1000);
+      await cluster.harness.clock.pass(1000);
     }
     assert.equal(
       groupsOf(cluster).every((group) => desiredNodeIds(group).includes(4)),

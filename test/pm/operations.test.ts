@@ -1,31 +1,35 @@
 /**
- * Operators empty nodes, even out and move single copies: a few at a time, kept before anything moves, and carried on by the next PM.
+ * Tests drain, rebalance and single replica moves. An operation is stored before anything moves, moves a few
+ * replicas at a time, and is resumed by the next PM.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { desiredMembers, desiredNodeIds, hasMember } from '../../src/cluster/group-members.js';
 import type { GroupInfo, GroupMember } from '../../src/cluster/topology.js';
 import type { Operation } from '../../src/pm/operations/operation.js';
+import { type HarnessNode, type HarnessPm, PmHarness } from './pm-harness.js';
 import { rejection } from './rejection.js';
-import { World, type WorldNode, type WorldPm } from './world.js';
 
 const NAMES = ['a', 'b', 'c', 'd', 'e'];
 
-/** Five nodes, of which the first three hold table default; leaders carry out what is desired, one newcomer a group and second. */
+/**
+ * Five nodes, the first three of which hold the default table. Leaders apply membership changes at the rate
+ * of one per group per second.
+ */
 class Cluster {
-  readonly world = new World();
-  readonly nodes: WorldNode[] = [];
+  readonly harness = new PmHarness();
+  readonly nodes: HarnessNode[] = [];
   private readonly voters = new Map<number, readonly GroupMember[]>();
-  pm!: WorldPm;
-  /** The most newcomers that one node had at once. */
+  pm!: HarnessPm;
+  /** The largest number of replicas that were being added to one node at the same time. */
   arrivalsMax = 0;
 
   static async start(): Promise<Cluster> {
     const cluster = new Cluster();
-    cluster.pm = await cluster.world.pm();
+    cluster.pm = await cluster.harness.pm();
     for (const [at, name] of NAMES.entries()) {
-      cluster.nodes.push(await cluster.world.node(cluster.pm, name, 7000 + 10 * at));
-      if (at === 2) await cluster.world.clock.pass(50);
+      cluster.nodes.push(await cluster.harness.node(cluster.pm, name, 7000 + 10 * at));
+      if (at === 2) await cluster.harness.clock.pass(50);
     }
     await cluster.pass(3);
     return cluster;
@@ -45,7 +49,7 @@ class Cluster {
     );
   }
 
-  /** Each second the nodes report, and then the groups' members are those that were desired before it. */
+  /** Advances time. Every second the nodes report, and then each group adopts its desired members. */
   async pass(seconds: number): Promise<void> {
     for (let second = 0; second < seconds; second++) {
       this.countArrivals();
@@ -53,12 +57,12 @@ class Cluster {
       for (const node of this.nodes)
         this.pm.manager.report(node.reportOf(leaderOf, 2, (group) => this.votersOf(group.groupId)));
       for (const group of this.groups) this.voters.set(group.groupId, desiredMembers(group));
-      await this.world.clock.pass(1000);
+      await this.harness.clock.pass(1000);
     }
   }
 
   private votersOf(groupId: number): readonly GroupMember[] {
-    const group = this.groups.find((one) => one.groupId === groupId)!;
+    const group = this.groups.find((candidate) => candidate.groupId === groupId)!;
     return this.voters.get(groupId) ?? desiredMembers(group);
   }
 
@@ -74,52 +78,52 @@ class Cluster {
   }
 }
 
-test('a drained node gives all it has, a few at a time, takes nothing new, and can be taken out then', async () => {
+test('a drained node gives up all its replicas a few at a time and receives no new ones', async () => {
   const cluster = await Cluster.start();
   const { manager } = cluster.pm;
-  const { clock } = cluster.world;
+  const { clock } = cluster.harness;
   assert.deepEqual(cluster.counts(), [16, 16, 16, 0, 0]);
-  const begun = await clock.settle(manager.operations.drain('a'));
-  assert.deepEqual([begun.kind, begun.copies], ['drain', 16]);
+  const operation = await clock.settle(manager.operations.drain('a'));
+  assert.deepEqual([operation.kind, operation.copies], ['drain', 16]);
   assert.equal(
     (await clock.settle(manager.operations.drain('1'))).id,
-    begun.id,
-    'asked again it is the same',
+    operation.id,
+    'repeating the request returns the same operation',
   );
   await cluster.pass(60);
   assert.deepEqual(cluster.counts(), [0, 16, 16, 8, 8]);
-  assert.ok(cluster.arrivalsMax <= 2, `${cluster.arrivalsMax} copies came to one node at once`);
+  assert.ok(cluster.arrivalsMax <= 2, `${cluster.arrivalsMax} replicas were added to one node at once`);
   assert.equal(cluster.operations[0]!.state, 'done');
   await clock.settle(manager.createTable({ name: 'new', slots: 8, mode: 'quorum' }));
   assert.equal(cluster.counts()[0], 0);
 });
 
-test('copies of many small tables move as many at a time as those of one large table', async () => {
+test('replicas of many small tables move with the same concurrency as those of one large table', async () => {
   const cluster = await Cluster.start();
   const { manager } = cluster.pm;
-  const { clock } = cluster.world;
+  const { clock } = cluster.harness;
   const names = Array.from({ length: 12 }, (_, at) => `t${at}`);
   for (const name of names) await clock.settle(manager.createTable({ name, slots: 1, mode: 'quorum' }));
   await cluster.pass(2);
-  assert.equal(cluster.counts()[4], names.length, 'the empty nodes have got the new tables');
+  assert.equal(cluster.counts()[4], names.length, 'the new tables were placed on the empty nodes');
   await clock.settle(manager.operations.drain('e'));
   await cluster.pass(1);
   assert.ok(
     cluster.counts()[4]! <= names.length - 4,
-    `${cluster.counts()[4]} copies are left after a second`,
+    `${cluster.counts()[4]} replicas are left after one second`,
   );
   await cluster.pass(20);
-  assert.ok(cluster.arrivalsMax <= 2, `${cluster.arrivalsMax} copies came to one node at once`);
+  assert.ok(cluster.arrivalsMax <= 2, `${cluster.arrivalsMax} replicas were added to one node at once`);
   assert.equal(cluster.operations[0]!.state, 'done');
 });
 
-test('a new PM goes on where the other one died', async () => {
+test('a new PM resumes the operation of a crashed PM', async () => {
   const cluster = await Cluster.start();
-  await cluster.world.clock.settle(cluster.pm.manager.operations.drain('a'));
+  await cluster.harness.clock.settle(cluster.pm.manager.operations.drain('a'));
   await cluster.pass(3);
   cluster.pm.crash();
-  cluster.pm = await cluster.world.pm('pm-2:9300');
-  await cluster.world.clock.pass(20_000);
+  cluster.pm = await cluster.harness.pm('pm-2:9300');
+  await cluster.harness.clock.pass(20_000);
   const { clusterId } = cluster.pm.manager.state().cluster;
   for (const [at, node] of cluster.nodes.entries())
     cluster.pm.manager.openSession(node, clusterId, NAMES[at]!.padEnd(16, '-'));
@@ -128,10 +132,10 @@ test('a new PM goes on where the other one died', async () => {
   assert.equal(cluster.operations[0]!.state, 'done');
 });
 
-test('rebalance fills new nodes, says before what it would do, and then finds nothing more to do', async () => {
+test('rebalance supports a dry run, fills new nodes, and then finds nothing more to do', async () => {
   const cluster = await Cluster.start();
   const { operations } = cluster.pm.manager;
-  const { clock } = cluster.world;
+  const { clock } = cluster.harness;
   const { moves, operation } = await clock.settle(operations.rebalance(true));
   assert.equal(operation, undefined);
   assert.ok(moves.length >= 18, `${moves.length} moves`);
@@ -143,13 +147,13 @@ test('rebalance fills new nodes, says before what it would do, and then finds no
   assert.equal((await clock.settle(operations.rebalance(false))).operation, undefined);
 });
 
-test('progress never runs backwards, though a node joins in the middle of it', async () => {
+test('progress is monotonic even if a node joins during the operation', async () => {
   const cluster = await Cluster.start();
   const { manager } = cluster.pm;
-  await cluster.world.clock.settle(manager.operations.rebalance(false));
+  await cluster.harness.clock.settle(manager.operations.rebalance(false));
   const left: number[] = [];
   for (let second = 0; second < 60; second++) {
-    if (second === 3) cluster.nodes.push(await cluster.world.node(cluster.pm, 'f', 7050));
+    if (second === 3) cluster.nodes.push(await cluster.harness.node(cluster.pm, 'f', 7050));
     await cluster.pass(1);
     left.push(manager.operations.remainingWork(cluster.operations[0]!).copies);
   }
@@ -160,10 +164,10 @@ test('progress never runs backwards, though a node joins in the middle of it', a
   assert.equal(left.at(-1), 0);
 });
 
-test('rebalance spreads busy slots, by the load that there was when it began', async () => {
+test('rebalance spreads hot slots according to the load at its start', async () => {
   const cluster = await Cluster.start();
   const { manager } = cluster.pm;
-  const { clock } = cluster.world;
+  const { clock } = cluster.harness;
   await clock.settle(manager.operations.rebalance(false));
   await cluster.pass(80);
   const hot = cluster.groups.filter((group) => desiredNodeIds(group).includes(cluster.nodes[0]!.nodeId));
@@ -176,15 +180,15 @@ test('rebalance spreads busy slots, by the load that there was when it began', a
     return Math.max(...busy);
   };
   assert.equal(busiest(), hot.length);
-  const hear = (groups: readonly GroupInfo[]): void => {
+  const reportLoad = (groups: readonly GroupInfo[]): void => {
     const slots = groups.map(({ groupId }) => ({ groupId, commands: 3_000_000 }));
     manager.nodeRegistry.noteLoads(1, { spanMs: 1000, slots, process: null });
   };
-  hear(hot);
+  reportLoad(hot);
   await clock.settle(manager.operations.rebalance(false));
   for (let round = 0; round < 10; round++) {
     await cluster.pass(10);
-    hear(cluster.groups.slice(round, round + 1));
+    reportLoad(cluster.groups.slice(round, round + 1));
   }
   assert.deepEqual(
     cluster.operations.map(({ state }) => state),
@@ -193,10 +197,10 @@ test('rebalance spreads busy slots, by the load that there was when it began', a
   assert.ok(busiest() <= Math.ceil((hot.length * 3) / 5) + 1, `${busiest()} of ${hot.length}`);
 });
 
-test('rebalance ends where what it had planned is not possible any more', async () => {
+test('rebalance finishes when its planned moves are no longer possible', async () => {
   const cluster = await Cluster.start();
   const { manager } = cluster.pm;
-  const { clock } = cluster.world;
+  const { clock } = cluster.harness;
   await clock.settle(manager.operations.rebalance(false));
   await cluster.pass(2);
   assert.equal(cluster.operations[0]!.state, 'running');
@@ -206,10 +210,10 @@ test('rebalance ends where what it had planned is not possible any more', async 
   assert.equal(cluster.operations[0]!.state, 'done');
 });
 
-test('cancelled, a drain ends: what is on its way arrives, and the node takes copies again', async () => {
+test('after a drain is canceled, moves in progress finish and the node accepts replicas again', async () => {
   const cluster = await Cluster.start();
   const { operations } = cluster.pm.manager;
-  const { clock } = cluster.world;
+  const { clock } = cluster.harness;
   const { id } = await clock.settle(operations.drain('a'));
   await cluster.pass(3);
   assert.equal((await clock.settle(operations.cancel(id))).state, 'cancelled');
@@ -225,10 +229,10 @@ test('cancelled, a drain ends: what is on its way arrives, and the node takes co
   );
 });
 
-test('one copy is moved by hand, and what can not be is refused and says why', async () => {
+test('a single replica can be moved manually, and invalid moves are rejected with the reason', async () => {
   const cluster = await Cluster.start();
   const { operations } = cluster.pm.manager;
-  const { clock } = cluster.world;
+  const { clock } = cluster.harness;
   const move = (slot: number, from: string, to: string): Promise<Operation> =>
     clock.settle(operations.move('default', slot, from, to));
   await move(3, 'a', 'e');
@@ -245,13 +249,13 @@ test('one copy is moved by hand, and what can not be is refused and says why', a
   await assert.rejects(move(4, 'a', 'd'), rejection('FAILED_PRECONDITION', /node 4 \(d\) is draining/));
 });
 
-test('a node whose copies have no other place is not drained', async () => {
-  const world = new World();
-  const pm = await world.pm();
-  for (const name of ['a', 'b', 'c']) await world.node(pm, name);
-  await world.clock.pass(50);
+test('a drain is rejected if no other node can take the replicas', async () => {
+  const harness = new PmHarness();
+  const pm = await harness.pm();
+  for (const name of ['a', 'b', 'c']) await harness.node(pm, name);
+  await harness.clock.pass(50);
   await assert.rejects(
-    world.clock.settle(pm.manager.operations.drain('a')),
+    harness.clock.settle(pm.manager.operations.drain('a')),
     rejection('FAILED_PRECONDITION', /cannot drain node 1 \(a\): no other node can take 16 of its replicas/),
   );
   assert.deepEqual(pm.manager.state().operations, []);

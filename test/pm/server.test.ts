@@ -1,5 +1,6 @@
 /**
- * PM over real gRPC: registration to status, failover between two PMs, tokens, reflection and health, and the HTTP port.
+ * Tests PM over real gRPC: registration, status, failover between two PMs, tokens, reflection, health checks
+ * and the HTTP port.
  */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
@@ -13,17 +14,17 @@ import { adminClient } from '../../testkit/admin.js';
 import { realEnv } from '../../testkit/real-env.js';
 import { eventually } from '../../testkit/wait.js';
 import { SimMetadata } from '../sim/sim-metadata-store.js';
-import { startTestNodes, startTestPm, TestNode } from './cluster.js';
+import { startTestNodes, startTestPm, TestNode } from './grpc-harness.js';
 import { rejection as rejectionOfType } from './rejection.js';
 
 const NAMES = ['node-1', 'node-2', 'node-3'];
 
-// For the web, and not for a cluster's own connections: everything below would fail if they went there.
+// Cluster connections must ignore the HTTP proxy. All tests below would fail if they used it.
 process.env.http_proxy = 'http://127.0.0.1:1';
 
 const rejection = (code: string, message: RegExp) => rejectionOfType(code, message, AdminError);
 
-test('three nodes register, table default is made, they report, and status shows it', async (context) => {
+test('after three nodes register and report, status shows the default table', async (context) => {
   const pm = await startTestPm(context);
   await eventually('leading', () => pm.leadership.isLeading);
   const nodes = startTestNodes(context, NAMES, { pms: [pm.address] });
@@ -45,20 +46,20 @@ test('three nodes register, table default is made, they report, and status shows
   assert.equal(slot.replicas.length, 3);
 });
 
-test('tables by the admin API: made, listed, protected by a hash, dropped, refused', async (context) => {
+test('the admin API creates, lists and drops tables, hashes their passwords and rejects invalid requests', async (context) => {
   const pm = await startTestPm(context);
   await eventually('leading', () => pm.leadership.isLeading);
   const nodes = startTestNodes(context, NAMES, { pms: [pm.address] });
   await eventually('default', () => nodes[0]!.topology?.tables.length === 1);
-  const made = await pm.admin.createTable({ name: 'users', slots: 4, password: 'sesame' });
+  const created = await pm.admin.createTable({ name: 'users', slots: 4, password: 'sesame' });
   assert.deepEqual(
-    [made.slots, made.replicas, made.mode, made.passwordProtected],
+    [created.slots, created.replicas, created.mode, created.passwordProtected],
     [4, 3, 'TABLE_MODE_QUORUM', true],
   );
-  const told = await eventually('told', () =>
+  const received = await eventually('told', () =>
     nodes[2]!.topology!.tables.find((table) => table.name === 'users'),
   );
-  assert.ok(await verifyPassword('sesame', told.passwordHash!));
+  assert.ok(await verifyPassword('sesame', received.passwordHash!));
   assert.deepEqual(
     (await pm.admin.listTables()).map((table) => table.name),
     ['default', 'users'],
@@ -73,17 +74,17 @@ test('tables by the admin API: made, listed, protected by a hash, dropped, refus
   );
   const quick = await pm.admin.createTable({ name: 'quick', mode: 'TABLE_MODE_ASYNC' });
   assert.equal(quick.mode, 'TABLE_MODE_ASYNC');
-  const toldMode = await eventually('told', () =>
+  const receivedQuick = await eventually('told', () =>
     nodes[0]!.topology!.tables.find((table) => table.name === 'quick'),
   );
-  assert.equal(toldMode.mode, 'async');
+  assert.equal(receivedQuick.mode, 'async');
   await pm.admin.dropTable('quick');
   await assert.rejects(pm.admin.listSlots('nobody'), rejection('NOT_FOUND', /nobody/));
   await pm.admin.dropTable('users');
   await eventually('dropped', () => nodes[1]!.topology!.tables.length === 1);
 });
 
-test('a leader is transferred: the order reaches its node, and the call ends when it is done', async (context) => {
+test('a leadership transfer reaches the leader, and the call returns when it is complete', async (context) => {
   const pm = await startTestPm(context);
   await eventually('leading', () => pm.leadership.isLeading);
   startTestNodes(context, NAMES, { pms: [pm.address] });
@@ -97,12 +98,12 @@ test('a leader is transferred: the order reaches its node, and the call ends whe
   assert.equal((await pm.admin.listSlots('default'))[0]!.leaderNodeId, toNodeId);
 });
 
-test('replicas by the admin API: the wish, what the leaders say there is, and refusals', async (context) => {
+test('the admin API changes the replica count, shows desired and actual members, and rejects invalid counts', async (context) => {
   const pm = await startTestPm(context, { bootstrapNodes: 5 });
   await eventually('leading', () => pm.leadership.isLeading);
   const nodes = startTestNodes(context, [...NAMES, 'node-4', 'node-5'], { pms: [pm.address] });
-  for (const node of nodes) node.obeysWishes = false;
-  await eventually('slots as born', async () =>
+  for (const node of nodes) node.appliesMembershipChanges = false;
+  await eventually('slots have their initial voters', async () =>
     (await pm.admin.listSlots('default').catch(() => [{ asWished: false }])).every((slot) => slot.asWished),
   );
   const table = await pm.admin.updateTable({ name: 'default', replicas: 5 });
@@ -110,10 +111,10 @@ test('replicas by the admin API: the wish, what the leaders say there is, and re
   const [slot] = await pm.admin.listSlots('default');
   assert.deepEqual([slot!.wishedNodeIds.length, slot!.voterNodeIds.length, slot!.asWished], [5, 3, false]);
   assert.deepEqual([slot!.learnerNodeIds, slot!.joint], [[], false]);
-  for (const node of nodes) node.obeysWishes = true;
+  for (const node of nodes) node.appliesMembershipChanges = true;
   await pm.admin.updateTable({ name: 'default', replicas: 1 });
   await pm.admin.updateTable({ name: 'default', replicas: 5 });
-  await eventually('slots as wished', async () =>
+  await eventually('slots have their desired members', async () =>
     (await pm.admin.listSlots('default')).every((one) => one.asWished && one.voterNodeIds.length === 5),
   );
   await assert.rejects(
@@ -125,11 +126,11 @@ test('replicas by the admin API: the wish, what the leaders say there is, and re
   await assert.rejects(pm.admin.updateTable({ name: 'no', replicas: 3 }), rejection('NOT_FOUND', /"no"/));
 });
 
-test('two PMs: the follower sends nodes and forwards calls to the leader, and takes over when it goes', async (context) => {
-  const world = new SimMetadata(realEnv, { leaseMs: 600 });
-  const one = await startTestPm(context, {}, world.connect(realEnv));
+test('a follower PM redirects nodes and forwards calls to the leader, and takes over when the leader stops', async (context) => {
+  const metadata = new SimMetadata(realEnv, { leaseMs: 600 });
+  const one = await startTestPm(context, {}, metadata.connect(realEnv));
   await eventually('one leads', () => one.leadership.isLeading);
-  const two = await startTestPm(context, {}, world.connect(realEnv));
+  const two = await startTestPm(context, {}, metadata.connect(realEnv));
   await eventually('two follows', () => two.leadership.otherLeader === one.address);
   const nodes = startTestNodes(context, NAMES, { pms: [two.address, one.address] });
   await eventually('default', () => nodes.every((node) => node.topology?.tables.length === 1));
@@ -140,67 +141,71 @@ test('two PMs: the follower sends nodes and forwards calls to the leader, and ta
   );
   await one.close();
   await eventually('two leads', () => two.leadership.isLeading);
-  await eventually('nodes went over', async () => (await two.admin.listNodes()).every((node) => node.alive));
+  await eventually('the nodes have reconnected', async () =>
+    (await two.admin.listNodes()).every((node) => node.alive),
+  );
   await two.admin.createTable({ name: 'more', slots: 2 });
-  await eventually('told by two', () => nodes.every((node) => node.topology!.tables.length === 3));
+  await eventually('the nodes have the new table', () =>
+    nodes.every((node) => node.topology!.tables.length === 3),
+  );
 });
 
-test('a PM that comes back is found again by its nodes, which keep their ids', async (context) => {
-  const world = new SimMetadata(realEnv, { leaseMs: 600 });
-  const first = await startTestPm(context, {}, world.connect(realEnv));
+test('nodes reconnect to a restarted PM and keep their IDs', async (context) => {
+  const metadata = new SimMetadata(realEnv, { leaseMs: 600 });
+  const first = await startTestPm(context, {}, metadata.connect(realEnv));
   const node = new TestNode(context, { name: 'node-1', pms: [first.address] });
   await eventually('up', () => node.events.at(-1) === 'up');
   const identity = node.identity;
   await first.close();
   await eventually('down', () => node.events.at(-1) === 'down');
-  await startTestPm(context, { port: first.port, httpPort: 0 }, world.connect(realEnv));
+  await startTestPm(context, { port: first.port, httpPort: 0 }, metadata.connect(realEnv));
   await eventually('up again', () => node.events.at(-1) === 'up');
   assert.deepEqual(node.identity, identity);
 });
 
-test('a PM that has just begun to lead says so until its nodes have told how they are', async (context) => {
-  const world = new SimMetadata(realEnv, { leaseMs: 600 });
-  const first = await startTestPm(context, {}, world.connect(realEnv));
+test('a new PM leader reports that it is settling until the nodes have reported', async (context) => {
+  const metadata = new SimMetadata(realEnv, { leaseMs: 600 });
+  const first = await startTestPm(context, {}, metadata.connect(realEnv));
   const node = new TestNode(context, { name: 'node-1', pms: [first.address] });
   await eventually('up', () => node.events.at(-1) === 'up');
   await node.close();
   await first.close();
-  const second = await startTestPm(context, {}, world.connect(realEnv));
+  const second = await startTestPm(context, {}, metadata.connect(realEnv));
   await eventually('it leads', () => second.leadership.isLeading);
   assert.equal((await second.admin.getCluster()).settling, true);
   new TestNode(context, { name: 'node-1', pms: [second.address] });
-  const cluster = await eventually('it is heard', async () => {
+  const cluster = await eventually('the node has reported', async () => {
     const now = await second.admin.getCluster();
     return now.nodes[0]?.alive && !now.settling && now;
   });
   assert.equal(cluster.nodes[0]!.version, cluster.pmVersion);
 });
 
-test('a cluster token is asked of nodes always, and of admin calls when the settings say so', async (context) => {
+test('nodes always need the cluster token, and admin calls need it if so configured', async (context) => {
   const clusterToken = 'a-long-secret';
   const pm = await startTestPm(context, { clusterToken, adminTokenRequired: true });
-  const stranger = new TestNode(context, { name: 'stranger', pms: [pm.address] });
+  const unauthenticated = new TestNode(context, { name: 'stranger', pms: [pm.address] });
   const member = new TestNode(context, { name: 'member', pms: [pm.address], clusterToken });
   await eventually('member up', () => member.events.at(-1) === 'up');
   assert.equal((await pm.admin.listNodes()).length, 1);
-  assert.deepEqual(stranger.events, []);
-  const open = adminClient(pm.address);
-  context.after(() => open.close());
-  await assert.rejects(open.listNodes(), rejection('UNAUTHENTICATED', /token/));
+  assert.deepEqual(unauthenticated.events, []);
+  const tokenlessClient = adminClient(pm.address);
+  context.after(() => tokenlessClient.close());
+  await assert.rejects(tokenlessClient.listNodes(), rejection('UNAUTHENTICATED', /token/));
 });
 
-test('admin calls need no token on loopback unless asked for', async (context) => {
+test('admin calls on loopback need no token by default', async (context) => {
   const pm = await startTestPm(context, { clusterToken: 'a-long-secret' });
-  const open = adminClient(pm.address);
-  context.after(() => open.close());
-  await eventually('answers', () => open.listNodes().catch(() => undefined));
+  const tokenlessClient = adminClient(pm.address);
+  context.after(() => tokenlessClient.close());
+  await eventually('answers', () => tokenlessClient.listNodes().catch(() => undefined));
 });
 
-test('without a token PM refuses to listen beyond loopback, and says what to do', async (context) => {
+test('without a token, PM does not listen beyond loopback and explains what to do', async (context) => {
   await assert.rejects(startTestPm(context, { host: '0.0.0.0' }), /set cluster-token/);
 });
 
-test('an admin client passes over a PM that is not there', async (context) => {
+test('an admin client skips an unreachable PM', async (context) => {
   const pm = await startTestPm(context);
   const addresses = ['127.0.0.1:1', pm.address];
   const client = adminClient(...addresses);
@@ -208,7 +213,7 @@ test('an admin client passes over a PM that is not there', async (context) => {
   await eventually('answers', () => client.listTables().catch(() => undefined));
 });
 
-test('services are found and called without proto files, by reflection; health is served', async (context) => {
+test('services can be listed and called through reflection, and the health service responds', async (context) => {
   const pm = await startTestPm(context);
   await eventually('leading', () => pm.leadership.isLeading);
   const curl = async (...parts: readonly string[]): Promise<string> => {
@@ -235,7 +240,7 @@ test('services are found and called without proto files, by reflection; health i
   assert.match(await curl(`${url}/grpc.health.v1.Health/Check`), /SERVING/);
 });
 
-test('the HTTP port answers metrics, health, readiness, the board, and nothing else', async (context) => {
+test('the HTTP port serves only metrics, health, readiness and the dashboard', async (context) => {
   const pm = await startTestPm(context);
   await eventually('leading', () => pm.leadership.isLeading);
   const get = (path: string): Promise<Response> => fetch(`http://127.0.0.1:${pm.httpPort}${path}`);
@@ -246,7 +251,7 @@ test('the HTTP port answers metrics, health, readiness, the board, and nothing e
   assert.equal((await get('/elsewhere')).status, 404);
 });
 
-test('not ready, with the reason, while the metadata has never been read', async (context) => {
+test('PM is not ready and reports the reason until it has read the metadata', async (context) => {
   const store = new SimMetadata(realEnv).connect(realEnv);
   store.setReachable(false);
   const pm = await startTestPm(context, {}, store);
@@ -260,12 +265,12 @@ test('not ready, with the reason, while the metadata has never been read', async
   );
 });
 
-test('a store that is away is named by status, by /readyz and by each change that fails', async (context) => {
+test('an unreachable store is reported by status, by /readyz and by each failed change', async (context) => {
   const store = new SimMetadata(realEnv, { leaseMs: 600 }).connect(realEnv);
   const pm = await startTestPm(context, {}, store);
   await eventually('it leads', () => pm.leadership.isLeading);
   store.setReachable(false);
-  await eventually('it leads no more', () => !pm.leadership.isLeading);
+  await eventually('PM has lost leadership', () => !pm.leadership.isLeading);
   const { risks = [] } = await pm.admin.getCluster();
   const text = 'the metadata store does not answer: data flows, but nothing can be changed';
   assert.deepEqual(risks[0], { kind: 'no-pm', text });
@@ -280,7 +285,7 @@ test('a store that is away is named by status, by /readyz and by each change tha
   );
   store.setReachable(true);
   await eventually(
-    'all is well again',
+    'the risk has cleared',
     async () => (await pm.admin.getCluster()).risks?.[0]?.kind !== 'no-pm',
   );
 });

@@ -1,4 +1,7 @@
-/** Every kind of operation is reported when it makes no progress. The nodes here report, but do none of the work. */
+/**
+ * Every kind of operation is reported when it makes no progress. The nodes here report, but do none of the
+ * work.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
@@ -6,15 +9,15 @@ import { desiredMembers, desiredNodeIds } from '../../src/cluster/group-members.
 import type { GroupInfo, NodeReport } from '../../src/cluster/topology.js';
 import type { Manager } from '../../src/pm/manager.js';
 import { allGroups } from '../../src/pm/model.js';
-import { World, type WorldNode } from './world.js';
+import { type HarnessNode, PmHarness } from './pm-harness.js';
 
 async function idleCluster() {
-  const world = new World();
-  const pm = await world.pm('pm-1:9300', 4);
+  const harness = new PmHarness();
+  const pm = await harness.pm('pm-1:9300', 4);
   const { manager } = pm;
-  const nodes: WorldNode[] = [];
+  const nodes: HarnessNode[] = [];
   for (const number of [1, 2, 3, 4])
-    nodes.push(await world.node(pm, `node-${number}`, 7000 + 10 * number, { featureLevel: FEATURE_LEVEL }));
+    nodes.push(await harness.node(pm, `node-${number}`, 7000 + 10 * number, { featureLevel: FEATURE_LEVEL }));
   const initialVoters = (group: GroupInfo) =>
     group.birthNodeIds.map((nodeId) => ({ nodeId, incarnation: 0 }));
   const cluster = {
@@ -23,7 +26,7 @@ async function idleCluster() {
     voters: initialVoters as typeof desiredMembers,
     amend: (report: NodeReport): NodeReport => report,
     group: (): GroupInfo => manager.state().tables.find(({ name }) => name === 'orders')!.groups[0]!,
-    ask: <T>(request: Promise<T>) => world.clock.settle(request),
+    settle: <T>(request: Promise<T>) => harness.clock.settle(request),
     stalls: () =>
       manager
         .risks()
@@ -34,12 +37,12 @@ async function idleCluster() {
         const leaderOf = (id: number): number =>
           desiredNodeIds(allGroups(manager.state()).find(({ groupId }) => groupId === id)!)[0]!;
         for (const node of nodes) manager.report(cluster.amend(node.reportOf(leaderOf, 1, cluster.voters)));
-        await world.clock.pass(1000);
+        await harness.clock.pass(1000);
       }
     },
   };
   await cluster.pass(3);
-  await cluster.ask(manager.createTable({ name: 'orders', mode: 'quorum', slots: 2, replicas: 3 }));
+  await cluster.settle(manager.createTable({ name: 'orders', mode: 'quorum', slots: 2, replicas: 3 }));
   await cluster.pass(3);
   return cluster;
 }
@@ -77,7 +80,7 @@ const REQUESTS: Readonly<Record<string, [(manager: Manager, group: GroupInfo) =>
 for (const [name, [request, expected]] of Object.entries(REQUESTS))
   test(`${name} that no node carries out is reported`, async () => {
     const cluster = await idleCluster();
-    await cluster.ask(request(cluster.manager, cluster.group()));
+    await cluster.settle(request(cluster.manager, cluster.group()));
     await cluster.pass(20);
     assert.equal(cluster.stalls(), '');
     await cluster.pass(50);
@@ -98,10 +101,10 @@ test('a rebuild is reported while it is stuck, and no longer once it is done', a
   assert.equal(cluster.stalls(), '');
 });
 
-test('a snapshot that keeps starting over is no progress', async () => {
+test('a snapshot that keeps restarting does not count as progress', async () => {
   const cluster = await idleCluster();
   const group = cluster.group();
-  await cluster.ask(REQUESTS['a move']![0](cluster.manager, group));
+  await cluster.settle(REQUESTS['a move']![0](cluster.manager, group));
   let bytes = 0;
   let bytesMax = Number.POSITIVE_INFINITY;
   cluster.amend = (report) => {

@@ -1,36 +1,40 @@
-/**
- * What every metadata store must do; each runs it from its own test file.
- */
+/** The contract tests that every metadata store must pass. Each store runs them from its own test file. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { LEADER_KEY, type MetadataStore, type StoreChange, type StoreCompare } from '../../src/pm/store.js';
 import { eventually } from '../../testkit/wait.js';
 
-/** Two stores on the same metadata, empty; the same store twice where only one may be open. */
+/** Opens two stores on the same empty metadata. Returns the same store twice if only one can be open. */
 export type OpenStores = (context: TestContext) => Promise<readonly [MetadataStore, MetadataStore]>;
 
-/** How a test is declared: at the top, or as a part of one that has a server running. */
+/** Declares a test, either at the top level or as a subtest of one that runs a server. */
 export type Declare = (name: string, body: (context: TestContext) => Promise<void>) => void;
 
 export function storeContract(name: string, open: OpenStores, declare: Declare = topLevel): void {
-  declare(`${name}: a transaction writes all or nothing, by the revisions it compares`, async (context) => {
-    const [store] = await open(context);
-    const first = await store.txn([{ key: 'a/1', revision: 0 }], [put('a/1', 'one'), put('b', 'other')]);
-    assert.ok(first.kind === 'committed');
-    const record = await store.get('a/1');
-    assert.deepEqual(record, { key: 'a/1', value: 'one', revision: first.revision });
-    const rejected = await store.txn([{ key: 'a/1', revision: 0 }], [put('a/1', 'again'), put('c', 'never')]);
-    assert.equal(rejected.kind, 'conflict');
-    assert.equal(await store.get('c'), undefined);
-    const stale = { key: 'a/1', revision: first.revision - 1 };
-    assert.equal((await store.txn([stale], [put('a/1', 'stale')])).kind, 'conflict');
-    const second = await store.txn([record!], [put('a/1', 'two')]);
-    assert.ok(second.kind === 'committed' && second.revision > first.revision);
-    assert.equal((await store.get('a/1'))?.value, 'two');
-  });
+  declare(
+    `${name}: a transaction is atomic and conditional on the revisions it compares`,
+    async (context) => {
+      const [store] = await open(context);
+      const first = await store.txn([{ key: 'a/1', revision: 0 }], [put('a/1', 'one'), put('b', 'other')]);
+      assert.ok(first.kind === 'committed');
+      const record = await store.get('a/1');
+      assert.deepEqual(record, { key: 'a/1', value: 'one', revision: first.revision });
+      const rejected = await store.txn(
+        [{ key: 'a/1', revision: 0 }],
+        [put('a/1', 'again'), put('c', 'never')],
+      );
+      assert.equal(rejected.kind, 'conflict');
+      assert.equal(await store.get('c'), undefined);
+      const stale = { key: 'a/1', revision: first.revision - 1 };
+      assert.equal((await store.txn([stale], [put('a/1', 'stale')])).kind, 'conflict');
+      const second = await store.txn([record!], [put('a/1', 'two')]);
+      assert.ok(second.kind === 'committed' && second.revision > first.revision);
+      assert.equal((await store.get('a/1'))?.value, 'two');
+    },
+  );
 
   declare(
-    `${name}: list answers a prefix in key order, and deleted keys compare as absent`,
+    `${name}: list returns a prefix in key order, and deleted keys compare as absent`,
     async (context) => {
       const [store] = await open(context);
       await store.txn([], [put('p/2', '2'), put('p/1', '1'), put('q', 'no')]);
@@ -49,7 +53,7 @@ export function storeContract(name: string, open: OpenStores, declare: Declare =
     },
   );
 
-  declare(`${name}: of transactions that race on one revision, exactly one commits`, async (context) => {
+  declare(`${name}: exactly one of several transactions that race on a revision commits`, async (context) => {
     const [one, other] = await open(context);
     const race = [...Array(10).keys()].map((n) =>
       (n % 2 ? one : other).txn([{ key: 'r', revision: 0 }], [put('r', String(n))]),
@@ -58,31 +62,34 @@ export function storeContract(name: string, open: OpenStores, declare: Declare =
     assert.equal(results.filter((result) => result.kind === 'committed').length, 1);
   });
 
-  declare(`${name}: a watch begins with the whole and then tells every change in order`, async (context) => {
-    const [store, writer] = await open(context);
-    await writer.txn([], [put('w/a', '0')]);
-    const seen: string[] = [];
-    let snapshots = 0;
-    const watch = store.watch('w/', {
-      onSnapshot: (view) => {
-        snapshots += 1;
-        seen.push(...view.records.map((record) => `${record.key}=${record.value}`));
-      },
-      onChanges: (changes) => seen.push(...changes.map(changeText)),
-    });
-    assert.equal(snapshots, 0, 'no handler runs inside watch()');
-    await eventually('snapshot', () => snapshots === 1);
-    for (let n = 1; n <= 5; n++) await writer.txn([], [put('w/a', String(n)), put('x', 'unseen')]);
-    await writer.txn([], [{ kind: 'delete', key: 'w/a' }]);
-    await eventually('changes', () => seen.at(-1) === 'w/a gone');
-    assert.deepEqual(seen, ['w/a=0', 'w/a=1', 'w/a=2', 'w/a=3', 'w/a=4', 'w/a=5', 'w/a gone']);
-    watch.close();
-    await writer.txn([], [put('w/a', 'late')]);
-    await store.get('w/a');
-    assert.equal(seen.at(-1), 'w/a gone');
-  });
+  declare(
+    `${name}: a watch starts with a snapshot and then reports every change in order`,
+    async (context) => {
+      const [store, writer] = await open(context);
+      await writer.txn([], [put('w/a', '0')]);
+      const seen: string[] = [];
+      let snapshots = 0;
+      const watch = store.watch('w/', {
+        onSnapshot: (view) => {
+          snapshots += 1;
+          seen.push(...view.records.map((record) => `${record.key}=${record.value}`));
+        },
+        onChanges: (changes) => seen.push(...changes.map(changeText)),
+      });
+      assert.equal(snapshots, 0, 'no handler runs inside watch()');
+      await eventually('snapshot', () => snapshots === 1);
+      for (let n = 1; n <= 5; n++) await writer.txn([], [put('w/a', String(n)), put('x', 'unseen')]);
+      await writer.txn([], [{ kind: 'delete', key: 'w/a' }]);
+      await eventually('changes', () => seen.at(-1) === 'w/a gone');
+      assert.deepEqual(seen, ['w/a=0', 'w/a=1', 'w/a=2', 'w/a=3', 'w/a=4', 'w/a=5', 'w/a gone']);
+      watch.close();
+      await writer.txn([], [put('w/a', 'late')]);
+      await store.get('w/a');
+      assert.equal(seen.at(-1), 'w/a gone');
+    },
+  );
 
-  declare(`${name}: the one elected holds a fence that ends with its leadership`, async (context) => {
+  declare(`${name}: the leader's fence is valid only during its leadership`, async (context) => {
     const [store] = await open(context);
     const fences: StoreCompare[] = [];
     const leaders: (string | undefined)[] = [];

@@ -1,4 +1,7 @@
-/** How tables stand in the metadata: as the first release wrote them, in parts, or with changes on top, so that a change of one slot costs little. */
+/**
+ * Tests how tables are stored in the metadata: as one record like the first release, in parts, or with change
+ * records on top, which make a change to one slot cheap.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TABLE_CHANGES_LEVEL } from '../../src/cluster/features.js';
@@ -14,8 +17,8 @@ import {
 } from '../../src/pm/model.js';
 import type { StoreRecord, StoreWrite } from '../../src/pm/store.js';
 import { FULL_WRITE_SLOTS_MAX, GROUPS_PER_RECORD } from '../../src/pm/table-records.js';
-import { type Happening, TopologyHistory } from '../node/topology-history.js';
-import { address, World } from './world.js';
+import { type TopologyEvent, TopologyHistory } from '../node/topology-history.js';
+import { address, PmHarness } from './pm-harness.js';
 
 function tableOf(slots: number): TableInfo {
   const groups = Array.from(
@@ -25,10 +28,10 @@ function tableOf(slots: number): TableInfo {
   return { tableId: 20, name: 'large', slots, replicas: 3, mode: 'quorum', groups };
 }
 
-/** Records as a store keeps them, of a cluster with one node. */
+/** An in-memory store with the records of a single-node cluster. */
 class Store {
   readonly records = new Map<string, StoreRecord>();
-  /** Length of all values that were written. */
+  /** Total length of all values written. */
   written = 0;
   writesMax = 0;
 
@@ -63,10 +66,13 @@ class Store {
     }
   }
 
-  /** Lets something happen to the table as it was read, like PM does. Returns what was to be stored. */
-  change(history: TopologyHistory, happenings: readonly Happening[]): TableInfo {
+  /**
+   * Reads the table, applies the events and stores it, as PM does. Returns the table that was meant to be
+   * stored.
+   */
+  change(history: TopologyHistory, events: readonly TopologyEvent[]): TableInfo {
     history.topology = { ...history.topology, tables: this.state.tables };
-    const putTable = history.next(happenings).tables[0]!;
+    const putTable = history.next(events).tables[0]!;
     this.commit({ putTable });
     return putTable;
   }
@@ -78,7 +84,7 @@ function storeWith(slots: number, level = TABLE_CHANGES_LEVEL): readonly [Store,
   return [store, history];
 }
 
-test('a table comes back as it was, in one record or in parts, and only one in parts is new to earlier versions', () => {
+test('a table survives a round trip as one record or in parts, and only the latter raises the metadata version', () => {
   for (const slots of [1, GROUPS_PER_RECORD, GROUPS_PER_RECORD + 1, 16_384]) {
     const store = new Store(TABLE_CHANGES_LEVEL);
     store.commit({ putTable: tableOf(slots) });
@@ -110,16 +116,16 @@ test('a row that an earlier version stored beyond the last slot is not read, and
   assert.deepEqual(store.state.tables, [tableOf(slots)]);
 });
 
-test('through splits, merges and moves another PM reads what was stored, and a dropped table leaves nothing behind', () => {
+test('the stored table is read back correctly after splits, merges and moves, and a dropped table leaves no records', () => {
   for (const slots of [FULL_WRITE_SLOTS_MAX, GROUPS_PER_RECORD]) {
     const [store, history] = storeWith(slots);
-    for (const most of ['split', 'merge', 'merge', 'split', 'split'] as const)
+    for (const mainEvent of ['split', 'merge', 'merge', 'split', 'split'] as const)
       for (let count = 0; count < 30; count++) {
-        const table = store.change(history, [most, most, 'move']);
-        const anew = decodeState([...store.records.values()].map((record) => ({ ...record })))!;
-        assert.deepEqual(anew.tables, [table]);
+        const table = store.change(history, [mainEvent, mainEvent, 'move']);
+        const reread = decodeState([...store.records.values()].map((record) => ({ ...record })))!;
+        assert.deepEqual(reread.tables, [table]);
         const hasChanges = store.tableKeys.some((key) => key.startsWith('meta/changes/'));
-        assert.equal(anew.cluster.version === 5, hasChanges);
+        assert.equal(reread.cluster.version === 5, hasChanges);
         if (table.slots <= FULL_WRITE_SLOTS_MAX) assert.deepEqual(store.tableKeys, ['meta/tables/0']);
       }
     assert.equal(store.state.cluster.version, 5);
@@ -129,7 +135,7 @@ test('through splits, merges and moves another PM reads what was stored, and a d
   }
 });
 
-test('a split, a merge or a move writes about a kilobyte on the average, however many slots the table has', () => {
+test('a split, merge or move writes about one kilobyte on average, regardless of the slot count', () => {
   const CHANGES = 300;
   for (const slots of [300, 3000]) {
     const [store, history] = storeWith(slots);
@@ -141,7 +147,7 @@ test('a split, a merge or a move writes about a kilobyte on the average, however
   }
 });
 
-test('beside a node of the release before, and in a new home, a table is stored as that release can read it', () => {
+test('a table is stored in the previous format while an older node exists, and after a migration', () => {
   const [store, history] = storeWith(500);
   store.change(history, ['move']);
   assert.deepEqual(store.tableKeys, ['meta/changes/0/1', 'meta/tables/0']);
@@ -150,13 +156,13 @@ test('beside a node of the release before, and in a new home, a table is stored 
   assert.deepEqual(moved.state.tables, store.state.tables);
   store.setLevel(TABLE_CHANGES_LEVEL - 1);
   store.change(history, ['move']);
-  for (const one of [store, moved]) {
-    assert.deepEqual(one.tableKeys, ['meta/tables/0']);
-    assert.equal(one.state.cluster.version, 1);
+  for (const item of [store, moved]) {
+    assert.deepEqual(item.tableKeys, ['meta/tables/0']);
+    assert.equal(item.state.cluster.version, 1);
   }
 });
 
-test('a missing record is named, and none is missing while a state is written record by record', () => {
+test('a missing record is reported by name, and no record is missing while a state is written record by record', () => {
   const [store, history] = storeWith(3000);
   store.change(history, ['move']);
   for (const lost of ['meta/groups/0/1', 'meta/changes/0/1']) {
@@ -173,43 +179,43 @@ test('a missing record is named, and none is missing while a state is written re
   }
 });
 
-test('without a record PM sends no topology and changes nothing, until the record is back', async () => {
-  const world = new World();
-  const { manager, store } = await world.pm();
-  await world.clock.settle(manager.catalog.commit(() => ({ putTable: tableOf(2500) })));
+test('while a record is missing, PM sends no topology and makes no changes', async () => {
+  const harness = new PmHarness();
+  const { manager, store } = await harness.pm();
+  await harness.clock.settle(manager.catalog.commit(() => ({ putTable: tableOf(2500) })));
   const { topology } = manager;
-  const change = () => world.clock.settle(manager.catalog.commit(() => ({ users: [] })));
+  const change = () => harness.clock.settle(manager.catalog.commit(() => ({ users: [] })));
   for (const key of ['meta/groups/20/1', 'meta/cluster']) {
-    const { value } = (await world.clock.settle(store.get(key)))!;
-    await world.clock.settle(store.txn([], [{ kind: 'delete', key }]));
-    await world.clock.pass(100);
+    const { value } = (await harness.clock.settle(store.get(key)))!;
+    await harness.clock.settle(store.txn([], [{ kind: 'delete', key }]));
+    await harness.clock.pass(100);
     await assert.rejects(change(), new RegExp(`nothing was changed: .* record ${key}`));
     assert.equal(manager.topology, topology);
     if (key !== 'meta/cluster') {
-      const other = await world.pm('pm-2:9300');
+      const other = await harness.pm('pm-2:9300');
       assert.throws(() => other.manager.state(), /table large is damaged.*talus pm recover/);
     }
-    await world.clock.settle(store.txn([], [{ kind: 'put', key, value }]));
-    await world.clock.pass(100);
+    await harness.clock.settle(store.txn([], [{ kind: 'put', key, value }]));
+    await harness.clock.pass(100);
   }
   assert.deepEqual((await change()).tables, [tableOf(2500)]);
 });
 
-test('a large table of the first release, in one record, is read, and put in parts by its next change', async () => {
-  const world = new World();
-  const pm = await world.pm();
-  for (const name of ['a', 'b', 'c']) await world.node(pm, name);
-  await world.clock.pass(50);
+test('a large single-record table from the first release is read, and its next change stores it in parts', async () => {
+  const harness = new PmHarness();
+  const pm = await harness.pm();
+  for (const name of ['a', 'b', 'c']) await harness.node(pm, name);
+  await harness.clock.pass(50);
   const { store } = pm;
   const rows = tableOf(2500).groups.map(({ groupId, birthNodeIds }) => [1000 + groupId, ...birthNodeIds]);
   const value = JSON.stringify({ ...tableOf(2500), groups: rows });
-  await world.clock.settle(store.txn([], [{ kind: 'put', key: 'meta/tables/20', value }]));
-  await world.clock.settle(pm.manager.createTable({ name: 'other', slots: 1, mode: 'quorum' }));
+  await harness.clock.settle(store.txn([], [{ kind: 'put', key: 'meta/tables/20', value }]));
+  await harness.clock.settle(pm.manager.createTable({ name: 'other', slots: 1, mode: 'quorum' }));
   const large = (): TableInfo => pm.manager.state().tables.find(({ name }) => name === 'large')!;
   assert.equal(large().groups.length, 2500);
-  await world.clock.settle(pm.manager.setReplicas('large', 1));
+  await harness.clock.settle(pm.manager.setReplicas('large', 1));
   const keys = async (): Promise<readonly StoreRecord[]> =>
-    (await world.clock.settle(store.list('meta/'))).records.filter(({ key }) => /\/20\b/.test(key));
+    (await harness.clock.settle(store.list('meta/'))).records.filter(({ key }) => /\/20\b/.test(key));
   const before = await keys();
   assert.deepEqual(before.map(({ key }) => key).sort(), [
     'meta/groups/20/0',
@@ -217,9 +223,9 @@ test('a large table of the first release, in one record, is read, and put in par
     'meta/groups/20/2',
     'meta/tables/20',
   ]);
-  const another = await world.pm('pm-2:9300');
+  const another = await harness.pm('pm-2:9300');
   assert.deepEqual(another.manager.state().tables, pm.manager.state().tables);
-  await world.clock.settle(
+  await harness.clock.settle(
     pm.manager.catalog.commit((state) => {
       const table = state.tables.find(({ name }) => name === 'large')!;
       const groups = table.groups.map((group, slot) =>
@@ -229,7 +235,7 @@ test('a large table of the first release, in one record, is read, and put in par
     }),
   );
   const changed = (await keys()).filter(
-    ({ key, revision }) => revision !== before.find((one) => one.key === key)!.revision,
+    ({ key, revision }) => revision !== before.find((item) => item.key === key)!.revision,
   );
   assert.deepEqual(
     changed.map(({ key }) => key),

@@ -1,4 +1,7 @@
-/** What nodes are told of a change: whatever happened to the topology, it comes to the same, and what stayed is not told. */
+/**
+ * Tests topology diffs. Applying a diff must reproduce the new topology, and a diff must omit what is
+ * unchanged.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -9,22 +12,22 @@ import { applyTopologyChange, diffTopology } from '../../src/cluster/topology-ch
 const PLAIN = { noNullPrototype: true } as const;
 const small = fc.integer({ min: 1, max: 4 });
 const group: fc.Arbitrary<GroupInfo> = fc.record({ groupId: small, birthNodeIds: fc.array(small) }, PLAIN);
-const place = { host: 'h', peerPort: 1, respPort: 2, clusterPort: 3, httpPort: 4, zone: '' };
+const endpoint = { host: 'h', peerPort: 1, respPort: 2, clusterPort: 3, httpPort: 4, zone: '' };
 const node: fc.Arbitrary<NodeInfo> = fc
   .record({ nodeId: small, name: fc.constantFrom('a', 'b') }, PLAIN)
-  .map((one) => ({ ...one, ...place }));
+  .map((item) => ({ ...item, ...endpoint }));
 const table: fc.Arbitrary<TableInfo> = fc
   .record({ tableId: small, replicas: small, groups: fc.array(group, { minLength: 1, maxLength: 3 }) }, PLAIN)
-  .chain((one) => {
-    const slots = one.groups.length;
+  .chain((item) => {
+    const slots = item.groups.length;
     const starts = fc.option(fc.array(small, { minLength: slots, maxLength: slots }));
-    const plain = { ...one, name: `t${one.tableId}`, slots, mode: 'quorum' } as const;
-    return starts.map((some) => ({ ...plain, ...(some && { starts: some }) }));
+    const plain = { ...item, name: `t${item.tableId}`, slots, mode: 'quorum' } as const;
+    return starts.map((generated) => ({ ...plain, ...(generated && { starts: generated }) }));
   });
 const ids = fc.option(fc.array(small, { minLength: 1, maxLength: 3 }), { nil: undefined });
 
 const byId = (selector: 'nodeId' | 'tableId') => ({
-  selector: (one: object) => (one as Record<string, number>)[selector],
+  selector: (item: object) => (item as Record<string, number>)[selector],
   maxLength: 4,
 });
 
@@ -43,7 +46,7 @@ const topology: fc.Arbitrary<Topology> = fc
     ...(removedNodeIds && { removedNodeIds }),
   }));
 
-test('a topology and the change to the next one are the next one', () => {
+test('applying the diff of two topologies to the first yields the second', () => {
   fc.assert(
     fc.property(topology, topology, fc.constantFrom(2, TABLE_CHANGES_LEVEL), (before, next, featureLevel) => {
       const after = { ...next, epoch: 2, featureLevel };
@@ -53,13 +56,13 @@ test('a topology and the change to the next one are the next one', () => {
   );
 });
 
-test('a copy that moves tells of one slot, however many there are', () => {
+test('the diff for a replica move contains one slot, regardless of the slot count', () => {
   const groups = Array.from({ length: 16_384 }, (_, at) => ({ groupId: at + 1, birthNodeIds: [1, 2, 3] }));
-  const one: TableInfo = { tableId: 0, name: 'default', slots: 16_384, replicas: 3, mode: 'quorum', groups };
-  const before: Topology = { clusterId: 'c', epoch: 1, nodes: [], tables: [one] };
+  const item: TableInfo = { tableId: 0, name: 'default', slots: 16_384, replicas: 3, mode: 'quorum', groups };
+  const before: Topology = { clusterId: 'c', epoch: 1, nodes: [], tables: [item] };
   const members = [1, 2, 4].map((nodeId) => ({ nodeId, incarnation: nodeId === 4 ? 1 : 0 }));
   const changed = groups.map((group, slot) => (slot === 7 ? { ...group, members } : { ...group }));
-  const change = diffTopology(before, { ...before, epoch: 2, tables: [{ ...one, groups: changed }] });
+  const change = diffTopology(before, { ...before, epoch: 2, tables: [{ ...item, groups: changed }] });
   assert.deepEqual(change.tables, []);
   assert.deepEqual(change.groups, [{ tableId: 0, slot: 7, group: changed[7] }]);
 });

@@ -1,11 +1,11 @@
 /**
- * An Env whose time passes only when a test says so. Promises settle between timers.
+ * An `Env` with a virtual clock that advances only when a test requests it. Promises settle between timers.
  */
 import { setImmediate as turn } from 'node:timers/promises';
 import { type Env, silentLog } from '../../src/runtime/env.js';
 import { seededRandom } from '../../src/runtime/random.js';
 
-interface Due {
+interface PendingTimer {
   readonly atMs: number;
   readonly order: number;
   readonly run: () => void;
@@ -14,15 +14,19 @@ interface Due {
 export class VirtualClock {
   private nowMs = 0;
   private order = 0;
-  private queue: Due[] = [];
+  private queue: PendingTimer[] = [];
 
-  /** Each process has its own: after `crash`, nothing of it runs any more. */
+  /** Returns an `Env` for one simulated process. After `crash`, none of its timers run. */
   env(seed: number): { readonly env: Env; crash(): void } {
     let alive = true;
     const after: Env['after'] = (delayMs, run) => {
-      const due: Due = { atMs: this.nowMs + delayMs, order: this.order++, run: () => alive && run() };
-      this.queue.push(due);
-      return { cancel: () => this.remove(due) };
+      const timer: PendingTimer = {
+        atMs: this.nowMs + delayMs,
+        order: this.order++,
+        run: () => alive && run(),
+      };
+      this.queue.push(timer);
+      return { cancel: () => this.remove(timer) };
     };
     const env: Env = {
       monotonicMs: () => this.nowMs,
@@ -40,12 +44,12 @@ export class VirtualClock {
     return { env, crash };
   }
 
-  /** Nothing will happen by itself. */
+  /** True if no timer is pending. */
   get isIdle(): boolean {
     return this.queue.length === 0;
   }
 
-  /** Runs everything that falls due within `durationMs`. */
+  /** Advances the clock by `durationMs` and runs the timers that become due. */
   async pass(durationMs: number): Promise<void> {
     const endMs = this.nowMs + durationMs;
     for (;;) {
@@ -59,7 +63,7 @@ export class VirtualClock {
     this.nowMs = endMs;
   }
 
-  /** Lets time pass until `promise` has settled. */
+  /** Advances the clock until `promise` has settled. */
   async settle<T>(promise: Promise<T>): Promise<T> {
     let settled = false;
     const mark = (): void => {
@@ -70,14 +74,14 @@ export class VirtualClock {
     return promise;
   }
 
-  private remove(due: Due): void {
-    this.queue = this.queue.filter((other) => other !== due);
+  private remove(timer: PendingTimer): void {
+    this.queue = this.queue.filter((other) => other !== timer);
   }
 
-  private earliest(): Due | undefined {
-    return this.queue.reduce<Due | undefined>((best, due) => {
-      if (best === undefined) return due;
-      return due.atMs < best.atMs || (due.atMs === best.atMs && due.order < best.order) ? due : best;
+  private earliest(): PendingTimer | undefined {
+    return this.queue.reduce<PendingTimer | undefined>((best, timer) => {
+      if (best === undefined) return timer;
+      return timer.atMs < best.atMs || (timer.atMs === best.atMs && timer.order < best.order) ? timer : best;
     }, undefined);
   }
 }

@@ -1,9 +1,9 @@
-/** A lone core, and the messages that a test plays to it itself. */
+/** Fixtures for testing a single Raft instance with hand-written messages. */
 import type { Entry, Message } from '../../src/raft/message.js';
 import { Raft } from '../../src/raft/raft.js';
 import type { RaftOptions } from '../../src/raft/ready.js';
 import { seededRandom } from '../../src/runtime/random.js';
-import { plain, testSettings } from './network.js';
+import { simpleConfiguration, testSettings } from './network.js';
 
 export const noChange = { add: [], addLearners: [], remove: [], transition: 'auto' } as const;
 
@@ -11,8 +11,8 @@ export function entry(index: number, term: number, text = ''): Entry {
   return { index, term, kind: text === '' ? 'empty' : 'command', data: Buffer.from(text) };
 }
 
-/** A lone core whose messages the test plays itself. */
-export function core(
+/** Creates a Raft instance without a network. The test delivers its messages. */
+export function createRaft(
   options: Partial<RaftOptions> = {},
   entries: readonly Entry[] = [],
   voters = [1, 2, 3],
@@ -21,7 +21,7 @@ export function core(
   for (const { index, term } of entries) if (terms.at(-1)?.term !== term) terms.push({ from: index, term });
   return new Raft({
     id: 1,
-    configuration: plain(voters),
+    configuration: simpleConfiguration(voters),
     hardState: { term: entries.at(-1)?.term ?? 0, votedFor: 0, commit: 0 },
     log: { compactedIndex: 0, compactedTerm: 0, terms, lastIndex: entries.length, entries },
     appliedIndex: 0,

@@ -1,6 +1,8 @@
 /**
- * Reads the cases of etcd raft's own exam: a command line, optional input, `----`, the expected output up to an empty line.
- * The files lie beside the checkout; where they are missing, the tests that need them say that they were skipped.
+ * Parser for the data-driven test files of etcd raft. A case has a command line, optional input, `----`, and
+ * the expected output up to an empty line.
+ *
+ * The files are stored next to the checkout. Tests that need them are skipped if they are missing.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,7 +22,7 @@ export interface CaseFile {
   readonly cases: readonly Case[];
 }
 
-/** Undefined when the folder is not there. */
+/** Returns undefined if the directory does not exist. */
 export function caseFiles(directory: string): CaseFile[] | undefined {
   const path = join(packageRoot(), '..', 'shared', 'testdata', 'etcd-raft', directory);
   if (!existsSync(path)) return undefined;
@@ -30,7 +32,7 @@ export function caseFiles(directory: string): CaseFile[] | undefined {
     .map((name) => ({ name, cases: parseCases(name, readFileSync(join(path, name), 'utf8')) }));
 }
 
-export const missingReason = 'shared/testdata/etcd-raft is not beside the checkout';
+export const missingReason = '../shared/testdata/etcd-raft not found';
 
 function parseCases(name: string, text: string): Case[] {
   const lines = text.split('\n');
@@ -59,10 +61,10 @@ function parseCases(name: string, text: string): Case[] {
 }
 
 function parseHead(head: string): Pick<Case, 'command' | 'args'> {
-  const words = head.match(/[^\s=()]+(=\([^)]*\)|=\S+)?/g) ?? [];
-  const [command, ...rest] = words;
-  const args = rest.map((word) => {
-    const [key, value] = word.split('=', 2);
+  const tokens = head.match(/[^\s=()]+(=\([^)]*\)|=\S+)?/g) ?? [];
+  const [command, ...rest] = tokens;
+  const args = rest.map((token) => {
+    const [key, value] = token.split('=', 2);
     const values = value === undefined ? [] : value.replace(/[()]/g, '').split(/[\s,]+/);
     return { key: key!, values: values.filter((item) => item !== '') };
   });

@@ -1,12 +1,15 @@
-/** Elections: votes and what must be saved before them, pre-votes, timers, stepping down, transfers, pledges. README.md says which test tells which story. */
+/**
+ * Tests of elections: votes and their persistence, pre-votes, timers, stepping down, leadership transfer and
+ * leader stickiness. README.md maps the scenarios to tests.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Raft } from '../../src/raft/raft.js';
-import { append, core, entry, vote } from './core.js';
+import { append, createRaft, entry, vote } from './core.js';
 import { Network, testSettings } from './network.js';
 
-test('a vote leaves only with the save of its term and itself, in one record', () => {
-  const raft = core();
+test('a vote is sent only after the term and vote are saved in one record', () => {
+  const raft = createRaft();
   raft.step(vote(2, 5, [0, 0]), 0);
   const ready = raft.ready()!;
   assert.deepEqual(ready.hardState, { term: 5, votedFor: 2, commit: 0 });
@@ -18,8 +21,8 @@ test('a vote leaves only with the save of its term and itself, in one record', (
   );
 });
 
-test('a repeated vote brings its own record to wait for, as the first may not be durable yet', () => {
-  const raft = core();
+test('a repeated vote waits for its own save, because the first may not be durable yet', () => {
+  const raft = createRaft();
   raft.step(vote(2, 5, [0, 0]), 0);
   raft.ready();
   raft.step(vote(2, 5, [0, 0]), 0);
@@ -29,8 +32,8 @@ test('a repeated vote brings its own record to wait for, as the first may not be
   assert.equal(ready.messagesAfterSave.length, 1);
 });
 
-test('a candidate saves its term and vote before it asks', () => {
-  const raft = core();
+test('a candidate saves its term and vote before it requests votes', () => {
+  const raft = createRaft();
   raft.step({ kind: 'timeoutNow', from: 2, to: 1, term: 0 }, 0);
   const ready = raft.ready()!;
   assert.deepEqual(ready.hardState, { term: 1, votedFor: 1, commit: 0 });
@@ -41,7 +44,7 @@ test('a candidate saves its term and vote before it asks', () => {
   );
 });
 
-test('a vote goes to one candidate a term, and survives a restart', () => {
+test('a member votes for one candidate per term, even after a restart', () => {
   const network = new Network(3);
   network.raft(1).step(vote(2, 5, [0, 0]), 0);
   network.settle([1]);
@@ -52,7 +55,7 @@ test('a vote goes to one candidate a term, and survives a restart', () => {
   assert(reply.kind === 'voteReply' && !reply.granted);
 });
 
-test('freshness is the last term first, then the length', () => {
+test('logs are compared by last term first, then by length', () => {
   const cases = [
     { last: [1, 3], granted: true },
     { last: [2, 2], granted: true },
@@ -60,7 +63,7 @@ test('freshness is the last term first, then the length', () => {
     { last: [9, 1], granted: false },
   ] as const;
   for (const { last, granted } of cases) {
-    const raft = core({}, [entry(1, 1), entry(2, 2)]);
+    const raft = createRaft({}, [entry(1, 1), entry(2, 2)]);
     raft.step(vote(2, 7, last), 0);
     const reply = raft.ready()!.messagesAfterSave[0]!;
     assert(reply.kind === 'voteReply');
@@ -68,8 +71,8 @@ test('freshness is the last term first, then the length', () => {
   }
 });
 
-test('terms teach: candidates, leaders and stale senders give way', () => {
-  const candidate = core();
+test('candidates and leaders step down for a newer leader or term, and stale senders learn the current term', () => {
+  const candidate = createRaft();
   candidate.step({ kind: 'timeoutNow', from: 2, to: 1, term: 0 }, 0);
   candidate.step(append([], [0, 0], 0, 1), 0);
   assert.equal(candidate.status.role, 'follower');
@@ -90,7 +93,7 @@ test('terms teach: candidates, leaders and stale senders give way', () => {
   assert.equal(network.raft(1).status.role, 'follower');
   assert.equal(network.raft(1).ready()!.hardState!.term, 9);
 
-  const follower = core({ hardState: { term: 5, votedFor: 0, commit: 0 } });
+  const follower = createRaft({ hardState: { term: 5, votedFor: 0, commit: 0 } });
   follower.step(append([], [0, 0], 0, 3), 0);
   follower.step({ kind: 'preVote', from: 3, to: 1, term: 4, lastIndex: 0, lastTerm: 0, transfer: false }, 0);
   const { messages } = follower.ready()!;
@@ -103,8 +106,8 @@ test('terms teach: candidates, leaders and stale senders give way', () => {
   );
 });
 
-test('the election timer restarts for a leader or a vote given, not for a mere higher term', () => {
-  const raft = core({}, [entry(1, 1), entry(2, 2)]);
+test('granting a vote resets the election timer, but a higher term alone does not', () => {
+  const raft = createRaft({}, [entry(1, 1), entry(2, 2)]);
   const dueMs = raft.nextTickMs;
   raft.step(vote(2, 9, [0, 0]), 500);
   assert.equal(raft.status.term, 9);
@@ -113,8 +116,8 @@ test('the election timer restarts for a leader or a vote given, not for a mere h
   assert(raft.nextTickMs >= 1500);
 });
 
-test('each round waits for another random span of one to two time-outs', () => {
-  const raft = core();
+test('each election round waits for a new random time of one to two timeouts', () => {
+  const raft = createRaft();
   const spans = new Set<number>();
   let nowMs = 0;
   for (let round = 0; round < 20; round++) {
@@ -127,13 +130,13 @@ test('each round waits for another random span of one to two time-outs', () => {
   assert(spans.size > 15);
 });
 
-test('a pre-vote changes nothing, and is never counted as a vote', () => {
-  const raft = core();
+test('a pre-vote changes no state, and is never counted as a vote', () => {
+  const raft = createRaft();
   raft.campaign(0);
   assert.deepEqual([raft.status.role, raft.status.term, raft.status.votedFor], ['preCandidate', 0, 0]);
-  const asked = raft.ready()!.messages;
+  const requests = raft.ready()!.messages;
   assert.deepEqual(
-    asked.map(({ kind, term }) => [kind, term]),
+    requests.map(({ kind, term }) => [kind, term]),
     [
       ['preVote', 1],
       ['preVote', 1],
@@ -143,14 +146,14 @@ test('a pre-vote changes nothing, and is never counted as a vote', () => {
   assert.equal(raft.status.role, 'candidate');
   raft.step({ kind: 'preVoteReply', from: 3, to: 1, term: 1, granted: true }, 0);
   raft.step({ kind: 'voteReply', from: 3, to: 1, term: 0, granted: true }, 0);
-  assert.equal(raft.status.role, 'candidate', 'neither a pre-vote nor a vote of an earlier term elects');
+  assert.equal(raft.status.role, 'candidate', 'neither a pre-vote nor a vote of an earlier term counts');
   raft.step({ kind: 'voteReply', from: 9, to: 1, term: 1, granted: true }, 0);
-  assert.equal(raft.status.role, 'candidate', 'nor does one who is no voter');
+  assert.equal(raft.status.role, 'candidate', 'a vote from a non-voter does not count');
   raft.step({ kind: 'voteReply', from: 3, to: 1, term: 1, granted: true }, 0);
   assert.equal(raft.status.role, 'leader');
 });
 
-test('a member that was cut off neither raises its term nor deposes the leader when it returns', () => {
+test('a partitioned member neither raises its term nor deposes the leader when it returns', () => {
   const network = new Network(3);
   network.elect(1);
   network.passes = ({ from, to }) => from !== 3 && to !== 3;
@@ -162,7 +165,7 @@ test('a member that was cut off neither raises its term nor deposes the leader w
   assert.equal(network.raft(3).status.leader, 1);
 });
 
-test('a broken link between two of three leaves a leader that both ends can follow', () => {
+test('a group of three keeps committing when one link is broken', () => {
   const network = new Network(3);
   network.elect(1);
   network.passes = ({ from, to }) => from + to !== 3;
@@ -174,7 +177,7 @@ test('a broken link between two of three leaves a leader that both ends can foll
   assert.equal(leader.raft.status.commitIndex, leader.raft.status.lastIndex);
 });
 
-test('a leader without a quorum steps down, by measured time', () => {
+test('a leader without a quorum steps down after an election timeout', () => {
   const network = new Network(3);
   network.elect(1);
   network.passes = ({ from, to }) => from !== 1 && to !== 1;
@@ -185,26 +188,26 @@ test('a leader without a quorum steps down, by measured time', () => {
   assert(network.leader.raft.status.isFailover);
 });
 
-test('a leader that was blocked for longer than the time-out does not trust answers from before', () => {
+test('a leader that was blocked for longer than the timeout ignores replies to earlier heartbeats', () => {
   const network = new Network(3);
   network.elect(1);
   network.advance(200);
   network.raft(1).tick(network.nowMs + 100);
-  network.scheduler([1]);
+  network.processReady([1]);
   network.deliverAll([2, 3]);
-  network.scheduler([2, 3]);
+  network.processReady([2, 3]);
   network.nowMs += 5000;
   network.deliverAll([1]);
   network.raft(1).tick(network.nowMs);
   assert.equal(network.raft(1).status.role, 'follower');
 });
 
-test('a transfer goes to a member that caught up, past all pledges, and ends when it fails', () => {
+test('a leadership transfer needs an up-to-date target, overrides vote promises, and aborts on timeout', () => {
   const network = new Network(3);
   network.elect(1);
   network.advance(200);
   assert(!network.raft(1).transferLeadership(1, network.nowMs), 'not to itself');
-  assert(!network.raft(1).transferLeadership(7, network.nowMs), 'not to a stranger');
+  assert(!network.raft(1).transferLeadership(7, network.nowMs), 'not to a non-member');
   assert(!network.raft(2).transferLeadership(3, network.nowMs), 'not by a follower');
   network.propose(1, 'a');
   assert(network.raft(1).transferLeadership(2, network.nowMs));
@@ -212,7 +215,7 @@ test('a transfer goes to a member that caught up, past all pledges, and ends whe
   network.settle();
   assert.equal(network.leader!.id, 2);
   assert.equal(network.raft(2).status.lastIndex, 3);
-  assert(!network.raft(2).status.isFailover, 'it was asked to take over');
+  assert(!network.raft(2).status.isFailover, 'a transfer is not a failover');
 
   network.passes = ({ to }) => to !== 3;
   network.advance(200);
@@ -221,25 +224,25 @@ test('a transfer goes to a member that caught up, past all pledges, and ends whe
   network.advance(1100);
   assert.equal(network.raft(2).status.transferringTo, 0);
   assert.equal(network.propose(2, 'c').kind, 'accepted');
-  assert(!network.raft(2).transferLeadership(3, network.nowMs + 2000), 'not to one who shows no life');
+  assert(!network.raft(2).transferLeadership(3, network.nowMs + 2000), 'not to an unresponsive member');
 });
 
-test('an answered heartbeat pledges the vote: no other candidate gets it, nor the follower itself', () => {
+test('after acknowledging a heartbeat, a follower neither votes nor campaigns until its promise expires', () => {
   const network = new Network(3);
   network.elect(1);
   network.advance(100);
   const { lastIndex } = network.raft(2).status;
   network.raft(2).step(vote(3, 2, [lastIndex, 1], { to: 2 }), network.nowMs + 200);
-  assert.equal(network.raft(2).status.term, 1, 'not even its term is taken');
+  assert.equal(network.raft(2).status.term, 1, 'the term is not adopted either');
   network.raft(2).campaign(network.nowMs + 200);
   assert.equal(network.raft(2).status.role, 'follower');
-  assert.equal(network.raft(2).nextTickMs, network.nowMs + 300, 'it campaigns when the pledge has run out');
+  assert.equal(network.raft(2).nextTickMs, network.nowMs + 300, 'it campaigns when the promise expires');
   network.raft(2).step(vote(3, 2, [lastIndex, 1], { to: 2, transfer: true }), network.nowMs + 200);
-  assert.equal(network.raft(2).status.votedFor, 3, "a transfer is the leader's own wish");
+  assert.equal(network.raft(2).status.votedFor, 3, 'a leadership transfer overrides the promise');
 });
 
-test('a restarted voter abstains for as long as a pledge it may have given', () => {
-  const raft = core({ restarted: true });
+test('a restarted voter abstains until any promise that it may have given has expired', () => {
+  const raft = createRaft({ restarted: true });
   raft.step(vote(2, 1, [0, 0]), 299);
   raft.campaign(299);
   assert.deepEqual([raft.status.term, raft.status.role], [0, 'follower']);
@@ -247,34 +250,36 @@ test('a restarted voter abstains for as long as a pledge it may have given', () 
   assert.equal(raft.status.votedFor, 2);
 });
 
-/** When a member that nobody answers asks for pre-votes, within four election time-outs. */
-function triesOf(raft: Raft): number[] {
-  const triesMs: number[] = [];
+/**
+ * Returns the times at which a member that gets no replies sends pre-votes, within four election timeouts.
+ */
+function preVoteTimes(raft: Raft): number[] {
+  const timesMs: number[] = [];
   for (let nowMs = 0; nowMs <= 4 * electionTimeoutMs; nowMs++) {
     raft.tick(nowMs);
-    if (raft.ready()?.messages.some(({ kind }) => kind === 'preVote')) triesMs.push(nowMs);
+    if (raft.ready()?.messages.some(({ kind }) => kind === 'preVote')) timesMs.push(nowMs);
   }
-  return triesMs;
+  return timesMs;
 }
 
 const { electionTimeoutMs, leaseMs } = testSettings;
 
-test('the first member of a new group campaigns at once, and again while the others are being born; then as everyone', () => {
-  const triesMs = triesOf(core({ first: true }));
-  assert.ok(triesMs[0]! <= electionTimeoutMs / 10, `${triesMs}`);
-  assert.ok(triesMs.filter((atMs) => atMs < 2 * electionTimeoutMs).length >= 20, `${triesMs}`);
-  assert.ok(triesMs.filter((atMs) => atMs >= 2 * electionTimeoutMs).length <= 3, `${triesMs}`);
+test('the first member of a new group campaigns immediately and retries quickly, then falls back to normal timeouts', () => {
+  const timesMs = preVoteTimes(createRaft({ first: true }));
+  assert.ok(timesMs[0]! <= electionTimeoutMs / 10, `${timesMs}`);
+  assert.ok(timesMs.filter((atMs) => atMs < 2 * electionTimeoutMs).length >= 20, `${timesMs}`);
+  assert.ok(timesMs.filter((atMs) => atMs >= 2 * electionTimeoutMs).length <= 3, `${timesMs}`);
 });
 
-test('those that were started together need not wait for a leader to fall silent: they campaign when their promises have run out', () => {
-  const triesMs = triesOf(core({ restarted: true }));
-  assert.ok(triesMs[0]! >= leaseMs && triesMs[0]! <= Math.max(leaseMs, electionTimeoutMs / 2), `${triesMs}`);
-  assert.ok(triesMs.filter((atMs) => atMs >= 2 * electionTimeoutMs).length <= 3, `${triesMs}`);
+test('a restarted member campaigns as soon as its promise expires, without a full election timeout', () => {
+  const timesMs = preVoteTimes(createRaft({ restarted: true }));
+  assert.ok(timesMs[0]! >= leaseMs && timesMs[0]! <= Math.max(leaseMs, electionTimeoutMs / 2), `${timesMs}`);
+  assert.ok(timesMs.filter((atMs) => atMs >= 2 * electionTimeoutMs).length <= 3, `${timesMs}`);
 });
 
-test('who has heard of a leader waits like everyone, however it began', () => {
+test('a member that has heard from a leader uses the normal election timeout', () => {
   for (const beginning of [{ first: true }, { restarted: true }]) {
-    const raft = core(beginning);
+    const raft = createRaft(beginning);
     raft.step(append([entry(1, 1)], [0, 0], 0), 0);
     assert.ok(raft.nextTickMs >= electionTimeoutMs);
   }

@@ -1,4 +1,7 @@
-/** Whom a leader's heartbeats go to: half of the followers in turn while all is well, all of them as soon as it is not. */
+/**
+ * Tests which followers get heartbeats: half of them in rotation while all respond, and all of them
+ * otherwise.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Network } from './network.js';
@@ -9,11 +12,11 @@ function heartbeatsIn(network: Network, ms: number): number {
   return network.sent.get('heartbeat') ?? 0;
 }
 
-test('followers take turns while all answer, and the lease never lapses', () => {
+test('heartbeats alternate between followers while all respond, and the lease never lapses', () => {
   const network = new Network(3, { settings: { reads: 'lease' } });
   network.elect(1);
   network.advance(250);
-  assert.equal(heartbeatsIn(network, 1000), 10, 'one at each beat');
+  assert.equal(heartbeatsIn(network, 1000), 10, 'one heartbeat per interval');
   for (let step = 0; step < 200; step++) {
     network.advance(5);
     assert(network.raft(1).hasValidLease(network.nowMs), `at ${network.nowMs}`);
@@ -21,7 +24,7 @@ test('followers take turns while all answer, and the lease never lapses', () => 
   assert.equal(network.leader?.id, 1);
 });
 
-test('five take turns by two, and the lease never lapses', () => {
+test('in a group of five, two followers get each heartbeat, and the lease never lapses', () => {
   const network = new Network(5, { settings: { reads: 'lease' } });
   network.elect(1);
   network.advance(250);
@@ -32,7 +35,7 @@ test('five take turns by two, and the lease never lapses', () => {
   }
 });
 
-test('a follower that does not answer gives its turn to nobody: all hear every beat, until it is back', () => {
+test('while a follower does not respond, all followers get every heartbeat', () => {
   const network = new Network(3, { settings: { reads: 'lease' } });
   network.elect(1);
   network.advance(250);
@@ -48,7 +51,7 @@ test('a follower that does not answer gives its turn to nobody: all hear every b
   assert.equal(heartbeatsIn(network, 1000), 10);
 });
 
-test('where beats are rare beside the time-outs, all hear each of them', () => {
+test('all followers get every heartbeat if the interval is long relative to the timeouts', () => {
   const network = new Network(3, { settings: { heartbeatMs: 300 } });
   network.elect(1);
   network.advance(700);
@@ -56,7 +59,7 @@ test('where beats are rare beside the time-outs, all hear each of them', () => {
   assert.equal(network.leader?.id, 1);
 });
 
-test('a follower hears of a commit by the next beat, also where the turn is not its own', () => {
+test('every follower learns of a commit by the next heartbeat, regardless of the rotation', () => {
   const network = new Network(3, { settings: { commitNoticeMs: 100 } });
   network.elect(1);
   network.advance(250);
@@ -66,19 +69,19 @@ test('a follower hears of a commit by the next beat, also where the turn is not 
   network.advance(101);
   for (const id of [2, 3])
     assert.equal(network.raft(id).status.commitIndex, network.raft(1).status.commitIndex);
-  assert.equal(network.sent.get('append') ?? 0, 0, 'no message of its own');
+  assert.equal(network.sent.get('append') ?? 0, 0, 'no separate message is sent');
 });
 
-/** It would else be refused, and the next one have its turn 150 ms later: longest gaps of killed leaders were 450 ms, not 323. */
-test('who has not heard the newest beat waits for the promise of the one who has, and wins at its first try', () => {
+/** Otherwise its pre-vote would be rejected, and the next candidate would start 150 ms later. */
+test('a follower that missed the last heartbeat waits for the promise of the other follower, and wins its first election', () => {
   const network = new Network(3);
   network.elect(1);
-  // The beat at 300 was the second member's.
+  // The heartbeat at 300 ms went to member 2.
   network.advance(350);
   network.passes = ({ from, to }) => from !== 1 && to !== 1;
   network.sent.clear();
   network.raft(3).suspectLeader(1, 0, network.nowMs);
   network.advance(300);
   assert.equal(network.raft(3).status.role, 'leader');
-  assert.equal(network.sent.get('preVote'), 2, 'one round, each asked once');
+  assert.equal(network.sent.get('preVote'), 2, 'one round of pre-votes');
 });

@@ -1,15 +1,19 @@
 /**
- * etcd raft's interaction scripts, on what is portable: logs, roles, terms, the last commit and configuration of each
- * member. The driver bridges three differences: pre-vote cannot be turned off here, so a script without it campaigns as a
- * transfer does; a refused change appends nothing here and an empty entry there; a removed leader hands over here and
- * stays there, which its script itself calls wrong.
+ * Runs the interaction scripts of etcd raft, and compares the portable results: logs, roles, terms, and each
+ * member's final commit index and configuration.
+ *
+ * The driver bridges three differences:
+ * - Pre-vote cannot be disabled here, so scripts without it campaign as a leadership transfer does.
+ * - A rejected configuration change appends nothing here, but an empty entry in etcd.
+ * - A removed leader transfers leadership here, but stays leader in etcd, which that script itself calls
+ *   wrong.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Entry, MemberId, Message } from '../../src/raft/message.js';
 import type { ConfigurationChange } from '../../src/raft/ready.js';
 import { argument, type Case, caseFiles, missingReason } from './datadriven.js';
-import { Network, operationsOf, plain, show } from './network.js';
+import { formatConfiguration, Network, parseOperations, simpleConfiguration } from './network.js';
 
 const roles = {
   follower: 'Follower',
@@ -34,7 +38,11 @@ class Script {
       assert.equal(this.network.raft(id).status.commitIndex, commit, `commit of ${id}`);
     }
     for (const [id, configuration] of this.configurations) {
-      assert.equal(show(this.network.raft(id).status.configuration), configuration, `configuration of ${id}`);
+      assert.equal(
+        formatConfiguration(this.network.raft(id).status.configuration),
+        configuration,
+        `configuration of ${id}`,
+      );
     }
   }
 
@@ -47,7 +55,7 @@ class Script {
       campaign: () => this.campaign(id),
       stabilize: () => network.settle(ids.length > 0 ? ids : undefined),
       'process-ready': () => {
-        for (const member of ids) network.schedulerOnce(network.member(member));
+        for (const member of ids) network.processOneReady(network.member(member));
       },
       'deliver-msgs': () => this.deliver(testCase, ids),
       propose: () => network.propose(id, testCase.args[1]!.key),
@@ -66,7 +74,10 @@ class Script {
     run();
   }
 
-  /** What the script says of each member's commit and configuration; the last word counts. */
+  /**
+   * Extracts each member's expected commit index and configuration from the script's output. The last mention
+   * wins.
+   */
   private expect({ command, args, output }: Case): void {
     let speaker = command === 'process-ready' ? Number(args[0]!.key) : 0;
     for (const line of output) {
@@ -84,17 +95,20 @@ class Script {
     this.preVote ||= argument(testCase, 'prevote')?.[0] === 'true';
     this.checkQuorum ||= argument(testCase, 'checkquorum')?.[0] === 'true';
     const index = numbers('index')[0] ?? 0;
-    // What a pledge holds back is not in the scripts unless they ask for check-quorum.
+    // The scripts only expect vote promises if they enable check-quorum.
     if (!this.checkQuorum) Object.assign(network.settings, { leaseMs: 0 });
     for (let added = 0; added < count; added++) {
-      const member = network.join(network.members.size + 1, plain(numbers('voters'), numbers('learners')));
+      const member = network.join(
+        network.members.size + 1,
+        simpleConfiguration(numbers('voters'), numbers('learners')),
+      );
       member.disk.compacted = { index, term: 0 };
       member.disk.hardState = { term: 0, votedFor: 0, commit: index };
       member.machine.appliedIndex = index;
       member.boot(network, false);
     }
-    const { truth } = network.oracle;
-    for (let at = truth.length + 1; at <= index; at++) truth.push(emptyEntry(at));
+    const { committedLog } = network.oracle;
+    for (let at = committedLog.length + 1; at <= index; at++) committedLog.push(emptyEntry(at));
   }
 
   private campaign(id: MemberId): void {
@@ -107,16 +121,16 @@ class Script {
   private deliver(testCase: Case, ids: readonly MemberId[]): void {
     const { network } = this;
     const dropped = (argument(testCase, 'drop') ?? []).map(Number);
-    network.scheduler([]);
+    network.processReady([]);
     for (const { message } of network.wire) if (dropped.includes(message.to)) network.lose(message);
     network.wire = network.wire.filter(({ message }) => !dropped.includes(message.to));
-    this.keepPledges();
+    this.enforceVotePromises();
     if (ids.length > 0) network.deliverAll(ids);
   }
 
   private proposeChange(testCase: Case, id: MemberId): void {
     const { network } = this;
-    const operations = operationsOf(testCase.input.join(' '));
+    const operations = parseOperations(testCase.input.join(' '));
     const pick = (kind: string): MemberId[] => operations.filter((o) => o.kind === kind).map((o) => o.id);
     const transition = argument(testCase, 'transition')?.[0] === 'explicit' ? 'jointExplicit' : 'auto';
     const change: ConfigurationChange = {
@@ -169,13 +183,15 @@ class Script {
     assert.deepEqual(lines, testCase.output, testCase.where);
   }
 
-  /** Campaigning as a transfer goes around pledges; where the script asks for check-quorum it must not. */
-  keepPledges(): void {
+  /**
+   * A transfer campaign bypasses vote promises, which must not happen in scripts that enable check-quorum.
+   */
+  enforceVotePromises(): void {
     if (!this.checkQuorum) return;
-    const honest = (message: Message): Message =>
+    const withoutTransfer = (message: Message): Message =>
       message.kind === 'vote' ? { ...message, transfer: false } : message;
     this.network.wire = this.network.wire.map(({ message, machine }) => ({
-      message: honest(message),
+      message: withoutTransfer(message),
       machine,
     }));
   }
@@ -198,13 +214,13 @@ for (const { name, cases } of files ?? []) {
     const post = network.post.bind(network);
     network.post = (message, machine) => {
       post(message, machine);
-      script.keepPledges();
+      script.enforceVotePromises();
     };
     script.run(end < 0 || !(name in endsEarly) ? cases : cases.slice(0, end));
   });
 }
 
-test('a removed leader hands over to one who knows that it was removed', {
+test('a removed leader transfers leadership to a remaining member', {
   skip: files === undefined && missingReason,
 }, () => {
   const script = new Script();

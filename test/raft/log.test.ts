@@ -1,10 +1,13 @@
-/** The log: what is saved, acknowledged, committed, truncated and applied, and in which order. README.md says which test tells which story. */
+/**
+ * Tests the order in which log entries are saved, acknowledged, committed, truncated and applied. README.md
+ * maps the scenarios to tests.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { append, core, entry } from './core.js';
-import { Network, plain } from './network.js';
+import { append, createRaft, entry } from './core.js';
+import { Network, simpleConfiguration } from './network.js';
 
-test('an append is acknowledged only after its save', () => {
+test('an append is acknowledged only after it is saved', () => {
   const network = new Network(3);
   network.elect(1);
   network.diskIsFast = false;
@@ -16,26 +19,30 @@ test('an append is acknowledged only after its save', () => {
   assert.equal(network.raft(1).status.commitIndex, 1, 'one save of three is no majority');
   network.saveOne(network.member(3));
   network.settle();
-  assert.equal(network.raft(1).status.commitIndex, 2, 'two followers are, without the leader');
-  assert.equal(network.member(1).machine.appliedIndex, 1, 'but the leader applies what its own disk holds');
+  assert.equal(network.raft(1).status.commitIndex, 2, 'two followers are a majority without the leader');
+  assert.equal(
+    network.member(1).machine.appliedIndex,
+    1,
+    'the leader only applies entries that are on its own disk',
+  );
 });
 
-test('a group of one commits, applies and speaks of its term only after its own save', () => {
+test('a single voter commits, applies and sends messages only after its own save', () => {
   const network = new Network(1, { learners: [9] });
   network.diskIsFast = false;
   network.raft(1).campaign(0);
-  network.scheduler();
+  network.processReady();
   assert.equal(network.raft(1).status.role, 'leader');
   assert.equal(network.raft(1).status.commitIndex, 0);
-  assert.equal(network.wire.length, 0, 'a crash now could lead the same term again');
+  assert.equal(network.wire.length, 0, 'after a crash, it could lead the same term again');
   network.diskIsFast = true;
   network.settle();
   assert.equal(network.raft(1).status.commitIndex, 1);
   assert.equal(network.member(9).machine.appliedIndex, 1);
 });
 
-test('an entry of an older term is not committed by counting (the figure 8 of the paper)', () => {
-  const raft = core({}, [entry(1, 1), entry(2, 2, 'old')]);
+test('an entry of an older term is not committed by counting replicas (Figure 8 of the Raft paper)', () => {
+  const raft = createRaft({}, [entry(1, 1), entry(2, 2, 'old')]);
   raft.step({ kind: 'timeoutNow', from: 2, to: 1, term: 2 }, 0);
   raft.ready();
   raft.step({ kind: 'voteReply', from: 2, to: 1, term: 3, granted: true }, 0);
@@ -57,36 +64,39 @@ test('an entry of an older term is not committed by counting (the figure 8 of th
   assert.equal(raft.status.commitIndex, 3);
 });
 
-test('commit follows what the message verified, not the own last entry', () => {
-  const raft = core({}, [entry(1, 1), entry(2, 1), entry(3, 1)]);
+test('a follower commits only up to the last index that the append verified', () => {
+  const raft = createRaft({}, [entry(1, 1), entry(2, 1), entry(3, 1)]);
   raft.step(append([], [1, 1], 3, 2), 0);
   assert.equal(raft.status.commitIndex, 1);
 });
 
-test('a late short append does not cut a longer log that matches', () => {
-  const raft = core();
+test('a late, short append does not truncate a longer matching log', () => {
+  const raft = createRaft();
   raft.step(append([entry(1, 1, 'a'), entry(2, 1, 'b'), entry(3, 1, 'c')], [0, 0], 0), 0);
   raft.ready();
   raft.step(append([entry(1, 1, 'a')], [0, 0], 0), 0);
   assert.equal(raft.status.lastIndex, 3);
-  assert.equal(raft.ready(), undefined, 'and asks for no save');
+  assert.equal(raft.ready(), undefined, 'no save is needed');
 });
 
-test('a conflict replaces the suffix; a snapshot that contradicts what is committed stops the process', () => {
-  const raft = core({}, [entry(1, 1, 'a'), entry(2, 1, 'b'), entry(3, 1, 'c')]);
+test('a conflict replaces the suffix, and a snapshot that contradicts committed entries throws', () => {
+  const raft = createRaft({}, [entry(1, 1, 'a'), entry(2, 1, 'b'), entry(3, 1, 'c')]);
   raft.step(append([entry(2, 2, 'x')], [1, 1], 1, 2), 0);
   assert.deepEqual(raft.ready()!.entries, [entry(2, 2, 'x')]);
   assert.equal(raft.status.lastIndex, 2);
   raft.step(append([], [2, 2], 2, 2), 0);
   assert.equal(raft.status.commitIndex, 2);
   assert.throws(
-    () => raft.restored({ index: 2, term: 1, configuration: plain([1]) }),
+    () => raft.restored({ index: 2, term: 1, configuration: simpleConfiguration([1]) }),
     /conflicts with the committed log/,
   );
 });
 
-test('an append from below the commit is answered with the commit, and changes nothing', () => {
-  const raft = core({ hardState: { term: 2, votedFor: 0, commit: 0 } }, [entry(1, 1, 'a'), entry(2, 1, 'b')]);
+test('an append below the commit index changes nothing, and the reply carries the commit index', () => {
+  const raft = createRaft({ hardState: { term: 2, votedFor: 0, commit: 0 } }, [
+    entry(1, 1, 'a'),
+    entry(2, 1, 'b'),
+  ]);
   raft.step(append([], [2, 1], 2, 2), 0);
   raft.step(append([entry(2, 2, 'x')], [1, 1], 2, 2), 0);
   assert.equal(raft.status.lastIndex, 2);
@@ -94,8 +104,8 @@ test('an append from below the commit is answered with the commit, and changes n
   assert(reply.kind === 'appendReply' && !reply.rejected && reply.index === 2);
 });
 
-test('a save reported for an entry that was replaced since counts for nothing', () => {
-  const raft = core();
+test('a completed save of an entry that was replaced since is ignored', () => {
+  const raft = createRaft();
   raft.step(append([entry(1, 1, 'a')], [0, 0], 0), 0);
   raft.ready();
   raft.step(append([entry(1, 2, 'b')], [0, 0], 1, 2), 0);
@@ -106,8 +116,8 @@ test('a save reported for an entry that was replaced since counts for nothing', 
   assert.deepEqual(raft.ready()!.committed, [entry(1, 2, 'b')]);
 });
 
-test('a save counts only when no other entry at its place is still on its way to the disk', () => {
-  const raft = core();
+test('a save counts only if no other entry at its index is still being written', () => {
+  const raft = createRaft();
   for (const term of [1, 2, 3]) {
     const first = term === 2 ? entry(1, 2, 'b') : entry(1, 1, 'a');
     const rest = term === 3 ? [entry(2, 3, 'c')] : [];
@@ -116,19 +126,19 @@ test('a save counts only when no other entry at its place is still on its way to
   }
   raft.saved(1, 1);
   raft.saved(1, 2);
-  assert.equal(raft.ready(), undefined, 'the first save wrote the same entry, the second wrote over it');
+  assert.equal(raft.ready(), undefined, 'the first save wrote the same entry, but the second overwrote it');
   raft.saved(2, 3);
   assert.equal(raft.ready()!.committed.length, 2);
 });
 
-test('a crash at any save loses nothing that was acknowledged', () => {
+test('a crash at any save loses no acknowledged entry', () => {
   for (let saves = 0; saves < 12; saves++) {
     const network = new Network(3);
     network.elect(1);
     network.diskIsFast = false;
     for (let count = 0; count < 5; count++) {
       network.propose(1, `${count}`);
-      network.scheduler();
+      network.processReady();
       network.deliverAll();
     }
     for (let count = 0; count < saves; count++) network.saveOne(network.member(1 + (count % 3)));
@@ -143,7 +153,7 @@ test('a crash at any save loses nothing that was acknowledged', () => {
   }
 });
 
-test('a log that does not reach back to the state is refused at birth', () => {
+test('the constructor rejects a log that starts after the applied index', () => {
   const log = { compactedIndex: 5, compactedTerm: 1, terms: [], lastIndex: 5, entries: [] };
-  assert.throws(() => core({ log, appliedIndex: 3 }), /applied index is outside the retained log/);
+  assert.throws(() => createRaft({ log, appliedIndex: 3 }), /applied index is outside the retained log/);
 });

@@ -1,4 +1,4 @@
-/** etcd raft's 58 cases of configuration changes, and what the entry that carries a change must keep. */
+/** Runs the 58 configuration change cases of etcd raft, and tests the encoding and planning of changes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
@@ -11,10 +11,10 @@ import {
   planMembershipChange,
 } from '../../src/raft/membership.js';
 import { argument, type Case, caseFiles, missingReason } from './datadriven.js';
-import { operationsOf, plain, show } from './network.js';
+import { formatConfiguration, parseOperations, simpleConfiguration } from './network.js';
 
 function stepOf(testCase: Case): MembershipChange {
-  const operations = operationsOf(testCase.input.join(' '));
+  const operations = parseOperations(testCase.input.join(' '));
   if (testCase.command === 'leave-joint') return { kind: 'leaveJoint' };
   if (testCase.command === 'simple') return { kind: 'simple', operations };
   return { kind: 'enterJoint', operations, autoLeave: argument(testCase, 'autoleave')?.[0] === 'true' };
@@ -22,7 +22,7 @@ function stepOf(testCase: Case): MembershipChange {
 
 const files = caseFiles('confchange');
 
-test('every configuration case of etcd raft ends alike', {
+test('every configuration change case of etcd raft has the same result', {
   skip: files === undefined && missingReason,
 }, () => {
   let count = 0;
@@ -32,7 +32,7 @@ test('every configuration case of etcd raft ends alike', {
       const result = applyMembershipChange(configuration, stepOf(testCase));
       const expected = testCase.output[0]!.startsWith('voters=') ? testCase.output[0]! : 'rejected';
       assert.equal(
-        result.kind === 'changed' ? show(result.configuration) : 'rejected',
+        result.kind === 'changed' ? formatConfiguration(result.configuration) : 'rejected',
         expected,
         testCase.where,
       );
@@ -43,8 +43,8 @@ test('every configuration case of etcd raft ends alike', {
   assert.equal(count, 58);
 });
 
-test('an entry carries its step through the log unharmed', () => {
-  const operations = operationsOf('v8589934593 l2 r3');
+test('a membership change survives encoding and decoding', () => {
+  const operations = parseOperations('v8589934593 l2 r3');
   const steps: MembershipChange[] = [
     { kind: 'simple', operations },
     { kind: 'enterJoint', operations, autoLeave: true },
@@ -55,31 +55,42 @@ test('an entry carries its step through the log unharmed', () => {
   assert.throws(() => decodeMembershipChange(Buffer.from([9, 0])), /unknown version/);
 });
 
-test('a wish for more than one voter becomes a joint change that leaves by itself', () => {
-  const plan = planMembershipChange(plain([1, 2, 3]), {
+test('a change of several voters uses a joint configuration with auto-leave', () => {
+  const plan = planMembershipChange(simpleConfiguration([1, 2, 3]), {
     add: [4],
     addLearners: [],
     remove: [1],
     transition: 'auto',
   });
   assert(plan.kind === 'planned');
-  const joint = applyConfigurationEntry(plain([1, 2, 3]), encodeMembershipChange(plan.step));
-  assert.equal(show(joint), 'voters=(2 3 4)&&(1 2 3) autoleave');
+  const joint = applyConfigurationEntry(simpleConfiguration([1, 2, 3]), encodeMembershipChange(plan.step));
+  assert.equal(formatConfiguration(joint), 'voters=(2 3 4)&&(1 2 3) autoleave');
   const leave = planMembershipChange(joint, { add: [], addLearners: [], remove: [], transition: 'auto' });
   assert(leave.kind === 'planned');
-  assert.equal(show(applyConfigurationEntry(joint, encodeMembershipChange(leave.step))), 'voters=(2 3 4)');
+  assert.equal(
+    formatConfiguration(applyConfigurationEntry(joint, encodeMembershipChange(leave.step))),
+    'voters=(2 3 4)',
+  );
 });
 
-test('one voter alone fits any configuration, joint ones too', () => {
-  const alone = encodeMembershipChange({ kind: 'alone', id: 3 });
-  const joint = { ...plain([4, 5]), votersOutgoing: [1, 2, 3], learnersNext: [3], autoLeave: true };
-  for (const before of [plain([1, 2, 3]), joint, plain([3])])
-    assert.deepEqual(applyConfigurationEntry(before, alone), plain([3]));
+test('forcing a single voter works from any configuration, including a joint one', () => {
+  const singleVoter = encodeMembershipChange({ kind: 'alone', id: 3 });
+  const joint = {
+    ...simpleConfiguration([4, 5]),
+    votersOutgoing: [1, 2, 3],
+    learnersNext: [3],
+    autoLeave: true,
+  };
+  for (const before of [simpleConfiguration([1, 2, 3]), joint, simpleConfiguration([3])])
+    assert.deepEqual(applyConfigurationEntry(before, singleVoter), simpleConfiguration([3]));
 });
 
-test('a change that would leave no voter, or change nothing joint, is refused', () => {
+test('a change that removes all voters, or an empty change outside a joint configuration, is rejected', () => {
   const nothing = { add: [], addLearners: [], remove: [], transition: 'auto' } as const;
-  assert.equal(planMembershipChange(plain([1]), { ...nothing, remove: [1] }).kind, 'rejected');
-  assert.equal(planMembershipChange(plain([1, 2]), { ...nothing, remove: [1, 2] }).kind, 'rejected');
-  assert.equal(planMembershipChange(plain([1]), nothing).kind, 'rejected');
+  assert.equal(planMembershipChange(simpleConfiguration([1]), { ...nothing, remove: [1] }).kind, 'rejected');
+  assert.equal(
+    planMembershipChange(simpleConfiguration([1, 2]), { ...nothing, remove: [1, 2] }).kind,
+    'rejected',
+  );
+  assert.equal(planMembershipChange(simpleConfiguration([1]), nothing).kind, 'rejected');
 });

@@ -1,8 +1,10 @@
 /**
- * A network of cores in one process: each member with a disk that may lag and lose what it did not sync, a wire that
- * drops, repeats, reorders and parts, one clock for all, and the oracles that watch every step.
+ * Test harness that runs a Raft group in one process. Each member has a disk that can lag and lose unsynced
+ * data. The network can drop, duplicate and reorder messages. All members share one clock, and an oracle
+ * checks every step.
  *
- * The driver here follows the order that src/raft/ready.ts asks for, so what breaks here breaks in the real one.
+ * The driver follows the order that src/raft/ready.ts requires, so a failure here would also occur in
+ * production.
  */
 import assert from 'node:assert/strict';
 import type { MembershipOperation } from '../../src/raft/membership.js';
@@ -61,11 +63,11 @@ export class Member {
   machine: StateMachine;
   raft: Raft;
   running = true;
-  /** Readys on their way to the disk, oldest first. */
+  /** Ready batches that are waiting to be saved, oldest first. */
   saves: Save[] = [];
-  /** All that was handed out to be saved: the log as the core has it. */
+  /** The log as Raft sees it, including entries that are not saved yet. */
   log: Entry[];
-  /** Answers to reads. */
+  /** Results of read index requests. */
   readonly reads: ReadState[] = [];
   /** Committed entries wait to be applied while this is false. */
   applies = true;
@@ -111,7 +113,7 @@ export class Member {
     return this.raft;
   }
 
-  /** What was not synced is gone. */
+  /** Stops the member and discards its unsynced writes. */
   crash(): void {
     this.running = false;
     this.saves = [];
@@ -135,9 +137,9 @@ export class Network {
   nowMs = 0;
   boots = 0;
   wire: Packet[] = [];
-  /** False drops the message at sending. */
+  /** Message filter. A message is dropped when it is sent if this returns false. */
   passes: (message: Message) => boolean = () => true;
-  /** When false, saves wait until saveAll() or saveOne(). */
+  /** If false, saves wait until `saveOne` is called. */
   diskIsFast = true;
   /** Messages sent, by kind. */
   readonly sent = new Map<string, number>();
@@ -150,11 +152,11 @@ export class Network {
     this.seed = options.seed ?? 1;
     this.settings = { ...testSettings, ...options.settings };
     const ids = Array.from({ length: voters }, (_, position) => position + 1);
-    const configuration = plain(ids, options.learners ?? []);
+    const configuration = simpleConfiguration(ids, options.learners ?? []);
     for (const id of [...ids, ...(options.learners ?? [])]) this.join(id, configuration);
   }
 
-  join(id: MemberId, configuration: Configuration = plain([])): Member {
+  join(id: MemberId, configuration: Configuration = simpleConfiguration([])): Member {
     const member = new Member(id, configuration, this);
     this.members.set(id, member);
     return member;
@@ -175,7 +177,7 @@ export class Network {
     return leaders.sort((a, b) => b.raft.status.term - a.raft.status.term)[0];
   }
 
-  /** Elects `id` and lets all settle. */
+  /** Makes `id` the leader, and runs until the group is idle. */
   elect(id: MemberId): void {
     this.raft(id).campaign(this.nowMs);
     this.settle();
@@ -186,17 +188,17 @@ export class Network {
     return this.raft(id).propose(Buffer.from(text), this.nowMs);
   }
 
-  /** Everything that is ready, saved and sent, until nothing moves. */
+  /** Processes Ready batches and delivers messages until nothing is left to do. */
   settle(only?: readonly MemberId[]): void {
     for (let round = 0; round < 10_000; round++) {
-      const moved = this.scheduler(only);
+      const moved = this.processReady(only);
       const delivered = this.deliverAll(only);
       if (!moved && !delivered) return;
     }
     assert.fail('the network does not settle');
   }
 
-  /** Small steps of time, each with ticks and all that follows. */
+  /** Advances time in small steps, ticking and settling after each. */
   advance(spanMs: number, stepMs = 10): void {
     for (const endMs = this.nowMs + spanMs; this.nowMs < endMs; ) {
       this.nowMs += stepMs;
@@ -205,16 +207,16 @@ export class Network {
     }
   }
 
-  scheduler(only?: readonly MemberId[]): boolean {
+  processReady(only?: readonly MemberId[]): boolean {
     let moved = false;
     for (const member of this.members.values()) {
       if (only !== undefined && !only.includes(member.id)) continue;
-      while (member.running && this.schedulerOnce(member)) moved = true;
+      while (member.running && this.processOneReady(member)) moved = true;
     }
     return moved;
   }
 
-  schedulerOnce(member: Member): boolean {
+  processOneReady(member: Member): boolean {
     const ready = member.raft.ready();
     if (ready === undefined) return this.diskIsFast && this.saveOne(member);
     for (const message of ready.messages) this.post(message);
@@ -231,7 +233,7 @@ export class Network {
     return true;
   }
 
-  /** The oldest save becomes durable; its messages leave. */
+  /** Completes the oldest pending save, and sends the messages that waited for it. */
   saveOne(member: Member): boolean {
     const save = member.saves.shift();
     if (save === undefined) return false;
@@ -278,7 +280,7 @@ export class Network {
     if (message.kind === 'snapshot' && machine !== undefined) this.install(member, message, machine);
   }
 
-  /** A driver always learns how the sending of a snapshot ended; all else is lost in silence. */
+  /** Drops a message. Only the loss of a snapshot is reported to the sender. */
   lose(message: Message): void {
     const sender = this.members.get(message.from);
     if (message.kind === 'snapshot' && sender?.running) sender.raft.snapshotReported(message.to, false);
@@ -325,7 +327,7 @@ export class Network {
     this.post({ kind: 'snapshot', from: member.id, to, term: raft.status.term, metadata }, copy);
   }
 
-  /** Atomic, after all that was on its way to the disk: the mark takes its place in the order of the binlog. */
+  /** Installs a snapshot atomically, after all pending saves, as the order of the binlog would ensure. */
   private install(member: Member, message: Message & { kind: 'snapshot' }, machine: StateMachine): void {
     const { metadata, from } = message;
     const status = member.raft.status;
@@ -346,20 +348,23 @@ export class Network {
   }
 }
 
-export function plain(voters: readonly MemberId[], learners: readonly MemberId[] = []): Configuration {
+export function simpleConfiguration(
+  voters: readonly MemberId[],
+  learners: readonly MemberId[] = [],
+): Configuration {
   return { voters, votersOutgoing: [], learners, learnersNext: [], autoLeave: false };
 }
 
 /** The notation of etcd raft's cases: `v1 l2 r3`. */
 const kinds = { v: 'voter', l: 'learner', r: 'remove' } as const;
 
-/** `u` updates what etcd keeps beside Raft; here nothing. */
-export function operationsOf(text: string): MembershipOperation[] {
+/** Parses operations. Updates (`u`) only affect etcd's own metadata, so they are ignored. */
+export function parseOperations(text: string): MembershipOperation[] {
   const tokens = text.split(/\s+/).filter((token) => token !== '' && !token.startsWith('u'));
   return tokens.map((token) => ({ kind: kinds[token[0] as keyof typeof kinds], id: Number(token.slice(1)) }));
 }
 
-export function show(configuration: Configuration): string {
+export function formatConfiguration(configuration: Configuration): string {
   const { voters, votersOutgoing, learners, learnersNext, autoLeave } = configuration;
   const parts = [`voters=(${voters.join(' ')})`];
   if (votersOutgoing.length > 0) parts[0] += `&&(${votersOutgoing.join(' ')})`;
@@ -374,13 +379,13 @@ export function at(entries: readonly Entry[], index: number): Entry | undefined 
   return entries[index - first];
 }
 
-function replaceSuffix(kept: Entry[], entries: readonly Entry[]): Entry[] {
+function replaceSuffix(existing: Entry[], entries: readonly Entry[]): Entry[] {
   const first = entries[0];
-  if (first === undefined) return kept;
-  const last = kept.at(-1);
+  if (first === undefined) return existing;
+  const last = existing.at(-1);
   if (last !== undefined && first.index <= last.index) {
-    return [...kept.slice(0, first.index - kept[0]!.index), ...entries];
+    return [...existing.slice(0, first.index - existing[0]!.index), ...entries];
   }
-  kept.push(...entries);
-  return kept;
+  existing.push(...entries);
+  return existing;
 }

@@ -1,17 +1,17 @@
-/** The safety properties of Raft, held against every Ready and every applied entry of a network of cores. */
+/** Checks Raft's safety properties against every Ready and every applied entry of a test network. */
 import assert from 'node:assert/strict';
 import type { Entry, HardState, MemberId, Message } from '../../src/raft/message.js';
 import type { Ready } from '../../src/raft/ready.js';
 import { at, type Member, type Network } from './network.js';
 
 export class Oracle {
-  /** Entry by index, as first applied anywhere: the truth from then on. */
-  readonly truth: Entry[] = [];
+  /** The committed entries, as first reported by any member. */
+  readonly committedLog: Entry[] = [];
   private readonly leaders = new Map<number, MemberId>();
   private readonly votes = new Map<string, MemberId>();
   private readonly terms = new Map<MemberId, number>();
   private readonly network: Network;
-  /** Only while the members do not change. */
+  /** Enable this only if the membership does not change. */
   checksDurability = false;
 
   constructor(network: Network) {
@@ -19,7 +19,7 @@ export class Oracle {
   }
 
   get highestCommitted(): number {
-    return this.truth.length;
+    return this.committedLog.length;
   }
 
   watch(member: Member, ready: Ready): void {
@@ -31,12 +31,19 @@ export class Oracle {
 
   applied(member: Member, entry: Entry): void {
     assert.equal(entry.index, member.machine.appliedIndex + 1, 'applied in order, each once');
-    const truth = this.truth[entry.index - 1];
-    assert(truth !== undefined);
-    assert.equal(entry.term, truth.term, `state machine safety: member ${member.id}, index ${entry.index}`);
-    assert(entry.data.equals(truth.data), `state machine safety: member ${member.id}, index ${entry.index}`);
+    const expected = this.committedLog[entry.index - 1];
+    assert(expected !== undefined);
+    assert.equal(
+      entry.term,
+      expected.term,
+      `state machine safety: member ${member.id}, index ${entry.index}`,
+    );
+    assert(
+      entry.data.equals(expected.data),
+      `state machine safety: member ${member.id}, index ${entry.index}`,
+    );
     const durable = at(member.disk.entries, entry.index);
-    assert.equal(durable?.term, entry.term, 'applied only what its own disk holds');
+    assert.equal(durable?.term, entry.term, 'a member only applies entries that are on its own disk');
   }
 
   private votedOnce(member: Member, hardState: HardState | undefined): void {
@@ -46,10 +53,10 @@ export class Oracle {
     );
     if (hardState.votedFor === 0) return;
     const key = `${hardState.term}/${member.id}`;
-    // A vote that a crash took back was never told to anyone.
+    // A vote that was lost in a crash was never sent, so only durable votes count.
     const durable = member.disk.hardState;
     if (durable.term === hardState.term && durable.votedFor !== 0) {
-      assert.equal(hardState.votedFor, durable.votedFor, `one vote a term: ${key}`);
+      assert.equal(hardState.votedFor, durable.votedFor, `one vote per term: ${key}`);
     }
     this.votes.set(key, hardState.votedFor);
   }
@@ -58,7 +65,7 @@ export class Oracle {
     const other = this.leaders.get(term);
     assert(other === undefined || other === member.id, `election safety: term ${term}`);
     this.leaders.set(term, member.id);
-    for (const entry of this.truth) {
+    for (const entry of this.committedLog) {
       if (entry.index <= member.disk.compacted.index) continue;
       assert.equal(
         member.termAt(entry.index),
@@ -68,20 +75,20 @@ export class Oracle {
     }
   }
 
-  /** What a leader sends agrees with what is committed. */
+  /** Checks that the entries that a leader sends agree with the committed log. */
   private logsMatch(message: Message): void {
     if (message.kind !== 'append') return;
     for (const entry of message.entries) {
-      const truth = this.truth[entry.index - 1];
-      if (truth !== undefined && truth.term === entry.term)
-        assert(truth.data.equals(entry.data), 'log matching');
+      const expected = this.committedLog[entry.index - 1];
+      if (expected !== undefined && expected.term === entry.term)
+        assert(expected.data.equals(entry.data), 'log matching');
     }
   }
 
   private committed(entry: Entry): void {
-    if (entry.index <= this.truth.length) return;
-    assert.equal(entry.index, this.truth.length + 1);
-    this.truth.push(entry);
+    if (entry.index <= this.committedLog.length) return;
+    assert.equal(entry.index, this.committedLog.length + 1);
+    this.committedLog.push(entry);
     if (!this.checksDurability) return;
     const members = [...this.network.members.values()];
     const holders = members.filter(({ disk }) => at(disk.entries, entry.index)?.term === entry.term);
@@ -92,7 +99,7 @@ export class Oracle {
     );
   }
 
-  /** Any two members' logs that agree on a term at an index agree on all before. */
+  /** Checks log matching: two logs that have the same term at an index are identical up to that index. */
   checkLogMatching(): void {
     const members = [...this.network.members.values()];
     for (const a of members) for (const b of members) if (a.id < b.id) this.comparePair(a.log, b.log);

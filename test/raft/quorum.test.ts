@@ -1,17 +1,19 @@
-/** etcd raft's 127 quorum cases: what is committed, and who wins, in plain and joint configurations. */
+/**
+ * Runs the 127 quorum cases of etcd raft: commit indexes and vote results in simple and joint configurations.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { quorumValue, quorumVote } from '../../src/raft/quorum.js';
 import { argument, type Case, caseFiles, missingReason } from './datadriven.js';
 
-interface Exam {
+interface QuorumCase {
   readonly voters: number[];
   readonly votersOutgoing: number[];
-  /** What stands for each voter, in the order of first mention. */
+  /** Each voter's index or vote, in order of first mention. */
   readonly given: Map<number, string>;
 }
 
-function examOf(testCase: Case): Exam {
+function parseQuorumCase(testCase: Case): QuorumCase {
   const ids = (key: string): number[] =>
     (argument(testCase, key) ?? []).filter((id) => id !== 'zero').map(Number);
   const voters = ids('cfg');
@@ -25,12 +27,12 @@ function examOf(testCase: Case): Exam {
   };
 }
 
-function committed({ given, ...configuration }: Exam): string {
+function committed({ given, ...configuration }: QuorumCase): string {
   const index = quorumValue(configuration, (id) => Number(given.get(id) === '_' ? 0 : given.get(id)));
   return index === Number.POSITIVE_INFINITY ? '∞' : String(index);
 }
 
-function vote({ given, ...configuration }: Exam): string {
+function vote({ given, ...configuration }: QuorumCase): string {
   const votes = { y: true, n: false } as Record<string, boolean | undefined>;
   const result = quorumVote(configuration, (id) => votes[given.get(id) ?? '_']);
   return { won: 'VoteWon', lost: 'VoteLost', pending: 'VotePending' }[result];
@@ -38,20 +40,24 @@ function vote({ given, ...configuration }: Exam): string {
 
 const files = caseFiles('quorum');
 
-test('every quorum case of etcd raft is answered alike', {
+test('every quorum case of etcd raft has the same result', {
   skip: files === undefined && missingReason,
 }, () => {
   let count = 0;
   for (const testCase of files!.flatMap(({ cases }) => cases)) {
-    const exam = examOf(testCase);
+    const quorumCase = parseQuorumCase(testCase);
     const expected = testCase.output.at(-1)!.replace('<empty majority quorum>', '');
-    assert.equal(testCase.command === 'vote' ? vote(exam) : committed(exam), expected, testCase.where);
+    assert.equal(
+      testCase.command === 'vote' ? vote(quorumCase) : committed(quorumCase),
+      expected,
+      testCase.where,
+    );
     count++;
   }
   assert.equal(count, 127);
 });
 
-test('the halves of a joint configuration may change places', () => {
+test('the two halves of a joint configuration are interchangeable', () => {
   const indexes = new Map([
     [1, 10],
     [2, 7],

@@ -1,7 +1,7 @@
 /**
- * Hundreds of short lives under seeded faults: lost, repeated and reordered messages, partitions, slow disks, crashes
- * that lose what was not synced, compaction, membership changes, transfers. The oracles of network.ts judge every step;
- * afterwards the faults stop and the group must come to rest with all members alike.
+ * Randomized tests: hundreds of short runs with lost, duplicated and reordered messages, partitions, slow
+ * disks, crashes, log compaction, membership changes and leadership transfers. The oracle checks every step.
+ * After the faults end, all members must converge.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -12,14 +12,14 @@ interface Read {
   readonly atLeast: number;
 }
 
-class Life {
+class RandomRun {
   readonly network: Network;
   readonly rng: Random;
   private readonly reads = new Map<number, Read>();
   private readonly seen = new Map<number, number>();
   private proposals = 0;
   private readonly changesMembers: boolean;
-  private slept = 0;
+  private quiescedCount = 0;
   private wasQuiesced = false;
 
   constructor(seed: number, options: { voters: number; lease: boolean; changesMembers: boolean }) {
@@ -44,22 +44,25 @@ class Life {
   run(steps: number): void {
     for (let step = 0; step < steps; step++) {
       this.act();
-      this.network.scheduler();
+      this.network.processReady();
       this.checkReads();
       this.checkLeases();
-      this.countSleep();
+      this.countQuiescence();
     }
     this.heal();
   }
 
-  /** What this life went through. */
+  /** Adds this run's coverage counters to `sums`. */
   count(sums: Map<string, number>): void {
     const add = (what: string, count: number): void => void sums.set(what, (sums.get(what) ?? 0) + count);
     for (const [kind, count] of this.network.sent) add(kind, count);
     add('commit', this.network.oracle.highestCommitted);
     add('boot', this.network.boots);
-    add('slept', this.slept);
-    add('configuration', this.network.oracle.truth.filter(({ kind }) => kind === 'configuration').length);
+    add('slept', this.quiescedCount);
+    add(
+      'configuration',
+      this.network.oracle.committedLog.filter(({ kind }) => kind === 'configuration').length,
+    );
     for (const { reads } of this.network.members.values()) {
       add('read', reads.filter(({ kind }) => kind === 'ready').length);
     }
@@ -75,35 +78,35 @@ class Life {
 
   private act(): void {
     const roll = this.rng.below(1000);
-    if (this.rng.below(500) === 0) this.lull();
+    if (this.rng.below(500) === 0) this.idle();
     else if (roll < 420) this.deliverSome();
     else if (roll < 620) this.saveSome();
     else if (roll < 720) this.tick();
     else if (roll < 850) this.propose();
     else if (roll < 950) this.read();
     else if (roll < 956) this.crashOrRestart();
-    else if (roll < 962) this.part();
+    else if (roll < 962) this.partition();
     else if (roll < 975) this.compact();
     else if (roll < 980) this.transfer();
     else if (roll < 985) this.breakStream();
     else if (this.changesMembers) this.changeMembers();
   }
 
-  /** Nobody asks for anything for a while, so that the group may fall asleep; then something happens. */
-  private lull(): void {
+  /** Leaves the group idle so that it may quiesce, and then performs one action. */
+  private idle(): void {
     const { network } = this;
     network.diskIsFast = true;
     network.advance(500 + this.rng.below(2000), 20);
-    this.countSleep();
-    const strikes = [
+    this.countQuiescence();
+    const actions = [
       this.propose,
       this.read,
       this.crashOrRestart,
       this.transfer,
       this.breakStream,
-      this.part,
+      this.partition,
     ];
-    if (this.rng.below(3) > 0) this.pick(strikes)!.call(this);
+    if (this.rng.below(3) > 0) this.pick(actions)!.call(this);
     else {
       network.restart(this.pick(this.running)?.id ?? 1);
       network.advance(2500, 20);
@@ -115,12 +118,12 @@ class Life {
     const { network, rng } = this;
     for (let count = rng.below(12); count >= 0 && network.wire.length > 0; count--) {
       const at = rng.below(10) === 0 ? rng.below(network.wire.length) : 0;
-      const fate = rng.below(40);
+      const roll = rng.below(40);
       const packet = network.wire[at]!;
-      if (fate !== 0 || network.wire.length > 400) network.wire.splice(at, 1);
-      if (fate !== 1) network.deliver(packet);
+      if (roll !== 0 || network.wire.length > 400) network.wire.splice(at, 1);
+      if (roll !== 1) network.deliver(packet);
       else network.lose(packet.message);
-      network.scheduler();
+      network.processReady();
     }
   }
 
@@ -152,7 +155,7 @@ class Life {
     member.raft.readIndex(context, this.network.nowMs);
   }
 
-  /** A read index never lies behind what was committed when the read was asked. */
+  /** Checks that no read index is below the commit index at the time of its request. */
   private checkReads(): void {
     for (const member of this.network.members.values()) {
       for (let at = this.seen.get(member.id) ?? 0; at < member.reads.length; at++) {
@@ -164,7 +167,7 @@ class Life {
     }
   }
 
-  /** Who holds the lease knows all that is committed. */
+  /** Checks that a lease holder knows every committed entry. */
   private checkLeases(): void {
     for (const { raft, id } of this.running) {
       if (!raft.hasValidLease(this.network.nowMs)) continue;
@@ -175,48 +178,48 @@ class Life {
     }
   }
 
-  private countSleep(): void {
+  private countQuiescence(): void {
     const quiesced = this.network.leader?.raft.status.quiesced === true;
-    if (quiesced && !this.wasQuiesced) this.slept++;
+    if (quiesced && !this.wasQuiesced) this.quiescedCount++;
     this.wasQuiesced = quiesced;
   }
 
   private crashOrRestart(): void {
     const member = this.pick([...this.network.members.values()]);
     if (member === undefined) return;
-    if (member.running) this.gone(member.id);
+    if (member.running) this.reportDown(member.id);
     if (member.running && this.rng.below(3) === 0) {
       member.crash();
       return;
     }
     this.network.restart(member.id);
-    this.back(member.id);
+    this.reportUp(member.id);
   }
 
-  /** Streams to it broke: the others are told, as their nodes would tell them. */
-  private gone(id: number): void {
+  /** Notifies the other members that their connections to this member broke, as their nodes would. */
+  private reportDown(id: number): void {
     for (const { raft } of this.running) {
       if (raft.status.configuration.voters.length > 0) raft.unreachable(id, this.network.nowMs);
       raft.suspectLeader(id, this.rng.below(500), this.network.nowMs);
     }
   }
 
-  private back(id: number): void {
+  private reportUp(id: number): void {
     for (const { raft } of this.running) raft.reachable(id, this.network.nowMs);
   }
 
-  private part(): void {
+  private partition(): void {
     if (this.rng.below(3) > 0) {
       this.network.passes = () => true;
       return;
     }
-    const cut = this.rng.below(1 << 9);
+    const mask = this.rng.below(1 << 9);
     const sides = this.rng.below(2) === 0;
     this.network.passes = ({ from, to }) => {
-      const parted = sides
-        ? ((cut >> (from % 8)) & 1) !== ((cut >> (to % 8)) & 1)
-        : (cut >> ((from * 3 + to) % 9)) % 2 === 1;
-      return !parted;
+      const isBlocked = sides
+        ? ((mask >> (from % 8)) & 1) !== ((mask >> (to % 8)) & 1)
+        : (mask >> ((from * 3 + to) % 9)) % 2 === 1;
+      return !isBlocked;
     };
   }
 
@@ -224,8 +227,8 @@ class Life {
     const member = this.pick(this.running);
     if (member === undefined) return;
     const { compacted } = member.disk;
-    const room = member.machine.appliedIndex - compacted.index;
-    if (room > 0) this.network.compact(member.id, compacted.index + 1 + this.rng.below(room));
+    const compactable = member.machine.appliedIndex - compacted.index;
+    if (compactable > 0) this.network.compact(member.id, compacted.index + 1 + this.rng.below(compactable));
   }
 
   private transfer(): void {
@@ -235,9 +238,9 @@ class Life {
 
   private breakStream(): void {
     const peer = this.pick([...this.network.members.keys()])!;
-    if (this.rng.below(2) === 0) this.gone(peer);
+    if (this.rng.below(2) === 0) this.reportDown(peer);
     this.pick(this.running)?.raft.unreachable(peer, this.network.nowMs);
-    if (this.rng.below(2) === 0) this.back(peer);
+    if (this.rng.below(2) === 0) this.reportUp(peer);
   }
 
   private changeMembers(): void {
@@ -245,8 +248,8 @@ class Life {
     const leader = network.leader;
     if (leader === undefined) return;
     const { voters } = leader.raft.status.configuration;
-    const strangers = [1, 2, 3, 4, 5, 6].filter((id) => !voters.includes(id));
-    const add = strangers.filter(() => rng.below(3) === 0);
+    const nonVoters = [1, 2, 3, 4, 5, 6].filter((id) => !voters.includes(id));
+    const add = nonVoters.filter(() => rng.below(3) === 0);
     const remove = voters.filter(() => rng.below(4) === 0);
     for (const id of add) if (!network.members.has(id)) network.join(id);
     const transition = (['auto', 'joint', 'jointExplicit'] as const)[rng.below(3)]!;
@@ -254,21 +257,21 @@ class Life {
     leader.raft.proposeConfiguration(change, network.nowMs);
   }
 
-  /** No faults any more: one leader, equal states, and the group still moves. */
+  /** Ends all faults, and checks that the group elects a leader and converges. */
   private heal(): void {
     const { network } = this;
     network.passes = () => true;
     network.diskIsFast = true;
     for (const { id, running } of network.members.values()) if (!running) network.restart(id);
-    for (const id of network.members.keys()) this.back(id);
+    for (const id of network.members.keys()) this.reportUp(id);
     network.settle();
-    for (let span = 0; span < 20 && !this.isOne(); span++) network.advance(1000, 50);
-    assert(this.isOne(), 'no rest after the faults ended');
+    for (let span = 0; span < 20 && !this.hasConverged(); span++) network.advance(1000, 50);
+    assert(this.hasConverged(), 'the group did not converge after the faults ended');
     network.oracle.checkLogMatching();
     this.checkReads();
   }
 
-  private isOne(): boolean {
+  private hasConverged(): boolean {
     const { network } = this;
     const leader = network.leader;
     if (leader === undefined) return false;
@@ -303,24 +306,24 @@ const expected = [
   'wake',
 ];
 
-const lives = Number(process.env.TALUS_RAFT_LIVES ?? 60);
+const runCount = Number(process.env.TALUS_RAFT_LIVES ?? 60);
 const firstSeed = Number(process.env.TALUS_RAFT_SEED ?? 1);
 
 for (const kind of kinds) {
   test(`safe under faults, live after them: ${kind.name}`, () => {
     const sent = new Map<string, number>();
-    for (let seed = firstSeed; seed < firstSeed + lives; seed++) {
+    for (let seed = firstSeed; seed < firstSeed + runCount; seed++) {
       try {
-        const life = new Life(seed, kind);
-        life.run(1500);
-        life.count(sent);
+        const run = new RandomRun(seed, kind);
+        run.run(1500);
+        run.count(sent);
       } catch (error) {
         throw new Error(`seed ${seed}: ${(error as Error).message}`, { cause: error });
       }
     }
-    // A run that meets no trouble proves nothing.
+    // Check that the runs covered each kind of event.
     for (const what of [...expected, ...kind.meets]) {
-      assert((sent.get(what) ?? 0) * 10 >= lives, `too few of ${what}: ${sent.get(what)}`);
+      assert((sent.get(what) ?? 0) * 10 >= runCount, `too few of ${what}: ${sent.get(what)}`);
     }
     if (process.env.TALUS_RAFT_STATS) console.log(kind.name, Object.fromEntries(sent));
   });

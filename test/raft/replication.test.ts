@@ -1,36 +1,39 @@
-/** Feeding followers: windows, losses, stale answers, loads, limits. README.md says which test tells which story. */
+/**
+ * Tests of log replication: flow control, message loss, stale replies, loading old entries, and limits.
+ * README.md maps the scenarios to tests.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Network } from './network.js';
 
-test('a heartbeat carries a commit clipped to what the follower verified', () => {
+test('the commit index in a heartbeat is capped at the match index of the follower', () => {
   const network = new Network(3);
   network.elect(1);
   network.passes = ({ to, kind }) => to !== 3 || kind !== 'append';
   network.propose(1, 'a');
   network.settle();
-  const told: number[] = [];
+  const commitsSent: number[] = [];
   network.passes = (message) => {
-    if (message.kind === 'heartbeat' && message.to === 3) told.push(message.commit);
+    if (message.kind === 'heartbeat' && message.to === 3) commitsSent.push(message.commit);
     return message.to !== 3 || message.kind !== 'append';
   };
   network.advance(300);
   assert.equal(network.raft(1).status.commitIndex, 2);
-  assert.deepEqual([...new Set(told)], [1]);
+  assert.deepEqual([...new Set(commitsSent)], [1]);
 });
 
-/** A word of its own for each commit, and its answer, were half of all messages under load. */
-test('followers hear of a commit with the next entries, or a little later, or at once where one of them is asked to read', () => {
+/** A separate message and reply for each commit would make up half of all messages under load. */
+test('followers learn of a commit with the next append, after a short delay, or immediately for a follower read', () => {
   const network = new Network(3, { settings: { commitNoticeMs: 20 } });
   network.elect(1);
   network.advance(50);
   network.sent.clear();
-  for (const word of ['a', 'b', 'c']) {
-    network.propose(1, word);
+  for (const value of ['a', 'b', 'c']) {
+    network.propose(1, value);
     network.settle();
   }
   assert.equal(network.raft(1).status.commitIndex, 4);
-  assert.equal(network.raft(2).status.commitIndex, 3, 'what came with the entry after it');
+  assert.equal(network.raft(2).status.commitIndex, 3, 'the commit index came with the next entry');
   assert.equal(network.sent.get('append'), 6, 'one for each entry and follower');
   network.advance(40);
   assert.equal(network.raft(2).status.commitIndex, 4);
@@ -39,10 +42,10 @@ test('followers hear of a commit with the next entries, or a little later, or at
   network.settle();
   network.raft(2).readIndex(7, network.nowMs);
   network.settle();
-  assert.equal(network.raft(2).status.commitIndex, 5, 'it could not answer before it knows');
+  assert.equal(network.raft(2).status.commitIndex, 5, 'a follower read needs the current commit index');
 });
 
-test('a follower lacking everything is found by terms, not entry by entry', () => {
+test('a follower that is far behind catches up without probing entry by entry', () => {
   const network = new Network(3);
   network.elect(1);
   network.passes = ({ to }) => to !== 3;
@@ -57,18 +60,18 @@ test('a follower lacking everything is found by terms, not entry by entry', () =
   assert(network.sent.get('append')! < 20);
 });
 
-test('appends are sent ahead within a window of bytes, and answers let more go', () => {
+test('appends are pipelined within a byte window, which replies free up', () => {
   const network = new Network(2, { settings: { inflightBytesMax: 1000, appendBytesMax: 200 } });
   network.elect(1);
   for (let count = 0; count < 50; count++) network.propose(1, 'x'.repeat(100));
-  network.scheduler([1]);
-  const flying = network.wire.filter(({ message }) => message.kind === 'append').length;
-  assert(flying > 1 && flying < 15, `${flying} in flight`);
+  network.processReady([1]);
+  const inFlight = network.wire.filter(({ message }) => message.kind === 'append').length;
+  assert(inFlight > 1 && inFlight < 15, `${inFlight} in flight`);
   network.settle();
   assert.equal(network.raft(1).status.commitIndex, 51);
 });
 
-test('a window lost in silence is found out by a heartbeat', () => {
+test('a heartbeat detects that a window of appends was lost', () => {
   const network = new Network(3, { settings: { inflightBytesMax: 1000, appendBytesMax: 200 } });
   network.elect(1);
   network.passes = ({ to, kind }) => to !== 3 || kind !== 'append';
@@ -79,7 +82,7 @@ test('a window lost in silence is found out by a heartbeat', () => {
   assert.equal(network.member(3).machine.appliedIndex, 51);
 });
 
-test('stale answers move nothing back', () => {
+test('stale replies do not move progress backward', () => {
   const network = new Network(3);
   network.elect(1);
   network.propose(1, 'a');
@@ -99,12 +102,12 @@ test('stale answers move nothing back', () => {
   assert.equal(network.raft(1).ready(), undefined);
 });
 
-test('an answer to a leadership that is over, met by the next one of the same leader, asks for no snapshot', () => {
+test('a reply to an append from an earlier term of the same leader does not trigger a snapshot', () => {
   const network = new Network(3);
   network.elect(1);
   network.propose(1, 'a');
   network.settle();
-  // An append of term 1 is still on its way to 2 when 1, who lost its leadership, leads again.
+  // An append of term 1 is still in flight to member 2 when member 1 loses and regains leadership.
   const late = {
     kind: 'append',
     from: 1,
@@ -129,7 +132,7 @@ test('an answer to a leadership that is over, met by the next one of the same le
   assert.equal(network.raft(1).peers.find(({ id }) => id === 2)!.state, 'replicate');
 });
 
-test('a broken stream makes the leader probe, and the group goes on', () => {
+test('a broken stream puts the follower into the probe state, and replication resumes', () => {
   const network = new Network(3);
   network.elect(1);
   network.raft(1).unreachable(2, network.nowMs);
@@ -140,7 +143,7 @@ test('a broken stream makes the leader probe, and the group goes on', () => {
   assert.equal(network.member(2).machine.appliedIndex, 2);
 });
 
-test('memory is bounded: older entries are loaded from the log on disk', () => {
+test('entries that were evicted from memory are loaded from disk', () => {
   const network = new Network(3, { settings: { memoryBytesMax: 1000, appendBytesMax: 300 } });
   network.elect(1);
   network.passes = ({ to }) => to !== 3;
@@ -154,7 +157,7 @@ test('memory is bounded: older entries are loaded from the log on disk', () => {
   assert.equal(network.sent.get('snapshot'), undefined);
 });
 
-test('limits: a proposal too large, a tail too long; one always fits an empty tail, the no-op always', () => {
+test('proposals are rejected if too large or if too much is uncommitted, but one always fits', () => {
   const settings = { proposalBytesMax: 100, uncommittedBytesMax: 50 };
   const network = new Network(3, { settings });
   network.elect(1);
@@ -166,11 +169,11 @@ test('limits: a proposal too large, a tail too long; one always fits an empty ta
   network.settle();
   network.passes = () => true;
   network.advance(300);
-  assert.equal(network.propose(1, 'x').kind, 'accepted', 'what was committed counts no more');
+  assert.equal(network.propose(1, 'x').kind, 'accepted', 'committed entries no longer count');
   assert.deepEqual(network.propose(2, 'x'), { kind: 'rejected', reason: 'notLeader' });
 });
 
-test('a follower whose state machine lags takes no more than it can hold, and catches up', () => {
+test('a follower whose state machine lags limits the entries that it accepts, and catches up later', () => {
   const network = new Network(3, { settings: { memoryBytesMax: 2000, inflightBytesMax: 1000 } });
   network.elect(1);
   network.member(3).applies = false;

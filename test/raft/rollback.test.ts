@@ -1,9 +1,12 @@
-/** Members whose disks were rolled back: their votes can't lose committed entries, and a loss that happened anyway is reported. */
+/**
+ * Members whose disks were rolled back: their votes can't lose committed entries, and a loss that happened
+ * anyway is reported.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
-import { append, core, entry } from './core.js';
-import { Network, plain } from './network.js';
+import { append, createRaft, entry } from './core.js';
+import { Network, simpleConfiguration } from './network.js';
 
 /** Takes a snapshot of a member's disk. The returned function restarts the member from it. */
 function snapshotOf(network: Network, id: number): () => void {
@@ -97,8 +100,8 @@ test('random rollbacks and outages lose no entry that some disk still has', () =
 
 test('a leader that contradicts committed entries is reported, and gets no acknowledgement', () => {
   const log = [entry(1, 1), entry(2, 2), entry(3, 2, 'committed'), entry(4, 2, 'not yet')];
-  const follower = () => core({ hardState: { term: 2, votedFor: 0, commit: 3 } }, log);
-  const metadata = { index: 3, term: 3, configuration: plain([1, 2, 3]) };
+  const follower = () => createRaft({ hardState: { term: 2, votedFor: 0, commit: 3 } }, log);
+  const metadata = { index: 3, term: 3, configuration: simpleConfiguration([1, 2, 3]) };
   for (const [message, index] of [
     [append([entry(3, 3)], [2, 2], 3, 3), 3],
     [append([entry(3, 2, 'of a second leader')], [2, 2], 3, 2), 3],
@@ -125,7 +128,7 @@ test('a leader that contradicts committed entries is reported, and gets no ackno
 
 test('a later term below the compacted part of the log is a conflict, too', () => {
   const log = { compactedIndex: 10, compactedTerm: 2, terms: [], lastIndex: 10, entries: [] };
-  const raft = core({ log, appliedIndex: 10, hardState: { term: 2, votedFor: 0, commit: 10 } });
+  const raft = createRaft({ log, appliedIndex: 10, hardState: { term: 2, votedFor: 0, commit: 10 } });
   raft.step(append([entry(6, 2), entry(7, 3)], [5, 1], 7, 3), 0);
   assert.equal(raft.ready()!.conflictIndex, 7);
 });

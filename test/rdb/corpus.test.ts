@@ -1,4 +1,4 @@
-/** Every type of value that a Redis or Valkey ever wrote, through a file and through RESTORE. */
+/** Tests every value type that Redis or Valkey has written, both in an RDB file and through RESTORE. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
@@ -10,12 +10,12 @@ import { encodeDumpPayload } from '../../src/rdb/dump-payload.js';
 import type { RdbItem } from '../../src/rdb/file-reader.js';
 import { encodeKey, encodeSelectDatabase } from '../../src/rdb/file-writer.js';
 import { FakeSlot } from '../commands/fake-slot.js';
-import { execute, run, show, words } from '../commands/harness.js';
+import { execute, run, show, splitArgs } from '../commands/harness.js';
 import { ARRAY_VALUE, CORPUS, EMPTY, MODULE_VALUE, ODD, type Sample, TEMPLATE } from './corpus.js';
 import { rdbFile, readRdbFile } from './files.js';
 
-/** How values of each kind are looked at. */
-const READING: Readonly<Record<string, readonly string[]>> = {
+/** The commands that read a value of each type. */
+const READ_COMMANDS: Readonly<Record<string, readonly string[]>> = {
   string: ['get k'],
   list: ['lrange k 0 -1'],
   set: ['smembers k'],
@@ -26,15 +26,15 @@ const READING: Readonly<Record<string, readonly string[]>> = {
 
 function contents(slot: FakeSlot): readonly string[] {
   const kind = run(slot, 'type k').slice(1);
-  return [kind, ...(READING[kind] ?? []).map((line) => run(slot, line))].map(withoutIdleTimes);
+  return [kind, ...(READ_COMMANDS[kind] ?? []).map((line) => run(slot, line))].map(withoutIdleTimes);
 }
 
-/** How long ago an entry was delivered. */
+/** Removes the idle times of pending stream entries. */
 function withoutIdleTimes(text: string): string {
   return text.replace(/(\["\d+-\d+", "\w*"), :\d+/g, '$1');
 }
 
-function made(lines: readonly string[]): readonly string[] {
+function fromCommands(lines: readonly string[]): readonly string[] {
   const slot = new FakeSlot(1000);
   for (const line of lines) assert.doesNotMatch(run(slot, line), /^-/, line);
   return contents(slot);
@@ -51,35 +51,35 @@ function itemsOf(file: Buffer, chunkBytes = file.length): readonly RdbItem[] {
   return items;
 }
 
-/** As an import does it. */
+/** Loads the items as an import does. */
 function imported(items: readonly RdbItem[]): readonly string[] {
   const slot = new FakeSlot(1000);
   const value = new ValueCommands(false);
-  const tell = (commands: Iterable<Command>): void => {
+  const executeAll = (commands: Iterable<Command>): void => {
     for (const argv of commands) {
       const reply = show(execute(slot, argv.map(wordBytes)));
       assert.doesNotMatch(reply, /^-/, String(argv[0]));
     }
   };
   for (const item of items) {
-    if (item.kind === 'key') tell(value.begin(item.key, item.expireAtMs));
-    if (item.kind === 'part') tell(value.add(item.part));
-    if (item.kind === 'valueEnd') tell(value.end());
+    if (item.kind === 'key') executeAll(value.begin(item.key, item.expireAtMs));
+    if (item.kind === 'part') executeAll(value.add(item.part));
+    if (item.kind === 'valueEnd') executeAll(value.end());
   }
   return contents(slot);
 }
 
-function restored({ value, isValkeys }: Sample, rules?: number): readonly string[] {
+function restored({ value, isValkeys }: Sample, featureLevel?: number): readonly string[] {
   const slot = new FakeSlot(1000);
-  if (rules !== undefined) slot.rules = rules;
+  if (featureLevel !== undefined) slot.featureLevel = featureLevel;
   const payload = encodeDumpPayload([value], isValkeys ? 80 : 15);
-  const reply = show(execute(slot, [...words('restore k 0'), payload]));
+  const reply = show(execute(slot, [...splitArgs('restore k 0'), payload]));
   return reply === '+OK' ? contents(slot) : [reply];
 }
 
 for (const sample of [...CORPUS, ...ODD]) {
   test(`type ${sample.value[0]}, ${sample.name}: from a file and by RESTORE`, async () => {
-    const expected = made(sample.same);
+    const expected = fromCommands(sample.same);
     const file = await fileOf(sample.isValkeys === true, sample.value);
     assert.deepEqual(imported(itemsOf(file)), expected);
     if (file.length < 5000) assert.deepEqual(imported(itemsOf(file, 1)), expected);
@@ -87,17 +87,18 @@ for (const sample of [...CORPUS, ...ODD]) {
   });
 }
 
-test('nodes that know less apply RESTORE as they did, also when they know more by now', () => {
+test('RESTORE at an older feature level keeps its old behavior, even on an upgraded node', () => {
   const [shortLength, , ...odd] = ODD;
-  const news = [...CORPUS.filter(({ value }) => value[0]! > 25), ...odd];
-  for (const sample of news) assert.deepEqual(restored(sample, 5), ['-ERR Bad data format'], sample.name);
+  const newerSamples = [...CORPUS.filter(({ value }) => value[0]! > 25), ...odd];
+  for (const sample of newerSamples)
+    assert.deepEqual(restored(sample, 5), ['-ERR Bad data format'], sample.name);
   for (const sample of CORPUS.filter(({ value }) => value[0]! <= 25))
-    assert.deepEqual(restored(sample, 5), made(sample.same), sample.name);
-  // Misread, but alike by all.
+    assert.deepEqual(restored(sample, 5), fromCommands(sample.same), sample.name);
+  // The value is misread, but in the same way on every replica.
   assert.match(restored(shortLength!, 5).join(), /z", "98"]$/);
 });
 
-test('collections without elements are told, and passed over', async () => {
+test('empty collections are reported and skipped', async () => {
   for (const value of EMPTY) {
     const kinds = itemsOf(await fileOf(false, value), 1).map(({ kind }) => kind);
     assert.deepEqual(kinds, ['database', 'empty', 'end'], `type ${value[0]}`);
@@ -105,14 +106,14 @@ test('collections without elements are told, and passed over', async () => {
   }
 });
 
-test('what Talus has not is passed over, and named', async () => {
+test('unsupported values are reported and skipped', async () => {
   const kinds = async (value: Buffer): Promise<readonly string[]> =>
     itemsOf(await fileOf(false, value), 1).map(({ kind }) => kind);
   assert.deepEqual(await kinds(MODULE_VALUE), ['database', 'module', 'end']);
   assert.deepEqual(await kinds(ARRAY_VALUE), ['database', 'array', 'end']);
 });
 
-test('each other type is refused with the name of its key', async () => {
+test('any other type is rejected with the name of its key', async () => {
   const known = new Set([...CORPUS.map(({ value }) => value[0]!), 7, 28]);
   for (let type = 0; type <= 200; type++) {
     if (known.has(type)) continue;

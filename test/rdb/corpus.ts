@@ -1,28 +1,32 @@
 /**
- * A value of every type that Redis up to 8.10 and Valkey up to 9.1 write, byte by byte from what is known of the formats, and the commands that make
- * the same value. No code of src writes any of it but lengths and plain strings: an error there can't hide here.
+ * A sample value of every type that Redis up to 8.10 and Valkey up to 9.1 write, with the commands that
+ * create the same value. The bytes are built by hand from the format descriptions. Only lengths and plain
+ * strings use the encoder in src/, so that its bugs cannot hide here.
  */
 
 import { writeLength, writeString } from '../../src/rdb/strings.js';
 import { ByteWriter } from '../../src/util/bytes.js';
-import { oldValue } from './old-layouts.js';
+import { encodeLegacyValue } from './old-layouts.js';
 
 export interface Sample {
   readonly name: string;
-  /** Begins with the type. */
+  /** The encoded value, starting with its type byte. */
   readonly value: Buffer;
-  /** Lines of commands that make the same under the key `k`. */
+  /** The commands that create the same value under the key `k`. */
   readonly same: readonly string[];
   readonly isValkeys?: boolean;
-  /** Names of fields stand elsewhere in the file, so that no DUMP has it. */
+  /** The field names are stored elsewhere in the file, so DUMP cannot contain this type. */
   readonly onlyInFiles?: boolean;
 }
 
-type Word = string | number | bigint;
+type Element = string | number | bigint;
 
-const text = (word: Word): Buffer => Buffer.from(String(word), 'latin1');
+const text = (item: Element): Buffer => Buffer.from(String(item), 'latin1');
 
-/** `parts`: bytes as they are, lengths, and strings with their lengths before them. */
+/**
+ * Concatenates the parts. A Buffer is copied, a number is encoded as a length, and a string gets a length
+ * prefix.
+ */
 export function bytesOf(...parts: readonly (Buffer | number | string)[]): Buffer {
   const out = new ByteWriter();
   for (const part of parts) {
@@ -34,7 +38,7 @@ export function bytesOf(...parts: readonly (Buffer | number | string)[]): Buffer
 }
 
 const LONG = 'long_'.repeat(200);
-const LIST: readonly Word[] = [
+const LIST: readonly Element[] = [
   'first',
   1,
   -100,
@@ -46,8 +50,8 @@ const LIST: readonly Word[] = [
   'last',
 ];
 const NUMBERS = [-5, 7, 300];
-const SCORED: readonly Word[] = ['a', '-1.5', 'b', 2, 'c', '3e300'];
-const FIELDS: readonly Word[] = ['name', 'value', 'number', 12_345, 'text', 'y'.repeat(300)];
+const SCORED: readonly Element[] = ['a', '-1.5', 'b', 2, 'c', '3e300'];
+const FIELDS: readonly Element[] = ['name', 'value', 'number', 12_345, 'text', 'y'.repeat(300)];
 const LATER_MS = 4_102_444_800_000;
 
 const RPUSH = [`rpush k ${LIST.join(' ')}`];
@@ -57,16 +61,16 @@ const ZADD = ['zadd k -1.5 a 2 b 3e300 c'];
 const HSET = [`hset k ${FIELDS.join(' ')}`];
 const HPEXPIREAT = [...HSET, `hpexpireat k ${LATER_MS} fields 1 number`];
 
-/** Numbers in the shortest of the six forms that there are. */
-function listpackElement(word: Word): Buffer {
-  if (typeof word === 'string') {
-    const bytes = text(word);
+/** Encodes a listpack element. Numbers use the shortest of the six integer encodings. */
+function listpackElement(item: Element): Buffer {
+  if (typeof item === 'string') {
+    const bytes = text(item);
     const { length } = bytes;
     if (length < 64) return Buffer.concat([Buffer.of(0x80 | length), bytes]);
     if (length < 4096) return Buffer.concat([Buffer.of(0xe0 | (length >> 8), length & 255), bytes]);
     return Buffer.concat([Buffer.of(0xf0), littleEndian(BigInt(length), 4), bytes]);
   }
-  const value = BigInt(word);
+  const value = BigInt(item);
   if (value >= 0n && value < 128n) return Buffer.of(Number(value));
   if (BigInt.asIntN(13, value) === value)
     return Buffer.of(0xc0 | Number((value >> 8n) & 31n), Number(value & 255n));
@@ -87,7 +91,10 @@ function littleEndian(value: bigint, bytes: number): Buffer {
   return out.subarray(0, bytes);
 }
 
-/** `bytes`: how many it takes, seven bits in each, all but the first marked. */
+/**
+ * Encodes an element's back length in `bytes` bytes of seven bits each. All bytes but the first have the high
+ * bit set.
+ */
 function backLength(length: number, bytes: number): Buffer {
   return Buffer.from(
     Array.from({ length: bytes }, (_, at) => {
@@ -97,24 +104,27 @@ function backLength(length: number, bytes: number): Buffer {
   );
 }
 
-/** `isShort`: as Redis 8.8.0 to 8.10.3 write lengths of which all bits are ones. */
-export function listpack(words: readonly Word[], isShort = false): Buffer {
-  const elements = words.map((word) => {
-    const element = listpackElement(word);
+/**
+ * Encodes a listpack. With `isShort`, back lengths whose bits are all ones are written as Redis 8.8.0 to
+ * 8.10.3 write them.
+ */
+export function listpack(items: readonly Element[], isShort = false): Buffer {
+  const elements = items.map((item) => {
+    const element = listpackElement(item);
     const { length } = element;
-    const most = isShort ? 16_383 : 16_382;
-    return Buffer.concat([element, backLength(length, length < 128 ? 1 : length <= most ? 2 : 3)]);
+    const twoByteMax = isShort ? 16_383 : 16_382;
+    return Buffer.concat([element, backLength(length, length < 128 ? 1 : length <= twoByteMax ? 2 : 3)]);
   });
   const body = Buffer.concat(elements);
   return Buffer.concat([
     littleEndian(BigInt(body.length + 7), 4),
-    littleEndian(BigInt(words.length), 2),
+    littleEndian(BigInt(items.length), 2),
     body,
     Buffer.of(255),
   ]);
 }
 
-const packed = (words: readonly Word[]): string => listpack(words).toString('latin1');
+const packed = (items: readonly Element[]): string => listpack(items).toString('latin1');
 
 function double(value: number): Buffer {
   const out = Buffer.alloc(8);
@@ -131,7 +141,10 @@ function id(ms: number, sequence: number): Buffer {
   return out;
 }
 
-/** Three entries of which one is deleted, and a group that has read two and been told of one; in 27 another one was given back. */
+/**
+ * Encodes a stream with three entries, one of them deleted, and a consumer group that has read two and
+ * acknowledged one. In type 27, another entry was released with XNACK.
+ */
 function stream(type: 15 | 19 | 21 | 26 | 27, count = 2): Buffer {
   const entries = listpack([
     2,
@@ -184,7 +197,7 @@ const XADD = [
 ];
 const STREAM = [...XADD, 'xreadgroup group group reader streams k >', 'xack k group 5-2 6-6'];
 
-/** What was deleted before counts for nothing. */
+/** The oldest stream format does not count deleted entries. */
 const UNCOUNTED = ['xsetid k 6-6 entriesadded 2 maxdeletedid 0-0', 'xgroup setid k group 6-6 entriesread 2'];
 
 function template(
@@ -197,10 +210,10 @@ function template(
 
 const NAMES = FIELDS.filter((_, at) => at % 2 === 0).map(String);
 const VALUES = FIELDS.filter((_, at) => at % 2 === 1);
-/** What stands before the keys in a file: the names under the number 9. */
+/** The template record that precedes the keys in a file. It defines the field names of template 9. */
 export const TEMPLATE = bytesOf(Buffer.of(242), 9, NAMES.length, ...NAMES);
 
-const withTimes = (never: string | number): Word[] =>
+const withTimes = (never: string | number): Element[] =>
   NAMES.flatMap((name, at) => [name, VALUES[at]!, name === 'number' ? LATER_MS : never]);
 
 export const CORPUS: readonly Sample[] = [
@@ -214,25 +227,25 @@ export const CORPUS: readonly Sample[] = [
     value: Buffer.of(0, 0x81, 0, 0, 0, 0, 0, 0, 0, 1, 97),
     same: ['set k a'],
   },
-  { name: 'a list', value: oldValue(1, LIST.map(text)), same: RPUSH },
+  { name: 'a list', value: encodeLegacyValue(1, LIST.map(text)), same: RPUSH },
   { name: 'a set', value: bytesOf(Buffer.of(2), LIST.length, ...LIST.map(String)), same: SADD },
-  { name: 'a sorted set as text', value: oldValue(3, SCORED.map(text)), same: ZADD },
+  { name: 'a sorted set as text', value: encodeLegacyValue(3, SCORED.map(text)), same: ZADD },
   { name: 'a hash', value: bytesOf(Buffer.of(4), 3, ...FIELDS.map(String)), same: HSET },
   {
     name: 'a sorted set',
     value: bytesOf(Buffer.of(5), 3, 'a', double(-1.5), 'b', double(2), 'c', double(3e300)),
     same: ZADD,
   },
-  { name: 'a zipmap', value: oldValue(9, FIELDS.map(text)), same: HSET },
-  { name: 'a list as ziplist', value: oldValue(10, LIST.map(text)), same: RPUSH },
+  { name: 'a zipmap', value: encodeLegacyValue(9, FIELDS.map(text)), same: HSET },
+  { name: 'a list as ziplist', value: encodeLegacyValue(10, LIST.map(text)), same: RPUSH },
   {
     name: 'an intset',
     value: bytesOf(Buffer.of(11), Buffer.of(14, 2, 0, 0, 0, 3, 0, 0, 0, 0xfb, 0xff, 7, 0, 0x2c, 1)),
     same: SADD_NUMBERS,
   },
-  { name: 'a sorted set as ziplist', value: oldValue(12, SCORED.map(text)), same: ZADD },
-  { name: 'a hash as ziplist', value: oldValue(13, FIELDS.map(text)), same: HSET },
-  { name: 'ziplists', value: oldValue(14, LIST.map(text)), same: RPUSH },
+  { name: 'a sorted set as ziplist', value: encodeLegacyValue(12, SCORED.map(text)), same: ZADD },
+  { name: 'a hash as ziplist', value: encodeLegacyValue(13, FIELDS.map(text)), same: HSET },
+  { name: 'ziplists', value: encodeLegacyValue(14, LIST.map(text)), same: RPUSH },
   { name: 'a stream of Redis 5', value: stream(15), same: [...STREAM, ...UNCOUNTED] },
   { name: 'a hash as listpack', value: bytesOf(Buffer.of(16), packed(FIELDS)), same: HSET },
   { name: 'a sorted set as listpack', value: bytesOf(Buffer.of(17), packed(SCORED)), same: ZADD },
@@ -322,7 +335,7 @@ export const CORPUS: readonly Sample[] = [
   },
 ];
 
-/** What versions with errors wrote, and Redis reads. */
+/** Values that buggy versions wrote, and that Redis still reads. */
 export const ODD: readonly Sample[] = [
   {
     name: 'an element of 16,378 bytes of Redis 8.8',
@@ -342,7 +355,7 @@ export const ODD: readonly Sample[] = [
   { name: 'a stream with a wrong count', value: stream(21, 7), same: STREAM },
 ];
 
-/** By type: the kinds of collections that may be empty. */
+/** An empty collection of each type that can be empty. */
 export const EMPTY: readonly Buffer[] = [
   ...[1, 2, 3, 4, 5].map((type) => Buffer.of(type, 0)),
   ...[16, 17, 20].map((type) => bytesOf(Buffer.of(type), packed([]))),
@@ -350,7 +363,7 @@ export const EMPTY: readonly Buffer[] = [
   bytesOf(Buffer.of(18), 1, 2, packed([])),
 ];
 
-/** Of a module, and an array of Redis 8.8. */
+/** A module value, and an array of Redis 8.8. */
 export const MODULE_VALUE = Buffer.concat([
   Buffer.of(7, 0x81, ...new Array(8).fill(0)),
   bytesOf(5, 'its data', 0),

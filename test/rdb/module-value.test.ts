@@ -1,4 +1,7 @@
-/** Values of Redis' modules: read from any split of their bytes, kept as keys, written as they came; damage and strangers are refused. */
+/**
+ * Tests Redis module values: they are read with any chunking, stored as keys and dumped unchanged. Corrupt
+ * values and unknown modules are rejected.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { argToBuffer } from '../../src/import-export/client/command-encoding.js';
@@ -14,8 +17,8 @@ import type { ModuleElement } from '../../src/rdb/value.js';
 import { writeValue } from '../../src/rdb/write-value.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { FakeSlot } from '../commands/fake-slot.js';
-import { execute, run, show, words } from '../commands/harness.js';
-import { WholeSlot } from '../conformance/whole-slot.js';
+import { execute, run, show, splitArgs } from '../commands/harness.js';
+import { InMemorySlot } from '../conformance/in-memory-slot.js';
 
 const WIDTH = 1000;
 const DEPTH = 3;
@@ -30,15 +33,15 @@ function sketch(...elements: readonly ModuleElement[]): Buffer {
   return encodeDumpPayload(writeValue({ kind: 'module', module: 'CMSk-TYPE', version: 0, elements }));
 }
 
-const SOUND = [WIDTH, DEPTH, 2n ** 60n].map(integerElement);
+const VALID_HEADER = [WIDTH, DEPTH, 2n ** 60n].map(integerElement);
 
 function restored(payload: Buffer, slot = new FakeSlot(1000)): string {
-  return show(execute(slot, [...words('restore k 0'), payload]));
+  return show(execute(slot, [...splitArgs('restore k 0'), payload]));
 }
 
-test('a restored value is a key like any other, and is dumped as it came', () => {
+test('a restored value behaves like any other key, and is dumped unchanged', () => {
   const slot = new FakeSlot(1000);
-  const payload = sketch(...SOUND, stringElement(counters()));
+  const payload = sketch(...VALID_HEADER, stringElement(counters()));
   assert.equal(restored(payload, slot), '+OK');
   assert.equal(run(slot, 'type k'), '+CMSk-TYPE');
   assert.equal(run(slot, 'object encoding k'), '"raw"');
@@ -53,35 +56,35 @@ test('a restored value is a key like any other, and is dumped as it came', () =>
   assert.equal(run(slot, 'dump k2'), show({ kind: 'bulk', bytes: payload }));
 });
 
-test('what Redis would not load is refused, and leaves nothing', () => {
+test('a value that Redis would not load is rejected and creates no key', () => {
   const slot = new FakeSlot(1000);
   const ids = [
     ['another module', 0x41],
     ['a later encoding', 1],
   ] as const;
   for (const [reason, change] of ids) {
-    const { value } = decodeDumpPayload(sketch(...SOUND, stringElement(counters())))!;
+    const { value } = decodeDumpPayload(sketch(...VALID_HEADER, stringElement(counters())))!;
     const other = Buffer.from(value);
-    // The id's last byte: behind the type and the mark of a long number.
+    // The last byte of the module ID, after the type byte and the 64-bit length marker.
     other[9]! += change;
     assert.equal(restored(encodeDumpPayload([other]), slot), '-ERR Bad data format', reason);
   }
   const bytes = counters();
   const broken: readonly (readonly ModuleElement[])[] = [
     [],
-    SOUND,
-    [...SOUND, stringElement(bytes.subarray(1))],
-    [...SOUND, stringElement(bytes), integerElement(1)],
+    VALID_HEADER,
+    [...VALID_HEADER, stringElement(bytes.subarray(1))],
+    [...VALID_HEADER, stringElement(bytes), integerElement(1)],
     [integerElement(0), integerElement(0), integerElement(0), stringElement(Buffer.alloc(0))],
     [integerElement(2n ** 63n), integerElement(2), integerElement(0), stringElement(bytes)],
-    [{ kind: 'double', value: WIDTH }, ...SOUND.slice(1), stringElement(bytes)],
+    [{ kind: 'double', value: WIDTH }, ...VALID_HEADER.slice(1), stringElement(bytes)],
   ];
   for (const elements of broken) assert.equal(restored(sketch(...elements), slot), '-ERR Bad data format');
   assert.equal(run(slot, 'exists k'), ':0');
 });
 
-test('in a file the value has its place among others, however the bytes are cut', async () => {
-  const { value } = decodeDumpPayload(sketch(...SOUND, stringElement(counters())))!;
+test('a module value in an RDB file is read with any chunking', async () => {
+  const { value } = decodeDumpPayload(sketch(...VALID_HEADER, stringElement(counters())))!;
   async function* items(): AsyncGenerator<Buffer> {
     yield encodeFileHeader({});
     yield* encodeKey(Buffer.from('sketch'), 5000, value);
@@ -101,7 +104,7 @@ test('in a file the value has its place among others, however the bytes are cut'
     const elements = found.flatMap((item) =>
       item.kind === 'part' && item.part.kind === 'module' ? item.part.elements : [],
     );
-    assert.deepEqual(elements, [...SOUND, stringElement(counters())]);
+    assert.deepEqual(elements, [...VALID_HEADER, stringElement(counters())]);
     assert.deepEqual(
       found
         .filter(({ kind }) => kind === 'key' || kind === 'end')
@@ -111,8 +114,8 @@ test('in a file the value has its place among others, however the bytes are cut'
   }
 });
 
-test('an import brings it as one command, and refuses what the target would not take', async () => {
-  const { value } = decodeDumpPayload(sketch(...SOUND, stringElement(counters())))!;
+test('an import sends the value as one command, and rejects it if it is too large for the target', async () => {
+  const { value } = decodeDumpPayload(sketch(...VALID_HEADER, stringElement(counters())))!;
   async function* items(): AsyncGenerator<Buffer> {
     yield encodeFileHeader({});
     yield* encodeKey(Buffer.from('sketch'), 5000, value);
@@ -146,17 +149,17 @@ test('an import brings it as one command, and refuses what the target would not 
 });
 
 test('a large filter is imported in chunks, bit for bit', () => {
-  const slot = new WholeSlot(1000);
-  const ask = (argv: readonly Buffer[]): Reply => {
+  const slot = new InMemorySlot(1000);
+  const mustExecute = (argv: readonly Buffer[]): Reply => {
     const reply = slot.execute(argv);
     assert.notEqual(reply.kind, 'error', `${argv[0]}: ${show(reply)}`);
     return reply;
   };
-  ask(words('bf.reserve bf 0.01 15000000'));
-  ask(words('cf.reserve cf 20000000'));
+  mustExecute(splitArgs('bf.reserve bf 0.01 15000000'));
+  mustExecute(splitArgs('cf.reserve cf 20000000'));
   for (const key of ['bf', 'cf']) {
-    for (let i = 0; i < 200; i++) ask(words(`${key}.add ${key} ${i}`));
-    const dumped = ask(words(`dump ${key}`));
+    for (let i = 0; i < 200; i++) mustExecute(splitArgs(`${key}.add ${key} ${i}`));
+    const dumped = mustExecute(splitArgs(`dump ${key}`));
     assert.ok(dumped.kind === 'bulk');
     const commands = new ValueCommands(false);
     const argvs = [...commands.begin(Buffer.from(`new-${key}`), undefined)];
@@ -164,8 +167,8 @@ test('a large filter is imported in chunks, bit for bit', () => {
     for (let part = next(); part !== undefined; part = next()) argvs.push(...commands.add(part));
     argvs.push(...commands.end());
     assert.equal(argvs[0]![0], `${key.toUpperCase()}.LOADCHUNK`);
-    for (const argv of argvs) ask(argv.map(argToBuffer));
-    const copied = ask(words(`dump new-${key}`));
+    for (const argv of argvs) mustExecute(argv.map(argToBuffer));
+    const copied = mustExecute(splitArgs(`dump new-${key}`));
     assert.ok(copied.kind === 'bulk' && copied.bytes.equals(dumped.bytes), key);
   }
 });

@@ -1,5 +1,6 @@
 /**
- * Values as Redis 2.2 to 6.2 wrote them, which no Redis of today writes: for those who read them.
+ * Encodes values in the formats of Redis 2.2 to 6.2, which current versions no longer write. Tests use them
+ * to check the readers of those formats.
  */
 
 import { writeLength, writeString } from '../../src/rdb/strings.js';
@@ -7,8 +8,8 @@ import { ByteWriter } from '../../src/util/bytes.js';
 
 export type Elements = readonly Buffer[];
 
-/** By the number that such a value begins with; of hashes and sorted sets the elements come in pairs. */
-export function oldValue(type: number, elements: Elements): Buffer {
+/** Encodes a value of the given RDB type. For hashes and sorted sets, the elements come in pairs. */
+export function encodeLegacyValue(type: number, elements: Elements): Buffer {
   const out = new ByteWriter().u8(type);
   switch (type) {
     case 1:
@@ -44,9 +45,9 @@ function writeTextScore(out: ByteWriter, score: string): void {
 
 function writeNodes(out: ByteWriter, elements: Elements): void {
   const half = Math.ceil(elements.length / 2);
-  const parts = [elements.slice(0, half), elements.slice(half)].filter((part) => part.length > 0);
-  writeLength(out, parts.length);
-  for (const part of parts) writeString(out, ziplist(part));
+  const nodes = [elements.slice(0, half), elements.slice(half)].filter((part) => part.length > 0);
+  writeLength(out, nodes.length);
+  for (const part of nodes) writeString(out, ziplist(part));
 }
 
 function ziplist(elements: Elements): Buffer {
@@ -99,7 +100,7 @@ function ziplistInteger(value: bigint): Buffer {
   return out.subarray(0, 1 + bytes);
 }
 
-/** Every value leaves three bytes behind it unused. */
+/** Encodes a zipmap, with three unused bytes after each value. */
 function zipmap(elements: Elements): Buffer {
   const entries = elements.flatMap((element, at) => {
     const length =

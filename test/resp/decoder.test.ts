@@ -1,4 +1,4 @@
-/** Replies out of bytes: the exact inverse of the encoder, and safe against bytes that are none. */
+/** Tests the reply decoder: it is the exact inverse of the encoder, and rejects malformed input safely. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -17,14 +17,14 @@ import {
 } from '../../src/resp/reply.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { FormatError } from '../../src/util/bytes.js';
-import { allCuts, byteByByte, encoded, randomCut } from './feeding.js';
+import { allChunkings, byteByByte, encoded, randomChunks } from './chunking.js';
 
-function decodeAll(pieces: readonly Buffer[], limits?: DecoderLimits): { replies: Reply[]; error?: string } {
+function decodeAll(chunks: readonly Buffer[], limits?: DecoderLimits): { replies: Reply[]; error?: string } {
   const decoder = new ReplyDecoder(limits);
   const replies: Reply[] = [];
-  for (const piece of pieces) {
+  for (const chunk of chunks) {
     try {
-      decoder.feed(Buffer.from(piece));
+      decoder.feed(Buffer.from(chunk));
       for (let reply = decoder.next(); reply !== undefined; reply = decoder.next()) replies.push(reply);
     } catch (failure) {
       if (!(failure instanceof FormatError)) throw failure;
@@ -37,7 +37,7 @@ function decodeAll(pieces: readonly Buffer[], limits?: DecoderLimits): { replies
 const text = fc.string({ maxLength: 20, unit: 'grapheme' }).map((raw) => raw.replace(/[\r\n]/g, ' '));
 const bytes = fc.uint8Array({ maxLength: 40 }).map((raw) => Buffer.from(raw));
 
-/** Plain objects, as replies are. */
+/** Generates plain objects, like real replies. */
 const record: typeof fc.record = (model: object) =>
   fc.record(model as never, { noNullPrototype: true } as never) as never;
 
@@ -70,19 +70,19 @@ const { reply: anyReply } = fc.letrec<{ reply: Reply }>((tie) => {
   return { reply: fc.oneof({ depthSize: 'small' }, scalar, aggregate) as fc.Arbitrary<Reply> };
 });
 
-test('between nodes a reply arrives exactly as it left, however it is cut', () => {
+test('a reply round-trips between nodes, with any chunking', () => {
   fc.assert(
     fc.property(fc.array(anyReply, { maxLength: 4 }), fc.nat(), (replies, seed) => {
       const wire = Buffer.concat(replies.map((reply) => encoded(reply, 'peer')));
       assert.deepEqual(decodeAll([wire]), { replies });
       assert.deepEqual(decodeAll(byteByByte(wire)), { replies });
-      assert.deepEqual(decodeAll(randomCut(wire, seededRandom(seed))), { replies });
+      assert.deepEqual(decodeAll(randomChunks(wire, seededRandom(seed))), { replies });
     }),
     { numRuns: 400 },
   );
 });
 
-test('where the protocols get different replies, each gets its own, also through another node', () => {
+test('a reply with separate RESP2 and RESP3 forms keeps both when it is forwarded', () => {
   const reply = array([
     either(integer(-1), boolean(false)),
     either(array([bulk('v')]), map([[bulk('k'), bulk('v')]])),
@@ -93,8 +93,8 @@ test('where the protocols get different replies, each gets its own, also through
   assert.equal(String(encoded(replies[0]!, 3)), '*2\r\n#f\r\n%1\r\n$1\r\nk\r\n$1\r\nv\r\n');
 });
 
-/** RESP3 has one null only; all else comes back. */
-test('RESP3 comes back as well, but for the kind of null', () => {
+/** RESP3 has only one null type. Everything else round-trips. */
+test('RESP3 round-trips, except for the kind of null', () => {
   fc.assert(
     fc.property(anyReply, (reply) => {
       const again = decodeAll([encoded(reply, 3)]).replies[0]!;
@@ -104,7 +104,7 @@ test('RESP3 comes back as well, but for the kind of null', () => {
   );
 });
 
-test('whatever RESP2 says is understood', () => {
+test('any RESP2 reply is decoded', () => {
   fc.assert(
     fc.property(anyReply, (reply) => {
       const wire = encoded(reply, 2);
@@ -116,12 +116,12 @@ test('whatever RESP2 says is understood', () => {
   );
 });
 
-test('attributes are passed over, blob errors are errors', () => {
+test('attributes are skipped, and blob errors decode as errors', () => {
   const wire = Buffer.from(
     '|1\r\n+ttl\r\n:3\r\n*2\r\n|1\r\n+a\r\n*1\r\n:1\r\n:7\r\n!7\r\nERR bad\r\n|0\r\n+OK\r\n',
   );
   const replies = [array([integer(7), { kind: 'error', text: 'ERR bad' }]), simple('OK')];
-  for (const pieces of allCuts(wire, 10)) assert.deepEqual(decodeAll(pieces), { replies });
+  for (const chunks of allChunkings(wire, 10)) assert.deepEqual(decodeAll(chunks), { replies });
 });
 
 const BROKEN = [
@@ -154,14 +154,14 @@ const BROKEN = [
 ];
 
 for (const input of BROKEN) {
-  test(`${JSON.stringify(input)} is refused, however it is cut`, () => {
-    for (const pieces of allCuts(Buffer.from(input), 5)) {
-      assert.match(decodeAll(pieces).error ?? 'accepted', /^reply: /);
+  test(`rejects ${JSON.stringify(input)}, with any chunking`, () => {
+    for (const chunks of allChunkings(Buffer.from(input), 5)) {
+      assert.match(decodeAll(chunks).error ?? 'accepted', /^reply: /);
     }
   });
 }
 
-test('nesting, lines, elements and the whole reply are bounded', () => {
+test('nesting depth, line length and reply size are limited', () => {
   const limits = { ...DEFAULT_DECODER_LIMITS, nestingMax: 4, lineBytesMax: 20, replyBytesMax: 400 };
   const nested = (depth: number): Buffer => Buffer.from(`${'*1\r\n'.repeat(depth)}:1\r\n`);
   assert.equal(decodeAll([nested(4)], limits).error, undefined);
@@ -174,7 +174,7 @@ test('nesting, lines, elements and the whole reply are bounded', () => {
   );
 });
 
-test('mutated replies end in replies or a FormatError, alike for every cut', () => {
+test('mutated replies decode or throw FormatError, with the same result for any chunking', () => {
   const corpus = [
     encoded(array([integer(1), bulk('abc'), NULL, array([simple('x')])]), 3),
     Buffer.from('%2\r\n+a\r\n:1\r\n+b\r\n,1.5\r\n~1\r\n#t\r\n=6\r\ntxt:hi\r\n|1\r\n+a\r\n+b\r\n_\r\n'),
@@ -187,18 +187,18 @@ test('mutated replies end in replies or a FormatError, alike for every cut', () 
     for (let count = 1 + random.below(4); count > 0; count--) {
       wire[random.below(wire.length)] = alphabet[random.below(alphabet.length)]!;
     }
-    const whole = decodeAll([wire]);
-    assert.deepEqual(decodeAll(byteByByte(wire)), whole);
-    assert.deepEqual(decodeAll(randomCut(wire, random)), whole);
+    const expected = decodeAll([wire]);
+    assert.deepEqual(decodeAll(byteByByte(wire)), expected);
+    assert.deepEqual(decodeAll(randomChunks(wire, random)), expected);
   }
 });
 
-test('a double that is spelled at length counts towards what a reply may take, however it is cut', () => {
+test('a long double counts toward the reply size limit, with any chunking', () => {
   const spelled = Buffer.from(`,0.${'0'.repeat(300)}1\r\n`);
-  for (const cut of [1, 100, spelled.length]) {
+  for (const splitAt of [1, 100, spelled.length]) {
     const decoder = new ReplyDecoder({ ...DEFAULT_DECODER_LIMITS, replyBytesMax: 200 });
-    decoder.feed(spelled.subarray(0, cut));
-    decoder.feed(spelled.subarray(cut));
+    decoder.feed(spelled.subarray(0, splitAt));
+    decoder.feed(spelled.subarray(splitAt));
     assert.throws(() => decoder.next(), /size exceeds 200 bytes/);
   }
 });

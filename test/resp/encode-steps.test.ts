@@ -1,4 +1,7 @@
-/** Large replies leave in steps: the same bytes, large strings without a copy, and nobody behind them waits for all of it. */
+/**
+ * Tests incremental encoding of large replies. It must produce the same bytes, avoid copying large strings,
+ * and not delay other clients.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -8,22 +11,22 @@ import { FairScheduler } from '../../src/resp/fair-scheduler.js';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { array, bulk, integer, map, pairs, type Reply, simple } from '../../src/resp/reply.js';
 import { ReplyWriter } from '../../src/resp/writer.js';
+import { encoded } from './chunking.js';
 import { FakeStream } from './fake-stream.js';
-import { encoded } from './feeding.js';
 
 const DIALECTS: readonly Dialect[] = [2, 3, 'peer'];
 
 function stepwise(reply: Reply, dialect: Dialect): Buffer[] {
   const out = new ReplyWriter();
-  const pieces: Buffer[] = [];
-  for (const handedOn of encodeIncrementally(reply, dialect, out)) {
-    pieces.push(out.take());
-    if (handedOn !== undefined) pieces.push(handedOn);
+  const chunks: Buffer[] = [];
+  for (const passthrough of encodeIncrementally(reply, dialect, out)) {
+    chunks.push(out.take());
+    if (passthrough !== undefined) chunks.push(passthrough);
   }
-  return [...pieces, out.take()];
+  return [...chunks, out.take()];
 }
 
-test('any reply gives the same bytes in steps as at once, in every dialect', () => {
+test('incremental encoding produces the same bytes as direct encoding, in every dialect', () => {
   const leaf = fc.oneof(
     fc.integer({ min: 0, max: 100_000 }).map((length) => bulk(Buffer.alloc(length, 'x'))),
     fc.integer().map(integer),
@@ -44,8 +47,9 @@ test('any reply gives the same bytes in steps as at once, in every dialect', () 
   fc.assert(property, { numRuns: 300 });
 });
 
-test('something is left to follow each step: a node that sends a reply in parts marks the last one', () => {
-  // Four of 30,000 bytes once came to an end with a step, and the node that they were sent to answered with an error.
+test('data always remains after the last step, so that the final chunk is never empty', () => {
+  // Regression test: four strings of 30,000 bytes ended exactly at a step, so the receiving node got no final
+  // chunk and returned an error.
   for (const length of [30_000, 32_744, 32_768, 262_144, 300_000])
     for (let count = 1; count < 12; count++) {
       const items = array(Array.from({ length: count }, () => bulk(Buffer.alloc(length))));
@@ -55,50 +59,54 @@ test('something is left to follow each step: a node that sends a reply in parts 
     }
 });
 
-test('no step of a large collection is long, and a large string is handed on as it is', () => {
+test('a large collection is encoded in small steps, and a large string is not copied', () => {
   const items = array(Array.from({ length: 100_000 }, (_, at) => bulk(`item ${at}`)));
   const steps = stepwise(items, 2);
   assert.ok(steps.length > 20 && steps.every(({ length }) => length < 40_000));
   const text = Buffer.alloc(1_000_000, 'x');
-  const shared = stepwise(bulk(text), 2).filter((piece) => piece.buffer === text.buffer);
+  const shared = stepwise(bulk(text), 2).filter((chunk) => chunk.buffer === text.buffer);
   assert.equal(
     shared.reduce((sum, { length }) => sum + length, 0),
     text.length,
   );
 });
 
-test("when a turn's time is over large replies go on in the next one, side by side, and a small one doesn't wait for them", () => {
+test('large replies are interleaved across loop iterations, and do not delay a small reply', () => {
   const large = array(Array.from({ length: 50_000 }, (_, at) => bulk(`item ${at}`)));
-  const whole = encoded(large, 2);
-  let turnMs = 0;
+  const expected = encoded(large, 2);
+  let iterationMs = 0;
   let deferred: (() => void)[] = [];
-  const turns = new FairScheduler(
+  const scheduler = new FairScheduler(
     (run) => void deferred.push(run),
     undefined,
     undefined,
-    () => turnMs++,
+    () => iterationMs++,
   );
-  const clients = [large, large, integer(7)].map((reply) => clientOf(turns, reply));
+  const clients = [large, large, integer(7)].map((reply) => clientOf(scheduler, reply));
   const lengths = (): number[] => clients.map(({ writes }) => Buffer.concat(writes).length);
-  const turn = (): void => {
+  const runIteration = (): void => {
     const due = deferred;
     deferred = [];
-    turnMs = 0;
+    iterationMs = 0;
     for (const run of due) run();
   };
-  for (let count = 0; count < clients.length; count++) turn();
-  assert.equal(clients[2]!.text, ':7\r\n', 'it comes to its turn before those that had theirs');
-  turn();
-  turn();
-  assert.ok(
-    lengths().every((length, at) => at === 2 || (length > 0 && length < whole.length)),
-    `${lengths()} of ${whole.length}`,
+  for (let count = 0; count < clients.length; count++) runIteration();
+  assert.equal(
+    clients[2]!.text,
+    ':7\r\n',
+    'the small reply is sent before the large ones get a second time slice',
   );
-  while (deferred.length > 0) turn();
-  for (const { text } of clients.slice(0, 2)) assert.equal(text, whole.toString());
+  runIteration();
+  runIteration();
+  assert.ok(
+    lengths().every((length, at) => at === 2 || (length > 0 && length < expected.length)),
+    `${lengths()} of ${expected.length}`,
+  );
+  while (deferred.length > 0) runIteration();
+  for (const { text } of clients.slice(0, 2)) assert.equal(text, expected.toString());
 });
 
-/** Asks once, and is answered at once. */
+/** Returns the stream of a client that sends one request and gets `reply` immediately. */
 function clientOf(scheduler: FairScheduler, reply: Reply): FakeStream {
   const stream = new FakeStream();
   const options = {
@@ -107,8 +115,8 @@ function clientOf(scheduler: FairScheduler, reply: Reply): FakeStream {
     scheduler,
   };
   const connection = new Connection(stream, options, () => ({
-    execute: (_argv, answer) => {
-      answer(reply);
+    execute: (_argv, respond) => {
+      respond(reply);
       return 'resume';
     },
     closed: () => {},

@@ -1,4 +1,4 @@
-/** Replies into bytes: exactly what Redis 7.2 sends, in both dialects. */
+/** Tests that replies are encoded exactly as Redis 7.2 encodes them, in RESP2 and RESP3. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Dialect, encodeReply, estimateReplyBytes } from '../../src/resp/encoder.js';
@@ -18,7 +18,7 @@ import {
   simple,
 } from '../../src/resp/reply.js';
 import { ReplyWriter } from '../../src/resp/writer.js';
-import { encoded as encodedBytes } from './feeding.js';
+import { encoded as encodedBytes } from './chunking.js';
 
 const encoded = (reply: Reply, dialect: Dialect): string => encodedBytes(reply, dialect).toString('latin1');
 
@@ -32,8 +32,8 @@ const verbatim = (format: string, text: string): Reply => ({
   bytes: Buffer.from(text),
 });
 
-/** reply, RESP2, RESP3 */
-const ROWS: readonly (readonly [Reply, string, string])[] = [
+/** Each case has a reply, its RESP2 encoding and its RESP3 encoding. */
+const CASES: readonly (readonly [Reply, string, string])[] = [
   [OK, '+OK\r\n', '+OK\r\n'],
   [error('ERR no'), '-ERR no\r\n', '-ERR no\r\n'],
   [error('\r\nERR a\r\nb\n'), '-ERR a  b\r\n', '-ERR a  b\r\n'],
@@ -69,14 +69,14 @@ const ROWS: readonly (readonly [Reply, string, string])[] = [
   [verbatim('m', 'hi'), '$2\r\nhi\r\n', '=6\r\nm  :hi\r\n'],
 ];
 
-for (const [reply, two, three] of ROWS) {
-  test(`${JSON.stringify(three)} in both dialects`, () => {
-    assert.equal(encoded(reply, 2), two);
-    assert.equal(encoded(reply, 3), three);
+for (const [reply, resp2, resp3] of CASES) {
+  test(`encodes ${JSON.stringify(resp3)} in RESP2 and RESP3`, () => {
+    assert.equal(encoded(reply, 2), resp2);
+    assert.equal(encoded(reply, 3), resp3);
   });
 }
 
-test('to a peer pairs are a map behind an attribute: one that knows no pairs reads a map, and writes it as flat as they are', () => {
+test('pairs are sent to a peer as a map with an attribute, which an older peer flattens to the same RESP2', () => {
   const scored = pairs([[bulk('m'), integer(1)]]);
   assert.equal(encoded(scored, 'peer'), '|1\r\n+pairs\r\n#t\r\n%1\r\n$1\r\nm\r\n:1\r\n');
   assert.equal(encoded(map(scored.entries), 2), encoded(scored, 2));
@@ -102,7 +102,7 @@ const DOUBLES: readonly (readonly [number, string])[] = [
   [1.25e-7, '1.25e-7'],
   [5e-324, '5e-324'],
   [1.7976931348623157e308, '1.7976931348623157e+308'],
-  // Redis' digits, where others are fewer or nearer.
+  // For these values, Redis does not print the shortest or closest digits.
   [9460.33811794956, '9460.338117949559'],
   [0.4549084022330179, '0.45490840223301787'],
   [0.424349273386011, '0.42434927338601103'],
@@ -113,10 +113,10 @@ const DOUBLES: readonly (readonly [number, string])[] = [
 ];
 
 for (const [value, text] of DOUBLES) {
-  test(`the double ${value} is written ${text}`, () => assert.equal(formatDouble(value), text));
+  test(`the double ${value} is formatted as ${text}`, () => assert.equal(formatDouble(value), text));
 }
 
-test('a batch that was taken is never written again', () => {
+test('the writer never overwrites a buffer that was taken', () => {
   const writer = new ReplyWriter(64);
   const batches: Buffer[] = [];
   for (let at = 0; at < 200; at++) {
@@ -130,7 +130,7 @@ test('a batch that was taken is never written again', () => {
   assert.equal(Buffer.concat(batches).toString(), expected.join(''));
 });
 
-test('the estimate is never below the size of what is large', () => {
+test('the size estimate of a large reply is never too low', () => {
   for (const size of [100, 10_000, 1_000_000]) {
     for (const reply of [
       bulk('x'.repeat(size)),

@@ -1,4 +1,7 @@
-/** A ByteStream that sends when it is told to, a handler that answers when it is told to, and a hand-cranked defer. */
+/**
+ * Test harness for a `Connection`: a fake `ByteStream`, a handler that replies when the test tells it to, and
+ * a manually driven event loop.
+ */
 import type { ByteStream } from '../../src/resp/byte-stream.js';
 import type { RequestHandler } from '../../src/resp/connection.js';
 import { Connection } from '../../src/resp/connection.js';
@@ -12,11 +15,11 @@ export class FakeStream implements ByteStream {
   readonly writes: Buffer[] = [];
   unsentBytes = 0;
   paused = false;
-  /** How long each `watch` is to wait. */
+  /** The timeout of each call to `watch`. */
   readonly watched: number[] = [];
   ended = false;
   destroyed = false;
-  /** Counts what is written as unsent until `take`. */
+  /** If true, written bytes count as unsent until the client reads them. */
   holding = false;
 
   write(bytes: Buffer): void {
@@ -24,8 +27,8 @@ export class FakeStream implements ByteStream {
     if (this.holding) this.unsentBytes += bytes.length;
   }
 
-  watch(patienceMs: number): void {
-    this.watched.push(patienceMs);
+  watch(timeoutMs: number): void {
+    this.watched.push(timeoutMs);
   }
 
   pause(): void {
@@ -49,54 +52,60 @@ export class FakeStream implements ByteStream {
   }
 }
 
-export interface Asked {
+export interface ReceivedRequest {
   readonly argv: readonly string[];
   readonly reply: ReplyCallback;
 }
 
-export interface Bench {
+export interface ConnectionHarness {
   readonly stream: FakeStream;
   readonly connection: Connection;
-  /** Requests handed to the handler, in order. */
-  readonly asked: Asked[];
-  readonly closings: { count: number };
-  /** Why it was cut off. */
-  readonly cuts: string[];
+  /** The requests passed to the handler, in order. */
+  readonly requests: ReceivedRequest[];
+  readonly closeEvents: { count: number };
+  /** The reasons for which the connection hit an output limit. */
+  readonly disconnectReasons: string[];
   send(text: string): void;
-  /** Runs what was deferred, until nothing is. */
+  /** Runs deferred callbacks until none is left. */
   settle(): void;
-  /** Runs only what is deferred now; false when nothing was. */
-  oneTurn(): boolean;
-  /** The client reads all that was written. */
+  /** Runs only the callbacks that are deferred now. Returns false if there were none. */
+  runIteration(): boolean;
+  /** Simulates the client reading all written bytes. */
   clientReads(): void;
 }
 
-export type Script = (asked: Asked, connection: Connection) => 'resume' | 'hold' | undefined;
+export type Script = (requests: ReceivedRequest, connection: Connection) => 'resume' | 'hold' | undefined;
 
-/** By default each request waits for a later answer; names that start with `hold` hold. */
-export function bench(limits: Partial<ConnectionLimits> = {}, script: Script = () => undefined): Bench {
+/**
+ * Creates a harness. By default each request waits for the test to reply, and a command whose name starts
+ * with `hold` blocks later requests.
+ */
+export function createHarness(
+  limits: Partial<ConnectionLimits> = {},
+  script: Script = () => undefined,
+): ConnectionHarness {
   const stream = new FakeStream();
-  const asked: Asked[] = [];
-  const closings = { count: 0 };
-  const cuts: string[] = [];
+  const requests: ReceivedRequest[] = [];
+  const closeEvents = { count: 0 };
+  const disconnectReasons: string[] = [];
   let deferred: (() => void)[] = [];
-  const oneTurn = (): boolean => {
+  const runIteration = (): boolean => {
     const due = deferred;
     deferred = [];
     for (const run of due) run();
     return due.length > 0;
   };
   const settle = (): void => {
-    while (oneTurn());
+    while (runIteration());
   };
   const open = (connection: Connection): RequestHandler => ({
     execute: (argv, reply) => {
-      const one: Asked = { argv: argv.map(String), reply };
-      asked.push(one);
+      const one: ReceivedRequest = { argv: argv.map(String), reply };
+      requests.push(one);
       return script(one, connection) ?? (one.argv[0]!.startsWith('hold') ? 'hold' : 'resume');
     },
     closed: () => {
-      closings.count += 1;
+      closeEvents.count += 1;
     },
   });
   const connection = new Connection(
@@ -107,7 +116,7 @@ export function bench(limits: Partial<ConnectionLimits> = {}, script: Script = (
       localAddress: '127.0.0.1:9221',
       limits: { ...DEFAULT_CONNECTION_LIMITS, ...limits },
       scheduler: new FairScheduler((run) => void deferred.push(run)),
-      onOutputLimit: (_connection, reason) => void cuts.push(reason),
+      onOutputLimit: (_connection, reason) => void disconnectReasons.push(reason),
     },
     open,
   );
@@ -118,17 +127,17 @@ export function bench(limits: Partial<ConnectionLimits> = {}, script: Script = (
   return {
     stream,
     connection,
-    asked,
-    closings,
-    cuts,
+    requests,
+    closeEvents,
+    disconnectReasons,
     send: (text) => connection.received(Buffer.from(text)),
     settle,
-    oneTurn,
+    runIteration,
     clientReads,
   };
 }
 
-/** Answers at once with the request's own name. */
+/** Replies immediately with the command's name. */
 export const echo: Script = ({ argv, reply }) => {
   reply(bulk(argv[0]!));
   return 'resume';

@@ -1,4 +1,4 @@
-/** Inline requests are cut as Redis' sdssplitargs cuts them. */
+/** Tests that inline requests are split as Redis' sdssplitargs splits them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { splitInline } from '../../src/resp/inline.js';
@@ -31,14 +31,14 @@ const GOOD: readonly (readonly [string, readonly string[]])[] = [
 ];
 
 for (const [line, expected] of GOOD) {
-  test(`${JSON.stringify(line)} is ${JSON.stringify(expected)}`, () =>
+  test(`${JSON.stringify(line)} splits into ${JSON.stringify(expected)}`, () =>
     assert.deepEqual(split(line), expected));
 }
 
 const BAD = ['"', "'", '"a', "'a", '"a"b', "'a'b", '"a""b"', '"a\\"', '"a\\', "'a\\'", '"a\0"', 'a"'];
 
 for (const line of BAD) {
-  test(`${JSON.stringify(line)} is unbalanced`, () => assert.equal(split(line), undefined));
+  test(`${JSON.stringify(line)} has unbalanced quotes`, () => assert.equal(split(line), undefined));
 }
 
 test('arguments do not alias the line', () => {

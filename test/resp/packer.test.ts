@@ -1,4 +1,7 @@
-/** Replies of very many elements are kept as bytes: the same reply in every dialect, however it was cut on its way between nodes. */
+/**
+ * Tests packed replies, which store very many elements as bytes. They must encode like plain replies in every
+ * dialect, and survive any chunking between nodes.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -8,18 +11,18 @@ import { buildEntries, buildList, ChunkedReplyReader, concatLists } from '../../
 import { bulk, integer, latin1, NULL, type Reply } from '../../src/resp/reply.js';
 import { ReplyWriter } from '../../src/resp/writer.js';
 import { FormatError } from '../../src/util/bytes.js';
-import { encoded } from './feeding.js';
+import { encoded } from './chunking.js';
 
 const DIALECTS: readonly Dialect[] = [2, 3, 'peer'];
 
 function stepwise(reply: Reply, dialect: Dialect): Buffer {
   const out = new ReplyWriter();
-  const pieces: Buffer[] = [];
-  for (const handedOn of encodeIncrementally(reply, dialect, out))
-    pieces.push(out.take(), handedOn ?? Buffer.alloc(0));
+  const chunks: Buffer[] = [];
+  for (const passthrough of encodeIncrementally(reply, dialect, out))
+    chunks.push(out.take(), passthrough ?? Buffer.alloc(0));
   const last = out.take();
-  assert.ok(last.length > 0, 'nothing is left for the last part');
-  return Buffer.concat([...pieces, last]);
+  assert.ok(last.length > 0, 'the final chunk is empty');
+  return Buffer.concat([...chunks, last]);
 }
 
 const number = (value: number): Reply => ({ kind: 'double', value });
@@ -27,14 +30,14 @@ const elements: Readonly<Record<string, (at: number) => Reply>> = {
   strings: (at) => (at % 2 === 0 ? bulk(`element ${at}`) : latin1(`ÿ${at}`)),
   'strings and scores': (at) => (at % 2 === 0 ? bulk(`member ${at}`) : number(at / 4)),
   'long strings': (at) => (at % 1000 === 7 ? bulk(Buffer.alloc(9000, at)) : integer(at)),
-  'strings that are not there': (at) => (at % 5 === 0 ? NULL : bulk(String(at))),
+  'strings and nulls': (at) => (at % 5 === 0 ? NULL : bulk(String(at))),
 };
 
 function* repeated<One>(count: number, one: (at: number) => One): Generator<One> {
   for (let at = 0; at < count; at++) yield one(at);
 }
 
-/** Packed, and as plain data. */
+/** Returns the same reply in packed and in plain form. */
 function bothForms(
   kind: 'array' | 'set' | 'map' | 'pairs' | 'keyed',
   count: number,
@@ -50,29 +53,29 @@ function bothForms(
 }
 
 for (const [name, one] of Object.entries(elements)) {
-  test(`${name}: packed replies read and are written as others are, and come whole out of any parts`, () => {
+  test(`${name}: packed replies encode like plain ones, and survive any chunking`, () => {
     const kinds = fc.constantFrom('array', 'set', 'map', 'pairs', 'keyed');
     const property = fc.property(
       kinds,
       fc.integer({ min: PACKED_MIN, max: PACKED_MIN + 3 }),
       fc.infiniteStream(fc.integer({ min: 100, max: 200_000 })),
-      (kind, count, cuts) => {
+      (kind, count, chunkSizes) => {
         const [packed, plain] = bothForms(kind, count, one);
         assert.ok(isPacked(packed));
         const sent = encoded(plain, 'peer');
         const reader = new ChunkedReplyReader();
-        let carried: Reply | undefined;
+        let received: Reply | undefined;
         for (let at = 0; at < sent.length; ) {
-          assert.equal(carried, undefined);
-          const end = at + cuts.next().value!;
-          carried = reader.next(sent.subarray(at, end));
+          assert.equal(received, undefined);
+          const end = at + chunkSizes.next().value!;
+          received = reader.next(sent.subarray(at, end));
           at = end;
         }
-        assert.ok(carried !== undefined && isPacked(carried));
-        assert.equal(reader.next(Buffer.alloc(0)), carried);
+        assert.ok(received !== undefined && isPacked(received));
+        assert.equal(reader.next(Buffer.alloc(0)), received);
         for (const dialect of DIALECTS) {
           const expected = encoded(plain, dialect);
-          for (const reply of [packed, carried]) {
+          for (const reply of [packed, received]) {
             assert.ok(stepwise(reply, dialect).equals(expected));
             assert.ok(encoded(reply, dialect).equals(expected));
             assert.ok(estimateReplyBytes(reply) >= expected.length);
@@ -84,12 +87,12 @@ for (const [name, one] of Object.entries(elements)) {
   });
 }
 
-test('few elements are plain data', () => {
+test('a reply with few elements is not packed', () => {
   assert.deepEqual(buildList('set', [integer(1)]), { kind: 'set', items: [integer(1)] });
   assert.deepEqual(buildEntries('map', []), { kind: 'map', entries: [] });
 });
 
-test('a reply with more in it than it announced is refused', () => {
+test('rejects a reply with more elements than it declares', () => {
   const sent = encoded(buildList('array', repeated(PACKED_MIN, integer)), 'peer');
   for (const more of [':1\r\n', ':1']) {
     assert.throws(() => new ChunkedReplyReader().next(Buffer.concat([sent, Buffer.from(more)])), FormatError);
@@ -99,17 +102,17 @@ test('a reply with more in it than it announced is refused', () => {
   }
 });
 
-test('lists that are joined keep their order, packed or not', () => {
+test('concatenated lists keep their order, packed or not', () => {
   const lists = [3, PACKED_MIN, 0, 5, PACKED_MIN + 1].map((count, list) =>
     buildList(
       'array',
       repeated(count, (at) => bulk(`${list}:${at}`)),
     ),
   );
-  const whole = concatLists('array', lists);
-  assert.ok(isPacked(whole));
+  const joined = concatLists('array', lists);
+  assert.ok(isPacked(joined));
   const items = lists.flatMap((list) => ('items' in list ? list.items : []));
-  assert.deepEqual(encoded(whole, 2), encoded({ kind: 'array', items }, 2));
+  assert.deepEqual(encoded(joined, 2), encoded({ kind: 'array', items }, 2));
   assert.deepEqual(concatLists('array', [lists[0]!, lists[2]!, lists[3]!]), {
     kind: 'array',
     items: [...repeated(3, (at) => bulk(`0:${at}`)), ...repeated(5, (at) => bulk(`3:${at}`))],

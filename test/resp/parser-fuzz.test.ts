@@ -1,22 +1,25 @@
-/** Bytes that nobody meant: the parser answers with requests or with a ProtocolError, alike for every cut. */
+/**
+ * Fuzz tests for the request parser. Any input must yield requests or a `ProtocolError`, with the same result
+ * for any chunking.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { RequestParser } from '../../src/resp/parser.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { request as multibulk } from '../../testkit/raw-socket.js';
-import { byteByByte, parseAll, randomCut } from './feeding.js';
+import { byteByByte, parseAll, randomChunks } from './chunking.js';
 
 const argument = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes));
 const request = fc.array(argument, { minLength: 1, maxLength: 6 });
 
-test('what is encoded is parsed back, whatever the bytes and the cut', () => {
+test('encoded requests round-trip, with any bytes and any chunking', () => {
   fc.assert(
     fc.property(fc.array(request, { maxLength: 8 }), fc.nat(), (requests, seed) => {
       const bytes = Buffer.concat(requests.map((argv) => multibulk(...argv)));
       const expected = requests.map((argv) => argv.map((one) => one.toString('latin1')));
       assert.deepEqual(parseAll([bytes]), { requests: expected, error: undefined });
-      assert.deepEqual(parseAll(randomCut(bytes, seededRandom(seed))), {
+      assert.deepEqual(parseAll(randomChunks(bytes, seededRandom(seed))), {
         requests: expected,
         error: undefined,
       });
@@ -25,7 +28,7 @@ test('what is encoded is parsed back, whatever the bytes and the cut', () => {
   );
 });
 
-test('mutated requests give the same outcome for every cut', () => {
+test('mutated requests give the same result for any chunking', () => {
   const corpus = [
     multibulk('SET', 'key', 'value'),
     Buffer.from('*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$10\r\n0123456789\r\n*0\r\n*-1\r\n'),
@@ -39,20 +42,20 @@ test('mutated requests give the same outcome for every cut', () => {
     for (let count = 1 + random.below(4); count > 0; count--) {
       bytes[random.below(bytes.length)] = alphabet[random.below(alphabet.length)]!;
     }
-    const whole = parseAll([bytes]);
-    assert.deepEqual(parseAll(byteByByte(bytes)), whole);
-    assert.deepEqual(parseAll(randomCut(bytes, random)), whole);
+    const expected = parseAll([bytes]);
+    assert.deepEqual(parseAll(byteByByte(bytes)), expected);
+    assert.deepEqual(parseAll(randomChunks(bytes, random)), expected);
   }
 });
 
-test('what is buffered never exceeds what was fed', () => {
+test('the parser never buffers more bytes than it was fed', () => {
   fc.assert(
-    fc.property(fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 30 }), (pieces) => {
+    fc.property(fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 30 }), (chunks) => {
       const parser = new RequestParser();
       let fed = 0;
-      for (const piece of pieces) {
-        fed += piece.length;
-        parseAll([Buffer.from(piece)], parser);
+      for (const chunk of chunks) {
+        fed += chunk.length;
+        parseAll([Buffer.from(chunk)], parser);
         assert.ok(parser.bufferedBytes <= fed);
       }
     }),

@@ -1,4 +1,4 @@
-/** Wrong and odd bytes, sent to a real Redis and to us: the replies must be the same, byte for byte. */
+/** Sends malformed and unusual input to a real Redis and to Talus. The replies must be identical. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
@@ -10,7 +10,10 @@ import { startRedis } from '../../testkit/redis-server.js';
 
 const LONG = 'a'.repeat(140_000);
 
-/** Inputs after which Redis closes, or which end in QUIT; ECHO is the command both sides know. */
+/**
+ * Each input makes Redis close the connection, or ends with QUIT. ECHO is the only other command that the
+ * test server implements.
+ */
 const INPUTS: readonly string[] = [
   '*x\r\n',
   '*\r\n',
@@ -41,7 +44,7 @@ const INPUTS: readonly string[] = [
   'ECHO \r\n*1\r\nhost: x\r\n',
 ];
 
-const STRANGER: readonly string[] = [
+const UNAUTHENTICATED_INPUTS: readonly string[] = [
   '*11\r\n',
   '*1\r\n$16385\r\n',
   '*10\r\n$16384\r\n!',
@@ -49,7 +52,7 @@ const STRANGER: readonly string[] = [
   '*x\r\n',
 ];
 
-async function startOurs(t: TestContext, authenticated: boolean): Promise<number> {
+async function startTalus(t: TestContext, authenticated: boolean): Promise<number> {
   let ids = 0;
   const server = new RespServer({
     host: '127.0.0.1',
@@ -80,11 +83,11 @@ async function startOurs(t: TestContext, authenticated: boolean): Promise<number
 async function exchange(port: number, input: string): Promise<string> {
   const client = await RawSocket.connect(port);
   client.write(input);
-  // Shut when Redis has had its say; what it still waits for then never comes.
-  const patience = setTimeout(() => client.socket.end(), 300);
+  // Close the sending side after a delay, in case the server is waiting for more input.
+  const timer = setTimeout(() => client.socket.end(), 300);
   const output = await client.untilOver();
   client.destroy();
-  clearTimeout(patience);
+  clearTimeout(timer);
   return output;
 }
 
@@ -94,14 +97,19 @@ async function compare(
   redisArgs: readonly string[],
   authenticated: boolean,
 ): Promise<void> {
-  const [theirs, ours] = [await startRedis(t, redisArgs), await startOurs(t, authenticated)];
+  const [redisPort, talusPort] = [await startRedis(t, redisArgs), await startTalus(t, authenticated)];
   const check = async (input: string): Promise<void> => {
-    const [expected, actual] = await Promise.all([exchange(theirs.port, input), exchange(ours, input)]);
+    const [expected, actual] = await Promise.all([
+      exchange(redisPort.port, input),
+      exchange(talusPort, input),
+    ]);
     assert.equal(actual, expected, JSON.stringify(input.slice(0, 80)));
   };
   await Promise.all(inputs.map(check));
 }
 
-test('an authenticated client hears the same from both', (t) => compare(t, INPUTS, [], true));
+test('an authenticated client gets the same replies from Redis and Talus', (t) =>
+  compare(t, INPUTS, [], true));
 
-test('a stranger hears the same from both', (t) => compare(t, STRANGER, ['--requirepass', 'secret'], false));
+test('an unauthenticated client gets the same replies from Redis and Talus', (t) =>
+  compare(t, UNAUTHENTICATED_INPUTS, ['--requirepass', 'secret'], false));

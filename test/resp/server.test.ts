@@ -1,4 +1,4 @@
-/** The listening end on real loopback sockets. */
+/** Tests the RESP server on real loopback sockets. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,26 +14,29 @@ import { RawSocket } from '../../testkit/raw-socket.js';
 import { realEnv } from '../../testkit/real-env.js';
 import { until } from '../../testkit/wait.js';
 
-interface World {
+interface ServerHarness {
   readonly server: RespServer;
-  readonly late: ((reply: Reply) => void)[];
-  readonly closings: { count: number };
+  readonly pendingReplies: ((reply: Reply) => void)[];
+  readonly closeEvents: { count: number };
 }
 
-/** PING, ECHO x, BIG n, LATER (answered by hand), QUIT. */
-function handler(connection: Connection, world: Pick<World, 'late' | 'closings'>): RequestHandler {
+/** Handles PING, ECHO x, BIG n, QUIT and LATER, to which the test replies manually. */
+function handler(
+  connection: Connection,
+  harness: Pick<ServerHarness, 'pendingReplies' | 'closeEvents'>,
+): RequestHandler {
   return {
     execute: (argv, reply) => {
       const name = argv[0]!.toString().toUpperCase();
       if (name === 'QUIT') connection.closeAfterReplies();
-      if (name === 'LATER') world.late.push(reply);
+      if (name === 'LATER') harness.pendingReplies.push(reply);
       else if (name === 'ECHO') reply(bulk(argv[1]!));
       else if (name === 'BIG') reply(bulk(Buffer.alloc(Number(argv[1]), 'x')));
       else reply(name === 'PING' ? simple('PONG') : OK);
       return 'resume';
     },
     closed: () => {
-      world.closings.count += 1;
+      harness.closeEvents.count += 1;
     },
   };
 }
@@ -41,9 +44,9 @@ function handler(connection: Connection, world: Pick<World, 'late' | 'closings'>
 async function start(
   t: TestContext,
   changes: Partial<RespServerOptions> & { limits?: ConnectionLimits } = {},
-): Promise<World> {
-  const late: ((reply: Reply) => void)[] = [];
-  const closings = { count: 0 };
+): Promise<ServerHarness> {
+  const pendingReplies: ((reply: Reply) => void)[] = [];
+  const closeEvents = { count: 0 };
   let connections = 0;
   const server = new RespServer({
     host: '127.0.0.1',
@@ -52,15 +55,15 @@ async function start(
     limits: DEFAULT_CONNECTION_LIMITS,
     env: realEnv,
     nextConnectionId: () => ++connections,
-    open: (connection) => handler(connection, { late, closings }),
+    open: (connection) => handler(connection, { pendingReplies, closeEvents }),
     ...changes,
   });
   await server.listen();
   t.after(() => server.stop(0));
-  return { server, late, closings };
+  return { server, pendingReplies, closeEvents };
 }
 
-test('a pipeline over a socket is answered in order, and counted', async (t) => {
+test('pipelined requests get their replies in order, and are counted', async (t) => {
   const { server } = await start(t);
   const client = await RawSocket.connect(server.port, false);
   const count = 5_000;
@@ -78,7 +81,7 @@ test('a pipeline over a socket is answered in order, and counted', async (t) => 
   client.destroy();
 });
 
-test('counters keep what closed connections counted', async (t) => {
+test('counters include closed connections', async (t) => {
   const { server } = await start(t);
   const client = await RawSocket.connect(server.port, false);
   client.write('QUIT\r\n');
@@ -91,17 +94,17 @@ test('counters keep what closed connections counted', async (t) => {
   other.destroy();
 });
 
-test('a client that shuts its sending side is answered, then closed', async (t) => {
-  const { server, late } = await start(t);
+test('a client that closes its sending side gets its replies before the connection closes', async (t) => {
+  const { server, pendingReplies } = await start(t);
   const client = await RawSocket.connect(server.port);
   client.socket.end(Buffer.from('LATER\r\nPING\r\n'));
-  await until(() => late.length > 0);
-  late[0]!(simple('after all'));
+  await until(() => pendingReplies.length > 0);
+  pendingReplies[0]!(simple('after all'));
   assert.equal(await client.until((one) => one.text.endsWith('PONG\r\n')), '+after all\r\n+PONG\r\n');
   await client.untilOver();
 });
 
-test('a client too many is told so; a place that is freed can be taken', async (t) => {
+test('a client beyond maxClients gets an error, and a new client can connect once another leaves', async (t) => {
   const { server } = await start(t, { maxClients: 2 });
   const first = await RawSocket.connect(server.port, false);
   const second = await RawSocket.connect(server.port, false);
@@ -120,7 +123,7 @@ test('a client too many is told so; a place that is freed can be taken', async (
   for (const one of [second, fourth]) one.destroy();
 });
 
-test('a port in use, and an address that is not ours, are named in one line', async (t) => {
+test('a port in use and a non-local address give one-line errors', async (t) => {
   const { server } = await start(t);
   await assert.rejects(start(t, { port: server.port }), {
     message: `cannot listen on 127.0.0.1:${server.port}: the address is already in use (EADDRINUSE)`,
@@ -137,7 +140,7 @@ test('a protocol error reaches a client that is still sending', async (t) => {
   assert.equal(await client.untilOver(), '-ERR Protocol error: invalid bulk length\r\n');
 });
 
-test('large replies go to a slow reader whole', async (t) => {
+test('a slow reader receives large replies completely', async (t) => {
   const { server } = await start(t, { limits: { ...DEFAULT_CONNECTION_LIMITS, replyBytesSoft: 100_000 } });
   const client = await RawSocket.connect(server.port, false);
   client.socket.pause();
@@ -150,7 +153,7 @@ test('large replies go to a slow reader whole', async (t) => {
   client.destroy();
 });
 
-test('a bound below what the socket itself buffers stalls nothing', async (t) => {
+test('a soft limit below the socket buffer size does not stall the connection', async (t) => {
   const { server } = await start(t, { limits: { ...DEFAULT_CONNECTION_LIMITS, replyBytesSoft: 10 } });
   const client = await RawSocket.connect(server.port, false);
   client.write('BIG 1000\r\n'.repeat(500));
@@ -160,52 +163,52 @@ test('a bound below what the socket itself buffers stalls nothing', async (t) =>
   client.destroy();
 });
 
-test('a client that never reads is cut, the others go on', async (t) => {
-  const { server, late, closings } = await start(t, {
+test('a client that never reads is disconnected, without affecting others', async (t) => {
+  const { server, pendingReplies, closeEvents } = await start(t, {
     limits: { ...DEFAULT_CONNECTION_LIMITS, replyBytesInitialEstimate: 1, replyBytesMax: 5_000_000 },
   });
-  const isInstalling = await RawSocket.connect(server.port, false);
+  const nonReader = await RawSocket.connect(server.port, false);
   const other = await RawSocket.connect(server.port, false);
-  isInstalling.socket.pause();
-  isInstalling.write('LATER\r\n'.repeat(100));
-  await until(() => late.length === 100);
-  for (const reply of late) reply(bulk(Buffer.alloc(1_000_000)));
+  nonReader.socket.pause();
+  nonReader.write('LATER\r\n'.repeat(100));
+  await until(() => pendingReplies.length === 100);
+  for (const reply of pendingReplies) reply(bulk(Buffer.alloc(1_000_000)));
   other.write('PING\r\n');
   assert.equal(await other.until((one) => one.text !== ''), '+PONG\r\n');
-  assert.equal(closings.count, 1);
-  isInstalling.socket.resume();
-  await isInstalling.untilOver();
+  assert.equal(closeEvents.count, 1);
+  nonReader.socket.resume();
+  await nonReader.untilOver();
   other.destroy();
 });
 
-test('stop answers what was taken up, closes, and accepts nobody new', async (t) => {
-  const { server, late, closings } = await start(t);
+test('stop completes pending requests, closes all connections and accepts no new ones', async (t) => {
+  const { server, pendingReplies, closeEvents } = await start(t);
   const port = server.port;
   const idle = await RawSocket.connect(port, false);
   const busy = await RawSocket.connect(port, false);
   busy.write('LATER\r\n');
-  await until(() => late.length > 0);
+  await until(() => pendingReplies.length > 0);
   const stopped = server.stop(10_000);
   await assert.rejects(RawSocket.connect(port, false));
   assert.equal(await idle.untilOver(), '');
-  late[0]!(simple('done'));
+  pendingReplies[0]!(simple('done'));
   assert.equal(await busy.untilOver(), '+done\r\n');
   await stopped;
   assert.equal(server.connectionCount, 0);
-  assert.equal(closings.count, 2);
+  assert.equal(closeEvents.count, 2);
 });
 
-test('stop cuts what does not end by itself', async (t) => {
-  const { server, late } = await start(t);
+test('stop closes the remaining connections after its timeout', async (t) => {
+  const { server, pendingReplies } = await start(t);
   const client = await RawSocket.connect(server.port, false);
   client.write('LATER\r\n');
-  await until(() => late.length > 0);
+  await until(() => pendingReplies.length > 0);
   await server.stop(20);
   assert.equal(await client.untilOver(), '');
 });
 
-test('five hundred idle connections stay, and cost no work', async (t) => {
-  const { server, closings } = await start(t, { maxClients: 1_000 });
+test('five hundred idle connections stay open', async (t) => {
+  const { server, closeEvents } = await start(t, { maxClients: 1_000 });
   const clients = await Promise.all(Array.from({ length: 500 }, () => RawSocket.connect(server.port, false)));
   const last = clients.at(-1)!;
   last.write('PING\r\n');
@@ -213,7 +216,7 @@ test('five hundred idle connections stay, and cost no work', async (t) => {
   assert.equal(server.connectionCount, 500);
   for (const client of clients) client.destroy();
   await until(() => server.connectionCount === 0);
-  assert.equal(closings.count, 500);
+  assert.equal(closeEvents.count, 500);
 });
 
 function certificate(t: TestContext): { key: Buffer; cert: Buffer } | undefined {
@@ -228,10 +231,10 @@ function certificate(t: TestContext): { key: Buffer; cert: Buffer } | undefined 
   return { key: readFileSync(key), cert: readFileSync(cert) };
 }
 
-test('TLS: served, counted, half-closed, refused when full', async (t) => {
+test('TLS connections support requests, half-close and the client limit', async (t) => {
   const secrets = certificate(t);
   if (secrets === undefined) return t.skip('openssl is not installed');
-  const { server, closings } = await start(t, { tls: secrets, maxClients: 1 });
+  const { server, closeEvents } = await start(t, { tls: secrets, maxClients: 1 });
   const options = { host: '127.0.0.1', port: server.port, rejectUnauthorized: false, allowHalfOpen: true };
   const connect = (): RawSocket => new RawSocket(tls.connect(options));
   const client = connect();
@@ -243,20 +246,20 @@ test('TLS: served, counted, half-closed, refused when full', async (t) => {
   client.socket.end(Buffer.from('ECHO bye\r\n'));
   assert.equal(await client.untilOver(), '+PONG\r\n$3\r\nbye\r\n');
   await until(() => server.connectionCount === 0);
-  assert.equal(closings.count, 1);
+  assert.equal(closeEvents.count, 1);
   const again = connect();
   again.write('PING\r\n');
   assert.equal(await again.until((one) => one.text !== ''), '+PONG\r\n');
   again.destroy();
 });
 
-test('a plain client on a TLS port harms nobody', async (t) => {
+test('a plaintext client on a TLS port does not affect other clients', async (t) => {
   const secrets = certificate(t);
   if (secrets === undefined) return t.skip('openssl is not installed');
   const { server } = await start(t, { tls: secrets, maxClients: 1 });
-  const lost = await RawSocket.connect(server.port, false);
-  lost.write('PING\r\n');
-  await lost.untilOver();
+  const plaintextClient = await RawSocket.connect(server.port, false);
+  plaintextClient.write('PING\r\n');
+  await plaintextClient.untilOver();
   const client = new RawSocket(
     tls.connect({ host: '127.0.0.1', port: server.port, rejectUnauthorized: false }),
   );

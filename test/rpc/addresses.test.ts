@@ -1,4 +1,7 @@
-/** Real transports on loopback whose ports change: they find each other by node id, hold off clones, and exchange run marks. */
+/**
+ * Tests real transports on loopback whose ports change: they find each other by node ID, hold off clones, and
+ * exchange run marks.
+ */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import type { Boot } from '../../src/cluster/topology.js';
@@ -135,17 +138,17 @@ test(
   async (t) => {
     const node = await startNode(t, 1, boot(3), { pmAddress: 'pm.test:9300' });
     const caller = { security, env: loopbackEnv() };
-    const ask = (clusterId: string, from = caller) =>
+    const exchange = (clusterId: string, from = caller) =>
       exchangeAddresses(
         node.at,
         from,
         { clusterId, known: { nodes: [], pmAddress: `${clusterId}:1` } },
         30_000,
       );
-    assert.deepEqual(await ask('other'), { clusterId: 'test', nodeId: 1, bootId: 'a3', known: null });
-    assert.equal(await ask('test', { ...caller, security: loadSecurity({}) }), undefined);
+    assert.deepEqual(await exchange('other'), { clusterId: 'test', nodeId: 1, bootId: 'a3', known: null });
+    assert.equal(await exchange('test', { ...caller, security: loadSecurity({}) }), undefined);
     assert.equal(node.pmAddresses.size, 0);
-    assert.equal((await ask('test'))?.known?.pmAddress, 'pm.test:9300');
+    assert.equal((await exchange('test'))?.known?.pmAddress, 'pm.test:9300');
     assert.deepEqual([...node.pmAddresses], ['test:1']);
   },
 );

@@ -1,4 +1,7 @@
-/** Who gets in: the rule for listening, the token, and mutual TLS with real certificates. */
+/**
+ * Tests of authentication: the rule for listen addresses, the cluster token, and mutual TLS with real
+ * certificates.
+ */
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { copyFileSync, writeFileSync } from 'node:fs';
@@ -19,7 +22,7 @@ import { realEnv } from '../../testkit/real-env.js';
 import { until } from '../../testkit/wait.js';
 import { joinAll, loopbackEnv, startNode, textsOf, ups } from './loopback.js';
 
-test('loopback is told from the rest', () => {
+test('loopback addresses are distinguished from other addresses', () => {
   for (const host of ['127.0.0.1', '127.1.2.3', 'localhost', '::1', '[::1]', '::ffff:127.0.0.1']) {
     assert.ok(isLoopback(host), host);
   }
@@ -28,7 +31,7 @@ test('loopback is told from the rest', () => {
   }
 });
 
-test('beyond loopback only with a token or TLS, and the error says what to do', () => {
+test('listening beyond loopback requires a token or TLS, and the error says so', () => {
   const open = loadSecurity({});
   requireSafeListen(open, '127.0.0.1', 'the peer port');
   assert.throws(
@@ -38,18 +41,15 @@ test('beyond loopback only with a token or TLS, and the error says what to do', 
   requireSafeListen(loadSecurity({ clusterToken: 'secret' }), '0.0.0.0', 'the peer port');
 });
 
-test('only the right token is admitted', () => {
+test('only the correct token is accepted', () => {
   const guarded = loadSecurity({ clusterToken: 'secret' });
   assert.ok(guarded.isAuthorized(guarded.callMetadata()));
   assert.ok(!guarded.isAuthorized(new Metadata()));
   assert.ok(!guarded.isAuthorized(loadSecurity({ clusterToken: 'Secret' }).callMetadata()));
-  assert.ok(
-    loadSecurity({}).isAuthorized(guarded.callMetadata()),
-    'a token that nobody asked for does no harm',
-  );
+  assert.ok(loadSecurity({}).isAuthorized(guarded.callMetadata()), 'an unneeded token is ignored');
 });
 
-test('a token that can not travel in a header is refused, and not shown', () => {
+test('a token that is invalid in a header is rejected, and not included in the error', () => {
   for (const clusterToken of ['', ' ', 'with space', 'tab\t', 'ümlaut']) {
     assert.throws(
       () => loadSecurity({ clusterToken }),
@@ -60,28 +60,28 @@ test('a token that can not travel in a header is refused, and not shown', () => 
   }
 });
 
-test('a token is changed without a moment at which two processes refuse each other', () => {
+test('a token can be rotated without two processes ever rejecting each other', () => {
   const [one, other] = [loadSecurity({ clusterToken: 'old' }), loadSecurity({ clusterToken: 'old' })];
-  const understand = (): boolean =>
+  const acceptEachOther = (): boolean =>
     one.isAuthorized(other.callMetadata()) && other.isAuthorized(one.callMetadata());
   for (const step of ['old\nnew', 'new\nold', 'new']) {
     assert.ok(one.renewToken(step));
-    assert.ok(understand(), `one is at ${JSON.stringify(step)}, the other is not`);
+    assert.ok(acceptEachOther(), `one is at ${JSON.stringify(step)}, the other is not`);
     assert.ok(other.renewToken(step));
-    assert.ok(understand(), step);
+    assert.ok(acceptEachOther(), step);
     assert.equal(other.renewToken(step), false);
   }
   assert.ok(!one.isAuthorized(loadSecurity({ clusterToken: 'old' }).callMetadata()));
   for (const bad of ['', 'with space', 'a\nb\nc']) assert.throws(() => one.renewToken(bad), /cluster-token/);
-  assert.ok(understand(), 'what can not be used changes nothing');
+  assert.ok(acceptEachOther(), 'an invalid token changes nothing');
 });
 
-test('a missing certificate is named', () => {
+test('the error for a missing certificate names the file', () => {
   const tls = { certFile: '/nowhere/cert.pem', keyFile: '/nowhere/key.pem', caFile: '/nowhere/ca.pem' };
   assert.throws(() => loadSecurity({ tls }), /tls\.caFile: cannot read \/nowhere\/ca\.pem: ENOENT/);
 });
 
-test('addresses are written as gRPC reads them', () => {
+test('addresses are formatted as gRPC expects', () => {
   assert.equal(hostPort('10.0.0.1', 5), '10.0.0.1:5');
   assert.equal(hostPort('::1', 5), '[::1]:5');
   assert.equal(hostPort('[::1]', 5), '[::1]:5');
@@ -89,7 +89,7 @@ test('addresses are written as gRPC reads them', () => {
 
 const openssl = spawnSync('openssl', ['version']).status === 0;
 
-test('mutual TLS: the cluster speaks, and neither a stranger nor a plain connection is heard', {
+test('mutual TLS accepts cluster members, and rejects untrusted and plaintext peers', {
   timeout: 30_000,
   skip: openssl ? false : 'needs openssl',
 }, async (t) => {
@@ -97,21 +97,21 @@ test('mutual TLS: the cluster speaks, and neither a stranger nor a plain connect
   const ours = { tls: certificate(directory, 'ours') };
   const theirs = { tls: certificate(directory, 'theirs') };
   const [one, two] = [await startNode(1, { security: ours }), await startNode(2, { security: ours })];
-  const [stranger, plain] = [await startNode(3, { security: theirs }), await startNode(4)];
+  const [untrusted, plain] = [await startNode(3, { security: theirs }), await startNode(4)];
   t.after(async () => {
-    for (const node of [one, two, stranger, plain]) await node.close();
+    for (const node of [one, two, untrusted, plain]) await node.close();
   });
   await joinAll(one, two);
-  stranger.transport.setPeers([one.address]);
+  untrusted.transport.setPeers([one.address]);
   plain.transport.setPeers([one.address]);
   one.transport.send(2, 'sync', Buffer.from('hello'));
   await until(() => textsOf(two, 'sync').includes('hello'));
   two.transport.send(1, 'ack', Buffer.from('heard'));
   await until(() => textsOf(one, 'ack').includes('heard'));
-  assert.equal(ups(stranger) + ups(plain), 0);
+  assert.equal(ups(untrusted) + ups(plain), 0);
 });
 
-test('certificates of another authority count from when their files hold them, without a restart', {
+test('certificates from a new CA take effect without a restart', {
   timeout: 30_000,
   skip: openssl ? false : 'needs openssl',
 }, async (t) => {
@@ -138,12 +138,12 @@ test('certificates of another authority count from when their files hold them, w
   await joined;
 });
 
-test('a command without TLS at a PM with it, and the other way round, is told what to change', {
+test('a TLS mismatch between a command and PM produces an error that says what to change', {
   skip: openssl ? false : 'needs openssl',
 }, async (t) => {
   const directory = temporaryDirectory(t);
   const secure = loadSecurity({ tls: certificate(directory, 'ours') });
-  const stranger = loadSecurity({ tls: certificate(directory, 'theirs') });
+  const untrusted = loadSecurity({ tls: certificate(directory, 'theirs') });
   const plain = loadSecurity({});
   const reply = async (server: Security, client: Security): Promise<string> => {
     const pm = new Server();
@@ -151,23 +151,23 @@ test('a command without TLS at a PM with it, and the other way round, is told wh
       pm.bindAsync('127.0.0.1:0', server.serverCredentials, (_reason, bound) => resolve(bound)),
     );
     const admin = new AdminClient({ addresses: [`127.0.0.1:${port}`], security: client, env: realEnv });
-    const said = await admin.listNodes().then(
+    const message = await admin.listNodes().then(
       () => 'nothing',
       (reason: Error) => reason.message,
     );
     admin.close();
     pm.forceShutdown();
-    return said;
+    return message;
   };
   assert.match(
     await reply(secure, plain),
     /^the PM at 127\.0\.0\.1:\d+ may require TLS; specify --tls-cert-file/,
   );
   assert.match(await reply(plain, secure), /does not use TLS; omit --tls-cert-file/);
-  assert.match(await reply(secure, stranger), /certificate verification failed/);
+  assert.match(await reply(secure, untrusted), /certificate verification failed/);
 });
 
-/** An authority called `name` and one certificate for 127.0.0.1 that it signed. */
+/** Creates a CA called `name`, and a certificate for 127.0.0.1 that it signed. */
 function certificate(directory: string, name: string) {
   const path = (suffix: string) => join(directory, `${name}-${suffix}`);
   const run = (...args: string[]) => execFileSync('openssl', args, { stdio: 'ignore' });

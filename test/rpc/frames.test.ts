@@ -1,4 +1,7 @@
-/** The hand-written encoding of the peer service is protobuf's, as proto-loader reads it from the .proto file. */
+/**
+ * Tests that the hand-written encoding of the peer service matches proto-loader's encoding of the .proto
+ * file.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -18,7 +21,7 @@ const list = fc.array(
   { maxLength: 5 },
 );
 
-test('every method is there, with its path and both streams', () => {
+test('every method matches the .proto file in path and streaming mode', () => {
   assert.deepEqual(Object.keys(service).sort(), names.toSorted());
   for (const name of names) {
     const { path, requestStream, responseStream } = service[name]!;
@@ -30,7 +33,7 @@ function pick({ path, requestStream, responseStream }: (typeof peerMethods)['Con
   return { path, requestStream, responseStream };
 }
 
-test('both encodings are the same bytes, for requests and responses of each method', () => {
+test('both encoders produce the same bytes for the requests and responses of each method', () => {
   fc.assert(
     fc.property(list, fc.constantFrom(...names), (frames, name) => {
       const reference = service[name]!;
@@ -44,7 +47,7 @@ test('both encodings are the same bytes, for requests and responses of each meth
   );
 });
 
-test('lengths at the edges of varints', () => {
+test('lengths at varint boundaries are encoded correctly', () => {
   for (const length of [0, 127, 128, 16383, 16384, 2097151, 2097152]) {
     const frames = [Buffer.alloc(length, 7), Buffer.from('next')];
     assert.deepEqual(service.BinlogSync!.requestSerialize({ frames }), encodeFrameList(frames));
@@ -52,7 +55,7 @@ test('lengths at the edges of varints', () => {
   }
 });
 
-test('fields of a later version are skipped', () => {
+test('unknown fields are skipped', () => {
   const known = encodeFrameList([Buffer.from('a')]);
   const later = Buffer.concat([
     Buffer.of(0x10, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01), // field 2: varint, ten bytes
@@ -64,7 +67,7 @@ test('fields of a later version are skipped', () => {
   assert.deepEqual(decodeFrameList(later), [Buffer.from('a')]);
 });
 
-test('noise is frames or a FormatError', () => {
+test('random bytes either decode or throw FormatError', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (noise) => {
       try {

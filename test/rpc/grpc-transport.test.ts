@@ -1,4 +1,4 @@
-/** The promises of transport.ts, kept over real sockets. */
+/** Tests the guarantees of `transport.ts` over real sockets. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TcpProxy } from '../../testkit/tcp-proxy.js';
@@ -11,57 +11,53 @@ function numbered(count: number): string[] {
   return Array.from({ length: count }, (_, at) => String(at));
 }
 
-test('each lane brings its messages in order, each once, both ways', limit, async (t) => {
+test('each stream delivers its messages in order and exactly once, in both directions', limit, async (t) => {
   const [one, two] = [await startNode(1), await startNode(2)];
   t.after(() => Promise.all([one.close(), two.close()]));
   await joinAll(one, two);
-  const lanes = ['control', 'sync', 'ack', 'request', 'reply', 'snapshot', 'snapshotAck'] as const;
+  const streams = ['control', 'sync', 'ack', 'request', 'reply', 'snapshot', 'snapshotAck'] as const;
   for (const text of numbered(2000)) {
-    for (const lane of lanes) {
-      assert.ok(one.transport.send(2, lane, Buffer.from(text)));
-      assert.ok(two.transport.send(1, lane, Buffer.from(text)));
+    for (const stream of streams) {
+      assert.ok(one.transport.send(2, stream, Buffer.from(text)));
+      assert.ok(two.transport.send(1, stream, Buffer.from(text)));
     }
     if (Number(text) % 100 === 0) await new Promise((resolve) => setImmediate(resolve));
   }
   await until(() => one.received.length >= 14_000 && two.received.length >= 14_000);
   for (const node of [one, two]) {
-    for (const lane of lanes) assert.deepEqual(textsOf(node, lane), numbered(2000));
+    for (const stream of streams) assert.deepEqual(textsOf(node, stream), numbered(2000));
   }
 });
 
-test(
-  'messages of any size pass whole: empty, and far beyond what shares a gRPC message',
-  limit,
-  async (t) => {
-    const [one, two] = [await startNode(1), await startNode(2)];
-    t.after(() => Promise.all([one.close(), two.close()]));
-    await joinAll(one, two);
-    const sizes = [0, 1, 127, 128, 300_000, 65_000, 20_000_000, 5];
-    const contents = sizes.map((size, at) => Buffer.alloc(size, at + 1));
-    const arrived: Buffer[] = [];
-    two.transport.handlers = {
-      ...two.transport.handlers,
-      onMessage: (_from, _lane, bytes) => arrived.push(bytes),
-    };
-    for (const bytes of contents) one.transport.send(2, 'sync', bytes);
-    await until(() => arrived.length === sizes.length);
-    assert.ok(arrived.every((bytes, at) => bytes.equals(contents[at]!)));
-  },
-);
+test('messages of any size arrive intact, from empty to larger than a gRPC batch', limit, async (t) => {
+  const [one, two] = [await startNode(1), await startNode(2)];
+  t.after(() => Promise.all([one.close(), two.close()]));
+  await joinAll(one, two);
+  const sizes = [0, 1, 127, 128, 300_000, 65_000, 20_000_000, 5];
+  const contents = sizes.map((size, at) => Buffer.alloc(size, at + 1));
+  const arrived: Buffer[] = [];
+  two.transport.handlers = {
+    ...two.transport.handlers,
+    onMessage: (_from, _stream, bytes) => arrived.push(bytes),
+  };
+  for (const bytes of contents) one.transport.send(2, 'sync', bytes);
+  await until(() => arrived.length === sizes.length);
+  assert.ok(arrived.every((bytes, at) => bytes.equals(contents[at]!)));
+});
 
-test('three nodes: answers go back to the node that asked', limit, async (t) => {
+test('with three nodes, replies return to the node that sent the request', limit, async (t) => {
   const nodes = [await startNode(1), await startNode(2), await startNode(3)];
   t.after(() => Promise.all(nodes.map((node) => node.close())));
   await joinAll(...nodes);
   for (const node of nodes) {
-    node.onMessage = ({ from, lane, text }) => {
-      if (lane === 'request') node.transport.send(from, 'reply', Buffer.from(`${text} by ${node.nodeId}`));
+    node.onMessage = ({ from, stream, text }) => {
+      if (stream === 'request') node.transport.send(from, 'reply', Buffer.from(`${text} by ${node.nodeId}`));
     };
   }
-  for (const asker of nodes) {
+  for (const sender of nodes) {
     for (const other of nodes) {
-      if (other !== asker)
-        asker.transport.send(other.nodeId, 'request', Buffer.from(`asked by ${asker.nodeId}`));
+      if (other !== sender)
+        sender.transport.send(other.nodeId, 'request', Buffer.from(`asked by ${sender.nodeId}`));
     }
   }
   await until(() => nodes.every((node) => textsOf(node, 'reply').length === 2));
@@ -69,20 +65,20 @@ test('three nodes: answers go back to the node that asked', limit, async (t) => 
   assert.deepEqual(textsOf(nodes[2]!, 'reply').sort(), ['asked by 3 by 1', 'asked by 3 by 2']);
 });
 
-test('without a connection every lane drops and says so', limit, async (t) => {
+test('without a connection, send returns false on every stream', limit, async (t) => {
   const [one, two] = [await startNode(1), await startNode(2)];
   t.after(() => Promise.all([one.close(), two.close()]));
-  for (const lane of ['control', 'sync', 'ack', 'request', 'reply', 'snapshot', 'snapshotAck'] as const) {
-    assert.equal(one.transport.send(2, lane, Buffer.from('x')), false);
+  for (const stream of ['control', 'sync', 'ack', 'request', 'reply', 'snapshot', 'snapshotAck'] as const) {
+    assert.equal(one.transport.send(2, stream, Buffer.from('x')), false);
   }
   one.transport.setPeers([two.address]);
   await until(() => ups(one) === 1);
   assert.ok(one.transport.send(2, 'sync', Buffer.from('x')));
-  assert.equal(one.transport.send(2, 'ack', Buffer.from('x')), false, 'node 2 has not dialled node 1');
-  assert.ok(two.transport.send(1, 'ack', Buffer.from('x')), 'node 1 has dialled node 2');
+  assert.equal(one.transport.send(2, 'ack', Buffer.from('x')), false, 'node 2 has not dialed node 1');
+  assert.ok(two.transport.send(1, 'ack', Buffer.from('x')), 'node 1 has dialed node 2');
 });
 
-test('a peer that restarts: one onDown, one onUp, and nothing is sent twice', limit, async (t) => {
+test('a peer restart causes one onDown and one onUp, and nothing is sent twice', limit, async (t) => {
   const one = await startNode(1);
   let two = await startNode(2);
   t.after(() => Promise.all([one.close(), two.close()]));
@@ -102,7 +98,7 @@ test('a peer that restarts: one onDown, one onUp, and nothing is sent twice', li
   assert.deepEqual(textsOf(two, 'request'), ['after']);
 });
 
-test('a dialler that restarts replaces its former connection', limit, async (t) => {
+test('a restarted dialer replaces its previous connection', limit, async (t) => {
   const one = await startNode(1);
   let two = await startNode(2);
   t.after(() => Promise.all([one.close(), two.close()]));
@@ -122,7 +118,7 @@ test('a dialler that restarts replaces its former connection', limit, async (t) 
 });
 
 test(
-  'connections cut again and again: order holds, nothing arrives twice, up and down alternate',
+  'repeated resets preserve order, cause no duplicates, and alternate up and down events',
   limit,
   async (t) => {
     const [one, two] = [await startNode(1), await startNode(2)];
@@ -146,7 +142,7 @@ test(
   },
 );
 
-test('a reply that is on its way when the connection breaks never comes', limit, async (t) => {
+test('a reply that is in flight when the connection breaks is never delivered', limit, async (t) => {
   const [one, two] = [await startNode(1), await startNode(2)];
   const proxy = await TcpProxy.to(two.address.port);
   t.after(() => Promise.all([one.close(), two.close(), proxy.close()]));
@@ -165,7 +161,7 @@ test('a reply that is on its way when the connection breaks never comes', limit,
 });
 
 test(
-  'setPeers closes who is no longer in it, dials who moved, and leaves the rest alone',
+  'setPeers disconnects removed peers, redials moved peers, and leaves the others connected',
   limit,
   async (t) => {
     const [one, two, three] = [await startNode(1), await startNode(2), await startNode(3)];
@@ -185,7 +181,7 @@ test(
   },
 );
 
-test('after close nothing is sent, nothing is heard, and onDown has told of it', limit, async (t) => {
+test('close reports onDown, and nothing is sent or received afterward', limit, async (t) => {
   const [one, two] = [await startNode(1), await startNode(2)];
   t.after(() => Promise.all([one.close(), two.close()]));
   await joinAll(one, two);
@@ -199,11 +195,11 @@ test('after close nothing is sent, nothing is heard, and onDown has told of it',
   assert.deepEqual(one.events, ['up 2', 'down 2']);
 });
 
-test('a node that closes within a handler hears nothing more of the same gRPC message', limit, async (t) => {
+test('closing from within a handler drops the rest of the same gRPC message', limit, async (t) => {
   const [one, two, three] = [await startNode(1), await startNode(2), await startNode(3)];
   t.after(() => Promise.all([one.close(), two.close(), three.close()]));
   await joinAll(one, two, three);
-  // Node 2 hears it on the stream that it dialled, node 3 on one that was dialled to it.
+  // Node 2 receives on a stream that it dialed, and node 3 on a stream that it accepted.
   for (const node of [two, three]) node.onMessage = () => void node.transport.close();
   for (let count = 0; count < 10; count++) {
     one.transport.send(2, 'ack', Buffer.from(String(count)));
@@ -213,7 +209,7 @@ test('a node that closes within a handler hears nothing more of the same gRPC me
   assert.deepEqual([textsOf(two, 'ack'), textsOf(three, 'sync')], [['0'], ['0']]);
 });
 
-test('a half-open connection is found by keepalive and dialled anew', limit, async (t) => {
+test('keepalive detects a half-open connection, which is then redialed', limit, async (t) => {
   const limits = { keepaliveMs: 50, keepaliveTimeoutMs: 100 };
   const [one, two] = [await startNode(1, { limits }), await startNode(2, { limits })];
   const proxy = await TcpProxy.to(two.address.port);
@@ -227,23 +223,19 @@ test('a half-open connection is found by keepalive and dialled anew', limit, asy
   await until(() => textsOf(two, 'request').includes('alive'));
 });
 
-test(
-  'the accepting side drops a half-open connection too: its answers are refused, not kept',
-  limit,
-  async (t) => {
-    const limits = { keepaliveMs: 50, keepaliveTimeoutMs: 100 };
-    const [one, two] = [await startNode(1), await startNode(2, { limits })];
-    const proxy = await TcpProxy.to(two.address.port);
-    t.after(() => Promise.all([one.close(), two.close(), proxy.close()]));
-    one.transport.setPeers([{ ...two.address, port: proxy.port }]);
-    await until(() => ups(one) === 1);
-    assert.ok(two.transport.send(1, 'ack', Buffer.from('x')));
-    proxy.silence();
-    await until(() => !two.transport.send(1, 'ack', Buffer.from('x')));
-  },
-);
+test('the accepting side also drops a half-open connection, and rejects replies for it', limit, async (t) => {
+  const limits = { keepaliveMs: 50, keepaliveTimeoutMs: 100 };
+  const [one, two] = [await startNode(1), await startNode(2, { limits })];
+  const proxy = await TcpProxy.to(two.address.port);
+  t.after(() => Promise.all([one.close(), two.close(), proxy.close()]));
+  one.transport.setPeers([{ ...two.address, port: proxy.port }]);
+  await until(() => ups(one) === 1);
+  assert.ok(two.transport.send(1, 'ack', Buffer.from('x')));
+  proxy.silence();
+  await until(() => !two.transport.send(1, 'ack', Buffer.from('x')));
+});
 
-test('a node stops although a silent peer holds connections to it', limit, async (t) => {
+test('a node can stop while a silent peer holds connections to it', limit, async (t) => {
   const [one, two] = [await startNode(1), await startNode(2)];
   const proxy = await TcpProxy.to(two.address.port);
   t.after(() => Promise.all([one.close(), proxy.close()]));
@@ -254,7 +246,7 @@ test('a node stops although a silent peer holds connections to it', limit, async
 });
 
 test(
-  'a node at the address of one that is gone keeps its connection while the old entry is dialled',
+  'a node that reuses the address of a dead node stays connected while the old entry is dialed',
   limit,
   async (t) => {
     const [one, newcomer] = [await startNode(1), await startNode(4)];

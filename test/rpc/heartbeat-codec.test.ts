@@ -1,10 +1,10 @@
-/** A node's heartbeat, as it is said and as older versions say it. */
+/** Tests the encoding of node heartbeats, including compatibility with older versions. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { decodeHeartbeat, encodeHeartbeat } from '../../src/rpc/codec/heartbeat-codec.js';
 import { FormatError } from '../../src/util/bytes.js';
 
-test('what is said is heard', () => {
+test('a heartbeat survives encoding and decoding', () => {
   const times = [
     { groupId: 1, timeMs: 1_700_000_000_123 },
     { groupId: 70_000, timeMs: 0 },
@@ -16,7 +16,7 @@ test('what is said is heard', () => {
     assert.deepEqual(decodeHeartbeat(encodeHeartbeat(frame)), frame);
 });
 
-test('an older version says less, and a newer one is understood by it: it reads the beginning only', () => {
+test('shorter heartbeats of older versions are decoded, and new ones keep the same prefix', () => {
   const nothingMore = { stopping: false, busyMs: 0, times: [] };
   assert.deepEqual(decodeHeartbeat(Buffer.of(0, 1)), { space: 1, ...nothingMore });
   assert.deepEqual(decodeHeartbeat(Buffer.of(0, 1, 0)), { space: 1, ...nothingMore });
@@ -24,13 +24,13 @@ test('an older version says less, and a newer one is understood by it: it reads 
   assert.deepEqual([kind, space, stopping], [0, 1, 1]);
 });
 
-test('what is cut off is malformed, and a message of Raft is no heartbeat', () => {
-  const whole = encodeHeartbeat({
+test('a truncated heartbeat is malformed, and a Raft message is not a heartbeat', () => {
+  const encoded = encodeHeartbeat({
     space: 0,
     stopping: false,
     busyMs: 0,
     times: [{ groupId: 1, timeMs: 1e12 }],
   });
-  assert.throws(() => decodeHeartbeat(whole.subarray(0, -1)), FormatError);
+  assert.throws(() => decodeHeartbeat(encoded.subarray(0, -1)), FormatError);
   assert.equal(decodeHeartbeat(Buffer.of(1, 0)), undefined);
 });

@@ -1,7 +1,9 @@
 /**
- * What the transport's tests share: real transports on real loopback sockets, a record of what their handlers saw, and a TCP
- * proxy that can go silent. Nothing here measures time: tests wait for a condition, and node:test's own limit ends one
- * that never comes true.
+ * Fixtures for transport tests: real transports on loopback sockets, a record of their events, and a TCP
+ * proxy that can go silent.
+ *
+ * Nothing here measures time. Tests wait for a condition, and rely on the timeout of node:test if it never
+ * holds.
  */
 import { performance } from 'node:perf_hooks';
 import type { Boot } from '../../src/cluster/topology.js';
@@ -16,7 +18,7 @@ import { until } from '../../testkit/wait.js';
 
 let seeds = 0;
 
-/** The real clock and timers; dice by seed, each Env its own. */
+/** Returns an `Env` with the real clock and timers, and its own seeded random source. */
 export function loopbackEnv(): Env {
   return {
     monotonicMs: () => performance.now(),
@@ -35,7 +37,7 @@ export function loopbackEnv(): Env {
 
 export interface Received {
   readonly from: NodeId;
-  readonly lane: StreamKind;
+  readonly stream: StreamKind;
   readonly text: string;
 }
 
@@ -45,10 +47,10 @@ export interface TestNode {
   readonly server: PeerServer;
   readonly security: Security;
   readonly address: PeerAddress;
-  /** Whatever the handlers saw, in order: `up 2`, `down 2`, `2 sync hello`. */
+  /** All handler events in order, such as `up 2`, `down 2` and `2 sync hello`. */
   readonly events: string[];
   readonly received: Received[];
-  /** A second handler for messages, e.g. one that answers. */
+  /** An additional message handler, for example to send replies. */
   onMessage: (message: Received) => void;
   close(): Promise<void>;
 }
@@ -91,17 +93,17 @@ export async function startNode(nodeId: NodeId, options: TestNodeOptions = {}): 
   transport.handlers = {
     onUp: (peer) => events.push(`up ${peer}`),
     onDown: (peer) => events.push(`down ${peer}`),
-    onMessage: (from, lane, message) => {
+    onMessage: (from, stream, message) => {
       const text = message.length > 64 ? `${message.length} bytes` : message.toString();
-      events.push(`${from} ${lane} ${text}`);
-      received.push({ from, lane, text });
-      node.onMessage({ from, lane, text });
+      events.push(`${from} ${stream} ${text}`);
+      received.push({ from, stream, text });
+      node.onMessage({ from, stream, text });
     },
   };
   return node;
 }
 
-/** Everyone dials everyone, and all are up. */
+/** Connects all nodes to each other, and waits until all connections are up. */
 export async function joinAll(...nodes: readonly TestNode[]): Promise<void> {
   for (const node of nodes) node.transport.setPeers(nodes.map(({ address }) => address));
   const others = nodes.length - 1;
@@ -118,7 +120,7 @@ export function downs(node: TestNode): number {
   return node.events.filter((event) => event.startsWith('down')).length;
 }
 
-/** What came on a lane, in order. */
-export function textsOf(node: TestNode, lane: StreamKind): string[] {
-  return node.received.filter((message) => message.lane === lane).map(({ text }) => text);
+/** Returns the messages received on a stream, in order. */
+export function textsOf(node: TestNode, stream: StreamKind): string[] {
+  return node.received.filter((message) => message.stream === stream).map(({ text }) => text);
 }

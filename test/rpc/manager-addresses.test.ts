@@ -1,4 +1,4 @@
-/** A wildcard address is for listening: no process gives it out as the place to connect to. */
+/** Tests that a wildcard listen address is never advertised as an address to connect to. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clientLines, dashboardLines } from '../../src/cli/setup/node-setup.js';
@@ -8,12 +8,12 @@ import { isWildcard, managerAddress, ownManagerAddress } from '../../src/rpc/pla
 
 const WILDCARDS = ['0.0.0.0', '::', '[::]', '::0', '0:0:0:0:0:0:0:0'];
 
-test('each spelling of a wildcard is one, and no other address is', () => {
+test('every spelling of a wildcard address is recognized, and no other address', () => {
   const others = ['::1', '[::1]', '10.0.0.0', '127.0.0.1', 'fd00::', 'localhost', '0.example'];
   assert.deepEqual([...WILDCARDS, ...others].filter(isWildcard), WILDCARDS);
 });
 
-test('a manager names itself as the topology names it, so it never takes itself for another one', () => {
+test("a manager's own address matches its address in the topology", () => {
   for (const host of WILDCARDS) {
     const node = { host, managerPort: 9300 };
     assert.deepEqual([ownManagerAddress(node), managerAddress(node)], ['127.0.0.1:9300', '127.0.0.1:9300']);
@@ -21,7 +21,7 @@ test('a manager names itself as the topology names it, so it never takes itself 
   }
 });
 
-test("a machine's first screen shows no wildcard", () => {
+test('the startup output shows no wildcard address', () => {
   const cluster = { tables: [] } as unknown as AdminCluster;
   for (const host of WILDCARDS) {
     const config = nodeConfigSchema.parse({ name: 'a', host, manager: true });

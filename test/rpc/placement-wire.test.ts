@@ -1,4 +1,4 @@
-/** Topologies and reports through the real encoding of the placement service: what goes in comes out, and nothing else. */
+/** Tests that topologies and reports survive the wire encoding of the placement service. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -87,7 +87,7 @@ const report: fc.Arbitrary<ReportDelta> = fc
 const { requestSerialize, requestDeserialize, responseSerialize, responseDeserialize } =
   placementService().Session!;
 
-test('a topology comes out as it went in, with members wished anew or without', () => {
+test('a topology survives encoding, with or without changed members', () => {
   fc.assert(
     fc.property(topology, (one) => {
       const bytes = responseSerialize({ topology: encodeTopology(one) });
@@ -97,7 +97,7 @@ test('a topology comes out as it went in, with members wished anew or without', 
   );
 });
 
-test('a change of the topology does on the other side what it does on this one', () => {
+test('a topology change survives encoding, and produces the same topology when applied', () => {
   fc.assert(
     fc.property(topology, topology, (before, next) => {
       const after = { ...next, epoch: 8, users: [{ name: 'u', rules: 'on' }] };
@@ -110,33 +110,35 @@ test('a change of the topology does on the other side what it does on this one',
   );
 });
 
-test('a report comes out as it went in; leaders tell their configuration', () => {
+test("a report survives encoding, including a leader's configuration", () => {
   fc.assert(
     fc.property(report, (one) => {
       const bytes = requestSerialize({ report: encodeReport(one) });
       const wire = requestDeserialize(bytes) as SessionRequest;
-      const { version, ...told } = decodeReport(wire.report!);
-      assert.deepEqual(told, one);
+      const { version, ...decoded } = decodeReport(wire.report!);
+      assert.deepEqual(decoded, one);
       assert.match(version!, /^\d+\.\d+/);
     }),
   );
 });
 
-test('PM sees by the report where a busy slot can be cut, also between names; one of an earlier version tells nothing of it', () => {
+test('PM chooses a hash or key split point from a report, and none if an older node sends no candidates', () => {
   const report = { nodeId: 2, epoch: 3, pid: 4, replicas: [], goneGroupIds: [] };
-  const heard = (slots: Activity['slots']): Activity['slots'] => {
+  const roundTrip = (slots: Activity['slots']): Activity['slots'] => {
     const activity = { spanMs: 1000, commands: [], errors: [], slots, slowCommands: [], process: null };
     const wire = requestDeserialize(requestSerialize({ report: encodeReport(report, activity) }));
     return (wire as SessionRequest).report!.activity!.slots;
   };
   const uses = { left: 60, right: 50, across: 1 };
-  const [hashed] = heard([{ groupId: 7, commands: 9, cuts: [{ at: 512, atKey: Buffer.alloc(0), ...uses }] }]);
+  const [hashed] = roundTrip([
+    { groupId: 7, commands: 9, cuts: [{ at: 512, atKey: Buffer.alloc(0), ...uses }] },
+  ]);
   assert.deepEqual(chooseLoadSplitKey(hashed!.cuts!, { from: 0, to: 1024 }), { at: 512 });
-  const [named] = heard([
+  const [named] = roundTrip([
     { groupId: 7, commands: 9, cuts: [{ at: 0, atKey: Buffer.from('m\xff'), ...uses }] },
   ]);
   const atKey = Buffer.from('m\xff').toString('latin1');
   assert.deepEqual(chooseLoadSplitKey(named!.cuts!, ALL_NAMES), { at: atKey });
-  const [older] = heard([{ groupId: 7, commands: 9 }]);
+  const [older] = roundTrip([{ groupId: 7, commands: 9 }]);
   assert.equal(chooseLoadSplitKey(older!.cuts ?? [], ALL_NAMES), undefined);
 });

@@ -1,17 +1,18 @@
 /**
- * Scripts of many commands over a real slot's state, most of which memory lacks: however often a script begins anew, it does all of it
- * once, and of a command that fails inside nothing is left.
+ * Runs scripts with many commands on a real slot state that is mostly evicted. However often a script
+ * restarts after a page fault, its effects must apply exactly once, and a failed command inside it must leave
+ * no effect.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
-import { Cold, NOW_MS } from '../commands/cold.js';
+import { ColdSlot, NOW_MS } from '../commands/cold-slot.js';
 import { FakeSlot } from '../commands/fake-slot.js';
-import { type Argv, execute, show, words } from '../commands/harness.js';
+import { type Argv, execute, show, splitArgs } from '../commands/harness.js';
 import { randomSequence } from '../conformance/random-sequence.js';
 
 const COMMANDS_PER_SEED = 400;
-/** ARGV: of each command how many words it has, and the words. */
+/** ARGV holds, for each command, its argument count followed by its arguments. */
 const RUN_ALL = `
   local replies, at = {}, 1
   while at <= #ARGV do
@@ -23,21 +24,21 @@ const RUN_ALL = `
 
 function scriptOf(commands: readonly Argv[]): Argv {
   const counted = commands.flatMap((argv) => [Buffer.from(String(argv.length)), ...argv]);
-  return [...['eval', RUN_ALL, '0'].map((word) => Buffer.from(word)), ...counted];
+  return [...['eval', RUN_ALL, '0'].map((arg) => Buffer.from(arg)), ...counted];
 }
 
 for (const seed of [1, 2, 3]) {
-  test(`any commands in scripts, seed ${seed}`, async () => {
-    const cold = await Cold.open(seed);
-    const whole = new FakeSlot(NOW_MS);
+  test(`random commands in scripts match the in-memory model (seed ${seed})`, async () => {
+    const cold = await ColdSlot.open(seed);
+    const model = new FakeSlot(NOW_MS);
     const random = seededRandom(seed, 3);
-    // KEYS answers in an order of its own.
+    // The order of the reply to KEYS is unspecified.
     const commands = [...randomSequence(seed, COMMANDS_PER_SEED)].filter(([name]) => String(name) !== 'keys');
     while (commands.length > 0) {
       const script = scriptOf(commands.splice(0, 1 + random.below(12)));
-      if (random.below(2) === 0) await cold.cool();
-      assert.equal(await cold.run(script), show(execute(whole, script)), script.join(' '));
+      if (random.below(2) === 0) await cold.evictAll();
+      assert.equal(await cold.run(script), show(execute(model, script)), script.join(' '));
     }
-    assert.equal(await cold.run(words('dbsize')), show(execute(whole, words('dbsize'))));
+    assert.equal(await cold.run(splitArgs('dbsize')), show(execute(model, splitArgs('dbsize'))));
   });
 }

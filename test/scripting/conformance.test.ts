@@ -1,10 +1,10 @@
-/** Scripts answer as on a real Redis, in both protocols. */
+/** Checks that scripts return the same replies as on a real Redis, in both protocols. */
 import { after, before, test } from 'node:test';
 import { Pair } from '../conformance/pair.js';
 import { scriptCorpus } from './corpus.js';
 import { randomScripts } from './random-scripts.js';
 
-/** The clients that ask, by protocol. */
+/** One Redis and Talus pair per protocol. */
 const pairs = new Map<2 | 3, Pair>();
 
 before(async () => {
@@ -15,7 +15,7 @@ after(async () => {
   for (const pair of pairs.values()) await pair.stop();
 });
 
-/** In a line that begins with one, or with `#!`, `\\n` stands for line ends. */
+/** Expands `\\n` to a newline in lines that start with `\\n` or `#!`. */
 function textOf(line: string): string {
   return line.startsWith('\\n') || line.startsWith('#!') ? line.replaceAll('\\n', '\n') : line;
 }
@@ -26,7 +26,7 @@ for (const protocol of [2, 3] as const) {
       const pair = pairs.get(protocol)!;
       for (const line of lines) {
         await pair.compare(
-          ['eval', textOf(line), '0'].map((word) => Buffer.from(word)),
+          ['eval', textOf(line), '0'].map((arg) => Buffer.from(arg)),
           () => title,
         );
       }
@@ -35,10 +35,10 @@ for (const protocol of [2, 3] as const) {
 }
 
 for (const seed of [1, 2, 3, 4]) {
-  test(`random values, seed ${seed}`, async () => {
+  test(`scripts with random values match Redis (seed ${seed})`, async () => {
     for (const script of randomScripts(seed, 250))
       await pairs.get(2)!.compare(
-        ['eval', script, '0'].map((word) => Buffer.from(word)),
+        ['eval', script, '0'].map((arg) => Buffer.from(arg)),
         () => `seed ${seed}`,
       );
   });

@@ -1,6 +1,6 @@
 /**
- * Scripts that a real Redis and Talus answer side by side, one a line. Most were chosen because something in
- * them is easily got wrong: what an error says and where it says it was, numbers beyond 32 bits, bytes that are no text.
+ * Scripts, one per line, whose replies are compared between a real Redis and Talus. Most cover something that
+ * is easy to get wrong: error messages and their positions, numbers beyond 32 bits, and binary data.
  */
 
 export interface ScriptCorpus {
@@ -193,7 +193,7 @@ local t={} for i=0,255 do t[#t+1]=string.char(i) end local s=table.concat(t) red
 #!lua flags=allow-oom,allow-stale\nreturn 1
 `);
 
-/** Lua values as they stand in a script. */
+/** Lua literals. */
 const VALUES = lines(String.raw`
 {}
 {1,2,3}

@@ -1,4 +1,4 @@
-/** Libraries and their functions answer as on a real Redis, and travel between the two. */
+/** Checks that function libraries behave as on a real Redis, and that their dumps are interchangeable. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import type { Reply } from '../../src/resp/reply.js';
@@ -8,9 +8,9 @@ import { Pair } from '../conformance/pair.js';
 const pair = await Pair.start(3);
 after(() => pair.stop());
 
-const argv = (words: readonly (string | Buffer)[]): readonly Buffer[] =>
-  words.map((word) => (typeof word === 'string' ? Buffer.from(word) : word));
-const compare = (...words: readonly string[]): Promise<void> => pair.compare(argv(words), () => 'functions');
+const argv = (args: readonly (string | Buffer)[]): readonly Buffer[] =>
+  args.map((arg) => (typeof arg === 'string' ? Buffer.from(arg) : arg));
+const compare = (...args: readonly string[]): Promise<void> => pair.compare(argv(args), () => 'functions');
 const load = (body: string, ...options: readonly string[]): Promise<void> =>
   compare('function', 'load', ...options, body);
 
@@ -66,7 +66,7 @@ test('functions have the environment of Redis', async () => {
   await compare('fcall_ro', 'fails', '0');
 });
 
-test("a library's variables are at each call as they were when it was loaded", async () => {
+test("a library's variables are reset to their initial values on each call", async () => {
   for (let round = 0; round < 3; round++)
     assert.equal(show(await pair.ours(argv(['fcall', 'own', '0']))), ':1');
 });
@@ -105,14 +105,14 @@ const BROKEN: readonly string[] = [
   ].map((body) => `#!lua name=broken\n${body}`),
 ];
 
-test('what is no library is refused in the words of Redis', async () => {
+test('an invalid library is rejected with the same error as in Redis', async () => {
   for (const code of BROKEN) await load(code);
   await load('#!lua name=x\n', 'foo');
-  for (const words of ['delete none', 'flush x', 'flush sync x', 'restore x', 'restore x y', 'bogus'])
-    await compare('function', ...words.split(' '));
+  for (const args of ['delete none', 'flush x', 'flush sync x', 'restore x', 'restore x y', 'bogus'])
+    await compare('function', ...args.split(' '));
 });
 
-test('libraries travel to Redis and back', async () => {
+test('library dumps are interchangeable with Redis', async () => {
   const dump = argv(['function', 'dump']);
   const payloads = [await pair.theirs(dump), await pair.ours(dump)];
   await compare('function', 'delete', 'lib');

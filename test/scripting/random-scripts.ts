@@ -1,4 +1,4 @@
-/** Scripts about random values: what cjson, cmsgpack and string.format make of them, there and back. */
+/** Generates scripts that pass random values through cjson, cmsgpack and string.format. */
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 
 const WORDS = ['a', 'b c', '1', '', '\\0\\255', 'é', '\\n"', '/', 'x'.repeat(33)];
@@ -37,8 +37,8 @@ function format(random: Random): string {
 
 export function* randomScripts(seed: number, count: number): Iterable<string> {
   const random = seededRandom(seed);
-  for (let made = 0; made < count; made++) {
-    if (made % 3 === 0) yield format(random);
+  for (let generated = 0; generated < count; generated++) {
+    if (generated % 3 === 0) yield format(random);
     const text = value(random, 0);
     yield `local v=${text} local ok,j=pcall(cjson.encode,v) local p=cmsgpack.pack(v) local u=cmsgpack.unpack(p)
       return {j,p,select(2,pcall(cjson.encode,u)),ok and cjson.encode(cjson.decode(j))}`;

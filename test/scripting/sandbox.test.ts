@@ -1,6 +1,6 @@
 /**
- * What must hold of the VM whatever a script does: exceptions of the host pass through it, it always ends, and nothing of one run is seen
- * by the next.
+ * Tests the invariants of the Lua VM for any script: host exceptions propagate through it, every run
+ * terminates, and no state leaks from one run to the next.
  */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
@@ -22,12 +22,12 @@ function evaluate(script: string, ...args: readonly string[]): string {
   return show(
     execute(
       slot,
-      ['eval', script, '0', ...args].map((word) => Buffer.from(word)),
+      ['eval', script, '0', ...args].map((arg) => Buffer.from(arg)),
     ),
   );
 }
 
-/** All that Lua has to catch an error with, or to run a function from C. */
+/** Every way in which Lua can catch an error or call a function from C. */
 const WRAPPED: readonly string[] = [
   `redis.call('get', 'k')`,
   `pcall(redis.call, 'get', 'k')`,
@@ -43,7 +43,7 @@ const WRAPPED: readonly string[] = [
 ];
 
 for (const thrown of [new PageFault([]), new InvariantError('broken'), new TypeError('a bug of ours')]) {
-  test(`${thrown.constructor.name} passes through every frame of Lua, and the VM stays usable`, () => {
+  test(`${thrown.constructor.name} propagates through every Lua frame, and the VM stays usable`, () => {
     for (const wrapped of WRAPPED) {
       const txn = slot.begin();
       const broken: Txn = Object.assign(Object.create(txn), {
@@ -54,7 +54,7 @@ for (const thrown of [new PageFault([]), new InvariantError('broken'), new TypeE
           throw thrown;
         },
       });
-      const argv = ['eval', `${wrapped} return 'went on'`, '0'].map((word) => Buffer.from(word));
+      const argv = ['eval', `${wrapped} return 'went on'`, '0'].map((arg) => Buffer.from(arg));
       const apply = () => stateMachine.apply(broken, argv, slot.context());
       if (thrown instanceof TypeError) assert.equal(show(apply().reply), '-ERR internal error', wrapped);
       else assert.throws(apply, (caught) => caught === thrown, wrapped);
@@ -63,7 +63,7 @@ for (const thrown of [new PageFault([]), new InvariantError('broken'), new TypeE
   });
 }
 
-test('a script that met a page fault begins anew, and does all of it once', () => {
+test('a script restarts after a page fault, and its effects apply exactly once', () => {
   run(slot, 'rpush list a b c');
   const script = `
     for i = 1, 3 do
@@ -72,7 +72,7 @@ test('a script that met a page fault begins anew, and does all of it once', () =
       redis.call('append', 'all', item)
     end
     return redis.call('get', 'all') .. redis.call('get', 'count')`;
-  const argv = ['eval', script, '0'].map((word) => Buffer.from(word));
+  const argv = ['eval', script, '0'].map((arg) => Buffer.from(arg));
   for (let faultAt = 0; faultAt < 12; faultAt++) {
     run(slot, 'del all count list');
     run(slot, 'rpush list a b c');
@@ -81,7 +81,7 @@ test('a script that met a page fault begins anew, and does all of it once', () =
   assert.equal(slot.faults, 12);
 });
 
-/** None of these would end by itself, or they would take all memory. */
+/** Scripts that would never terminate, or would use all memory. */
 const ENDLESS: readonly string[] = [
   `while true do end`,
   `while true do pcall(function() while true do end end) end`,
@@ -92,7 +92,7 @@ const ENDLESS: readonly string[] = [
   `local s = 'x' while true do s = s .. s end`,
 ];
 
-test('what never ends is ended, keeps no effect, and says so', () => {
+test('a script that exceeds its limits is aborted with an error and has no effect', () => {
   for (const endless of ENDLESS) {
     const reply = evaluate(`redis.call('set', 'k', 1) ${endless} return 1`);
     assert.match(reply, /^-ERR script exceeded its instruction, memory or recursion limit/, endless);
@@ -101,14 +101,14 @@ test('what never ends is ended, keeps no effect, and says so', () => {
   assert.equal(evaluate('return 1'), ':1');
 });
 
-test('deep recursion is an error of Lua, which a script may catch', () => {
+test('deep recursion raises a Lua error that the script can catch', () => {
   const nested = `local function f(n) return n == 0 and 0 or select(2, pcall(f, n - 1)) + 1 end`;
   assert.equal(evaluate(`${nested} return f(150)`), ':150');
   const stack = evaluate(`local function f() return 1 + f() end return select(2, pcall(f))`);
   assert.match(stack, /stack overflow/);
 });
 
-test('nothing of a run is left for the next one, whatever came between', () => {
+test('no state leaks from one run to the next', () => {
   const seen = `
     local addresses, order = tostring({}) .. tostring(redis.call), {}
     local t = {} for i = 1, 20 do t[{}] = i end
@@ -124,12 +124,12 @@ test('nothing of a run is left for the next one, whatever came between', () => {
   assert.match(evaluate('return cjson.encode({[1] = 1, [50] = 2})'), /excessively sparse/);
 });
 
-test('time and dice are those of the run', () => {
+test('time and random numbers come from the execution context', () => {
   assert.equal(evaluate(`return redis.call('time')`), '["1700000000", "123000"]');
   assert.equal(evaluate('return tostring(math.random())'), evaluate('return tostring(math.random())'));
 });
 
-test('large values go in and out whole', () => {
+test('large values are passed in and out unchanged', () => {
   const large = Buffer.alloc(3_000_000, 'abc\0\xff');
   const argv = [
     Buffer.from('eval'),
@@ -142,7 +142,7 @@ test('large values go in and out whole', () => {
   assert.equal(evaluate(`return redis.sha1hex(redis.call('get', 'k'))`), JSON.stringify(digest));
 });
 
-test('a read-only script runs where nothing can be written', () => {
+test('a read-only script can read but not write', () => {
   run(slot, 'set k v');
   assert.equal(run(slot, `eval_ro return(redis.call('get',KEYS[1])) 1 k`), '"v"');
   assert.match(

@@ -1,43 +1,51 @@
 /**
- * When the clients of a run ask, and how much: bursts with quiet stretches between, drawn up front.
+ * Client activity schedule of a simulation run: bursts of commands separated by idle periods, chosen before
+ * the run starts.
  *
- * Quiet stretches are a test of their own: whatever learns to sleep must wake up rightly.
+ * The idle periods let Raft groups quiesce, which tests that they wake up correctly.
  */
 import type { Random } from '../../src/runtime/random.js';
 
 export interface Burst {
   readonly fromUs: number;
   readonly toUs: number;
-  /** Commands of the whole run that may have been asked by its end. */
+  /** Maximum number of commands sent from the start of the run to the end of this burst. */
   readonly commandsUpTo: number;
 }
 
 export interface ActivitySettings {
   readonly bursts: number;
   readonly burstUsMax: number;
-  /** Commands of all clients in all bursts. */
+  /** Total number of commands, over all clients and bursts. */
   readonly commands: number;
 }
 
-/** Bursts in order, without overlap, all within `lifeUs`. */
-export function drawBursts(random: Random, settings: ActivitySettings, lifeUs: number): readonly Burst[] {
+/** Returns sorted, non-overlapping bursts within the run's duration. */
+export function planBursts(
+  random: Random,
+  settings: ActivitySettings,
+  runDurationUs: number,
+): readonly Burst[] {
   const { bursts, burstUsMax, commands } = settings;
-  const spanUs = Math.floor(lifeUs / bursts);
+  const spanUs = Math.floor(runDurationUs / bursts);
   const weights = Array.from({ length: bursts }, () => 1 + random.below(4));
   const total = weights.reduce((sum, weight) => sum + weight, 0);
-  let weighed = 0;
+  let weightSoFar = 0;
   return weights.map((weight, i) => {
     const lengthUs = Math.min(spanUs, 200_000 + random.below(burstUsMax));
     const fromUs = i * spanUs + random.below(spanUs - lengthUs + 1);
-    weighed += weight;
-    return { fromUs, toUs: fromUs + lengthUs, commandsUpTo: Math.ceil((commands * weighed) / total) };
+    weightSoFar += weight;
+    return { fromUs, toUs: fromUs + lengthUs, commandsUpTo: Math.ceil((commands * weightSoFar) / total) };
   });
 }
 
-/** When there may be something to ask: `nowUs` itself, a later moment, or never again. */
-export function nextChanceUs(bursts: readonly Burst[], nowUs: number, made: number): number | undefined {
+/**
+ * Returns the earliest time at or after `nowUs` at which a client may send a command, or undefined if there
+ * is none.
+ */
+export function nextSendTimeUs(bursts: readonly Burst[], nowUs: number, sent: number): number | undefined {
   for (const { fromUs, toUs, commandsUpTo } of bursts) {
-    if (nowUs < toUs && made < commandsUpTo) return Math.max(nowUs, fromUs);
+    if (nowUs < toUs && sent < commandsUpTo) return Math.max(nowUs, fromUs);
   }
   return undefined;
 }

@@ -1,12 +1,14 @@
 /**
- * What clients ask of an async table: unique words in writes of every shape, so that of each one it can be told whether it was lost.
+ * Workload for an async table. Writes of many kinds carry unique values, so that each one can be traced in
+ * the logs.
  *
- * Nothing is judged by the replies: what an async table loses with a leader, and only then, is checks/cut-writes.ts' to say.
+ * Replies are not checked here. `checks/lost-writes.ts` verifies that the table loses writes only in a
+ * failover.
  */
 
 import type { Reply } from '../../src/resp/reply.js';
 import type { Random } from '../../src/runtime/random.js';
-import type { Fate } from './history.js';
+import type { Outcome } from './history.js';
 import type { Command } from './workload.js';
 
 export const ASYNC_TABLE = 'quick';
@@ -23,51 +25,59 @@ const TTL_MS_MAX = 500;
 const WAIT_MS_MAX = 300;
 
 export class AsyncWorkload {
-  made = 0;
+  commandCount = 0;
   private unique = 0;
 
   constructor(
     private readonly settings: AsyncSettings,
     private readonly random: Random,
-    private readonly settled: (words: readonly string[], fate: Fate) => void,
+    private readonly settled: (values: readonly string[], outcome: Outcome) => void,
   ) {}
 
   next(): Command {
-    this.made++;
-    const rng = this.random.below(40);
-    if (rng < 12) return this.write('SET', this.key('reg'), this.word());
-    if (rng < 18) return this.write('APPEND', this.key('log'), this.word());
-    if (rng < 21) return this.write('RPUSH', this.key('list'), this.word().padEnd(LIST_ITEM_BYTES, '.'));
-    if (rng < 24)
-      return this.write('SET', this.key('ttl'), this.word(), 'PX', `${1 + this.random.below(TTL_MS_MAX)}`);
-    if (rng < 27) return this.write('MSET', this.key('reg'), this.word(), this.key('reg'), this.word());
-    if (rng < 30) return this.write('INCR', this.key('count'));
-    if (rng < 32) return this.write('DEL', this.key('reg'), this.key('list'));
-    if (rng < 34) return this.wait();
-    if (rng === 34 && this.settings.flushes) return this.write('FLUSHDB');
+    this.commandCount++;
+    const roll = this.random.below(40);
+    if (roll < 12) return this.write('SET', this.key('reg'), this.uniqueValue());
+    if (roll < 18) return this.write('APPEND', this.key('log'), this.uniqueValue());
+    if (roll < 21)
+      return this.write('RPUSH', this.key('list'), this.uniqueValue().padEnd(LIST_ITEM_BYTES, '.'));
+    if (roll < 24)
+      return this.write(
+        'SET',
+        this.key('ttl'),
+        this.uniqueValue(),
+        'PX',
+        `${1 + this.random.below(TTL_MS_MAX)}`,
+      );
+    if (roll < 27)
+      return this.write('MSET', this.key('reg'), this.uniqueValue(), this.key('reg'), this.uniqueValue());
+    if (roll < 30) return this.write('INCR', this.key('count'));
+    if (roll < 32) return this.write('DEL', this.key('reg'), this.key('list'));
+    if (roll < 34) return this.wait();
+    if (roll === 34 && this.settings.flushes) return this.write('FLUSHDB');
     return this.write('GET', this.key('reg'));
   }
 
-  /** A write to a key of its own, by which a slot shows that it goes on. */
+  /** Returns a write to the given key, used to check that a slot is available. */
   set(key: string, done: () => void): Command {
-    const command = this.write('SET', key, this.word());
+    const command = this.write('SET', key, this.uniqueValue());
     return {
       argv: command.argv,
-      settle: (fate, reply) => {
-        command.settle(fate, reply);
-        if (fate === 'done') done();
+      settle: (outcome, reply) => {
+        command.settle(outcome, reply);
+        if (outcome === 'done') done();
       },
     };
   }
 
   private write(...argv: readonly string[]): Command {
-    const words = argv.slice(1).filter((argument) => WORD.test(argument));
+    const values = argv.slice(1).filter((argument) => UNIQUE_VALUE.test(argument));
     return {
       argv,
-      settle: (fate) =>
+      settle: (outcome) =>
         this.settled(
-          words.map((word) => wordOf(word)!),
-          fate,
+          values.map((value) => parseUniqueValue(value)!),
+          outcome,
         ),
     };
   }
@@ -75,8 +85,9 @@ export class AsyncWorkload {
   private wait(): Command {
     const others = this.random.below(this.settings.replicas);
     const argv = ['WAIT', String(others), String(1 + this.random.below(WAIT_MS_MAX))];
-    const settle = (fate: Fate, reply: Reply | undefined): void => {
-      if (fate === 'done' && reply?.kind !== 'integer') throw new Error(`WAIT answered ${reply?.kind}`);
+    const settle = (outcome: Outcome, reply: Reply | undefined): void => {
+      if (outcome === 'done' && reply?.kind !== 'integer')
+        throw new Error(`unexpected reply to WAIT: ${reply?.kind}`);
     };
     return { argv, settle };
   }
@@ -85,14 +96,14 @@ export class AsyncWorkload {
     return `quick-${kind}${this.random.below(this.settings.keys)}`;
   }
 
-  private word(): string {
+  private uniqueValue(): string {
     return `x${++this.unique};`;
   }
 }
 
-const WORD = /^(x\d+);\.*$/;
+const UNIQUE_VALUE = /^(x\d+);\.*$/;
 
-/** The unique word in an argument, if it is one. */
-export function wordOf(argument: string): string | undefined {
-  return WORD.exec(argument)?.[1];
+/** Returns the unique value in an argument, or undefined if it has none. */
+export function parseUniqueValue(argument: string): string | undefined {
+  return UNIQUE_VALUE.exec(argument)?.[1];
 }

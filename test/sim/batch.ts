@@ -1,7 +1,8 @@
 /**
- * Many seeds on several cores: worker threads take one after the other; what they report is handed on in the order of the seeds.
+ * Runs many simulation seeds on a pool of worker threads, and delivers their reports in seed order.
  *
- * A run that does not end (an endless loop has no virtual time) is ended with its worker and is a failure.
+ * An infinite loop does not advance virtual time, so a run that exceeds a real-time limit is terminated with
+ * its worker and reported as a failure.
  */
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
@@ -9,9 +10,9 @@ import type { RunOptions, RunResult } from './simulate.js';
 
 export interface Job {
   readonly seed: number;
-  /** Data only: it goes to a worker. */
-  readonly options: Omit<RunOptions, 'say'>;
-  /** Each seed runs again and must leave the same trace. */
+  /** Must be serializable, because it is sent to a worker. */
+  readonly options: Omit<RunOptions, 'logLine'>;
+  /** Runs the seed twice and requires identical traces. */
   readonly twice: boolean;
 }
 
@@ -28,13 +29,13 @@ export type Report = { readonly seed: number } & (
 export interface BatchOptions {
   readonly jobs: Iterable<Job>;
   readonly workers?: number;
-  /** Compiled; of another copy of the program when its bugs are looked for. */
+  /** Compiled worker script. Can be overridden to run another build of the program. */
   readonly workerFile?: URL;
-  /** In the order of the jobs; true: no more are wanted. */
-  readonly take: (report: Report) => boolean;
+  /** Called in job order. Returning true stops the batch. */
+  readonly onReport: (report: Report) => boolean;
 }
 
-/** Of real time: a run takes a second or two, and many times that where others have the cores. */
+/** Real-time limit. A run takes a second or two, and much longer on a busy machine. */
 const RUN_MS_MAX = 600_000;
 const WORKER = new URL('./worker.js', import.meta.url);
 
@@ -45,9 +46,9 @@ export function runBatch(options: BatchOptions): Promise<void> {
 class Batch {
   private readonly jobs: Iterator<Job>;
   private readonly reports = new Map<number, Report>();
-  private handedOut = 0;
-  private taken = 0;
-  private over = false;
+  private started = 0;
+  private delivered = 0;
+  private isStopped = false;
   private readonly workers = new Set<Worker>();
 
   constructor(private readonly options: BatchOptions) {
@@ -65,22 +66,22 @@ class Batch {
 
   private async work(): Promise<void> {
     let worker: Worker | undefined;
-    for (let next = this.jobs.next(); !next.done && !this.over; next = this.jobs.next()) {
-      const place = this.handedOut++;
-      worker ??= this.hire();
-      const report = await this.give(worker, next.value);
+    for (let next = this.jobs.next(); !next.done && !this.isStopped; next = this.jobs.next()) {
+      const position = this.started++;
+      worker ??= this.spawnWorker();
+      const report = await this.runJob(worker, next.value);
       if (report === undefined) {
-        await this.dismiss(worker);
+        await this.stopWorker(worker);
         worker = undefined;
       }
-      this.reports.set(place, report ?? endless(next.value.seed));
-      this.handOn();
+      this.reports.set(position, report ?? timeoutReport(next.value.seed));
+      this.deliverReports();
     }
-    if (worker !== undefined) await this.dismiss(worker);
+    if (worker !== undefined) await this.stopWorker(worker);
   }
 
-  /** undefined: it never came. */
-  private give(worker: Worker, job: Job): Promise<Report | undefined> {
+  /** Resolves with undefined on timeout. */
+  private runJob(worker: Worker, job: Job): Promise<Report | undefined> {
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => resolve(undefined), RUN_MS_MAX);
       worker.removeAllListeners();
@@ -93,38 +94,38 @@ class Batch {
     });
   }
 
-  private hire(): Worker {
+  private spawnWorker(): Worker {
     const worker = new Worker(this.options.workerFile ?? WORKER);
     this.workers.add(worker);
     return worker;
   }
 
-  private async dismiss(worker: Worker): Promise<void> {
+  private async stopWorker(worker: Worker): Promise<void> {
     this.workers.delete(worker);
     await worker.terminate();
   }
 
-  private handOn(): void {
-    for (let report = this.reports.get(this.taken); report !== undefined; ) {
-      this.reports.delete(this.taken++);
-      if (!this.over && this.options.take(report)) this.over = true;
-      report = this.reports.get(this.taken);
+  private deliverReports(): void {
+    for (let report = this.reports.get(this.delivered); report !== undefined; ) {
+      this.reports.delete(this.delivered++);
+      if (!this.isStopped && this.options.onReport(report)) this.isStopped = true;
+      report = this.reports.get(this.delivered);
     }
   }
 }
 
-function endless(seed: number): Report {
+function timeoutReport(seed: number): Report {
   return {
     seed,
     kind: 'failed',
-    message: 'the run did not end',
+    message: 'the run timed out',
     report: '',
     faults: [],
   };
 }
 
-/** One in `twiceEvery` runs twice; 0: none. */
-export function* jobsOf(
+/** Yields one job per seed. One in `twiceEvery` seeds runs twice; 0 disables that. */
+export function* createJobs(
   first: number,
   count: number,
   options: Job['options'],

@@ -1,15 +1,18 @@
-/** `npm run sim:bugs [-- NAME ...]`: puts each bug of the bank in, looks for it, and prints the table of test/sim/bugs/README.md. */
+/**
+ * Entry point of `npm run sim:bugs [-- NAME ...]`. Runs mutation testing and prints the table for
+ * `test/sim/mutants/README.md`.
+ */
 import { availableParallelism } from 'node:os';
-import { huntAll, readBugs, rowOf } from './bug-bank.js';
+import { formatRow, readMutants, testAllMutants } from './mutation-testing.js';
 
 const wanted = process.argv.slice(2);
-const bugs = readBugs().filter(({ name }) => wanted.length === 0 || wanted.includes(name));
-const finds = await huntAll(bugs, Math.min(availableParallelism(), bugs.length), (find) => {
-  console.log(rowOf(find));
-  if (find.seed !== undefined) console.log(`    seed ${find.seed}: ${find.message}`);
+const mutants = readMutants().filter(({ name }) => wanted.length === 0 || wanted.includes(name));
+const results = await testAllMutants(mutants, Math.min(availableParallelism(), mutants.length), (result) => {
+  console.log(formatRow(result));
+  if (result.seed !== undefined) console.log(`    seed ${result.seed}: ${result.message}`);
 });
-console.log('\n| bug | seeds until found | found by | time |\n|---|---|---|---|');
-for (const find of finds) console.log(rowOf(find));
-const unfound = finds.filter(({ seed }) => seed === undefined);
-console.log(`${finds.length} bugs, ${unfound.length} not found`);
-process.exitCode = unfound.length === 0 && finds.length > 0 ? 0 : 1;
+console.log('\n| mutant | seeds until detected | detected by | time |\n|---|---|---|---|');
+for (const result of results) console.log(formatRow(result));
+const undetected = results.filter(({ seed }) => seed === undefined);
+console.log(`${results.length} mutants, ${undetected.length} not detected`);
+process.exitCode = undetected.length === 0 && results.length > 0 ? 0 : 1;

@@ -1,4 +1,4 @@
-/** The judges see what they are there to see. */
+/** Tests that each of the simulator's checkers detects the violations that it is meant to detect. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeSettings } from '../../src/node/config/settings.js';
@@ -12,29 +12,29 @@ import { encodeDescriptor, toMemberId } from '../../src/slot/model/replica-descr
 import type { BinlogEntry, BinlogRecord } from '../../src/storage/binlog/binlog.js';
 import { decodeEntries, encodeEntries } from '../../src/storage/binlog/record.js';
 import { openBinlog } from '../../src/storage/binlog/recovery.js';
-import { CutWrites } from './checks/cut-writes.js';
 import { DurableImage } from './checks/durable-image.js';
-import { judge } from './checks/judge.js';
+import { checkHistory } from './checks/history-checker.js';
+import { Invariants } from './checks/invariants.js';
 import type { Action } from './checks/key-model.js';
 import { Leases } from './checks/leases.js';
 import { Ledger } from './checks/ledger.js';
 import { Logs } from './checks/logs.js';
+import { LostWrites } from './checks/lost-writes.js';
 import { Members } from './checks/members.js';
-import { Oracles } from './checks/oracles.js';
 import { Reads } from './checks/reads.js';
-import type { Tell } from './checks/tell.js';
+import type { Reporter } from './checks/reporter.js';
 import { History } from './history.js';
 import { SimFiles } from './sim-files.js';
 
-type Step = readonly [session: string, asked: Action, fate: 'done' | 'unknown', replied?: Action];
+type Step = readonly [session: string, request: Action, outcome: 'done' | 'unknown', replied?: Action];
 
-/** One after the other. */
-function faultsOf(key: string, steps: readonly Step[]): readonly string[] {
+/** Records the steps as sequential operations, and returns the violations. */
+function violationsOf(key: string, steps: readonly Step[]): readonly string[] {
   const history = new History();
-  for (const [session, asked, fate, replied] of steps) {
-    history.settle(key, history.begin(key, asked, session), fate, replied);
+  for (const [session, request, outcome, replied] of steps) {
+    history.settle(key, history.begin(key, request, session), outcome, replied);
   }
-  return judge(history).faults;
+  return checkHistory(history).violations;
 }
 
 const get = (session: string, found: string | null): Step => [
@@ -45,71 +45,71 @@ const get = (session: string, found: string | null): Step => [
 ];
 const set = (session: string, value: string): Step => [session, { kind: 'set', value }, 'done'];
 
-test('a lost write, a stale read and a value from nowhere are found', () => {
-  assert.deepEqual(faultsOf('reg', [set('a', '1'), get('b', '1')]), []);
-  assert.equal(faultsOf('reg', [set('a', '1'), get('b', null)]).length, 1);
-  assert.equal(faultsOf('reg', [set('a', '1'), set('a', '2'), get('b', '1')]).length, 1);
-  assert.equal(faultsOf('reg', [set('a', '1'), get('b', '7')]).length, 1);
+test('detects a lost write, a stale read and a value that was never written', () => {
+  assert.deepEqual(violationsOf('reg', [set('a', '1'), get('b', '1')]), []);
+  assert.equal(violationsOf('reg', [set('a', '1'), get('b', null)]).length, 1);
+  assert.equal(violationsOf('reg', [set('a', '1'), set('a', '2'), get('b', '1')]).length, 1);
+  assert.equal(violationsOf('reg', [set('a', '1'), get('b', '7')]).length, 1);
 });
 
-test('a write of unknown fate may be seen or not, but not unseen again', () => {
+test('a write with an unknown outcome may be visible or not, but must not disappear again', () => {
   const maybe: Step = ['a', { kind: 'set', value: '1' }, 'unknown'];
-  assert.deepEqual(faultsOf('reg', [maybe, get('b', '1')]), []);
-  assert.deepEqual(faultsOf('reg', [maybe, get('b', null)]), []);
-  assert.equal(faultsOf('reg', [maybe, get('b', '1'), get('b', null)]).length, 1);
+  assert.deepEqual(violationsOf('reg', [maybe, get('b', '1')]), []);
+  assert.deepEqual(violationsOf('reg', [maybe, get('b', null)]), []);
+  assert.equal(violationsOf('reg', [maybe, get('b', '1'), get('b', null)]).length, 1);
 });
 
-test('a refused write that happened is found', () => {
+test('detects a rejected write that took effect', () => {
   const history = new History();
   history.settle('reg', history.begin('reg', { kind: 'set', value: '1' }, 'a'), 'refused');
   history.settle('reg', history.begin('reg', { kind: 'get', found: undefined }, 'b'), 'done', {
     kind: 'get',
     found: '1',
   });
-  assert.equal(judge(history).faults.length, 1);
+  assert.equal(checkHistory(history).violations.length, 1);
 });
 
-test('what a session sees of itself out of order is found, also among commands under way together', () => {
+test('detects reordering within a session, even among pipelined commands', () => {
   const history = new History();
   const read = history.begin('reg', { kind: 'get', found: undefined }, 'a');
   const write = history.begin('reg', { kind: 'set', value: '1' }, 'a');
   history.settle('reg', write, 'done');
   history.settle('reg', read, 'done', { kind: 'get', found: '1' });
-  assert.equal(judge(history).faults.length, 1);
+  assert.equal(checkHistory(history).violations.length, 1);
 });
 
-test('a key that may vanish vanishes once', () => {
+test('an expired key must not reappear', () => {
   const vanish: Step = ['the server', { kind: 'vanish', value: '1' }, 'unknown'];
-  assert.deepEqual(faultsOf('ttl', [set('a', '1'), vanish, get('b', '1'), get('b', null)]), []);
-  assert.equal(faultsOf('ttl', [set('a', '1'), vanish, get('b', null), get('b', '1')]).length, 1);
+  assert.deepEqual(violationsOf('ttl', [set('a', '1'), vanish, get('b', '1'), get('b', null)]), []);
+  assert.equal(violationsOf('ttl', [set('a', '1'), vanish, get('b', null), get('b', '1')]).length, 1);
 });
 
-test('a counter and a log that lost or doubled an acknowledged step are found', () => {
+test('detects a lost or duplicated increment or append', () => {
   const add = (result: number): Step => [
     'a',
     { kind: 'increment', result: undefined },
     'done',
     { kind: 'increment', result },
   ];
-  assert.deepEqual(faultsOf('count', [add(1), add(2), get('b', '2')]), []);
-  assert.ok(faultsOf('count', [add(1), add(1), get('b', '1')]).length > 0);
-  const word = (value: string, length: number): Step => [
+  assert.deepEqual(violationsOf('count', [add(1), add(2), get('b', '2')]), []);
+  assert.ok(violationsOf('count', [add(1), add(1), get('b', '1')]).length > 0);
+  const appendOf = (value: string, length: number): Step => [
     'a',
     { kind: 'append', value, length: undefined },
     'done',
     { kind: 'append', value, length },
   ];
-  assert.deepEqual(faultsOf('log', [word('a-1;', 4), word('a-2;', 8), get('b', 'a-1;a-2;')]), []);
-  assert.ok(faultsOf('log', [word('a-1;', 4), get('b', null)]).length > 0);
-  assert.ok(faultsOf('log', [word('a-1;', 4), get('b', 'a-1;a-1;')]).length > 0);
+  assert.deepEqual(violationsOf('log', [appendOf('a-1;', 4), appendOf('a-2;', 8), get('b', 'a-1;a-2;')]), []);
+  assert.ok(violationsOf('log', [appendOf('a-1;', 4), get('b', null)]).length > 0);
+  assert.ok(violationsOf('log', [appendOf('a-1;', 4), get('b', 'a-1;a-1;')]).length > 0);
 });
 
-function tell(): { readonly faults: string[]; readonly tell: Tell } {
-  const faults: string[] = [];
-  return { faults, tell: { fail: (reason) => faults.push(reason), counted: () => {} } };
+function createReporter(): { readonly violations: string[]; readonly createReporter: Reporter } {
+  const violations: string[] = [];
+  return { violations, createReporter: { fail: (reason) => violations.push(reason), counted: () => {} } };
 }
 
-/** As much of a replica as the oracles look at, with a real log. */
+/** A fake replica with a real log, and only the fields that the checkers read. */
 class Replica {
   term = 1;
   leads = false;
@@ -143,7 +143,7 @@ class Replica {
     this.slot = seen as unknown as NodeSlot;
   }
 
-  /** Takes entries over, as a follower does. */
+  /** Merges entries into the log, as a follower does. */
   follow(previous: number, ...entries: readonly (readonly [term: number, text: string])[]): this {
     this.log.merge(
       entries.map(([term, text], i) => ({
@@ -157,159 +157,159 @@ class Replica {
   }
 }
 
-function logs(): { readonly faults: string[]; readonly look: (replica: Replica) => number } {
-  const { faults, tell: own } = tell();
+function logs(): { readonly violations: string[]; readonly observe: (replica: Replica) => number } {
+  const { violations, createReporter: own } = createReporter();
   const watch = new Logs(own, { committed: () => {}, opened: () => {} });
   return {
-    faults,
-    look: (replica) => {
-      watch.look(replica.slot);
-      return faults.length;
+    violations,
+    observe: (replica) => {
+      watch.observe(replica.slot);
+      return violations.length;
     },
   };
 }
 
-test('two logs that agree on an entry and not on what is before it are found', () => {
-  const { look } = logs();
-  assert.equal(look(new Replica().follow(0, [1, 'a'], [2, 'b'])), 0);
-  assert.equal(look(new Replica().follow(0, [1, 'a'], [2, 'b'])), 0);
-  assert.equal(look(new Replica().follow(0, [1, 'x'], [2, 'b'])), 2);
+test('detects two logs that agree on an entry but differ before it', () => {
+  const { observe } = logs();
+  assert.equal(observe(new Replica().follow(0, [1, 'a'], [2, 'b'])), 0);
+  assert.equal(observe(new Replica().follow(0, [1, 'a'], [2, 'b'])), 0);
+  assert.equal(observe(new Replica().follow(0, [1, 'x'], [2, 'b'])), 2);
 });
 
-test('an entry that another one of its index and term took the place of is found', () => {
-  const { look } = logs();
+test('detects an entry replaced by a different one with the same index and term', () => {
+  const { observe } = logs();
   const replica = new Replica().follow(0, [1, 'a'], [1, 'b']);
-  assert.equal(look(replica), 0);
+  assert.equal(observe(replica), 0);
   replica.follow(1, [2, 'c']).follow(1, [3, 'x']);
-  assert.equal(look(replica), 0);
+  assert.equal(observe(replica), 0);
   replica.log['truncateFrom'](2);
   replica.log['cache'].push({ index: 2, term: 3, kind: 'command', data: Buffer.from('y') });
   replica.log.lastIndex = 2;
-  assert.equal(look(replica), 1);
+  assert.equal(observe(replica), 1);
 });
 
-test('a leader that cuts its log, and a cut of what was known committed, are found', () => {
-  const { look, faults } = logs();
+test('detects a leader that truncates its log, and truncation of committed entries', () => {
+  const { observe, violations } = logs();
   const leader = new Replica().follow(0, [1, 'a'], [1, 'b']);
   leader.leads = true;
-  look(leader);
+  observe(leader);
   leader.follow(1, [2, 'c']);
-  assert.equal(look(leader), 1);
+  assert.equal(observe(leader), 1);
   const follower = new Replica().follow(0, [1, 'a']);
   follower.log.commitTo(1);
-  look(follower);
+  observe(follower);
   follower.log.commitIndex = 0;
   follower.follow(0, [3, 'x']);
-  look(follower);
-  assert.ok(faults.some((fault) => fault.includes('committed was 1')));
+  observe(follower);
+  assert.ok(violations.some((fault) => fault.includes('committed was 1')));
 });
 
-test('two entries committed at one place, and a leader without what was committed before, are found', () => {
-  const { look } = logs();
+test('detects two entries committed at one index, and a leader that lacks a committed entry', () => {
+  const { observe } = logs();
   const [one, other] = [new Replica().follow(0, [1, 'a']), new Replica().follow(0, [2, 'b'])];
   one.log.commitTo(1);
-  look(one);
+  observe(one);
   other.log.commitTo(1);
-  assert.equal(look(other), 1);
+  assert.equal(observe(other), 1);
   const late = new Replica();
   late.term = 5;
   late.leads = true;
-  assert.equal(look(late), 2);
+  assert.equal(observe(late), 2);
 });
 
-test('a term, a commit or an applied index that falls, and one applied beyond the commit, are found', () => {
-  const { look } = logs();
+test('detects a term, commit index or applied index that decreases, and applying beyond the commit index', () => {
+  const { observe } = logs();
   const replica = new Replica().follow(0, [1, 'a'], [1, 'b']);
   replica.log.commitTo(2);
   replica.appliedIndex = 1;
-  look(replica);
+  observe(replica);
   replica.term = 0;
-  assert.equal(look(replica), 1);
+  assert.equal(observe(replica), 1);
   replica.log.commitIndex = 1;
-  assert.equal(look(replica), 2);
+  assert.equal(observe(replica), 2);
   replica.appliedIndex = 2;
-  assert.equal(look(replica), 3);
+  assert.equal(observe(replica), 3);
 });
 
-test('a leader that commits an entry of an earlier term by counting is found', () => {
-  const { look } = logs();
+test('detects a leader that commits an entry of an earlier term by counting replicas', () => {
+  const { observe } = logs();
   const leader = new Replica().follow(0, [1, 'a']);
   leader.term = 2;
   leader.leads = true;
-  look(leader);
+  observe(leader);
   leader.log.commitTo(1);
-  assert.equal(look(leader), 1);
+  assert.equal(observe(leader), 1);
 });
 
-test('a read at an index below what was committed when it was asked is found', () => {
-  const { faults, tell: own } = tell();
+test('detects a read index below the commit index at the time of the request', () => {
+  const { violations, createReporter: own } = createReporter();
   const reads = new Reads(own, () => 5);
   const { slot } = new Replica();
   const requests = {};
   Object.assign(slot, { requests });
-  reads.look(slot);
+  reads.observe(slot);
   for (const [context, index] of [
     [1, 5],
     [2, 4],
   ] as const) {
-    reads.asked(requests, context);
-    reads.known(requests, context, index);
+    reads.requested(requests, context);
+    reads.indexKnown(requests, context, index);
   }
-  assert.equal(faults.length, 1);
+  assert.equal(violations.length, 1);
 });
 
-function oracles(): { readonly oracles: Oracles; readonly faults: string[] } {
-  const { faults, tell: own } = tell();
+function oracles(): { readonly oracles: Invariants; readonly violations: string[] } {
+  const { violations, createReporter: own } = createReporter();
   const codec = createRaftCodec({ encodeEntries, decodeEntries });
   const settings = {} as NodeSettings['slot'];
-  const trueTime = { nowMs: () => 0, offMsMax: 0, driftMs: () => 0, messageMsMax: 0, sleptMs: () => 0 };
-  const parts = { codec, tell: own, settings, disks: () => [], trueTime, clocksStandStill: false };
-  return { oracles: new Oracles(parts), faults };
+  const trueTime = { nowMs: () => 0, offMsMax: 0, driftMs: () => 0, messageMsMax: 0, suspendedMs: () => 0 };
+  const parts = { codec, reporter: own, settings, disks: () => [], trueTime, hasSuspends: false };
+  return { oracles: new Invariants(parts), violations };
 }
 
-test('two leaders of one term are found', () => {
-  const { oracles: watch, faults } = oracles();
+test('detects two leaders in one term', () => {
+  const { oracles: watch, violations } = oracles();
   const replica = new Replica();
   replica.leads = true;
   for (const owner of [1001, 2001]) watch.observer(() => owner).statusChanged!(replica.slot);
-  assert.equal(faults.length, 1);
+  assert.equal(violations.length, 1);
 });
 
-test('two votes in one term are found, across lives, and each that is not on disk', () => {
-  const { oracles: watch, faults } = oracles();
+test('detects two votes in one term, and each vote that is not on disk', () => {
+  const { oracles: watch, violations } = oracles();
   const codec = createRaftCodec({ encodeEntries, decodeEntries });
   for (const to of [2, 3]) {
     const message = { kind: 'voteReply', from: 1, to, term: 4, granted: true } as const;
     watch.sent('control', codec.encodeFrames([{ groupId: 1, message }]));
   }
-  assert.equal(faults.filter((fault) => fault.includes('voted for')).length, 1);
-  assert.equal(faults.filter((fault) => fault.includes('its disk says')).length, 2);
+  assert.equal(violations.filter((fault) => fault.includes('voted for')).length, 1);
+  assert.equal(violations.filter((fault) => fault.includes('its disk has')).length, 2);
 });
 
-test('replicas that apply different bytes, a gap, too much, or time that goes back are found', () => {
+test('detects diverging entries, gaps, applying uncommitted entries, and slot time that goes back', () => {
   const entry = (timeMs: number): Buffer =>
     encodeEntry({ featureLevel: 1, timeMs, seedHigh: 1, seedLow: 2, bodies: [] });
-  const { oracles: watch, faults } = oracles();
+  const { oracles: watch, violations } = oracles();
   const [one, other] = [watch.observer(() => 1001), watch.observer(() => 2001)];
   const replica = new Replica();
   replica.log.commitIndex = 9;
   one.entryApplied!(replica.slot, command(1, 1, entry(5)));
   other.entryApplied!(replica.slot, command(1, 1, entry(6)));
-  assert.equal(faults.length, 1);
+  assert.equal(violations.length, 1);
   replica.log.commitIndex = 1;
   one.entryApplied!(replica.slot, command(2, 1, entry(7)));
-  assert.equal(faults.length, 2);
+  assert.equal(violations.length, 2);
   replica.log.commitIndex = 9;
   one.entryApplied!(replica.slot, command(4, 1, entry(8)));
-  assert.equal(faults.length, 4);
-  const { oracles: clock, faults: back } = oracles();
+  assert.equal(violations.length, 4);
+  const { oracles: clock, violations: back } = oracles();
   const late = clock.observer(() => 1001);
   late.entryApplied!(replica.slot, command(1, 1, entry(9)));
   late.entryApplied!(replica.slot, command(2, 1, entry(8)));
   assert.equal(back.length, 1);
 });
 
-test('what is on disk is what was synced, and after a crash what survived', async () => {
+test('the durable image shows only synced data, and after a crash only what survived', async () => {
   let syncs = true;
   const files = new SimFiles((label, run) => {
     if (syncs || !label.startsWith('sync ')) queueMicrotask(run);
@@ -339,84 +339,91 @@ test('what is on disk is what was synced, and after a crash what survived', asyn
   assert.ok(image.logOf(files, 7, 1)!.holds(2, 2));
 });
 
-test('a write that is acknowledged and not logged, logged twice, or refused and logged is found', () => {
-  const entry = (word: string): CommandEntry => {
-    const commands = [['SET', 'key', word].map((text) => Buffer.from(text))];
+test('detects a write that is acknowledged but not logged, logged twice, or rejected but logged', () => {
+  const entry = (appendOf: string): CommandEntry => {
+    const commands = [['SET', 'key', appendOf].map((text) => Buffer.from(text))];
     return { featureLevel: 1, timeMs: 1, seedHigh: 1, seedLow: 1, bodies: [{ kind: 'pipelined', commands }] };
   };
-  const { faults, tell: own } = tell();
+  const { violations, createReporter: own } = createReporter();
   const ledger = new Ledger(own);
   ledger.applied(entry('c1s1.1'));
   ledger.settled(['SET', 'key', 'c1s1.1'], 'done');
-  assert.equal(faults.length, 0);
+  assert.equal(violations.length, 0);
   ledger.settled(['SET', 'key', 'c1s1.2'], 'done');
-  assert.equal(faults.length, 1);
+  assert.equal(violations.length, 1);
   ledger.applied(entry('c1s1.1'));
-  assert.equal(faults.length, 2);
+  assert.equal(violations.length, 2);
   ledger.settled(['SET', 'key', 'c1s1.3'], 'refused');
   ledger.applied(entry('c1s1.3'));
-  assert.equal(faults.length, 3);
+  assert.equal(violations.length, 3);
 });
 
-/** A leader of an async group has logged words; another one's log has another entry from `keptTo` on, and commits. */
-function lostTail(keptTo: number): {
-  readonly faults: string[];
-  readonly watch: CutWrites;
+/**
+ * The leader of an async group logs three writes. A new leader then replaces the entries after
+ * `survivingIndex` and commits.
+ */
+function lostTail(survivingIndex: number): {
+  readonly violations: string[];
+  readonly watch: LostWrites;
   readonly node: Node;
 } {
-  const word = (index: number): string =>
+  const appendOf = (index: number): string =>
     encodeEntry({
       ...{ featureLevel: 1, timeMs: 1, seedHigh: 1, seedLow: 1 },
       bodies: [
         { kind: 'pipelined', commands: [['SET', 'key', `x${index};`].map((text) => Buffer.from(text))] },
       ],
     }).toString('latin1');
-  const { faults, tell: own } = tell();
+  const { violations, createReporter: own } = createReporter();
   const replica = new Replica();
   Object.assign(replica.slot.descriptor, { isAsync: true });
-  const watch = new CutWrites(own, (_groupId, index) => replica.log.term(index));
+  const watch = new LostWrites(own, (_groupId, index) => replica.log.term(index));
   replica.leads = true;
   for (const index of [1, 2, 3])
-    replica.log.append({ index, term: 1, kind: 'command', data: Buffer.from(word(index), 'latin1') });
-  watch.look(1, replica.slot);
+    replica.log.append({ index, term: 1, kind: 'command', data: Buffer.from(appendOf(index), 'latin1') });
+  watch.observe(1, replica.slot);
   Object.assign(replica, { leads: false, term: 2 });
-  replica.follow(keptTo, [2, word(9)]);
-  replica.log.commitTo(keptTo + 1);
-  watch.look(1, replica.slot);
-  const lostWriteStats = { writes: 3 - keptTo };
-  return { faults, watch, node: { replicas: { all: [replica.slot], lostWriteStats } } as unknown as Node };
+  replica.follow(survivingIndex, [2, appendOf(9)]);
+  replica.log.commitTo(survivingIndex + 1);
+  watch.observe(1, replica.slot);
+  const lostWriteStats = { writes: 3 - survivingIndex };
+  return {
+    violations,
+    watch,
+    node: { replicas: { all: [replica.slot], lostWriteStats } } as unknown as Node,
+  };
 }
 
-test('what an async leader lost and does not count, or counts and did not lose, is found', () => {
-  const { faults, watch, node } = lostTail(1);
-  watch.judgeCounts(1, node);
-  assert.deepEqual(faults, []);
+test('detects an async leader that reports too few or too many lost writes', () => {
+  const { violations, watch, node } = lostTail(1);
+  watch.checkCounts(1, node);
+  assert.deepEqual(violations, []);
   Object.assign(node.replicas.lostWriteStats, { writes: 1 });
-  watch.judgeCounts(1, node);
-  assert.equal(faults.length, 1);
+  watch.checkCounts(1, node);
+  assert.equal(violations.length, 1);
   Object.assign(node.replicas.lostWriteStats, { writes: 3 });
-  watch.judgeCounts(1, node);
-  assert.equal(faults.length, 2);
+  watch.checkCounts(1, node);
+  assert.equal(violations.length, 2);
 });
 
-test('an acknowledged async write may be lost as part of a suffix; one in no log, and one refused and kept, are found', () => {
-  const { faults, watch } = lostTail(1);
+test('accepts a lost suffix of async writes, but detects one that was never logged, or rejected but committed', () => {
+  const { violations, watch } = lostTail(1);
   watch.settled(['x1', 'x2', 'x3'], 'done');
-  watch.judgeLosses();
-  assert.deepEqual(faults, []);
+  watch.checkLosses();
+  assert.deepEqual(violations, []);
   const nowhere = lostTail(1);
   nowhere.watch.settled(['x7'], 'done');
-  nowhere.watch.judgeLosses();
-  assert.equal(nowhere.faults.length, 1);
+  nowhere.watch.checkLosses();
+  assert.equal(nowhere.violations.length, 1);
   const rejected = lostTail(1);
   rejected.watch.settled(['x1'], 'refused');
-  rejected.watch.judgeLosses();
-  assert.equal(rejected.faults.length, 1);
+  rejected.watch.checkLosses();
+  assert.equal(rejected.violations.length, 1);
 });
 
-test('a lease that outlives the election of another leader is found', () => {
-  const { faults, tell: judge } = tell();
-  const leases = new Leases(judge);
+test('detects a lease that outlives the election of another leader', () => {
+  const { violations, createReporter: reporter } = createReporter();
+  const leases = new Leases(reporter);
   let leaseHolds = true;
   const slot = {
     isLeader: true,
@@ -427,27 +434,27 @@ test('a lease that outlives the election of another leader is found', () => {
   } as unknown as NodeSlot;
   leases.elected(7, 3);
   leases.elected(8, 9);
-  leases.look(slot);
-  assert.deepEqual(faults, [], 'its own term, and another group');
+  leases.observe(slot);
+  assert.deepEqual(violations, [], 'elections in the same term or in another group are harmless');
   leases.elected(7, 4);
   leaseHolds = false;
-  leases.look(slot);
-  assert.deepEqual(faults, [], 'it thinks that it leads, and answers nobody');
+  leases.observe(slot);
+  assert.deepEqual(violations, [], 'a deposed leader without a lease is harmless');
   leaseHolds = true;
-  leases.look(slot);
-  assert.equal(faults.length, 1);
+  leases.observe(slot);
+  assert.equal(violations.length, 1);
 });
 
-test('a member id that comes back is found, and a new one of its node is not', () => {
-  const { faults, tell: judge } = tell();
-  const members = new Members(judge);
+test('detects a reused member ID, but accepts a new ID on the same node', () => {
+  const { violations, createReporter: reporter } = createReporter();
+  const members = new Members(reporter);
   members.desired(1, new Set([1, 2, 3]));
   members.desired(1, new Set([1, 3]));
   members.desired(1, new Set([1, 3, toMemberId(2, 1)]));
   members.desired(2, new Set([2]));
-  assert.deepEqual(faults, []);
+  assert.deepEqual(violations, []);
   members.desired(1, new Set([1, 2, 3]));
-  assert.equal(faults.length, 1);
+  assert.equal(violations.length, 1);
 });
 
 function command(index: number, term: number, data: Buffer): BinlogEntry {

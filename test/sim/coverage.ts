@@ -1,36 +1,36 @@
 /**
- * Rare paths, each of which a long batch of seeds must have met: what was never met was never tested.
+ * Rare code paths that a long batch of seeds must cover. A path that no run reaches is not being tested.
  *
- * A path is counted from outside: a message on the wire, a change of status, a line of a log, or a probe around one method
- * (probes.ts). To add one: count it under a name, and put the name here.
+ * Paths are counted from the outside: from a message, a status change, a log line, or a probe around a method
+ * (`probes.ts`). To add a path, count it under a name and list that name here.
  */
 export const RARE_PATHS = [
-  'leader changed while a write was unanswered',
+  'leader changed while a write was pending',
   'two candidates in one term',
-  'vote refused by a pledge',
+  'vote rejected because of a promise',
   'old entry committed by a newer leader',
   'log conflict truncated',
   'append rejected and backed off',
-  'old leader told of the newer term',
+  'stale leader notified of newer term',
   'load of old entries from the binlog',
   'window full',
   'probe after loss',
-  'proposal refused: uncommitted log full',
-  'torn tail cut at recovery',
+  'proposal rejected: uncommitted log full',
+  'torn tail truncated at recovery',
   'entry replayed at start',
   'unsynced data lost',
-  'checkpoint crossed by a crash',
+  'crash during checkpoint',
   'page fault in an entry',
   'clock entry logged',
   'read served by lease',
-  'lease refused after a pause',
-  'read index round refused',
+  'lease invalid after a pause',
+  'read index round rejected',
   'forwarded read retried',
   'session order held back',
-  'read answered at once',
+  'read served immediately',
   'transfer completed',
   'transfer aborted',
-  'lane full',
+  'stream full',
   'message lost',
   'message repeated',
   'message out of order',
@@ -38,31 +38,31 @@ export const RARE_PATHS = [
   'snapshot begin',
   'snapshot cancel',
   'snapshots installed',
-  'snapshot crossed by a crash',
+  'crash during snapshot',
   'learner added',
   'learner promoted',
   'joint entered',
-  'joint crossed by a crash',
-  'removed leader hands over',
-  'newcomers elected',
+  'crash in joint configuration',
+  'removed leader transfers leadership',
+  'added members elected',
   'read served by a follower',
   'replica digests compared',
-  'group slept',
-  'sleeping leader woken',
-  'sleeper woken by a node that is gone',
-  'sleeper asked for a pre-vote',
+  'group quiesced',
+  'quiesced leader woken',
+  'quiesced follower woken by node failure',
+  'quiesced follower received pre-vote',
   'voter suspects its leader',
   'async replica rolled back',
   'checkpoint waited for its commit',
   'acknowledged async writes lost',
-  'writes of an async table cut and counted',
+  'lost async writes reported',
 ] as const;
 
 export type RarePath = (typeof RARE_PATHS)[number];
 
-/** So many seeds of the long form must meet them all. */
-export const SEEDS_FOR_ALL = 1000;
+/** This many seeds of the long form must cover all paths. */
+export const SEEDS_FOR_FULL_COVERAGE = 1000;
 
-export function unmet(counters: ReadonlyMap<string, number>): readonly string[] {
+export function uncoveredPaths(counters: ReadonlyMap<string, number>): readonly string[] {
   return RARE_PATHS.filter((path) => !counters.has(path));
 }

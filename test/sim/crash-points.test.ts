@@ -1,21 +1,31 @@
 /**
- * The scripted stories (crash-script.ts, install-story.ts, reshape-story.ts), crashed at many of their effects, all over them: one machine, then all at
- * once; and one machine stopped in good order. The mode says what becomes of unsynced bytes.
+ * Crashes the scripted scenarios (`crash-script.ts`, `snapshot-scenario.ts`, `split-merge-scenario.ts`) at a
+ * sample of their I/O operations. The cases cover a crash of one machine, a crash of all machines, and a
+ * graceful stop. The mode determines what happens to unsynced data.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type CrashPoint, countEffects, crashAt, LIFE, type Story } from './crash-script.js';
-import { INSTALL } from './install-story.js';
-import { RESHAPED, RESHAPED_ALONE, RESHAPED_BY_RANGE } from './reshape-story.js';
+import {
+  BASIC_OPERATIONS,
+  type CrashPoint,
+  countEffects,
+  crashAt,
+  type ScriptedScenario,
+} from './crash-script.js';
+import { SNAPSHOT_INSTALL } from './snapshot-scenario.js';
+import { SPLIT_MERGE, SPLIT_MERGE_BY_RANGE, SPLIT_MERGE_SINGLE_NODE } from './split-merge-scenario.js';
 
-/** With fewer effects a story has lost something on the way. */
-const SCENARIOS: readonly (readonly [name: string, scenario: Story, effectsMin: number])[] = [
-  ['a life', LIFE, 400],
-  ['a snapshot', INSTALL, 100],
-  ['a split and a merge', RESHAPED, 500],
+/** The minimum number of I/O operations guards against a scenario that no longer does its work. */
+const SCENARIOS: readonly (readonly [name: string, scenario: ScriptedScenario, effectsMin: number])[] = [
+  ['basic operations', BASIC_OPERATIONS, 400],
+  ['snapshot installation', SNAPSHOT_INSTALL, 100],
+  ['split and merge', SPLIT_MERGE, 500],
 ];
 interface Case extends Omit<CrashPoint, 'effect'> {
-  /** Every effect is crash-points.long.ts'. Primes: the cases meet at few effects, and no rhythm of a story hides from all. */
+  /**
+   * Sampling interval; `crash-points.long.ts` covers every operation. The intervals are distinct primes, so
+   * that the cases rarely overlap and do not align with any period in a scenario.
+   */
   readonly every: number;
 }
 
@@ -28,29 +38,29 @@ const CASES: readonly Case[] = [
 ];
 
 for (const [name, scenario, effectsMin] of SCENARIOS) {
-  for (const one of CASES) {
-    test(`${name}: an end of ${one.who} at one effect in ${one.every}: ${one.mode}`, () =>
-      assertOutlived(scenario, one, effectsMin));
+  for (const testCase of CASES) {
+    test(`${name}: survives a crash at one in ${testCase.every} I/O operations (machines: ${testCase.who}, mode: ${testCase.mode})`, () =>
+      assertSurvivesCrashes(scenario, testCase, effectsMin));
   }
 }
 
 for (const mode of ['drop', 'stop'] as const) {
-  test(`a split and a merge of a single copy, which nobody could replace: an end at one effect in 3: ${mode}`, () =>
-    assertOutlived(RESHAPED_ALONE, { who: 'one', mode, every: 3 }, 50));
+  test(`split and merge with one replica: survives a crash at one in 3 I/O operations (mode: ${mode})`, () =>
+    assertSurvivesCrashes(SPLIT_MERGE_SINGLE_NODE, { who: 'one', mode, every: 3 }, 50));
 }
 
-test('the same of a table by range: an end at one effect in 7: drop', () =>
-  assertOutlived(RESHAPED_BY_RANGE, { who: 'one', mode: 'drop', every: 7 }, 50));
+test('split and merge of a range-partitioned table: survives a crash at one in 7 I/O operations (mode: drop)', () =>
+  assertSurvivesCrashes(SPLIT_MERGE_BY_RANGE, { who: 'one', mode: 'drop', every: 7 }, 50));
 
-async function assertOutlived(
-  scenario: Story,
+async function assertSurvivesCrashes(
+  scenario: ScriptedScenario,
   { who, mode, every }: Case,
   effectsMin: number,
 ): Promise<void> {
-  const effects = await countEffects(scenario);
-  assert.ok(effects >= effectsMin, `only ${effects} effects`);
+  const effectCount = await countEffects(scenario);
+  assert.ok(effectCount >= effectsMin, `only ${effectCount} effects`);
   const failures: string[] = [];
-  for (let effect = 0; effect < effects; effect += every) {
+  for (let effect = 0; effect < effectCount; effect += every) {
     await crashAt(scenario, { effect, who, mode }).catch((reason: Error) =>
       failures.push(`effect ${effect}: ${reason.message}`),
     );

@@ -1,35 +1,42 @@
 /**
- * Short stories, told again and again with a crash at another effect each time.
+ * Crash-point testing: runs a short scripted scenario many times, and crashes it at a different I/O operation
+ * each time.
  *
- * `LIFE`: three nodes are born and elect, clients write, keys expire, everything is checkpointed, flushed, written again, a node is
- * restarted. `INSTALL` is in install-story.ts. A story's effects (files, engine, messages, in the order in which the world carries them out) are counted once; then it is
- * told with a crash at effect k: of the machine whose effect that is, or of all machines at once. What follows must be what
- * `inOrder` asks for: nothing acknowledged lost, no vote given twice, equal replicas, also after one more power cut.
+ * An effect is a file operation, an engine operation or a sent message. A first run counts the scenario's
+ * effects. Each later run crashes at effect k, either on the machine that performs it or on all machines.
+ * Afterward, `verifyFinalState` requires that no acknowledged write is lost and that the replicas are
+ * identical, also after one more power failure.
+ *
+ * In `BASIC_OPERATIONS`, three nodes start and elect leaders, clients write, keys expire, the nodes
+ * checkpoint, the table is flushed and written again, and one node restarts.
  */
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
-import { SimClient } from './sim-clients.js';
-import type { DiskWatch, EndMode, SimMachine } from './sim-machine.js';
-import { healed, inOrder, newWorkload, type RunResult, runWorld } from './simulate.js';
-import type { Scenario } from './swarm.js';
+import type { Scenario } from './scenario.js';
+import { SimClient } from './sim-client.js';
+import type { SimCluster } from './sim-cluster.js';
+import type { DiskWatch, SimMachine, StopMode } from './sim-machine.js';
+import { healAndConverge, newWorkload, type RunResult, runSimulation, verifyFinalState } from './simulate.js';
 import type { Command, Workload } from './workload.js';
-import type { World } from './world.js';
 
 export interface CrashPoint {
-  /** Counted from 0. */
+  /** Index of the effect, starting at 0. */
   readonly effect: number;
   readonly who: 'one' | 'all';
-  /** `stop`: no crash, but an orderly end that begins there. */
-  readonly mode: EndMode | 'stop';
+  /** `stop` starts a graceful shutdown at that point instead of a crash. */
+  readonly mode: StopMode | 'stop';
 }
 
-export interface Story {
+export interface ScriptedScenario {
   readonly scenario: Scenario;
-  /** Calls `from` where the crashes may begin; resolves when the world is in order again. */
-  tell(world: World, workload: Workload, from: () => void): Promise<void>;
-  /** Of the undisturbed story: did it tell what it is for? */
-  check(world: World): void;
-  /** Effects at which it is crashed, by kind; all where it doesn't say. */
-  readonly counts?: (kind: string) => boolean;
+  /**
+   * Runs the scenario, and calls `enableCrashes` at the point where crashes may begin. Resolves when the
+   * cluster is healthy again.
+   */
+  run(sim: SimCluster, workload: Workload, enableCrashes: () => void): Promise<void>;
+  /** Verifies that a run without crashes exercised what the scenario is meant to test. */
+  check(sim: SimCluster): void;
+  /** Selects the kinds of effects at which to crash. The default is all kinds. */
+  readonly isCrashPoint?: (kind: string) => boolean;
 }
 
 const SEED = 7;
@@ -37,70 +44,78 @@ const KIB = 1024;
 const STEP_MS_MAX = 20_000;
 const DOWN_US = 40_000;
 
-/** How many effects the undisturbed story has, up to where the judging begins. */
-export async function countEffects(scenario: Story, watch?: DiskWatch): Promise<number> {
+/** Counts the effects of a run without crashes, up to the start of the final verification. */
+export async function countEffects(scenario: ScriptedScenario, watch?: DiskWatch): Promise<number> {
   let effects = -1;
-  let told = 0;
+  let total = 0;
   const effect = (_machine: SimMachine, kind: string): boolean => {
-    if (effects >= 0 && scenario.counts?.(kind) !== false) effects++;
+    if (effects >= 0 && scenario.isCrashPoint?.(kind) !== false) effects++;
     return false;
   };
-  await runWorld({ seed: SEED, scenario: scenario.scenario, effect, watch }, async (world) => {
-    const workload = newWorkload(world, scenario.scenario);
-    await scenario.tell(world, workload, () => {
+  await runSimulation({ seed: SEED, scenario: scenario.scenario, effect, watch }, async (sim) => {
+    const workload = newWorkload(sim, scenario.scenario);
+    await scenario.run(sim, workload, () => {
       effects = 0;
     });
-    told = effects;
-    scenario.check(world);
-    return inOrder(world, workload);
+    total = effects;
+    scenario.check(sim);
+    return verifyFinalState(sim, workload);
   });
-  return told;
+  return total;
 }
 
-export function crashAt(scenario: Story, point: CrashPoint, watch?: DiskWatch): Promise<RunResult> {
+export function crashAt(
+  scenario: ScriptedScenario,
+  point: CrashPoint,
+  watch?: DiskWatch,
+): Promise<RunResult> {
   let effects = -1;
-  let world: World | undefined;
+  let sim: SimCluster | undefined;
   const effect = (machine: SimMachine, kind: string): boolean => {
-    if (effects < 0 || scenario.counts?.(kind) === false || effects++ !== point.effect) return false;
-    const victims = point.who === 'one' ? [machine] : world!.machines;
-    for (const victim of victims) end(world!, victim, point.mode);
+    if (effects < 0 || scenario.isCrashPoint?.(kind) === false || effects++ !== point.effect) return false;
+    const victims = point.who === 'one' ? [machine] : sim!.machines;
+    for (const victim of victims) end(sim!, victim, point.mode);
     return point.mode !== 'stop';
   };
-  return runWorld({ seed: SEED, scenario: scenario.scenario, effect, watch }, async (own) => {
-    world = own;
+  return runSimulation({ seed: SEED, scenario: scenario.scenario, effect, watch }, async (own) => {
+    sim = own;
     const workload = newWorkload(own, scenario.scenario);
-    await scenario.tell(own, workload, () => {
+    await scenario.run(own, workload, () => {
       effects = 0;
     });
-    return inOrder(own, workload);
+    return verifyFinalState(own, workload);
   });
 }
 
-function end(world: World, machine: SimMachine, mode: CrashPoint['mode']): void {
-  const { life } = machine;
-  if (mode !== 'stop') crash(world, machine, mode);
-  else if (life !== undefined) world.scheduler.after(1, 'stop', life, () => void stop(world, machine));
+function end(sim: SimCluster, machine: SimMachine, mode: CrashPoint['mode']): void {
+  const { proc } = machine;
+  if (mode !== 'stop') crash(sim, machine, mode);
+  else if (proc !== undefined) sim.scheduler.after(1, 'stop', proc, () => void stop(sim, machine));
 }
 
-async function stop(world: World, machine: SimMachine): Promise<void> {
-  const { node, life } = machine;
+async function stop(sim: SimCluster, machine: SimMachine): Promise<void> {
+  const { node, proc } = machine;
   if (node === undefined || node.stopping) return;
   await node.close();
-  // Not from within: the life must not end in the middle of its own event.
-  world.scheduler.after(1, 'stopped', life, () => crash(world, machine, 'kill'));
+  // Use a separate event, because a process must not be killed in the middle of its own event.
+  sim.scheduler.after(1, 'stopped', proc, () => crash(sim, machine, 'kill'));
 }
 
-function crash(world: World, machine: SimMachine, mode: EndMode): void {
-  if (machine.life === undefined) return;
-  world.endMachine(machine, mode);
-  world.scheduler.after(DOWN_US, 'reboot', undefined, () => world.bootIfDown(machine));
+function crash(sim: SimCluster, machine: SimMachine, mode: StopMode): void {
+  if (machine.proc === undefined) return;
+  sim.stopMachine(machine, mode);
+  sim.scheduler.after(DOWN_US, 'reboot', undefined, () => sim.bootIfDown(machine));
 }
 
-async function life(world: World, workload: Workload, from: () => void): Promise<void> {
-  from();
-  await world.start();
-  await say(
-    world,
+async function basicOperations(
+  sim: SimCluster,
+  workload: Workload,
+  enableCrashes: () => void,
+): Promise<void> {
+  enableCrashes();
+  await sim.start();
+  await runCommands(
+    sim,
     1,
     (own, s) => [
       own.set('a', s),
@@ -110,59 +125,69 @@ async function life(world: World, workload: Workload, from: () => void): Promise
     ],
     workload,
   );
-  await say(
-    world,
+  await runCommands(
+    sim,
     2,
     (own, s) => [own.setExpiring(s, 30), own.set('b', s), own.append('log0', s), own.get('a', s)],
     workload,
   );
-  for (const { node } of world.machines) void node?.checkpointer.runRound();
-  await world.scheduler.runUntil(world.scheduler.nowUs + 60_000);
-  await say(
-    world,
+  for (const { node } of sim.machines) void node?.checkpointer.runRound();
+  await sim.scheduler.runUntil(sim.scheduler.nowUs + 60_000);
+  await runCommands(
+    sim,
     3,
     (own, s) => [own.increment('count0', s), own.append('log0', s), own.mget(s, ['a', 'b', 'c'])],
     workload,
   );
-  await say(world, 1, (own, s) => [own.flush(s), own.set('a', s), own.increment('count1', s)], workload);
-  for (const { node } of world.machines) void node?.checkpointer.runRound();
-  await say(world, 2, (own, s) => [own.append('log1', s), own.set('d', s), own.setExpiring(s, 20)], workload);
-  crash(world, world.machines[0]!, 'kill');
-  await say(
-    world,
+  await runCommands(
+    sim,
+    1,
+    (own, s) => [own.flush(s), own.set('a', s), own.increment('count1', s)],
+    workload,
+  );
+  for (const { node } of sim.machines) void node?.checkpointer.runRound();
+  await runCommands(
+    sim,
+    2,
+    (own, s) => [own.append('log1', s), own.set('d', s), own.setExpiring(s, 20)],
+    workload,
+  );
+  crash(sim, sim.machines[0]!, 'kill');
+  await runCommands(
+    sim,
     3,
     (own, s) => [own.append('log1', s), own.increment('count1', s), own.mget(s, ['a', 'd'])],
     workload,
   );
-  await healed(world);
+  await healAndConverge(sim);
 }
 
-/** Asks through one machine and waits until the fate of everything asked is known, good or bad. */
-export async function say(
-  world: World,
+/** Sends commands through one machine, and waits until each has been acknowledged, rejected or lost. */
+export async function runCommands(
+  sim: SimCluster,
   machine: number,
-  ask: (workload: Workload, session: string) => readonly Command[],
+  createCommands: (workload: Workload, session: string) => readonly Command[],
   workload: Workload,
 ): Promise<void> {
   let commands: Command[] | undefined;
   const next = (session: string): Command | undefined => {
-    commands ??= [...ask(workload, session)];
+    commands ??= [...createCommands(workload, session)];
     return commands.shift();
   };
-  const number = ++world.clientNumber;
+  const number = ++sim.clientNumber;
   const client = new SimClient(
     number,
     machine,
-    world,
-    world.rng(number),
+    sim,
+    sim.rng(number),
     { pipeline: 4, thinkUsMax: 1000 },
     next,
   );
   client.start();
-  await world.wait('a step of the story', STEP_MS_MAX, () => client.ended);
+  await sim.wait('a step of the scenario', STEP_MS_MAX, () => client.ended);
 }
 
-export const QUIET_WORLD: Scenario = {
+export const FAULT_FREE_SCENARIO: Scenario = {
   form: 'short',
   machines: 3,
   by: undefined,
@@ -171,7 +196,7 @@ export const QUIET_WORLD: Scenario = {
   balanceLeaders: false,
   asyncTable: undefined,
   queues: undefined,
-  units: undefined,
+  distTxns: undefined,
   node: {
     tickMs: 10,
     nodeHeartbeat: { heartbeatMs: 100, peerSilenceMs: 1000 },
@@ -234,20 +259,24 @@ export const QUIET_WORLD: Scenario = {
     slowUsMax: 0,
     reconnectUsMax: 20_000,
     keepaliveUsMax: 100_000,
-    laneBytesMax: 1024 * KIB,
-    harsh: undefined,
+    streamBytesMax: 1024 * KIB,
+    unreliable: undefined,
   },
   disk: { operationUsMax: 100, syncUsMax: 300, slowSyncEvery: 0, slowSyncUsMax: 0 },
   workload: { keys: 4, renewEvery: 1000, flushes: true, ttlMsMax: 30, valueBytesMax: 20 },
   clients: [],
-  lifeUs: 0,
+  runDurationUs: 0,
   bursts: [],
   faults: [],
   commands: 0,
   repliesMin: 0,
   wallOffsetMsMax: 5,
-  clocksStandStill: false,
+  hasSuspends: false,
   driftMax: 0.001,
 };
 
-export const LIFE: Story = { scenario: QUIET_WORLD, tell: life, check: () => {} };
+export const BASIC_OPERATIONS: ScriptedScenario = {
+  scenario: FAULT_FREE_SCENARIO,
+  run: basicOperations,
+  check: () => {},
+};

@@ -1,24 +1,25 @@
 /**
- * What managers decide, and what operators were told of it, where the nodes carry the manager (carried-placement.ts).
+ * Checks the decisions of the built-in PM (`built-in-placement.ts`).
  *
- * Each epoch is decided once, whichever manager tells of it. An operator asks any manager, also one that was deposed and hasn't heard: what it was told
- * is done is there in the end, and what was refused for good is not.
+ * All managers must agree on the state of each epoch. Operator requests go to any manager, including one that
+ * does not know yet that it was deposed. An acknowledged change must exist at the end of the run, and a
+ * definitely rejected one must not.
  */
 import { PmError } from '../../src/pm/errors.js';
 import type { Manager } from '../../src/pm/manager.js';
 import type { State } from '../../src/pm/model.js';
 
-type Fate = 'done' | 'refused' | 'unknown';
+type Outcome = 'done' | 'refused' | 'unknown';
 
 export class Decisions {
   private readonly seen = new WeakSet<State>();
   private readonly commitIds = new Map<number, string>();
-  private readonly fates = new Map<string, Fate>();
+  private readonly outcomes = new Map<string, Outcome>();
 
   constructor(private readonly fail: (reason: string) => void) {}
 
-  /** After each event. */
-  look(managers: readonly Manager[]): void {
+  /** Called after each event. */
+  observe(managers: readonly Manager[]): void {
     for (const { catalog } of managers) {
       const { state } = catalog;
       if (state === undefined || this.seen.has(state)) continue;
@@ -30,29 +31,29 @@ export class Decisions {
     }
   }
 
-  /** An operator makes a user whose name nobody else gives. */
-  ask(manager: Manager): void {
-    const name = `operator-${this.fates.size + 1}`;
-    this.fates.set(name, 'unknown');
+  /** Creates a user with a unique name, as an operator would. */
+  requestChange(manager: Manager): void {
+    const name = `operator-${this.outcomes.size + 1}`;
+    this.outcomes.set(name, 'unknown');
     const after = { name, rules: 'off' };
     manager.users.change({ name, before: undefined, after }).then(
-      ({ isDone }) => this.fates.set(name, isDone ? 'done' : 'refused'),
-      (reason) => this.fates.set(name, fateOf(reason)),
+      ({ isDone }) => this.outcomes.set(name, isDone ? 'done' : 'refused'),
+      (reason) => this.outcomes.set(name, outcomeOf(reason)),
     );
   }
 
-  /** Answers how many were done. */
-  judge({ users }: State): number {
+  /** Checks the final state. Returns the number of acknowledged changes. */
+  check({ users }: State): number {
     const names = new Set(users.map(({ name }) => name));
-    for (const [name, fate] of this.fates) {
-      if (fate === 'done' && !names.has(name)) this.fail(`${name} was made, and is lost`);
-      if (fate === 'refused' && names.has(name)) this.fail(`${name} was refused, and is there`);
+    for (const [name, outcome] of this.outcomes) {
+      if (outcome === 'done' && !names.has(name)) this.fail(`${name} was created, but is lost`);
+      if (outcome === 'refused' && names.has(name)) this.fail(`${name} was rejected, but exists`);
     }
-    return [...this.fates.values()].filter((fate) => fate === 'done').length;
+    return [...this.outcomes.values()].filter((outcome) => outcome === 'done').length;
   }
 }
 
-function fateOf(reason: unknown): Fate {
+function outcomeOf(reason: unknown): Outcome {
   if (!(reason instanceof PmError)) throw reason;
   return reason.message.startsWith('nothing was changed') ? 'refused' : 'unknown';
 }

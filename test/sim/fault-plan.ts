@@ -1,13 +1,15 @@
 /**
- * The faults of a run as data: drawn up front, numbered, each with dice of its own, so that any of them can be left out.
+ * Plans the faults of a run in advance. Each fault has a number and its own random seed, so that the shrinker
+ * can remove any of them.
  *
- * A fault says when, what, on which machine and for how long; what is left to choose when it strikes (which link, which leader, what
- * a crash does to the disk) comes from its own dice. More faults fall into bursts of the clients than into quiet stretches.
+ * The plan fixes a fault's time, kind, machine and duration. Details such as the link, the leader or the
+ * effect of a crash on the disk are chosen at injection time from the fault's seed. Faults are more likely
+ * during client bursts than during idle periods.
  */
 import type { Random } from '../../src/runtime/random.js';
 import type { Burst } from './activity.js';
 
-/** In the order of their drawing: append only. */
+/** Only append to this list. Its order determines which faults a seed produces. */
 export const FAULT_KINDS = [
   'crash',
   'crashAtEffect',
@@ -35,28 +37,31 @@ export const FAULT_KINDS = [
 export type FaultKind = (typeof FAULT_KINDS)[number];
 
 export interface PlannedFault {
-  /** Counted from 1. */
+  /** Starts at 1. */
   readonly number: number;
-  /** Since the life of the world began. */
+  /** Time since the start of the workload. */
   readonly atUs: number;
   readonly kind: FaultKind;
-  /** Counted from 1. */
+  /** Starts at 1. */
   readonly machine: number;
-  /** True: where it strikes, rather, is a machine that leads some group then. */
+  /** If true, the fault targets a machine that leads some group at that time, instead of `machine`. */
   readonly atLeader: boolean;
   readonly durationUs: number;
-  /** The seed of its dice. */
+  /** Seed for the fault's own random choices. */
   readonly rng: number;
 }
 
 export interface FaultSettings {
   readonly count: number;
   readonly durationUsMax: number;
-  /** About how long an election takes: half of the faults last about as long, because there leaderships overlap. */
+  /**
+   * Approximate duration of an election. Half of the faults last about this long, because that makes
+   * leaderships overlap.
+   */
   readonly electionUs: number;
-  /** One fault in so many lasts up to four times as long. */
+  /** One in this many faults lasts up to four times as long. */
   readonly longEvery: number;
-  /** Weights; what is not named never happens. */
+  /** Relative frequency of each kind. Kinds that are not listed never occur. */
   readonly weights: Partial<Record<FaultKind, number>>;
 }
 
@@ -64,7 +69,7 @@ export function planFaults(
   random: Random,
   settings: FaultSettings,
   machines: number,
-  lifeUs: number,
+  runDurationUs: number,
   bursts: readonly Burst[],
 ): readonly PlannedFault[] {
   const kinds = FAULT_KINDS.flatMap((kind) =>
@@ -74,28 +79,31 @@ export function planFaults(
   const faults = Array.from({ length: settings.count }, () => {
     const kind = kinds[random.below(kinds.length)]!;
     const machine = 1 + random.below(machines);
-    const durationUs = durationOf(random, settings);
+    const durationUs = randomDuration(random, settings);
     const atLeader = random.below(2) === 0;
-    const atUs = momentOf(random, lifeUs, bursts);
+    const atUs = randomTime(random, runDurationUs, bursts);
     return { atUs, kind, machine, atLeader, durationUs, rng: random.u32() };
   });
   faults.sort((a, b) => a.atUs - b.atUs);
   return faults.map((fault, i) => ({ number: i + 1, ...fault }));
 }
 
-/** Slots that are split and merged, in each world: after the others, with dice of their own, so that these stay what they were. */
+/**
+ * Plans the splits and merges of a run. They use a separate random source, so that they do not change the
+ * other faults of a seed.
+ */
 export function planSlotChanges(
   random: Random,
   machines: number,
   bursts: readonly Burst[],
-  lifeUs: number,
+  runDurationUs: number,
   numbersFrom: number,
 ): readonly PlannedFault[] {
   const count = 2 + random.below(4);
-  const moments = Array.from({ length: count }, () => momentOf(random, lifeUs * 0.9, bursts)).sort(
+  const times = Array.from({ length: count }, () => randomTime(random, runDurationUs * 0.9, bursts)).sort(
     (a, b) => a - b,
   );
-  return moments.map((atUs, i) => {
+  return times.map((atUs, i) => {
     const machine = 1 + random.below(machines);
     return {
       number: numbersFrom + i,
@@ -109,7 +117,9 @@ export function planSlotChanges(
   });
 }
 
-/** Wrong routing around some of the splits and merges: a node is misled from shortly before one of them, for up to two seconds. */
+/**
+ * Plans misrouting around some of the splits and merges. A node uses a wrong topology for up to two seconds.
+ */
 export function planMisrouting(
   random: Random,
   machines: number,
@@ -129,15 +139,15 @@ export function planMisrouting(
     }));
 }
 
-function durationOf(random: Random, { durationUsMax, electionUs, longEvery }: FaultSettings): number {
+function randomDuration(random: Random, { durationUsMax, electionUs, longEvery }: FaultSettings): number {
   if (random.below(2) === 0) return Math.floor(electionUs * (0.5 + 2 * random.float()));
   const long = random.below(longEvery) === 0 ? 4 : 1;
   return 1 + random.below(durationUsMax * long);
 }
 
-/** Three in four within a burst. */
-function momentOf(random: Random, lifeUs: number, bursts: readonly Burst[]): number {
+/** Returns a random time. Three out of four are within a burst. */
+function randomTime(random: Random, runDurationUs: number, bursts: readonly Burst[]): number {
   const burst = random.below(4) === 0 ? undefined : bursts[random.below(Math.max(1, bursts.length))];
-  if (burst === undefined) return random.below(lifeUs);
+  if (burst === undefined) return random.below(runDurationUs);
   return burst.fromUs + random.below(burst.toUs - burst.fromUs);
 }

@@ -1,47 +1,50 @@
 /**
- * Carries out the planned faults of a run (fault-plan.ts), one function a kind.
+ * Injects the planned faults of a run (`fault-plan.ts`), with one method per kind of fault.
  *
- * A fault that needs what is not there (a leader to move, a machine that is up) tries again for a while, then is not counted. `heal` ends all of
- * them: from then on the world is kind. Each that strikes leaves a line of the run's story.
+ * If a fault cannot be injected, for example because its machine is down, it is retried a few times and then
+ * skipped. Each injected fault adds a line to the run's transcript. `heal` ends all faults.
  */
 import type { NodeSlot } from '../../src/node/node-slot.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
+import { changeSlots, startRandomOperation } from './admin-operations.js';
 import type { FaultKind, PlannedFault } from './fault-plan.js';
 import { MISROUTINGS, misroute } from './misrouting.js';
-import { changeSlots, operate } from './moves.js';
-import { drawPartition, type Partition } from './partitions.js';
-import type { SimClient } from './sim-clients.js';
-import type { EndMode, SimMachine } from './sim-machine.js';
-import { pick } from './swarm.js';
-import type { World } from './world.js';
+import { type Partition, randomPartition } from './partitions.js';
+import { pick } from './scenario.js';
+import type { SimClient } from './sim-client.js';
+import type { SimCluster } from './sim-cluster.js';
+import type { SimMachine, StopMode } from './sim-machine.js';
 
-/** What one fault has at hand. */
-interface Strike {
+/** The inputs of one fault injection. */
+interface FaultContext {
   readonly fault: PlannedFault;
   readonly machine: SimMachine;
   readonly random: Random;
 }
 
-/** Waits for an effect of its machine. */
-interface Ambush {
+/** A crash that triggers at a future I/O operation of its machine. */
+interface ArmedCrash {
   readonly fault: PlannedFault;
   readonly machine: SimMachine;
   readonly effect: string;
-  readonly mode: EndMode;
+  readonly mode: StopMode;
   left: number;
 }
 
-/** Answers what it did, or undefined when it could do nothing; `later`: it tells by itself when it strikes. */
-type Striker = (strike: Strike) => string | 'later' | undefined;
+/**
+ * Returns a description of the injected fault, or undefined if it could not be injected. Returns `later` if
+ * the fault records itself when it triggers.
+ */
+type Injector = (context: FaultContext) => string | 'later' | undefined;
 
-const CUT_MODES: readonly EndMode[] = ['drop', 'torn', 'scattered'];
-/** What an operator may ask for; more than there are nodes is refused. */
+const POWER_FAILURE_MODES: readonly StopMode[] = ['drop', 'torn', 'scattered'];
+/** Replica counts that an operator may request. PM rejects a count above the number of nodes. */
 const REPLICA_COUNTS = [1, 3, 5];
-const END_MODES: readonly EndMode[] = ['kill', ...CUT_MODES];
-/** Mostly the machine's death: that of the process alone loses nothing. */
-const AMBUSH_MODES: readonly EndMode[] = [...CUT_MODES, ...END_MODES];
-/** Where a crash hurts most; '' is any effect. */
-const AMBUSH_EFFECTS = [
+const END_MODES: readonly StopMode[] = ['kill', ...POWER_FAILURE_MODES];
+/** Mostly power failures, because killing only the process loses no data. */
+const ARMED_CRASH_MODES: readonly StopMode[] = [...POWER_FAILURE_MODES, ...END_MODES];
+/** The effects at which a crash is most dangerous. The empty string matches any effect. */
+const CRASH_EFFECTS = [
   'file sync',
   'file sync',
   'file sync',
@@ -58,292 +61,302 @@ const ATTEMPTS_MAX = 5;
 const ATTEMPT_EVERY_US = 500_000;
 const FLAP_US_MIN = 50_000;
 
-export class Faults {
-  /** Those that struck, in order. */
-  readonly scenario: string[] = [];
-  struck = 0;
+export class FaultInjector {
+  /** Descriptions of the injected faults, in order. */
+  readonly transcript: string[] = [];
+  injected = 0;
   private active = false;
-  private ambushes: Ambush[] = [];
+  private armedCrashes: ArmedCrash[] = [];
   /** Functions that end the misrouting of a node. */
   private readonly misrouted: (() => void)[] = [];
-  private readonly strikers: Readonly<Record<FaultKind, Striker>> = {
+  private readonly injectors: Readonly<Record<FaultKind, Injector>> = {
     crash: ({ fault, machine, random }) => this.crash(fault, machine, pick(random, END_MODES)),
-    crashAtEffect: (strike) => this.ambush(strike),
-    crashAll: (strike) => this.crashAll(strike),
-    stop: (strike) => this.stop(strike),
-    partition: (strike) => this.partition(strike),
-    flap: (strike) => this.flap(strike),
-    clog: (strike) => this.clog(strike),
-    reset: (strike) => this.reset(strike),
-    pause: (strike) => this.pause(strike, true),
-    block: (strike) => this.pause(strike, false),
-    clockJump: (strike) => this.clockJump(strike),
-    placement: (strike) => this.placement(strike),
-    disconnect: (strike) => this.disconnect(strike),
-    transfer: (strike) => this.transfer(strike),
-    checkpoint: (strike) => this.checkpoint(strike),
-    diskFull: (strike) => this.diskFull(strike),
-    slowDisk: (strike) => this.slowDisk(strike),
-    membership: (strike) => this.membership(strike),
-    slots: ({ random }) => changeSlots(this.world.placement, random),
-    sleep: (strike) => this.sleep(strike),
-    misroute: (strike) => this.misroute(strike),
+    crashAtEffect: (context) => this.armCrash(context),
+    crashAll: (context) => this.crashAll(context),
+    stop: (context) => this.stop(context),
+    partition: (context) => this.partition(context),
+    flap: (context) => this.flap(context),
+    clog: (context) => this.clog(context),
+    reset: (context) => this.reset(context),
+    pause: (context) => this.pause(context, true),
+    block: (context) => this.pause(context, false),
+    clockJump: (context) => this.clockJump(context),
+    placement: (context) => this.placement(context),
+    disconnect: (context) => this.disconnect(context),
+    transfer: (context) => this.transfer(context),
+    checkpoint: (context) => this.checkpoint(context),
+    diskFull: (context) => this.diskFull(context),
+    slowDisk: (context) => this.slowDisk(context),
+    membership: (context) => this.membership(context),
+    slots: ({ random }) => changeSlots(this.sim.placement, random),
+    sleep: (context) => this.sleep(context),
+    misroute: (context) => this.misroute(context),
   };
 
-  constructor(private readonly world: World) {}
+  constructor(private readonly sim: SimCluster) {}
 
   start(plan: readonly PlannedFault[]): void {
     this.active = true;
-    for (const fault of plan) this.after(fault.atUs, () => this.strike(fault));
+    for (const fault of plan) this.after(fault.atUs, () => this.inject(fault));
   }
 
-  /** No new ones; what was broken is mended, what was down comes up. */
+  /** Stops injecting faults, undoes all active ones, and restarts every machine that is down. */
   heal(): void {
     this.active = false;
-    this.ambushes = [];
-    const { world } = this;
-    world.network.healAll();
+    this.armedCrashes = [];
+    const { sim } = this;
+    sim.network.healAll();
     for (const end of this.misrouted.splice(0)) end();
-    if (world.placement.pm === undefined) world.placement.start();
-    for (const machine of world.machines) {
-      machine.life?.wakeUp();
+    if (sim.placement.pm === undefined) sim.placement.start();
+    for (const machine of sim.machines) {
+      machine.proc?.wakeUp();
       machine.fillDisk(undefined);
-      machine.slowness = 1;
-      world.bootIfDown(machine);
+      machine.diskSlowdown = 1;
+      sim.bootIfDown(machine);
     }
   }
 
-  /** An effect is about to happen; true when the machine died of an ambush. */
+  /** Called before each effect. Returns true if an armed crash has killed the machine. */
   beforeEffect(machine: SimMachine, kind: string): boolean {
-    for (const ambush of this.ambushes) {
-      const { fault, effect, mode } = ambush;
-      if (ambush.machine !== machine || !kind.startsWith(effect) || ambush.left-- > 0) continue;
-      this.ambushes.splice(this.ambushes.indexOf(ambush), 1);
-      this.tell(fault, `${this.crash(fault, machine, mode)} before ${kind}`);
+    for (const armed of this.armedCrashes) {
+      const { fault, effect, mode } = armed;
+      if (armed.machine !== machine || !kind.startsWith(effect) || armed.left-- > 0) continue;
+      this.armedCrashes.splice(this.armedCrashes.indexOf(armed), 1);
+      this.record(fault, `${this.crash(fault, machine, mode)} before ${kind}`);
       return true;
     }
     return false;
   }
 
-  /** What finds nothing to strike comes back some times. */
-  private strike(fault: PlannedFault, attemptsLeft = ATTEMPTS_MAX): void {
+  /** Injects a fault, and retries a few times if it has no target. */
+  private inject(fault: PlannedFault, attemptsLeft = ATTEMPTS_MAX): void {
     const random = seededRandom(fault.rng, 0xfa17);
-    const did = this.strikers[fault.kind]({ fault, machine: this.machineOf(fault, random), random });
-    if (did === undefined && attemptsLeft > 1)
-      this.after(ATTEMPT_EVERY_US, () => this.strike(fault, attemptsLeft - 1));
-    if (did !== undefined && did !== 'later') this.tell(fault, did);
+    const description = this.injectors[fault.kind]({ fault, machine: this.machineOf(fault, random), random });
+    if (description === undefined && attemptsLeft > 1)
+      this.after(ATTEMPT_EVERY_US, () => this.inject(fault, attemptsLeft - 1));
+    if (description !== undefined && description !== 'later') this.record(fault, description);
   }
 
   private machineOf(fault: PlannedFault, random: Random): SimMachine {
     const leads = ({ node }: SimMachine): boolean =>
       [...(node?.replicas.all ?? [])].some((slot) => slot.isLeader);
-    const leaders = fault.atLeader ? this.world.machines.filter(leads) : [];
-    return leaders.length > 0 ? pick(random, leaders) : this.world.machines[fault.machine - 1]!;
+    const leaders = fault.atLeader ? this.sim.machines.filter(leads) : [];
+    return leaders.length > 0 ? pick(random, leaders) : this.sim.machines[fault.machine - 1]!;
   }
 
-  private tell({ number, kind, durationUs }: PlannedFault, did: string): void {
-    this.struck++;
-    this.world.counted(`fault ${kind}`);
-    const at = (this.world.scheduler.nowUs / 1e6).toFixed(3);
-    this.scenario.push(`fault ${number} at ${at} s: ${did} (${(durationUs / 1e6).toFixed(3)} s)`);
+  private record({ number, kind, durationUs }: PlannedFault, description: string): void {
+    this.injected++;
+    this.sim.counted(`fault ${kind}`);
+    const at = (this.sim.scheduler.nowUs / 1e6).toFixed(3);
+    this.transcript.push(`fault ${number} at ${at} s: ${description} (${(durationUs / 1e6).toFixed(3)} s)`);
   }
 
-  private crash(fault: PlannedFault, machine: SimMachine, mode: EndMode): string | undefined {
-    if (machine.life === undefined) return undefined;
-    this.world.endMachine(machine, mode);
-    this.after(fault.durationUs, () => this.world.bootIfDown(machine));
-    return `machine ${machine.number} ends, ${mode}`;
+  private crash(fault: PlannedFault, machine: SimMachine, mode: StopMode): string | undefined {
+    if (machine.proc === undefined) return undefined;
+    this.sim.stopMachine(machine, mode);
+    this.after(fault.durationUs, () => this.sim.bootIfDown(machine));
+    return `machine ${machine.number} crashes (${mode})`;
   }
 
-  private ambush({ fault, machine, random }: Strike): 'later' {
-    const effect = pick(random, AMBUSH_EFFECTS);
-    this.ambushes.push({ fault, machine, effect, mode: pick(random, AMBUSH_MODES), left: random.below(12) });
+  private armCrash({ fault, machine, random }: FaultContext): 'later' {
+    const effect = pick(random, CRASH_EFFECTS);
+    this.armedCrashes.push({
+      fault,
+      machine,
+      effect,
+      mode: pick(random, ARMED_CRASH_MODES),
+      left: random.below(12),
+    });
     return 'later';
   }
 
-  /** The power of the whole room. */
-  private crashAll({ fault, random }: Strike): string | undefined {
-    const mode = pick(random, CUT_MODES);
-    const struck = this.world.machines.filter((machine) => this.crash(fault, machine, mode) !== undefined);
-    return struck.length === 0 ? undefined : `all power is cut, ${mode}`;
+  /** Cuts the power of all machines at once. */
+  private crashAll({ fault, random }: FaultContext): string | undefined {
+    const mode = pick(random, POWER_FAILURE_MODES);
+    const injected = this.sim.machines.filter((machine) => this.crash(fault, machine, mode) !== undefined);
+    return injected.length === 0 ? undefined : `all machines lose power (${mode})`;
   }
 
-  /** As an operator stops a node: leaderships handed over, everything closed. */
-  private stop({ fault, machine }: Strike): string | undefined {
-    const { node, life } = machine;
-    if (node === undefined || life === undefined || node.stopping) return undefined;
+  /** Stops a node gracefully: transfers its leaderships and closes it. */
+  private stop({ fault, machine }: FaultContext): string | undefined {
+    const { node, proc } = machine;
+    if (node === undefined || proc === undefined || node.stopping) return undefined;
     const close = async (): Promise<void> => {
       await node.transferLeaderships(200);
       await node.close();
-      // Not from within: the life must not end in the middle of its own event.
-      this.world.scheduler.after(1, 'node stopped', life, () => {
+      // Use a separate event, because a process must not be killed in the middle of its own event.
+      this.sim.scheduler.after(1, 'node stopped', proc, () => {
         this.crash(fault, machine, 'kill');
-        if (!this.active) this.world.bootIfDown(machine);
+        if (!this.active) this.sim.bootIfDown(machine);
       });
     };
     close().catch((reason) => {
-      if (life.alive) this.world.scheduler.fail(reason);
+      if (proc.alive) this.sim.scheduler.fail(reason);
     });
     return `machine ${machine.number} is stopped`;
   }
 
-  private partition({ fault, machine, random }: Strike): string | undefined {
-    const partition = this.drawPartition(machine, random);
+  private partition({ fault, machine, random }: FaultContext): string | undefined {
+    const partition = this.choosePartition(machine, random);
     if (partition === undefined) return undefined;
-    this.cut(partition);
-    this.after(fault.durationUs, () => this.mend(partition));
-    return sentenceOf(partition, 'partition');
+    this.applyPartition(partition);
+    this.after(fault.durationUs, () => this.healPartition(partition));
+    return describePartition(partition, 'partition');
   }
 
-  /** Cut and mended again and again, about as fast as elections go. */
-  private flap({ fault, machine, random }: Strike): string | undefined {
-    const partition = this.drawPartition(machine, random);
+  /** Repeatedly applies and heals a partition, at about the pace of elections. */
+  private flap({ fault, machine, random }: FaultContext): string | undefined {
+    const partition = this.choosePartition(machine, random);
     if (partition === undefined) return undefined;
-    const { electionTimeoutMs } = this.world.scenario.node.slot.raft;
+    const { electionTimeoutMs } = this.sim.scenario.node.slot.raft;
     const periodUs = Math.max(FLAP_US_MIN, Math.floor(electionTimeoutMs * 500 * (1 + random.below(4))));
     for (let atUs = 0; atUs <= fault.durationUs; atUs += 2 * periodUs) {
-      this.after(atUs, () => this.cut(partition));
-      this.after(atUs + periodUs, () => this.mend(partition));
+      this.after(atUs, () => this.applyPartition(partition));
+      this.after(atUs + periodUs, () => this.healPartition(partition));
     }
-    return `${sentenceOf(partition, 'flapping')}, every ${periodUs} us`;
+    return `${describePartition(partition, 'flapping')}, every ${periodUs} us`;
   }
 
-  /** Holds everything, loses nothing, breaks nothing. */
-  private clog({ fault, machine, random }: Strike): string | undefined {
-    const partition = this.drawPartition(machine, random);
+  /** Delays all traffic on some links, without dropping messages or breaking connections. */
+  private clog({ fault, machine, random }: FaultContext): string | undefined {
+    const partition = this.choosePartition(machine, random);
     if (partition === undefined) return undefined;
-    for (const [from, to] of partition.links) this.world.network.clog(from, to);
-    this.after(fault.durationUs, () => this.mend(partition));
-    return sentenceOf(partition, 'clogged');
+    for (const [from, to] of partition.links) this.sim.network.clog(from, to);
+    this.after(fault.durationUs, () => this.healPartition(partition));
+    return describePartition(partition, 'clogged');
   }
 
-  private reset({ machine: { nodeId }, random }: Strike): string | undefined {
+  private reset({ machine: { nodeId }, random }: FaultContext): string | undefined {
     const others = this.others(nodeId);
     for (const other of others) {
-      if (random.below(2) === 0) this.world.network.reset(nodeId, other);
-      if (random.below(2) === 0) this.world.network.reset(other, nodeId);
+      if (random.below(2) === 0) this.sim.network.reset(nodeId, other);
+      if (random.below(2) === 0) this.sim.network.reset(other, nodeId);
     }
     return others.length === 0 ? undefined : `connections of node ${nodeId} are reset`;
   }
 
-  /** `silent`: also to its peers' keep-alive; else only the event loop stands still. */
-  private pause({ fault, machine }: Strike, silent: boolean): string | undefined {
-    const { life, nodeId } = machine;
-    if (life === undefined) return undefined;
-    life.pause(fault.durationUs);
-    if (silent) this.world.network.hushed(nodeId, fault.durationUs);
+  /**
+   * Pauses a process. If `silent` is true, it also stops responding to keepalives; otherwise only its event
+   * loop is blocked.
+   */
+  private pause({ fault, machine }: FaultContext, silent: boolean): string | undefined {
+    const { proc, nodeId } = machine;
+    if (proc === undefined) return undefined;
+    proc.pause(fault.durationUs);
+    if (silent) this.sim.network.silence(nodeId, fault.durationUs);
     return `machine ${machine.number} ${silent ? 'is paused' : 'has its event loop blocked'}`;
   }
 
-  /** The whole machine, and its monotonic clock doesn't count it: a laptop that was closed, a virtual machine that was moved. */
-  private sleep({ fault, machine: { life, number, nodeId } }: Strike): string | undefined {
-    if (life === undefined) return undefined;
-    life.sleep(fault.durationUs);
-    this.world.network.hushed(nodeId, fault.durationUs);
-    return `machine ${number} sleeps`;
+  /**
+   * Suspends the machine, including its monotonic clock, as when a laptop is closed or a virtual machine is
+   * migrated.
+   */
+  private sleep({ fault, machine: { proc, number, nodeId } }: FaultContext): string | undefined {
+    if (proc === undefined) return undefined;
+    proc.suspend(fault.durationUs);
+    this.sim.network.silence(nodeId, fault.durationUs);
+    return `machine ${number} is suspended`;
   }
 
-  private clockJump({ machine, random }: Strike): string {
+  private clockJump({ machine, random }: FaultContext): string {
     const { clock } = machine;
-    clock.wallOffsetMs = (random.float() * 2 - 1) * this.world.scenario.wallOffsetMsMax;
+    clock.wallOffsetMs = (random.float() * 2 - 1) * this.sim.scenario.wallOffsetMsMax;
     return `the wall clock of machine ${machine.number} is off by ${clock.wallOffsetMs.toFixed(0)} ms`;
   }
 
-  private placement({ fault }: Strike): string | undefined {
-    const { placement } = this.world;
+  private placement({ fault }: FaultContext): string | undefined {
+    const { placement } = this.sim;
     if (placement.pm === undefined) return undefined;
     placement.crash();
     this.after(fault.durationUs, () => {
       if (placement.pm === undefined) placement.start();
     });
-    return 'PM dies';
+    return 'PM crashes';
   }
 
-  private disconnect({ random }: Strike): string | undefined {
-    const client = pick<SimClient | undefined>(random, this.world.clients);
+  private disconnect({ random }: FaultContext): string | undefined {
+    const client = pick<SimClient | undefined>(random, this.sim.clients);
     return client?.disconnect() ? 'a client loses its connection' : undefined;
   }
 
-  private transfer({ machine, random }: Strike): string | undefined {
+  private transfer({ machine, random }: FaultContext): string | undefined {
     const led = [...(machine.node?.replicas.all ?? [])].filter((slot) => slot.isLeader);
     const slot = pick<NodeSlot | undefined>(random, led);
-    const to = pick(random, this.world.machines).nodeId;
+    const to = pick(random, this.sim.machines).nodeId;
     return slot?.transferLeadershipTo(to)
-      ? `group ${slot.descriptor.groupId} is handed to node ${to}`
+      ? `leadership of group ${slot.descriptor.groupId} is transferred to node ${to}`
       : undefined;
   }
 
-  private checkpoint({ machine }: Strike): string | undefined {
+  private checkpoint({ machine }: FaultContext): string | undefined {
     if (machine.node === undefined) return undefined;
     void machine.node.checkpointer.runRound();
     return `a checkpoint on machine ${machine.number}`;
   }
 
-  /** Low, down to the reserve, or at once without room for a single write. */
-  private diskFull({ fault, machine, random }: Strike): string | undefined {
-    if (machine.life === undefined) return undefined;
+  /** Reduces the free space to a low level, to the reserve, or to nothing. */
+  private diskFull({ fault, machine, random }: FaultContext): string | undefined {
+    if (machine.proc === undefined) return undefined;
     const share = pick(random, [0.75, 0.4, 0.02, 0]);
     machine.fillDisk(share);
     this.after(fault.durationUs, () => machine.fillDisk(undefined));
-    return `the disk of machine ${machine.number} has ${share} of what it should have free`;
+    return `free space on machine ${machine.number} drops to ${share} times the low watermark`;
   }
 
-  private slowDisk({ fault, machine, random }: Strike): string {
-    machine.slowness = pick(random, [10, 100, 500]);
+  private slowDisk({ fault, machine, random }: FaultContext): string {
+    machine.diskSlowdown = pick(random, [10, 100, 500]);
     this.after(fault.durationUs, () => {
-      machine.slowness = 1;
+      machine.diskSlowdown = 1;
     });
-    return `the disk of machine ${machine.number} is slow, times ${machine.slowness}`;
+    return `the disk of machine ${machine.number} is ${machine.diskSlowdown} times slower`;
   }
 
-  /** Another number of replicas is desired, whatever became of the one before; or copies shall move. */
-  private membership({ random }: Strike): string | undefined {
-    const { pm, topology } = this.world.placement;
+  /** Changes a table's replica count, even if an earlier change is still in progress, or moves replicas. */
+  private membership({ random }: FaultContext): string | undefined {
+    const { pm, topology } = this.sim.placement;
     if (pm === undefined) return undefined;
-    if (random.below(2) === 0) return operate(this.world.placement, random);
+    if (random.below(2) === 0) return startRandomOperation(this.sim.placement, random);
     const replicas = pick(random, REPLICA_COUNTS);
     const names = topology?.tables.map(({ name }) => name) ?? [];
     const table = names.length > 1 ? pick(random, names) : 'default';
-    // Refused, or its answer lost with PM: then it is not wished, or is.
+    // The request may be rejected, or its reply lost with PM. Either outcome is fine.
     pm.manager.setReplicas(table, replicas).catch(() => {});
-    return `table ${table} shall have ${replicas} replicas`;
+    return `table ${table} is set to ${replicas} replicas`;
   }
 
-  private misroute({ fault, machine: { node, number }, random }: Strike): string | undefined {
+  private misroute({ fault, machine: { node, number }, random }: FaultContext): string | undefined {
     if (node === undefined) return undefined;
     const kind = pick(random, MISROUTINGS);
-    const end = misroute(node, kind, this.world.oracles.keyRanges.history, random);
+    const end = misroute(node, kind, this.sim.invariants.keyRanges.history, random);
     this.misrouted.push(end);
     this.after(fault.durationUs, end);
     return `machine ${number} routes by a wrong topology: ${kind}`;
   }
 
-  private drawPartition({ nodeId }: SimMachine, random: Random): Partition | undefined {
-    return nodeId === 0 ? undefined : drawPartition(random, nodeId, this.others(nodeId));
+  private choosePartition({ nodeId }: SimMachine, random: Random): Partition | undefined {
+    return nodeId === 0 ? undefined : randomPartition(random, nodeId, this.others(nodeId));
   }
 
-  private cut({ links }: Partition): void {
-    for (const [from, to] of links) this.world.network.cut(from, to);
+  private applyPartition({ links }: Partition): void {
+    for (const [from, to] of links) this.sim.network.partition(from, to);
   }
 
-  private mend({ links }: Partition): void {
-    for (const [from, to] of links) this.world.network.heal(from, to);
+  private healPartition({ links }: Partition): void {
+    for (const [from, to] of links) this.sim.network.heal(from, to);
   }
 
   private others(nodeId: number): number[] {
-    return this.world.machines.map((machine) => machine.nodeId).filter((id) => id !== nodeId && id !== 0);
+    return this.sim.machines.map((machine) => machine.nodeId).filter((id) => id !== nodeId && id !== 0);
   }
 
-  /** Forgotten once the world is healed. */
+  /** Schedules a callback that is skipped once the faults are healed. */
   private after(us: number, run: () => void): void {
-    this.world.scheduler.after(us, 'fault', undefined, () => {
+    this.sim.scheduler.after(us, 'fault', undefined, () => {
       if (this.active) run();
     });
   }
 }
 
-function sentenceOf({ shape, links }: Partition, what: string): string {
+function describePartition({ shape, links }: Partition, what: string): string {
   return `${what}, ${shape}: ${links.map(([from, to]) => `${from}>${to}`).join(' ')}`;
 }
-
-/** Of an empty list: undefined, and the caller's type says so. */

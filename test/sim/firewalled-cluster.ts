@@ -1,4 +1,7 @@
-/** Three simulated nodes that carry the placement manager, a firewall between them, and their health signals. */
+/**
+ * Test fixture: three simulated nodes with the built-in PM, a firewall between them, and access to their
+ * health signals.
+ */
 import type { Registry } from 'prom-client';
 import { nodeMetrics } from '../../src/node/admin/metrics.js';
 import { nodeConfigSchema, toNodeSettings } from '../../src/node/config/config.js';
@@ -12,80 +15,80 @@ import { clusterView } from '../../src/pm/services/views.js';
 import type { Reply } from '../../src/resp/reply.js';
 import type { StreamKind } from '../../src/rpc/transport/transport.js';
 import { type Block, canConnect, type Metrics, NODE_IDS, type Signals } from '../cluster/network-faults.js';
-import { metadataGroup } from './calm-world.js';
-import { QUIET_WORLD } from './crash-script.js';
-import type { Scenario } from './swarm.js';
+import { metadataGroup } from './built-in-pm-cluster.js';
+import { FAULT_FREE_SCENARIO } from './crash-script.js';
+import type { Scenario } from './scenario.js';
+import { SimCluster } from './sim-cluster.js';
 import { encodeCommand } from './workload.js';
-import { World } from './world.js';
 
 const METRICS = /^talus_(pm_|ready|peers_|manager_ports_|replication_|placement_up|slots_)/;
 /** Keys in each of the table's slots. */
 const KEYS = ['a', 'b', 'c'];
 
 export class FirewalledCluster {
-  readonly world: World;
+  readonly sim: SimCluster;
   /** Whether a message is silently lost, although its connection stays open. */
-  isLost: (to: number, lane: StreamKind) => boolean = () => false;
+  isLost: (to: number, stream: StreamKind) => boolean = () => false;
   private blocks: readonly Block[] = [];
   private readonly registries = new Map<object, Registry>();
 
   private constructor(scenario: Partial<Scenario>) {
-    const network = { ...QUIET_WORLD.network, reconnectUsMax: 1_000_000, keepaliveUsMax: 6_000_000 };
+    const network = { ...FAULT_FREE_SCENARIO.network, reconnectUsMax: 1_000_000, keepaliveUsMax: 6_000_000 };
     const node = toNodeSettings(nodeConfigSchema.parse({ quiesceAfterMs: 1000 }));
     const shape = { slots: KEYS.length, balanceLeaders: true, isCarried: true, node, network };
-    this.world = new World({ seed: 1, scenario: { ...QUIET_WORLD, ...shape, ...scenario } });
+    this.sim = new SimCluster({ seed: 1, scenario: { ...FAULT_FREE_SCENARIO, ...shape, ...scenario } });
   }
 
   static async start(scenario: Partial<Scenario> = {}): Promise<FirewalledCluster> {
     const cluster = new FirewalledCluster(scenario);
-    const { world } = cluster;
-    await world.start();
+    const { sim } = cluster;
+    await sim.start();
     const isHealthy = (): boolean =>
-      world.replicasOf(metadataGroup(world)).length === 3 &&
-      world.allEqual() &&
-      world.placement.pm?.manager.risks().length === 0;
-    await world.wait('all replicas', 60_000, isHealthy);
+      sim.replicasOf(metadataGroup(sim)).length === 3 &&
+      sim.hasConverged() &&
+      sim.placement.pm?.manager.risks().length === 0;
+    await sim.wait('all replicas', 60_000, isHealthy);
     cluster.installFirewall();
     return cluster;
   }
 
   get manager(): Manager {
-    return this.world.placement.pm!.manager;
+    return this.sim.placement.pm!.manager;
   }
 
   node(nodeId: number): Node {
-    return this.world.machines.find((machine) => machine.nodeId === nodeId)!.node!;
+    return this.sim.machines.find((machine) => machine.nodeId === nodeId)!.node!;
   }
 
   stop(): void {
-    for (const { life } of this.world.machines) life?.kill();
+    for (const { proc } of this.sim.machines) proc?.kill();
   }
 
   /** Replaces the firewall's rules. */
   block(blocks: readonly Block[]): void {
-    const { network } = this.world;
+    const { network } = this.sim;
     this.blocks = blocks;
     network.healAll();
     for (const { port, from, to } of blocks) {
       if (port === 'peer') network.reset(from, to);
-      if (port === 'packets') network.cut(from, to);
+      if (port === 'packets') network.partition(from, to);
     }
   }
 
   pass(ms: number): Promise<unknown> {
-    return this.world.scheduler.runUntil(this.world.scheduler.nowUs + ms * 1000);
+    return this.sim.scheduler.runUntil(this.sim.scheduler.nowUs + ms * 1000);
   }
 
   /** Writes to every slot through a node. Resolves with whether all writes were acknowledged. */
   async write(nodeId: number, value = 'v'): Promise<boolean> {
-    const { number } = this.world.machines.find((machine) => machine.nodeId === nodeId)!;
+    const { number } = this.sim.machines.find((machine) => machine.nodeId === nodeId)!;
     const replies: Reply[] = [];
-    const client = this.world.connect(number, {
+    const client = this.sim.connect(number, {
       reply: (reply) => void replies.push(reply),
       closed: () => {},
     })!;
     client.send(Buffer.concat(KEYS.map((key) => encodeCommand(['APPEND', key, value]))));
-    await this.world.wait('replies', 30_000, () => replies.length === KEYS.length);
+    await this.sim.wait('replies', 30_000, () => replies.length === KEYS.length);
     client.abort();
     return replies.every((reply) => reply.kind === 'integer');
   }
@@ -97,10 +100,10 @@ export class FirewalledCluster {
       const metrics = await this.scrape(node, () => nodeMetrics(node, {} as never));
       nodes.set(nodeId, { isReady: node.readiness.reasons().length === 0, metrics });
     }
-    const pm = this.world.carried!.pm;
+    const pm = this.sim.builtInPm!.pm;
     if (pm === undefined) return { nodes, manager: undefined };
-    const { manager, leadership, life, machine } = pm;
-    const now = { monotonicMs: life.monotonicMs(), wallMs: life.wallMs() };
+    const { manager, leadership, proc, machine } = pm;
+    const now = { monotonicMs: proc.monotonicMs(), wallMs: proc.wallMs() };
     return {
       nodes,
       manager: {
@@ -129,7 +132,7 @@ export class FirewalledCluster {
 
   /** The simulated network has no ports, so the rules are applied where connections are opened. */
   private installFirewall(): void {
-    const { network, placement, machines } = this.world;
+    const { network, placement, machines } = this.sim;
     const nodeIdOf = (host: string): number =>
       machines.find(({ number }) => host === `node-${number}`)!.nodeId;
     const dial = network.dial.bind(network);
@@ -137,27 +140,27 @@ export class FirewalledCluster {
       canConnect(this.blocks, 'peer', dialer.nodeId, to)
         ? dial(dialer, to, attempt)
         : dialer.dialAgain(to, attempt);
-    placement.isCut = (nodeId, { address }) =>
+    placement.isPartitioned = (nodeId, { address }) =>
       !canConnect(this.blocks, 'manager', nodeId, nodeIdOf(address.split(':')[0]!));
-    const managers = this.world.carried!.living();
-    for (const { life, leadership, manager, machine } of managers) {
+    const managers = this.sim.builtInPm!.liveManagers();
+    for (const { proc, leadership, manager, machine } of managers) {
       const queryLeader = async (address: string) => {
-        const asked = managers.find((one) => one.address === address)!;
-        if (!canConnect(this.blocks, 'manager', machine.nodeId, asked.machine.nodeId))
+        const target = managers.find((one) => one.address === address)!;
+        if (!canConnect(this.blocks, 'manager', machine.nodeId, target.machine.nodeId))
           throw new Error('blocked');
         return {
-          clusterId: asked.manager.state().cluster.clusterId,
-          leaderAddress: asked.leadership.leadingAddress ?? '',
+          clusterId: target.manager.state().cluster.clusterId,
+          leaderAddress: target.leadership.leadingAddress ?? '',
         };
       };
-      new LeaderSearch({ env: life, leadership, catalog: manager.catalog, queryLeader });
+      new LeaderSearch({ env: proc, leadership, catalog: manager.catalog, queryLeader });
     }
     for (const { node, nodeId } of machines) {
       node!['runtime'].canConnect = async (host) =>
         canConnect(this.blocks, 'manager', nodeId, nodeIdOf(host));
       const transport = node!['transport']!;
       const send = transport.send.bind(transport);
-      transport.send = (to, lane, message) => this.isLost(to, lane) || send(to, lane, message);
+      transport.send = (to, stream, message) => this.isLost(to, stream) || send(to, stream, message);
     }
   }
 }

@@ -1,12 +1,18 @@
-/** Measures everything that a process holds: the elements of all collections that can be reached from it, and its files. */
+/**
+ * Measures everything that a process holds: the elements of all collections that can be reached from it, and
+ * its files.
+ */
 import type { SimMachine } from './sim-machine.js';
 
 /** Objects of the simulator, which keep histories on purpose. */
-const SIMULATOR = /^(Sim|ProcessLife$|Scheduler$|World$|MemoryEngine$|DurableImage$|ClientConnection$)/;
+const SIMULATOR = /^(Sim|Scheduler$|MemoryEngine$|DurableImage$|ClientConnection$)/;
 
 export type Footprint = Map<string, number>;
 
-/** Counts the elements of each array, map and set below `root`, added up by the class and field that hold them. */
+/**
+ * Counts the elements of each array, map and set below `root`, added up by the class and field that hold
+ * them.
+ */
 export function measureMemory(root: object, footprint: Footprint = new Map()): Footprint {
   const seen = new Set<object>([root]);
   const queue: [object, string][] = [[root, root.constructor.name]];
@@ -29,7 +35,10 @@ export function measureMemory(root: object, footprint: Footprint = new Map()): F
   return footprint;
 }
 
-/** Adds the number of a machine's files and their size in KiB, by name with digits left out, and the number of its engine's rows. */
+/**
+ * Adds the number of a machine's files and their size in KiB, by name with digits left out, and the number of
+ * its engine's rows.
+ */
 export function measureDisk({ files, engine }: SimMachine, footprint: Footprint): void {
   for (const [path, bytes] of files.content) {
     const name = path.replace(/\d+/g, 'N');

@@ -1,15 +1,21 @@
-/** Health signals in the simulator: during every network failure of the matrix, while a follower lags, and while a replica is moved. */
+/**
+ * Health signals in the simulator: during every network failure of the matrix, while a follower lags, and
+ * while a replica is moved.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { formatStatus } from '../../src/cli/diagnostics/status.js';
 import { nodeConfigSchema, toNodeSettings } from '../../src/node/config/config.js';
-import { assertTruthful, NETWORK_FAULTS, NODE_IDS } from '../cluster/network-faults.js';
+import { assertSignalsMatchNetwork, NETWORK_FAULTS, NODE_IDS } from '../cluster/network-faults.js';
 import { FirewalledCluster } from './firewalled-cluster.js';
 
 /** Longer than it takes to detect any failure or recovery, and than it takes slots to quiesce. */
 const SETTLE_SECONDS = 16;
 
-/** Lets time pass. Readiness is polled as a load balancer would. `writer` is a node that takes writes meanwhile. */
+/**
+ * Lets time pass. Readiness is polled as a load balancer would. `writer` is a node that takes writes
+ * meanwhile.
+ */
 async function run(cluster: FirewalledCluster, seconds: number, writer?: number): Promise<void> {
   for (let second = 0; second < seconds; second++) {
     for (const nodeId of NODE_IDS) cluster.node(nodeId).readiness.reasons();
@@ -40,7 +46,7 @@ test('every one-way or single-port failure is reported correctly, and so is the 
         try {
           await run(cluster, SETTLE_SECONDS);
           const signals = await cluster.signals();
-          assertTruthful(blocks, signals);
+          assertSignalsMatchNetwork(blocks, signals);
           for (const [nodeId, { isReady }] of signals.nodes)
             if (isReady)
               assert.ok(await cluster.write(nodeId), `node ${nodeId} is ready, so it serves every slot`);
@@ -48,18 +54,18 @@ test('every one-way or single-port failure is reported correctly, and so is the 
           cluster.block([]);
           await run(cluster, SETTLE_SECONDS);
         }
-        assertTruthful([], await cluster.signals());
+        assertSignalsMatchNetwork([], await cluster.signals());
       });
 });
 
-test('a follower that answers heartbeats but receives no entries is lagging until it has caught up', async (context) => {
+test('a follower that acknowledges heartbeats but receives no entries is lagging until it has caught up', async (context) => {
   const cluster = await FirewalledCluster.start({ balanceLeaders: false });
   context.after(() => cluster.stop());
   for (let second = 0; second < 12; second++) {
     await run(cluster, 1, 1);
-    assertTruthful([], await cluster.signals());
+    assertSignalsMatchNetwork([], await cluster.signals());
   }
-  cluster.isLost = (to, lane) => to === 3 && lane === 'sync';
+  cluster.isLost = (to, stream) => to === 3 && stream === 'sync';
   await run(cluster, 3, 1);
   assert.equal(risks(cluster), '', 'a short delay is no risk');
   await run(cluster, 15);
@@ -74,7 +80,7 @@ test('a follower that answers heartbeats but receives no entries is lagging unti
   assert.match(formatStatus(manager!.status), / 3\(-1\ds\)/);
   cluster.isLost = () => false;
   await run(cluster, 3);
-  assertTruthful([], await cluster.signals());
+  assertSignalsMatchNetwork([], await cluster.signals());
   assert.equal((await cluster.signals()).nodes.get(1)!.metrics.get('talus_replication_lag_seconds'), 0);
 });
 
@@ -82,7 +88,7 @@ test('a crashed node is down at once, and never makes the others unready', async
   const cluster = await FirewalledCluster.start();
   context.after(() => cluster.stop());
   await run(cluster, SETTLE_SECONDS);
-  cluster.world.endMachine(cluster.world.machines.find(({ nodeId }) => nodeId === 3)!, 'kill');
+  cluster.sim.stopMachine(cluster.sim.machines.find(({ nodeId }) => nodeId === 3)!, 'kill');
   for (let second = 0; second < SETTLE_SECONDS; second++) {
     await cluster.pass(1000);
     for (const nodeId of [1, 2]) assert.deepEqual(cluster.node(nodeId).readiness.reasons(), []);
@@ -98,10 +104,10 @@ test('a move is stalled while its snapshot fails, but not while the snapshot is 
   const cluster = await FirewalledCluster.start({ replicas: 1, slots: 1, node: { ...defaults, snapshot } });
   context.after(() => cluster.stop());
   assert.ok(await cluster.write(1, 'x'.repeat(30_000)));
-  cluster.isLost = (_to, lane) => lane === 'snapshot';
+  cluster.isLost = (_to, stream) => stream === 'snapshot';
   const [from] = cluster.manager.state().tables[0]!.groups[0]!.birthNodeIds;
   const move = cluster.manager.operations.move('default', 0, `id:${from}`, `id:${(from! % 3) + 1}`);
-  await cluster.world.scheduler.settle(move, 10_000_000, 'the move');
+  await cluster.sim.scheduler.settle(move, 10_000_000, 'the move');
   await run(cluster, 70);
   assert.match(
     risks(cluster, 'stalled'),

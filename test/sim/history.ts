@@ -1,8 +1,8 @@
 /**
- * What the clients of a simulated run did and saw, in one total order, split by the object that it concerns.
+ * The client history of a simulation run: all operations in one total order, grouped by key.
  *
- * An operation of unknown fate keeps an infinite end; one that was definitely refused is taken out, so that a check which then
- * finds its effect has caught a refusal that lied.
+ * An operation with an unknown outcome keeps an infinite end. A rejected operation is removed, so the checker
+ * reports a violation if it took effect anyway.
  */
 import type { Action } from './checks/key-model.js';
 
@@ -13,14 +13,14 @@ export interface Recorded {
   label: string;
 }
 
-/** How a command ended for its client. */
-export type Fate = 'done' | 'refused' | 'unknown';
+/** The outcome of a command, as seen by its client. */
+export type Outcome = 'done' | 'refused' | 'unknown';
 
 export class History {
   readonly keys = new Map<string, Recorded[]>();
   private sequence = 0;
 
-  /** The next place in the total order. */
+  /** Returns the next position in the total order. */
   next(): number {
     return ++this.sequence;
   }
@@ -33,11 +33,11 @@ export class History {
     return recorded;
   }
 
-  settle(key: string, recorded: Recorded, fate: Fate, action: Action = recorded.action): void {
-    if (fate === 'done') {
+  settle(key: string, recorded: Recorded, outcome: Outcome, action: Action = recorded.action): void {
+    if (outcome === 'done') {
       recorded.action = action;
       recorded.end = this.next();
-    } else if (fate === 'refused') {
+    } else if (outcome === 'refused') {
       const list = this.keys.get(key)!;
       list.splice(list.indexOf(recorded), 1);
     }

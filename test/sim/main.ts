@@ -1,21 +1,30 @@
 /**
- * `npm run sim -- --seeds N [--from FIRST] [--workers W] [--twice-every T] [--short] [--range]`: random seeds, each (or one in T) twice,
- * which must leave the same trace; with `--range` on a table by range, with `--carried` in nodes that carry the placement manager,
- * with `--members` under many changes of members, with `--routing` under many splits, merges and misrouted requests,
- * with `--growth` of a table that grows under load and shrinks again;
- * `npm run sim -- --seed S [--faults 3,7] [--clients 1] [--commands 40] [--short] [--range]`: one again with its story;
- * `npm run sim -- --seed S --shrink [--shrink-seconds N]`: the smallest run found that still fails in the same way.
+ * Entry point of the deterministic simulator.
  *
- * A failing one is printed with the command that plays it again; the first ones of a batch are made smaller, too.
+ * `npm run sim -- --seeds N [--from FIRST] [--workers W] [--twice-every T] [--short]` runs N seeds. Each seed
+ * (or one in T) runs twice and must produce the same trace. These flags select a variant:
+ * - `--range`: a range-partitioned table.
+ * - `--carried`: the built-in PM.
+ * - `--members`: many membership changes.
+ * - `--routing`: many splits, merges and misrouted requests.
+ * - `--growth`: automatic splits and merges under changing load.
+ *
+ * `npm run sim -- --seed S [--faults 3,7] [--clients 1] [--commands 40] [--short] [--range]` replays one seed
+ * with its log.
+ *
+ * `npm run sim -- --seed S --shrink [--shrink-seconds N]` searches for a smaller run that fails in the same
+ * way.
+ *
+ * Each failure is printed with the command that replays it. The first failures of a batch are also shrunk.
  */
 import { parseArgs } from 'node:util';
-import { jobsOf, type Report, runBatch } from './batch.js';
-import { SEEDS_FOR_ALL, unmet } from './coverage.js';
-import { GROWTH_FLOORS } from './growth-world.js';
-import { play } from './play.js';
-import { type Smaller, shrink } from './shrink.js';
+import { AUTO_SPLIT_MINIMUMS } from './auto-split-scenario.js';
+import { createJobs, type Report, runBatch } from './batch.js';
+import { SEEDS_FOR_FULL_COVERAGE, uncoveredPaths } from './coverage.js';
+import { runSeed } from './run-seed.js';
+import { coverageMinimums } from './scenario.js';
+import { type ShrinkOptions, shrink } from './shrink.js';
 import { RunFailure, type RunOptions } from './simulate.js';
-import { floorsOf } from './swarm.js';
 import { Totals } from './totals.js';
 
 interface Options extends RunOptions {
@@ -48,11 +57,11 @@ const OPTIONS = {
 
 /** An empty list of faults or clients. */
 const NONE = 'none';
-/** Failures of a batch that are made smaller, and the time for each. */
+/** Number of failures per batch that are shrunk. */
 const SHRUNK_MAX = 3;
 const SHRINK_SECONDS = 40;
 
-function optionsOf(argv: readonly string[]): Options & { readonly single: boolean } {
+function parseOptions(argv: readonly string[]): Options & { readonly single: boolean } {
   const { values } = parseArgs({ args: [...argv], options: OPTIONS });
   const single = values.seed !== undefined;
   return {
@@ -76,7 +85,8 @@ function optionsOf(argv: readonly string[]): Options & { readonly single: boolea
 }
 
 function number(name: string, text: string): number {
-  if (!/^\d{1,15}$/.test(text)) throw new Error(`--${name}: ${JSON.stringify(text)} is not a whole number`);
+  if (!/^\d{1,15}$/.test(text))
+    throw new Error(`--${name}: ${JSON.stringify(text)} is not a non-negative integer`);
   return Number(text);
 }
 
@@ -88,54 +98,54 @@ function listOf(numbers: readonly number[]): string {
   return numbers.length === 0 ? NONE : numbers.join(',');
 }
 
-/** The command that plays a run again. */
-export function commandOf(seed: number, options: RunOptions): string {
-  const words = ['npm run sim --', `--seed ${seed}`];
-  if (options.form === 'short' && !options.isGrowing) words.push('--short');
-  if (options.by === 'range') words.push('--range');
-  if (options.isCarried) words.push('--carried');
-  if (options.changesMembers) words.push('--members');
-  if (options.misroutes) words.push('--routing');
-  if (options.isGrowing) words.push('--growth');
-  if (options.faults !== undefined) words.push(`--faults ${listOf(options.faults)}`);
-  if (options.clients !== undefined) words.push(`--clients ${listOf(options.clients)}`);
-  if (options.commands !== undefined) words.push(`--commands ${options.commands}`);
-  return words.join(' ');
+/** Returns the command that replays a run. */
+export function replayCommand(seed: number, options: RunOptions): string {
+  const args = ['npm run sim --', `--seed ${seed}`];
+  if (options.form === 'short' && !options.isGrowing) args.push('--short');
+  if (options.by === 'range') args.push('--range');
+  if (options.isCarried) args.push('--carried');
+  if (options.changesMembers) args.push('--members');
+  if (options.misroutes) args.push('--routing');
+  if (options.isGrowing) args.push('--growth');
+  if (options.faults !== undefined) args.push(`--faults ${listOf(options.faults)}`);
+  if (options.clients !== undefined) args.push(`--clients ${listOf(options.clients)}`);
+  if (options.commands !== undefined) args.push(`--commands ${options.commands}`);
+  return args.join(' ');
 }
 
 async function single(seed: number, options: RunOptions): Promise<number> {
-  const say = (line: string): void => console.log(line);
+  const logLine = (line: string): void => console.log(line);
   try {
-    const first = await play(seed, { ...options, say });
-    const second = await play(seed, options);
+    const first = await runSeed(seed, { ...options, logLine });
+    const second = await runSeed(seed, options);
     if (first.traceHash !== second.traceHash)
       throw new Error(`two runs differ: ${first.traceHash}, ${second.traceHash}`);
-    for (const line of first.faults) say(line);
-    say(`seed ${seed}: ${first.events} events, ${first.virtualMs} ms, trace ${first.traceHash}, in order`);
+    for (const line of first.faults) logLine(line);
+    logLine(`seed ${seed}: ${first.events} events, ${first.virtualMs} ms, trace ${first.traceHash}, passed`);
     return 0;
   } catch (error) {
-    say(`${(error as Error).stack}`);
+    logLine(`${(error as Error).stack}`);
     if (error instanceof RunFailure)
-      say([...error.faults, (error.cause as Error).stack, error.report].join('\n'));
-    say(sentenceOf(seed, (error as Error).message, options));
+      logLine([...error.faults, (error.cause as Error).stack, error.report].join('\n'));
+    logLine(formatFailure(seed, (error as Error).message, options));
     return 1;
   }
 }
 
-/** Prints the smallest run found; 1 when there is one, because a failing run is a failure however small. */
-async function smaller(seed: number, options: Smaller, seconds: number): Promise<number> {
+/** Prints the smallest failing run found. Returns exit code 1 if the seed fails. */
+async function shrinkAndPrint(seed: number, options: ShrinkOptions, seconds: number): Promise<number> {
   const shrunk = await shrink(seed, options, seconds);
   if (shrunk === undefined) {
     console.log(`seed ${seed} does not fail`);
     return 0;
   }
   const { options: found, report, runs } = shrunk;
-  console.log(`  smaller, after ${runs} runs: ${sentenceOf(seed, report.message, found)}`);
+  console.log(`  shrunk in ${runs} runs: ${formatFailure(seed, report.message, found)}`);
   for (const line of report.faults) console.log(`    ${line}`);
   return 1;
 }
 
-async function many(options: Options): Promise<number> {
+async function runSeeds(options: Options): Promise<number> {
   const {
     first,
     count,
@@ -147,45 +157,58 @@ async function many(options: Options): Promise<number> {
     form = 'long',
     shrinkSeconds,
   } = options;
-  const world = { form, ...(by && { by }), ...(isCarried && { isCarried }), ...(isGrowing && { isGrowing }) };
-  const totals = new Totals(isGrowing ? GROWTH_FLOORS : floorsOf(form));
+  const runOptions = {
+    form,
+    ...(by && { by }),
+    ...(isCarried && { isCarried }),
+    ...(isGrowing && { isGrowing }),
+  };
+  const totals = new Totals(isGrowing ? AUTO_SPLIT_MINIMUMS : coverageMinimums(form));
   const failed: number[] = [];
   const startedMs = performance.now();
-  const take = (report: Report): boolean => {
+  const onReport = (report: Report): boolean => {
     totals.add(report);
     if (report.kind === 'failed') {
       failed.push(report.seed);
-      console.log(sentenceOf(report.seed, report.message, world));
+      console.log(formatFailure(report.seed, report.message, runOptions));
     }
     return false;
   };
-  await runBatch({ jobs: jobsOf(first, count, world, twiceEvery), ...(workers && { workers }), take });
+  await runBatch({
+    jobs: createJobs(first, count, runOptions, twiceEvery),
+    ...(workers && { workers }),
+    onReport,
+  });
   print(totals, (performance.now() - startedMs) / 1000);
-  const missed = isGrowing ? [] : unmet(totals.counters);
-  const mustMeetAll = form === 'long' && count >= SEEDS_FOR_ALL;
-  if (missed.length > 0) console.log(`${mustMeetAll ? 'too little: ' : ''}never met: ${missed.join('; ')}`);
-  for (const seed of isGrowing ? [] : failed.slice(0, SHRUNK_MAX)) await smaller(seed, world, shrinkSeconds);
-  const enough = totals.shortcomings().length === 0 && !(mustMeetAll && missed.length > 0);
+  const missed = isGrowing ? [] : uncoveredPaths(totals.counters);
+  const requiresFullCoverage = form === 'long' && count >= SEEDS_FOR_FULL_COVERAGE;
+  if (missed.length > 0)
+    console.log(
+      `${requiresFullCoverage ? 'insufficient coverage: ' : ''}paths never reached: ${missed.join('; ')}`,
+    );
+  for (const seed of isGrowing ? [] : failed.slice(0, SHRUNK_MAX))
+    await shrinkAndPrint(seed, runOptions, shrinkSeconds);
+  const enough = totals.coverageGaps().length === 0 && !(requiresFullCoverage && missed.length > 0);
   return totals.failures === 0 && enough ? 0 : 1;
 }
 
 function print(totals: Totals, wallSeconds: number): void {
   const { user, system } = process.cpuUsage();
-  for (const line of totals.lines(wallSeconds, (user + system) / 1e6)) console.log(line);
+  for (const line of totals.summary(wallSeconds, (user + system) / 1e6)) console.log(line);
   for (const [what, times] of [...totals.counters].sort()) console.log(`  ${what.padEnd(40)} ${times}`);
-  for (const line of totals.shortcomings()) console.log(`too little: ${line}`);
+  for (const line of totals.coverageGaps()) console.log(`insufficient coverage: ${line}`);
 }
 
-function sentenceOf(seed: number, message: string, options: RunOptions): string {
-  return `seed ${seed} failed: ${firstLine(message)}    ${commandOf(seed, options)}`;
+function formatFailure(seed: number, message: string, options: RunOptions): string {
+  return `seed ${seed} failed: ${firstLine(message)}    ${replayCommand(seed, options)}`;
 }
 
 function firstLine(text: string): string {
   return text.split('\n')[0]!;
 }
 
-const { single: isSingle, first, ...given } = optionsOf(process.argv.slice(2));
-const { workers: _, count: _1, twiceEvery: _2, shrink: wantsSmaller, shrinkSeconds, ...run } = given;
-if (!isSingle) process.exitCode = await many({ first, ...given });
-else if (wantsSmaller) process.exitCode = await smaller(first, run, shrinkSeconds);
+const { single: isSingle, first, ...given } = parseOptions(process.argv.slice(2));
+const { workers: _, count: _1, twiceEvery: _2, shrink: shouldShrink, shrinkSeconds, ...run } = given;
+if (!isSingle) process.exitCode = await runSeeds({ first, ...given });
+else if (shouldShrink) process.exitCode = await shrinkAndPrint(first, run, shrinkSeconds);
 else process.exitCode = await single(first, run);

@@ -1,9 +1,10 @@
 /**
- * Draining the microtasks, and all that they lead to, within one call: V8's own checkpoint, which Node makes between two callbacks.
+ * Drains the microtask queue synchronously, using the V8 checkpoint that Node runs between callbacks.
  *
- * A turn of Node's event loop does the same and costs more than a simulated event does. The checkpoint is no public function; where this
- * V8 has none under that name, `drainMicrotasks` is undefined and the scheduler takes a turn of the loop for each event. A
- * test holds the two together: one seed, both ways, one trace. Must not be called from within a microtask: there it does nothing.
+ * An event loop iteration has the same effect, but costs more than a simulated event. The checkpoint is not a
+ * public API. If this V8 lacks it, `drainMicrotasks` is undefined and the scheduler uses one loop iteration
+ * per event. A test verifies that both methods produce the same trace. Calling the function from within a
+ * microtask has no effect.
  */
 import { setFlagsFromString } from 'node:v8';
 

@@ -1,8 +1,10 @@
 /**
- * Makes a node route by a wrong topology for a while. Slots must reject whatever that sends them: routing is only a hint.
+ * Makes a node route by a wrong topology for a while. Slots must reject whatever that sends them: routing is
+ * only a hint.
  *
- * The node keeps its real topology for everything else. Only the slots of its tables are replaced, in one of three ways: by those of an earlier
- * epoch, as if every planned split and merge had happened, or as if two neighbors had been merged that nobody plans to merge.
+ * The node keeps its real topology for everything else. Only the slots of its tables are replaced, in one of
+ * three ways: by those of an earlier epoch, as if every planned split and merge had happened, or as if two
+ * neighbors had been merged that nobody plans to merge.
  */
 import { desiredMembers } from '../../src/cluster/group-members.js';
 import { userTables } from '../../src/cluster/manager-table.js';
@@ -16,7 +18,7 @@ import {
   tableAfterMerge,
   tableAfterSplit,
 } from '../../src/slot/model/table-layout.js';
-import { pick } from './swarm.js';
+import { pick } from './scenario.js';
 
 export const MISROUTINGS = ['stale', 'premature', 'invented'] as const;
 export type Misrouting = (typeof MISROUTINGS)[number];
@@ -51,8 +53,12 @@ export function misroute(
 
 function withPlannedChanges(planned: TableInfo): TableInfo {
   const split = (planned.cuts ?? []).reduce(
-    (table, cut) =>
-      tableAfterSplit(table, cut, desiredMembers(table.groups[slotOfGroup(table, cut.groupId)!]!)),
+    (table, plannedSplit) =>
+      tableAfterSplit(
+        table,
+        plannedSplit,
+        desiredMembers(table.groups[slotOfGroup(table, plannedSplit.groupId)!]!),
+      ),
     planned,
   );
   return (planned.merges ?? []).reduce(tableAfterMerge, split);

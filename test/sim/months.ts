@@ -1,17 +1,18 @@
 /**
- * Months in the life of a cluster. Each day has a few seconds of work of many kinds, and the rest of it passes while all processes are paused.
- * Clocks go wrong and are corrected along the way. The amount of live data stays the same, so nothing that a process holds may keep growing.
+ * Leak test that simulates months of operation. Each day has a few seconds of varied work, and all processes
+ * are paused for the rest of it. Clocks go wrong and are corrected along the way. The amount of live data is
+ * constant, so nothing that a process holds may keep growing.
  */
 import assert from 'node:assert/strict';
-import { type ClockWorld, CORRECTION_MS, HOUR_MS, withClocks } from './clock-world.js';
-import { QUIET_WORLD } from './crash-script.js';
+import { type ClockCluster, CORRECTION_MS, HOUR_MS, withClocks } from './clock-cluster.js';
+import { FAULT_FREE_SCENARIO } from './crash-script.js';
 import { type Footprint, measureDisk, measureMemory } from './footprint.js';
-import { reshape } from './reshape-story.js';
+import { setSlotCount } from './split-merge-scenario.js';
 
 const DAY_MS = 24 * HOUR_MS;
 /** The days repeat after this many. */
 const CYCLE_DAYS = 6;
-const { node } = QUIET_WORLD;
+const { node } = FAULT_FREE_SCENARIO;
 /** Small limits, which a few days of work reach. */
 const SETTINGS = {
   ...node,
@@ -29,7 +30,7 @@ const EXEMPT = [
   /\.droppedTableIds$|^TopologyView\.dropped$/,
   // At most ENDED_MAX finished operations (pm/operations/operation.ts).
   /\.operations$/,
-  // A removed replica leaves a small tombstone for good, so that it is never created again without its votes.
+  // A removed replica leaves a small permanent tombstone, so that it is never recreated without its votes.
   /^(BinlogIndex\.replicas|RetiredMembers\.byGroup)/,
 ];
 
@@ -39,13 +40,16 @@ export interface Growth {
   readonly sizes: readonly number[];
 }
 
-/** Returns all that grew in both the second and the last third of the run, by at least one for each cycle of days. */
+/**
+ * Returns all that grew in both the second and the last third of the run, by at least one for each cycle of
+ * days.
+ */
 export async function runMonths(
   days: number,
-  eachDay: (cluster: ClockWorld) => void = () => {},
+  eachDay: (cluster: ClockCluster) => void = () => {},
 ): Promise<Growth[]> {
   const thirds: Footprint[] = [new Map(), new Map(), new Map()];
-  await withClocks({ node: SETTINGS, growth: REPORTS_ACTIVITY }, async (cluster) => {
+  await withClocks({ node: SETTINGS, autoSplit: REPORTS_ACTIVITY }, async (cluster) => {
     for (let day = 0; day < days; day++) {
       await work(cluster, day);
       await EVENTS[day % CYCLE_DAYS]!(cluster, day);
@@ -64,10 +68,10 @@ export async function runMonths(
 }
 
 /** Uses new names every day, and checks that the previous day's keys have expired. */
-async function work(cluster: ClockWorld, day: number): Promise<void> {
+async function work(cluster: ClockCluster, day: number): Promise<void> {
   const [a, b] = [`{a}${day}`, `{b}${day}`];
-  assert.deepEqual(await cluster.ask(`EXISTS {a}${day - 1} {b}${day - 1}`), [0], `day ${day}`);
-  const replies = await cluster.ask(
+  assert.deepEqual(await cluster.execute(`EXISTS {a}${day - 1} {b}${day - 1}`), [0], `day ${day}`);
+  const replies = await cluster.execute(
     ...[`SET ${a} v PXAT ${cluster.nowMs + 12 * HOUR_MS}`, `HSET ${b} f v`, `HEXPIRE ${b} 43200 FIELDS 1 f`],
     ...[`WATCH ${a}`, 'MULTI', 'INCR {a}count', 'INCR {b}count', 'EXEC'],
     ...[`BLPOP queue${day} 0.01`, 'XADD events MAXLEN 3 * f v', `PUBLISH channel${day} hello`, 'SCAN 0'],
@@ -76,29 +80,29 @@ async function work(cluster: ClockWorld, day: number): Promise<void> {
   assert.deepEqual([replies[7], replies.at(-1)], [[day + 1, day + 1], 2], `day ${day}`);
 }
 
-const EVENTS: readonly ((cluster: ClockWorld, day: number) => Promise<void>)[] = [
-  (cluster) => reshape(cluster.world, 2),
+const EVENTS: readonly ((cluster: ClockCluster, day: number) => Promise<void>)[] = [
+  (cluster) => setSlotCount(cluster.sim, 2),
   async (cluster) => {
     cluster.setClocks(30 * DAY_MS, [cluster.leader]);
-    await cluster.pass(CORRECTION_MS);
-    assert.deepEqual(await cluster.ask('SET {a}other v', 'DEL {a}other'), ['OK', 1]);
+    await cluster.advance(CORRECTION_MS);
+    assert.deepEqual(await cluster.execute('SET {a}other v', 'DEL {a}other'), ['OK', 1]);
     cluster.setClocks(0);
   },
   async (cluster) => {
     cluster.setClocks(2 * HOUR_MS);
-    await cluster.pass(1000);
-    await cluster.ask('SET {a}ahead v EX 10', 'SET {b}ahead v EX 10');
+    await cluster.advance(1000);
+    await cluster.execute('SET {a}ahead v EX 10', 'SET {b}ahead v EX 10');
     cluster.setClocks(0);
-    await cluster.pass(CORRECTION_MS);
+    await cluster.advance(CORRECTION_MS);
   },
-  (cluster) => reshape(cluster.world, 1),
-  async ({ world }) => {
+  (cluster) => setSlotCount(cluster.sim, 1),
+  async ({ sim }) => {
     // The other machines run throughout, so that whatever they leak adds up.
-    world.endMachine(world.machines[2]!, 'kill');
-    world.bootIfDown(world.machines[2]!);
+    sim.stopMachine(sim.machines[2]!, 'kill');
+    sim.bootIfDown(sim.machines[2]!);
   },
   async (cluster, day) => {
-    const { scheduler, placement } = cluster.world;
+    const { scheduler, placement } = cluster.sim;
     const { manager } = placement.pm!;
     const name = `table${day}`;
     await scheduler.settle(manager.createTable({ name, mode: 'quorum', slots: 1 }), 10_000_000, name);
@@ -107,16 +111,16 @@ const EVENTS: readonly ((cluster: ClockWorld, day: number) => Promise<void>)[] =
   },
 ];
 
-async function night(cluster: ClockWorld): Promise<void> {
-  const { machines, placement } = cluster.world;
-  for (const { life } of [...machines, placement.pm!]) life!.pause(DAY_MS * 1000);
-  await cluster.pass(DAY_MS + 1000);
+async function night(cluster: ClockCluster): Promise<void> {
+  const { machines, placement } = cluster.sim;
+  for (const { proc } of [...machines, placement.pm!]) proc!.pause(DAY_MS * 1000);
+  await cluster.advance(DAY_MS + 1000);
   await cluster.converge();
 }
 
-function measure({ world }: ClockWorld): Footprint {
-  const [machine] = world.machines;
-  const footprint = measureMemory(world.placement.pm!.manager, measureMemory(machine!.node!));
+function measure({ sim }: ClockCluster): Footprint {
+  const [machine] = sim.machines;
+  const footprint = measureMemory(sim.placement.pm!.manager, measureMemory(machine!.node!));
   measureDisk(machine!, footprint);
   return footprint;
 }

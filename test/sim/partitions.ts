@@ -1,8 +1,9 @@
 /**
- * The shapes of partitions, as lists of directed links that carry nothing.
+ * Network partition shapes, as lists of directed links that are blocked.
  *
- * The nasty ones are partial: two that can't see each other while all see a third; a bridge between two halves; a ring in which each
- * sees another majority. Raft is safe in all of them, and must be live again when they end.
+ * Partial partitions are the hardest: two nodes that cannot reach each other but both reach a third, a bridge
+ * between two halves, or a ring in which each node sees a different majority. Raft must be safe in all of
+ * them, and must make progress once they heal.
  */
 
 import type { NodeId } from '../../src/rpc/transport/transport.js';
@@ -18,18 +19,18 @@ export interface Partition {
 type Shape = (random: Random, one: NodeId, others: readonly NodeId[]) => readonly Link[];
 
 const SHAPES: Readonly<Record<string, Shape>> = {
-  'one way': (random, one, others) => [[one, some(random, others)]],
-  'a pair': (random, one, others) => both(one, [some(random, others)]),
+  'one way': (random, one, others) => [[one, pickNode(random, others)]],
+  'a pair': (random, one, others) => bidirectional(one, [pickNode(random, others)]),
   'nothing out': (_random, one, others) => others.map((other) => [one, other] as const),
   'nothing in': (_random, one, others) => others.map((other) => [other, one] as const),
-  isolated: (_random, one, others) => both(one, others),
+  isolated: (_random, one, others) => bidirectional(one, others),
   'two halves': (random, one, others) => {
     const [mine, theirs] = halves(random, others);
-    return [one, ...mine].flatMap((node) => both(node, theirs));
+    return [one, ...mine].flatMap((node) => bidirectional(node, theirs));
   },
   'a bridge': (random, _one, others) => {
     const [left, right] = halves(random, others);
-    return left.flatMap((node) => both(node, right));
+    return left.flatMap((node) => bidirectional(node, right));
   },
   'a ring': (_random, one, others) => {
     const ring = [one, ...others];
@@ -43,19 +44,23 @@ const SHAPES: Readonly<Record<string, Shape>> = {
 
 const NAMES = Object.keys(SHAPES);
 
-/** `one` stands in the middle of it, where there is a middle. */
-export function drawPartition(random: Random, one: NodeId, others: readonly NodeId[]): Partition | undefined {
+/** Returns a random partition. `one` is its central node, if the shape has one. */
+export function randomPartition(
+  random: Random,
+  one: NodeId,
+  others: readonly NodeId[],
+): Partition | undefined {
   if (others.length === 0) return undefined;
   const shape = NAMES[random.below(NAMES.length)]!;
   const links = SHAPES[shape]!(random, one, others);
   return links.length === 0 ? undefined : { shape, links };
 }
 
-function both(one: NodeId, others: readonly NodeId[]): Link[] {
+function bidirectional(one: NodeId, others: readonly NodeId[]): Link[] {
   return others.flatMap((other) => [[one, other] as const, [other, one] as const]);
 }
 
-/** Each at random, but neither side is empty where it can be helped. */
+/** Splits the nodes randomly into two sides. The second side is never empty unless there are no nodes. */
 function halves(random: Random, nodes: readonly NodeId[]): readonly [NodeId[], NodeId[]] {
   const left: NodeId[] = [];
   const right: NodeId[] = [];
@@ -64,6 +69,6 @@ function halves(random: Random, nodes: readonly NodeId[]): readonly [NodeId[], N
   return [left, right];
 }
 
-function some(random: Random, nodes: readonly NodeId[]): NodeId {
+function pickNode(random: Random, nodes: readonly NodeId[]): NodeId {
   return nodes[random.below(nodes.length)]!;
 }

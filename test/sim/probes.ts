@@ -1,8 +1,10 @@
 /**
- * Probes: wrappers around single methods of the code under test, which count, or show to an oracle, what no message and no status shows.
+ * Probes: wrappers around individual methods of the code under test. They count rare paths and report events
+ * to the checkers that no message or status reveals.
  *
- * They change nothing and are put in once a process; one world runs at a time, and what they see is its. A method that is no longer
- * there is an error at the start, so that no path is lost in silence.
+ * Probes do not change behavior. They are installed once per process and report to the one simulation that is
+ * running. If a probed method no longer exists, loading this module throws, so that coverage is never lost
+ * silently.
  */
 import { ConsistencyChecker } from '../../src/node/consistency/checker.js';
 import type { NodeSlot } from '../../src/node/node-slot.js';
@@ -25,187 +27,187 @@ import { RequestTracker } from '../../src/slot/requests/request-tracker.js';
 import { Slot } from '../../src/slot/slot.js';
 import type { RarePath } from './coverage.js';
 
-/** The world that runs. */
-export interface Probed {
-  met(path: RarePath): void;
-  /** The process whose event this is stood still a moment ago. */
-  pausedLately(): boolean;
-  readAsked(requests: object, context: number): void;
-  readKnown(requests: object, context: number, index: number): void;
-  readAtOnce(slot: NodeSlot): void;
-  readRan(slot: NodeSlot, group: RequestBody): void;
+/** Receives the probes' events. Implemented by the running simulation. */
+export interface ProbeListener {
+  cover(path: RarePath): void;
+  /** Returns true if the process of the current event was paused a moment ago. */
+  wasRecentlyPaused(): boolean;
+  readRequested(requests: object, context: number): void;
+  readIndexKnown(requests: object, context: number, index: number): void;
+  readServedImmediately(slot: NodeSlot): void;
+  readExecuted(slot: NodeSlot, body: RequestBody): void;
 }
 
-let probed: Probed | undefined;
+let listener: ProbeListener | undefined;
 
-/** From now on probes count for this world. */
-export function probe(world: Probed | undefined): void {
-  probed = world;
+/** Directs all probes to this listener. */
+export function setProbeListener(sim: ProbeListener | undefined): void {
+  listener = sim;
 }
 
-type Method = (this: object, ...given: unknown[]) => unknown;
+type Method = (this: object, ...args: unknown[]) => unknown;
 
-/** `see` runs around the call: it is handed the object, what was given, and how to call. */
+/** Wraps a method. `wrapper` receives the object, the arguments, and a function that calls the original. */
 function around(
   prototype: object,
   name: string,
-  see: (self: never, given: readonly unknown[], call: () => unknown) => unknown,
+  wrapper: (self: never, args: readonly unknown[], call: () => unknown) => unknown,
 ): void {
   const methods = prototype as Record<string, Method>;
   const original = methods[name];
-  if (original === undefined) throw new Error(`no method ${name} to probe any more`);
-  methods[name] = function wrapped(this: object, ...given: unknown[]): unknown {
-    const call = (): unknown => original.apply(this, given);
-    return probed === undefined ? call() : see(this as never, given, call);
+  if (original === undefined) throw new Error(`cannot install probe: method ${name} no longer exists`);
+  methods[name] = function wrapped(this: object, ...args: unknown[]): unknown {
+    const call = (): unknown => original.apply(this, args);
+    return listener === undefined ? call() : wrapper(this as never, args, call);
   };
 }
 
-function met(path: RarePath, when = true): void {
-  if (when) probed?.met(path);
+function cover(path: RarePath, when = true): void {
+  if (when) listener?.cover(path);
 }
 
-around(Raft.prototype, 'hasPromised', (_raft, _given, call) => {
-  const pledged = call();
-  met('vote refused by a pledge', pledged === true);
-  return pledged;
+around(Raft.prototype, 'hasPromised', (_raft, _args, call) => {
+  const promised = call();
+  cover('vote rejected because of a promise', promised === true);
+  return promised;
 });
 
-around(Progress.prototype, 'windowFull', (_progress, _given, call) => {
+around(Progress.prototype, 'windowFull', (_progress, _args, call) => {
   const full = call();
-  met('window full', full === true);
+  cover('window full', full === true);
   return full;
 });
 
-around(Progress.prototype, 'probe', (progress: Progress, _given, call) => {
-  met('probe after loss', progress.state === 'replicate');
+around(Progress.prototype, 'probe', (progress: Progress, _args, call) => {
+  cover('probe after loss', progress.state === 'replicate');
   return call();
 });
 
-around(Leader.prototype, 'propose', (_leader, _given, call) => {
+around(Leader.prototype, 'propose', (_leader, _args, call) => {
   const result = call() as ReturnType<Leader['propose']>;
-  met(
-    'proposal refused: uncommitted log full',
+  cover(
+    'proposal rejected: uncommitted log full',
     result.kind === 'rejected' && result.reason === 'uncommittedFull',
   );
   return result;
 });
 
-around(Leader.prototype, 'leaseHolds', (leader: Leader, _given, call) => {
+around(Leader.prototype, 'leaseHolds', (leader: Leader, _args, call) => {
   const holds = call();
   const rejected = holds === false && leader['hasCommittedInTerm'] && !leader.transfer.leaseRevoked;
-  met('lease refused after a pause', rejected && probed!.pausedLately());
+  cover('lease invalid after a pause', rejected && listener!.wasRecentlyPaused());
   return holds;
 });
 
-around(ReadRounds.prototype, 'answerLeased', (rounds: ReadRounds, _given, call) => {
+around(ReadRounds.prototype, 'answerLeased', (rounds: ReadRounds, _args, call) => {
   const before = rounds['queued'].length;
   call();
-  met('read served by lease', rounds['queued'].length < before);
+  cover('read served by lease', rounds['queued'].length < before);
 });
 
-around(Leader.prototype, 'handOverWhenRemoved', (leader: Leader, _given, call) => {
+around(Leader.prototype, 'handOverWhenRemoved', (leader: Leader, _args, call) => {
   const before = leader.transfer.inProgress;
   call();
-  met('removed leader hands over', !before && leader.transfer.inProgress);
+  cover('removed leader transfers leadership', !before && leader.transfer.inProgress);
 });
 
-around(Quiescence.prototype, 'fallAsleepWhenAllDo', (rest: Quiescence, _given, call) => {
-  const before = rest.quiesced;
+around(Quiescence.prototype, 'fallAsleepWhenAllDo', (quiescence: Quiescence, _args, call) => {
+  const before = quiescence.quiesced;
   call();
-  met('group slept', !before && rest.quiesced);
+  cover('group quiesced', !before && quiescence.quiesced);
 });
 
-around(Quiescence.prototype, 'use', (rest: Quiescence, _given, call) => {
-  met('sleeping leader woken', rest.quiesced);
+around(Quiescence.prototype, 'use', (quiescence: Quiescence, _args, call) => {
+  cover('quiesced leader woken', quiescence.quiesced);
   return call();
 });
 
 around(Raft.prototype, 'suspectLeader', (raft: Raft, [leader], call) => {
   const { quiesced, role, leader: own } = raft.status;
-  met('voter suspects its leader', role === 'follower' && own === leader);
+  cover('voter suspects its leader', role === 'follower' && own === leader);
   call();
-  met('sleeper woken by a node that is gone', quiesced && !raft.status.quiesced);
+  cover('quiesced follower woken by node failure', quiesced && !raft.status.quiesced);
 });
 
-around(Raft.prototype, 'wokenBy', (_raft, _given, call) => {
+around(Raft.prototype, 'wokenBy', (_raft, _args, call) => {
   const only = call();
-  met('sleeper asked for a pre-vote', only === true);
+  cover('quiesced follower received pre-vote', only === true);
   return only;
 });
 
-around(ReadRounds.prototype, 'refuseAll', (rounds: ReadRounds, _given, call) => {
-  met('read index round refused', rounds['rounds'].length > 0);
+around(ReadRounds.prototype, 'refuseAll', (rounds: ReadRounds, _args, call) => {
+  cover('read index round rejected', rounds['rounds'].length > 0);
   return call();
 });
 
-around(LeadershipTransfer.prototype, 'tick', (transfer: LeadershipTransfer, _given, call) => {
+around(LeadershipTransfer.prototype, 'tick', (transfer: LeadershipTransfer, _args, call) => {
   const before = transfer.inProgress;
   call();
-  met('transfer aborted', before && !transfer.inProgress);
+  cover('transfer aborted', before && !transfer.inProgress);
 });
 
-around(Slot.prototype, 'loadEntries', (_slot, _given, call) => {
-  met('load of old entries from the binlog');
+around(Slot.prototype, 'loadEntries', (_slot, _args, call) => {
+  cover('load of old entries from the binlog');
   return call();
 });
 
-around(EarlyApply.prototype, 'goBackTo', (_ahead, _given, call) => {
-  met('async replica rolled back');
+around(EarlyApply.prototype, 'goBackTo', (_ahead, _args, call) => {
+  cover('async replica rolled back');
   return call();
 });
 
-around(Freezer.prototype, 'freeze', (freezer: Freezer, _given, call) => {
+around(Freezer.prototype, 'freeze', (freezer: Freezer, _args, call) => {
   const ready = call();
-  met('checkpoint waited for its commit', ready === undefined && freezer['frozen'] !== undefined);
+  cover('checkpoint waited for its commit', ready === undefined && freezer['frozen'] !== undefined);
   return ready;
 });
 
-around(EntryExecution.prototype, 'go', (_run, _given, call) => {
+around(EntryExecution.prototype, 'go', (_run, _args, call) => {
   const needs = call();
-  met('page fault in an entry', needs !== undefined);
+  cover('page fault in an entry', needs !== undefined);
   return needs;
 });
 
-around(Admission.prototype, 'passedLocks', (_admission, [given], call) => {
-  const taken = given as PendingRequest<unknown>;
-  met('read served by a follower', taken.request.allowFollowerRead);
+around(Admission.prototype, 'passedLocks', (_admission, [args], call) => {
+  const pending = args as PendingRequest<unknown>;
+  cover('read served by a follower', pending.request.allowFollowerRead);
   call();
-  met('session order held back', taken.state === 'held');
+  cover('session order held back', pending.state === 'held');
 });
 
 const forwarded = new WeakSet<object>();
 
-around(Forwarder.prototype, 'send', (_forwarder, given, call) => {
-  const { kind, body } = given[3] as Pick<SlotRequest<unknown>, 'kind' | 'body'>;
-  met('forwarded read retried', kind === 'read' && forwarded.has(body));
+around(Forwarder.prototype, 'send', (_forwarder, args, call) => {
+  const { kind, body } = args[3] as Pick<SlotRequest<unknown>, 'kind' | 'body'>;
+  cover('forwarded read retried', kind === 'read' && forwarded.has(body));
   forwarded.add(body);
   return call();
 });
 
-around(Admission.prototype, 'readNow', (admission, _given, call) => {
+around(Admission.prototype, 'readNow', (admission, _args, call) => {
   const replies = call();
-  // Its index is what was applied; asked and known are one moment.
-  if (replies !== undefined) probed!.readAtOnce(admission['slot'] as NodeSlot);
-  met('read answered at once', replies !== undefined);
+  // The read uses the applied index, so it is requested and served at the same moment.
+  if (replies !== undefined) listener!.readServedImmediately(admission['slot'] as NodeSlot);
+  cover('read served immediately', replies !== undefined);
   return replies;
 });
 
 around(RequestTracker.prototype, 'askFor', (requests: object, [context], call) => {
-  probed!.readAsked(requests, context as number);
+  listener!.readRequested(requests, context as number);
   return call();
 });
 
 around(RequestTracker.prototype, 'readIndexKnown', (requests: object, [context, index], call) => {
-  probed!.readKnown(requests, context as number, index as number);
+  listener!.readIndexKnown(requests, context as number, index as number);
   return call();
 });
 
-around(Reads.prototype, 'repliesTo', (reads, [group], call) => {
-  probed!.readRan(reads['slot'] as NodeSlot, group as RequestBody);
+around(Reads.prototype, 'repliesTo', (reads, [body], call) => {
+  listener!.readExecuted(reads['slot'] as NodeSlot, body as RequestBody);
   return call();
 });
 
-around(ConsistencyChecker.prototype, 'conclude', (_self, _given, call) => {
-  met('replica digests compared');
+around(ConsistencyChecker.prototype, 'conclude', (_self, _args, call) => {
+  cover('replica digests compared');
   return call();
 });

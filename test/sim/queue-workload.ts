@@ -1,13 +1,15 @@
 /**
- * Queues: some clients push unique words, others wait for them (BLPOP and its kin).
+ * Blocking queue workload: some clients push unique values, and others wait for them with BLPOP and related
+ * commands.
  *
- * Each word goes to one client at most; and one that was pushed is either given to somebody, or still there, or was on its way to a client
- * that never heard what became of its pop. In the end nobody may wait beside a word.
+ * Each value must be delivered to at most one client. A pushed value must be delivered, remain queued, or be
+ * attributable to a pop with an unknown outcome. At the end, no client may stay blocked while a value is
+ * available.
  */
 
 import type { Reply } from '../../src/resp/reply.js';
 import type { Random } from '../../src/runtime/random.js';
-import type { Fate } from './history.js';
+import type { Outcome } from './history.js';
 import type { Command } from './workload.js';
 
 export interface QueueSettings {
@@ -15,14 +17,14 @@ export interface QueueSettings {
 }
 
 const WAIT_SECONDS = ['0.05', '0.4', '2'];
-/** A pop takes no more than so many. */
-const TAKEN_MAX = 2;
+/** Maximum number of values that one pop returns. */
+const POP_COUNT_MAX = 2;
 
 export class QueueWorkload {
   private unique = 0;
-  private readonly pushed = new Map<string, Fate | 'open'>();
-  private readonly taken = new Set<string>();
-  /** Words that pops of unknown fate may have taken, at most. */
+  private readonly pushed = new Map<string, Outcome | 'open'>();
+  private readonly delivered = new Set<string>();
+  /** Maximum number of values that pops with an unknown outcome may have consumed. */
   private mayBeLost = 0;
 
   constructor(
@@ -31,23 +33,23 @@ export class QueueWorkload {
   ) {}
 
   push(kind?: 'queue'): Command {
-    const word = `word${++this.unique}`;
-    this.pushed.set(word, 'open');
-    const settle = (fate: Fate): void => void this.pushed.set(word, fate);
+    const value = `word${++this.unique}`;
+    this.pushed.set(value, 'open');
+    const settle = (outcome: Outcome): void => void this.pushed.set(value, outcome);
     if (kind === undefined && this.random.below(4) === 0)
-      return { argv: ['ZADD', this.ranking(), `${this.unique}`, word], settle };
+      return { argv: ['ZADD', this.ranking(), `${this.unique}`, value], settle };
     const end = this.random.below(3) === 0 ? 'LPUSH' : 'RPUSH';
-    return { argv: [end, this.queue(), word], settle };
+    return { argv: [end, this.queue(), value], settle };
   }
 
   pop(): Command {
     const seconds = WAIT_SECONDS[this.random.below(WAIT_SECONDS.length)]!;
     const rng = this.random.below(8);
-    if (rng < 2) return this.taking('BLPOP', this.queue(), this.queue(), this.queue(), seconds);
-    if (rng === 2) return this.taking('BRPOP', this.queue(), seconds);
-    if (rng < 6) return this.moving(seconds);
-    if (rng === 6) return this.taking('BZPOPMIN', this.ranking(), this.ranking(), seconds);
-    return this.taking(
+    if (rng < 2) return this.popCommand('BLPOP', this.queue(), this.queue(), this.queue(), seconds);
+    if (rng === 2) return this.popCommand('BRPOP', this.queue(), seconds);
+    if (rng < 6) return this.moveCommand(seconds);
+    if (rng === 6) return this.popCommand('BZPOPMIN', this.ranking(), this.ranking(), seconds);
+    return this.popCommand(
       'BLMPOP',
       seconds,
       '2',
@@ -55,67 +57,72 @@ export class QueueWorkload {
       this.queue(),
       'LEFT',
       'COUNT',
-      String(TAKEN_MAX),
+      String(POP_COUNT_MAX),
     );
   }
 
-  /** For a word in any of the queues. */
-  waitLong(seconds: number, given: () => void): Command {
-    const pop = this.taking('BLPOP', ...this.names('queue'), String(seconds));
+  /** Returns a blocking pop on all queues. */
+  waitLong(seconds: number, onDelivered: () => void): Command {
+    const pop = this.popCommand('BLPOP', ...this.names('queue'), String(seconds));
     return {
       argv: pop.argv,
-      settle: (fate, reply) => {
-        pop.settle(fate, reply);
-        if (fate === 'done' && reply!.kind !== 'null') given();
+      settle: (outcome, reply) => {
+        pop.settle(outcome, reply);
+        if (outcome === 'done' && reply!.kind !== 'null') onDelivered();
       },
     };
   }
 
-  /** From all queues of the kind. `ended`: there was nothing left in any. */
+  /** Returns a pop on all queues of one kind. Calls `ended` if they were all empty. */
   drain(kind: 'queue' | 'ranking', ended: () => void): Command {
-    const pop = this.taking(kind === 'queue' ? 'BLPOP' : 'BZPOPMAX', ...this.names(kind), '0.2');
+    const pop = this.popCommand(kind === 'queue' ? 'BLPOP' : 'BZPOPMAX', ...this.names(kind), '0.2');
     return {
       argv: pop.argv,
-      settle: (fate, reply) => {
-        pop.settle(fate, reply);
-        if (fate === 'done' && reply!.kind === 'null') ended();
+      settle: (outcome, reply) => {
+        pop.settle(outcome, reply);
+        if (outcome === 'done' && reply!.kind === 'null') ended();
       },
     };
   }
 
-  /** Once all that is left was taken out. */
-  judge(): void {
-    const missing = [...this.pushed].filter(([word, fate]) => fate === 'done' && !this.taken.has(word));
+  /** Checks for lost values. Call it after the queues have been drained. */
+  check(): void {
+    const missing = [...this.pushed].filter(
+      ([value, outcome]) => outcome === 'done' && !this.delivered.has(value),
+    );
     if (missing.length <= this.mayBeLost) return;
-    const words = missing.map(([word]) => word).join(' ');
-    throw new Error(`pushed and given to nobody, with ${this.mayBeLost} in doubt: ${words}`);
+    const values = missing.map(([value]) => value).join(' ');
+    throw new Error(
+      `pushed but never delivered, of which unknown pops explain at most ${this.mayBeLost}: ${values}`,
+    );
   }
 
-  get given(): number {
-    return this.taken.size;
+  get deliveredCount(): number {
+    return this.delivered.size;
   }
 
-  private taking(...argv: readonly string[]): Command {
-    const most = argv[0] === 'BLMPOP' ? TAKEN_MAX : 1;
+  private popCommand(...argv: readonly string[]): Command {
+    const maxCount = argv[0] === 'BLMPOP' ? POP_COUNT_MAX : 1;
     return {
       argv,
-      settle: (fate, reply) => {
-        if (fate === 'unknown') this.mayBeLost += most;
-        if (fate === 'done') for (const word of wordsIn(reply!)) this.take(word);
+      settle: (outcome, reply) => {
+        if (outcome === 'unknown') this.mayBeLost += maxCount;
+        if (outcome === 'done') for (const value of valuesIn(reply!)) this.recordDelivery(value);
       },
     };
   }
 
   /** The two queues may be the same, in one slot, or in different slots. */
-  private moving(seconds: string): Command {
+  private moveCommand(seconds: string): Command {
     return { argv: ['BLMOVE', this.queue(), this.queue(), 'LEFT', 'RIGHT', seconds], settle: () => {} };
   }
 
-  private take(word: string): void {
-    if (this.taken.has(word)) throw new Error(`${word} was given twice`);
-    const fate = this.pushed.get(word);
-    if (fate === undefined || fate === 'refused') throw new Error(`${word} was given, and never pushed`);
-    this.taken.add(word);
+  private recordDelivery(value: string): void {
+    if (this.delivered.has(value)) throw new Error(`${value} was delivered twice`);
+    const outcome = this.pushed.get(value);
+    if (outcome === undefined || outcome === 'refused')
+      throw new Error(`${value} was delivered, but never pushed`);
+    this.delivered.add(value);
   }
 
   private names(kind: 'queue' | 'ranking'): readonly string[] {
@@ -131,8 +138,8 @@ export class QueueWorkload {
   }
 }
 
-function wordsIn(reply: Reply): readonly string[] {
-  if (reply.kind === 'array') return reply.items.flatMap(wordsIn);
+function valuesIn(reply: Reply): readonly string[] {
+  if (reply.kind === 'array') return reply.items.flatMap(valuesIn);
   const text = reply.kind === 'bulk' ? reply.bytes.toString() : '';
   return text.startsWith('word') ? [text] : [];
 }

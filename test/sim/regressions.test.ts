@@ -1,4 +1,4 @@
-/** Bugs that random worlds have found, told again without dice. */
+/** Deterministic regression tests for bugs that random simulation runs found. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Env, silentLog } from '../../src/runtime/env.js';
@@ -19,7 +19,7 @@ function open(files: SimFiles): Promise<OpenedBinlog> {
   return openBinlog(files, OPTIONS, () => 0);
 }
 
-test('what recovery found survives a power cut right after it, although the killed process never synced it', async () => {
+test('data found by recovery survives an immediate power failure, even if the killed process never synced it', async () => {
   const descriptor = { kind: 'birth', replicaId: 1, descriptor: Buffer.from('birth') } as const;
   const data = Buffer.from('written, not synced');
   const entries = {
@@ -28,7 +28,7 @@ test('what recovery found survives a power cut right after it, although the kill
     entries: [{ index: 1, term: 1, kind: 'command', data }],
   } as const;
   let syncsLeft = Number.POSITIVE_INFINITY;
-  // After the first batches, syncs never come back: that is where the process is killed.
+  // After the first batches, syncs never complete. The process is killed at that point.
   const files = new SimFiles((label, run) => {
     if (!label.startsWith('sync ') || syncsLeft-- > 0) queueMicrotask(run);
   });

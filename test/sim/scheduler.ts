@@ -1,25 +1,27 @@
 /**
- * The only clock of the simulated world: a queue of events in virtual time, run one after the other.
- *
- * - Order: due time, then dice, then the order of scheduling. Where order between two events is promised to somebody (a stream,
- *   deferred calls), that somebody keeps a queue of its own and its events say "the next one", because the dice know no promises.
- * - After each event the microtasks are drained (microtasks.ts), so a promise chain that waits for nothing of the world belongs to the
- *   event that began it; then the oracles look. Events run in slices: between two of them Node's loop gets its turn.
- * - An event of an owner that died never runs; one of an owner that is paused runs when the pause ends.
- * - Every event is folded into the trace: two runs of one seed are the same run exactly if their traces are equal.
+ * Discrete-event scheduler: the simulator's only clock. It runs events one at a time, in virtual time.
+ * - Events are ordered by due time, then by a random tie-breaker, then by scheduling order. A component that
+ *   guarantees order, such as a stream, keeps its own queue and schedules events that only mean "deliver the
+ *   next item".
+ * - Microtasks are drained after each event (`microtasks.ts`), so a promise chain that waits for no simulated
+ *   I/O completes within the event that started it. The invariant checkers run next. Events run in slices,
+ *   with one real event loop iteration between slices.
+ * - An event of a dead process never runs. An event of a paused process runs when the pause ends.
+ * - Every event is hashed into the trace, so two runs of a seed are identical exactly if their traces are
+ *   equal.
  */
 import type { Random } from '../../src/runtime/random.js';
 import { drainMicrotasks } from './microtasks.js';
 import { Trace } from './trace.js';
 
-/** Whose event it is: one life of one process. */
+/** The owner of an event: one process lifetime. */
 export interface Owner {
-  /** Told apart in the trace. */
+  /** Identifies the owner in the trace. */
   readonly ownerId: number;
   readonly alive: boolean;
-  /** Nothing of it runs before. */
+  /** None of the owner's events run before this time. */
   readonly pausedUntilUs: number;
-  /** Events that wait: what the owner has under way, its timers among them. */
+  /** Number of the owner's scheduled events, including timers. */
   pendingEvents: number;
 }
 
@@ -27,7 +29,9 @@ export interface ScheduledEvent {
   cancel(): void;
 }
 
-/** So long may Node's own loop wait, for signals, timers and promises that nobody caught. */
+/**
+ * Number of events between real event loop iterations, which handle signals, timers and unhandled rejections.
+ */
 const SLICE_EVENTS = 256;
 
 class QueuedEvent implements ScheduledEvent {
@@ -35,7 +39,7 @@ class QueuedEvent implements ScheduledEvent {
 
   constructor(
     public atUs: number,
-    readonly tie: number,
+    readonly tieBreaker: number,
     readonly sequence: number,
     readonly kind: string,
     readonly size: number,
@@ -51,23 +55,23 @@ class QueuedEvent implements ScheduledEvent {
 }
 
 export class Scheduler {
-  /** Whole microseconds since the world began. */
+  /** Virtual time in whole microseconds since the start of the simulation. */
   nowUs = 0;
   eventsRun = 0;
   readonly trace = new Trace();
-  /** Looks at the world after each event and what came of it at once; told whose event it was. */
+  /** Called after each event and its microtasks, with the event's owner. */
   afterEvent: (owner: Owner | undefined) => void = () => {};
   private readonly heap: QueuedEvent[] = [];
   private sequence = 0;
   private failure: Error | undefined;
-  /** Whose event runs, or ran last. */
+  /** Owner of the current or most recent event. */
   running: Owner | undefined;
-  /** Has run, and nobody has looked at the world since. */
-  private unseen: QueuedEvent | undefined;
+  /** An event that has run, but for which `afterEvent` has not been called yet. */
+  private uncheckedEvent: QueuedEvent | undefined;
 
   constructor(
     private readonly random: Random,
-    /** undefined: a turn of Node's loop for each event. */
+    /** If undefined, each event takes one real event loop iteration. */
     private readonly drain: (() => void) | undefined = drainMicrotasks,
   ) {}
 
@@ -75,7 +79,7 @@ export class Scheduler {
     return this.nowUs / 1000;
   }
 
-  /** `size` and `kind` go into the trace: what two runs of a seed must agree on. */
+  /** Schedules an event. `kind` and `size` are hashed into the trace. */
   after(delayUs: number, kind: string, owner: Owner | undefined, run: () => void, size = 0): ScheduledEvent {
     const atUs = this.nowUs + Math.max(0, Math.ceil(delayUs));
     const event = new QueuedEvent(atUs, this.random.u32(), this.sequence++, kind, size, owner, run);
@@ -84,43 +88,46 @@ export class Scheduler {
     return event;
   }
 
-  /** Ends the run: from outside an event (a rejected promise), or from an oracle inside one. The first one counts. */
+  /** Fails the run. Can be called during or between events. Only the first failure is kept. */
   fail(reason: unknown): void {
     this.failure ??= reason instanceof Error ? reason : new Error(String(reason));
   }
 
-  /** Runs events until `done`, or until virtual time `limitUs`; answers whether `done` came first. */
+  /**
+   * Runs events until `done` returns true or virtual time reaches `limitUs`. Resolves with true in the first
+   * case.
+   */
   runUntil(limitUs: number, done: () => boolean = () => false): Promise<boolean> {
     return new Promise((resolve, reject) => {
-      const turn = (): void => {
+      const runNextSlice = (): void => {
         try {
           const verdict = this.runSlice(limitUs, done);
-          if (verdict === undefined) setImmediate(turn);
+          if (verdict === undefined) setImmediate(runNextSlice);
           else resolve(verdict);
         } catch (error) {
           reject(error);
         }
       };
-      setImmediate(turn);
+      setImmediate(runNextSlice);
     });
   }
 
-  /** Lets the world turn until the promise has settled; a promise that waits for nothing of the world fails the run. */
+  /** Runs events until the promise settles. Throws if it does not settle within `limitUs`. */
   async settle<T>(promise: Promise<T>, limitUs: number, what: string): Promise<T> {
     let settled = false;
-    const mark = (): void => {
+    const onSettled = (): void => {
       settled = true;
     };
-    promise.then(mark, mark);
+    promise.then(onSettled, onSettled);
     if (!(await this.runUntil(this.nowUs + limitUs, () => settled)))
       throw new Error(`${what}: not settled in time`);
     return promise;
   }
 
-  /** undefined: there is more to run. */
+  /** Returns undefined if there are more events to run. */
   private runSlice(limitUs: number, done: () => boolean): boolean | undefined {
     for (let left = this.drain === undefined ? 1 : SLICE_EVENTS; ; ) {
-      this.look();
+      this.runAfterEvent();
       if (this.failure !== undefined) throw this.failure;
       if (done()) return true;
       const event = this.heap[0];
@@ -136,10 +143,10 @@ export class Scheduler {
     }
   }
 
-  private look(): void {
-    const event = this.unseen;
+  private runAfterEvent(): void {
+    const event = this.uncheckedEvent;
     if (event === undefined) return;
-    this.unseen = undefined;
+    this.uncheckedEvent = undefined;
     try {
       this.afterEvent(event.owner);
     } catch (error) {
@@ -159,10 +166,10 @@ export class Scheduler {
   private runOne(event: QueuedEvent): void {
     this.nowUs = Math.max(this.nowUs, event.atUs);
     this.eventsRun++;
-    // Done with: a timer that is cancelled from within its own call was no longer waiting.
+    // Mark the event as finished first, so that a timer that cancels itself is not counted twice.
     event.cancel();
     this.trace.event(this.nowUs, event.kind, event.owner?.ownerId ?? 0, event.size);
-    this.unseen = event;
+    this.uncheckedEvent = event;
     this.running = event.owner;
     try {
       event.run();
@@ -203,5 +210,5 @@ export class Scheduler {
 
 function before(a: QueuedEvent, b: QueuedEvent): boolean {
   if (a.atUs !== b.atUs) return a.atUs < b.atUs;
-  return a.tie !== b.tie ? a.tie < b.tie : a.sequence < b.sequence;
+  return a.tieBreaker !== b.tieBreaker ? a.tieBreaker < b.tieBreaker : a.sequence < b.sequence;
 }

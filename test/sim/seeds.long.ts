@@ -1,45 +1,45 @@
-/** So many worlds of the long form that every rare path must have been met, and as many of the short one. */
+/** Runs enough seeds of the long form to cover every rare path, and as many seeds of the short form. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { jobsOf, runBatch } from './batch.js';
-import { SEEDS_FOR_ALL, unmet } from './coverage.js';
+import { createJobs, runBatch } from './batch.js';
+import { SEEDS_FOR_FULL_COVERAGE, uncoveredPaths } from './coverage.js';
+import { coverageMinimums } from './scenario.js';
 import { simulate } from './simulate.js';
-import { floorsOf } from './swarm.js';
 import { Totals } from './totals.js';
 
 const FIRST_SEED = 10_000;
 
 for (const form of ['long', 'short'] as const) {
-  test(`${SEEDS_FOR_ALL} random worlds of the ${form} form`, async () => {
-    const totals = new Totals(floorsOf(form));
+  test(`${SEEDS_FOR_FULL_COVERAGE} random runs of the ${form} form pass`, async () => {
+    const totals = new Totals(coverageMinimums(form));
     const failures: string[] = [];
     await runBatch({
-      jobs: jobsOf(FIRST_SEED, SEEDS_FOR_ALL, { form }, 0),
-      take: (report) => {
+      jobs: createJobs(FIRST_SEED, SEEDS_FOR_FULL_COVERAGE, { form }, 0),
+      onReport: (report) => {
         totals.add(report);
         if (report.kind === 'failed') failures.push(`seed ${report.seed}: ${report.message}`);
         return false;
       },
     });
     assert.deepEqual(failures, []);
-    assert.deepEqual(totals.shortcomings(), []);
-    if (form === 'long') assert.deepEqual(unmet(totals.counters), []);
+    assert.deepEqual(totals.coverageGaps(), []);
+    if (form === 'long') assert.deepEqual(uncoveredPaths(totals.counters), []);
   });
 }
 
-/** Long worlds that once failed, as far as no smaller test retells them. */
+/** Seeds of the long form that once failed, and that no smaller test reproduces. */
 const PAST_FAILURES: readonly { readonly seed: number; readonly what: string }[] = [
   {
     seed: 533,
-    what: 'a leader of an async group kept written entries that had been applied as committed ones',
+    what: 'an async leader does not retain written entries that were already applied as committed',
   },
-  { seed: 929, what: 'a log that could not say for want of room that it begins later stopped its process' },
-  { seed: 1436, what: 'as 533, of another group' },
+  { seed: 929, what: 'a process keeps running if the disk is too full to record a new log start' },
+  { seed: 1436, what: 'same as seed 533, for another group' },
   {
     seed: 205,
-    what: 'a log that rolled while purge took its oldest segment named that segment again, and called itself damaged',
+    what: 'a binlog that rolls while purge removes its oldest segment is not reported as corrupt',
   },
-  { seed: 736, what: 'as 205, of a log of another node' },
+  { seed: 736, what: 'same as seed 205, on another node' },
 ];
 
 for (const { seed, what } of PAST_FAILURES) {

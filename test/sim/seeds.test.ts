@@ -1,26 +1,26 @@
 /**
- * Random worlds of the short form: each seed is another one, and one in ten runs twice and must leave the same trace.
- * `npm run sim -- --short --seed N` plays one again.
+ * Random simulation runs of the short form. One in ten seeds runs twice and must produce the same trace.
+ * Replay a seed with `npm run sim -- --short --seed N`.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { jobsOf, runBatch } from './batch.js';
+import { createJobs, runBatch } from './batch.js';
+import { coverageMinimums } from './scenario.js';
 import { simulate } from './simulate.js';
-import { floorsOf } from './swarm.js';
 import { Totals } from './totals.js';
 
 /** seeds.long.ts runs many more. */
 const SEEDS = 20;
-/** Whatever makes two runs differ shows in many seeds; `npm run sim` runs each of them twice. */
+/** Nondeterminism shows up in many seeds, so a sample is enough. `npm run sim` runs every seed twice. */
 const TWICE_EVERY = 10;
 
-/** What so many seeds must have met, or they prove little. */
-const MUST_HAVE_MET = [
+/** Events that these seeds must cover for the test to be meaningful. */
+const REQUIRED_COUNTERS = [
   'commands done',
   'commands refused',
   'commands unknown',
   'leaders elected',
-  'votes refused',
+  'votes rejected',
   'unsynced data lost',
   'message lost',
   'message out of order',
@@ -46,45 +46,45 @@ const MUST_HAVE_MET = [
   'fault misroute',
   'slots split',
   'slots merge',
-  'newcomers elected',
+  'added members elected',
   'snapshot begin',
   'snapshot cancel',
   'snapshot busy',
   'snapshots installed',
   'pages compared',
   'replica digests compared',
-  'words given',
+  'queue values delivered',
 ];
 
-test(`${SEEDS} random worlds keep every promise, and some of them twice in the same way`, async () => {
-  const totals = new Totals(floorsOf('short'));
+test(`${SEEDS} random runs satisfy all invariants, and repeated runs are deterministic`, async () => {
+  const totals = new Totals(coverageMinimums('short'));
   const failures: string[] = [];
   await runBatch({
-    jobs: jobsOf(1, SEEDS, { form: 'short' }, TWICE_EVERY),
-    // Other test files have the other cores, and each worker compiles the program anew.
+    jobs: createJobs(1, SEEDS, { form: 'short' }, TWICE_EVERY),
+    // Other test files use the other cores, and each worker would have to JIT-compile the program again.
     workers: 1,
-    take: (report) => {
+    onReport: (report) => {
       totals.add(report);
       if (report.kind === 'failed') failures.push(`seed ${report.seed}: ${report.message}`);
       return false;
     },
   });
   assert.deepEqual(failures, []);
-  assert.deepEqual(totals.shortcomings(), []);
+  assert.deepEqual(totals.coverageGaps(), []);
   assert.deepEqual(
-    MUST_HAVE_MET.filter((what) => !totals.counters.has(what)),
+    REQUIRED_COUNTERS.filter((what) => !totals.counters.has(what)),
     [],
   );
 });
 
-test('draining the microtasks at once is the same as a turn of the event loop for each event', async () => {
+test('draining microtasks synchronously gives the same trace as one event loop iteration per event', async () => {
   for (const seed of [1, 2, 3]) {
     const { traceHash } = await simulate(seed, { form: 'short' });
     assert.equal((await simulate(seed, { form: 'short', turnEach: true })).traceHash, traceHash);
   }
 });
 
-test('a world without some of its faults, clients and commands is a world too, and the same one twice', async () => {
+test('a run with a subset of its faults, clients and commands passes and is deterministic', async () => {
   const smaller = { form: 'short', faults: [1, 3], clients: [2], commands: 20 } as const;
   const { traceHash, faults } = await simulate(5, smaller);
   assert.equal((await simulate(5, smaller)).traceHash, traceHash);

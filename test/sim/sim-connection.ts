@@ -1,13 +1,14 @@
 /**
- * One connection between two processes: seven lanes, each a queue whose head arrives when its time comes and the link lets it.
+ * A simulated connection between two nodes. It has seven streams, each a FIFO queue whose head is delivered
+ * when it is due and the link is up.
  *
- * Events never carry a message, only the word that the head of a lane may arrive: so neither dice nor pauses reorder a lane.
- * Messages are copied when sent: what the sender does with its buffer afterwards is its own affair.
+ * An event never carries a message; it only triggers the delivery of a stream's head. Random tie-breaking and
+ * pauses therefore cannot reorder a stream. Messages are copied on send, so the sender may reuse its buffer.
  */
 import { isResponseStream, type NodeId, type StreamKind } from '../../src/rpc/transport/transport.js';
 import type { SimNetwork, SimTransport } from './sim-network.js';
 
-export const LANE_CODES: Readonly<Record<StreamKind, number>> = {
+export const STREAM_CODES: Readonly<Record<StreamKind, number>> = {
   control: 1,
   sync: 2,
   ack: 3,
@@ -17,25 +18,25 @@ export const LANE_CODES: Readonly<Record<StreamKind, number>> = {
   snapshotAck: 7,
 };
 
-interface LaneQueue {
-  readonly lane: StreamKind;
+interface StreamQueue {
+  readonly stream: StreamKind;
   readonly sender: SimTransport;
   readonly receiver: SimTransport;
   readonly messages: Buffer[];
   bytes: number;
   lastArrivalUs: number;
-  /** Arrivals that came while the link was cut. */
+  /** Number of deliveries that were due while the link was blocked. */
   stalled: number;
 }
 
 export class Connection {
-  /** The dialer may use it. */
+  /** True once the dialer may use the connection. */
   up = false;
-  /** The dialer is done with it; nothing more is sent either way. */
+  /** True once the connection is closed. Nothing more is sent in either direction. */
   broken = false;
-  /** The acceptor has a newer one of this dialer. */
+  /** True if the acceptor has a newer connection from the same dialer. */
   private replaced = false;
-  private readonly lanes = new Map<StreamKind, LaneQueue>();
+  private readonly streams = new Map<StreamKind, StreamQueue>();
 
   constructor(
     private readonly network: SimNetwork,
@@ -48,13 +49,13 @@ export class Connection {
     return (a === from && b === to) || (a === to && b === from);
   }
 
-  send(lane: StreamKind, message: Buffer): boolean {
-    const queue = this.queueOf(lane);
-    const full = queue.bytes > 0 && queue.bytes + message.length > this.network.laneBytesMax;
-    if (full && lane !== 'control') return this.network.laneFull();
-    const strayDelaysUs = this.network.strayDelaysUs(lane);
+  send(stream: StreamKind, message: Buffer): boolean {
+    const queue = this.queueOf(stream);
+    const full = queue.bytes > 0 && queue.bytes + message.length > this.network.streamBytesMax;
+    if (full && stream !== 'control') return this.network.streamFull();
+    const strayDelaysUs = this.network.strayDelaysUs(stream);
     if (strayDelaysUs !== undefined) {
-      for (const delayUs of strayDelaysUs) this.stray(lane, Buffer.from(message), delayUs);
+      for (const delayUs of strayDelaysUs) this.deliverOutOfOrder(stream, Buffer.from(message), delayUs);
       return true;
     }
     queue.messages.push(Buffer.from(message));
@@ -63,27 +64,29 @@ export class Connection {
     return true;
   }
 
-  /** Outside of the lane's order, and whatever becomes of the link and the connection meanwhile. */
-  private stray(lane: StreamKind, message: Buffer, delayUs: number): void {
-    const { sender, receiver } = this.queueOf(lane);
-    if (this.network.isCut(sender.nodeId, receiver.nodeId)) return;
-    const run = (): void => receiver.handlers.onMessage(sender.nodeId, lane, message);
-    this.network.scheduler.after(delayUs, 'net stray', receiver.owner, run, LANE_CODES[lane]);
+  /**
+   * Delivers a message outside the stream's order, even if the link or the connection fails in the meantime.
+   */
+  private deliverOutOfOrder(stream: StreamKind, message: Buffer, delayUs: number): void {
+    const { sender, receiver } = this.queueOf(stream);
+    if (this.network.isBlocked(sender.nodeId, receiver.nodeId)) return;
+    const run = (): void => receiver.handlers.onMessage(sender.nodeId, stream, message);
+    this.network.scheduler.after(delayUs, 'net stray', receiver.owner, run, STREAM_CODES[stream]);
   }
 
-  /** What stalled on this direction goes on. */
+  /** Resumes the stalled deliveries in one direction. */
   resume(from: NodeId, to: NodeId): void {
-    for (const queue of this.lanes.values()) {
+    for (const queue of this.streams.values()) {
       if (queue.sender.nodeId !== from || queue.receiver.nodeId !== to) continue;
       for (; queue.stalled > 0; queue.stalled--) this.arriveLater(queue);
     }
   }
 
-  /** Some of what was sent to the acceptor may still be read by it. */
+  /** Breaks the connection. The acceptor may still receive a prefix of the messages in flight. */
   break(): void {
     this.broken = true;
-    for (const queue of this.lanes.values()) {
-      const readable = isResponseStream(queue.lane)
+    for (const queue of this.streams.values()) {
+      const readable = isResponseStream(queue.stream)
         ? 0
         : this.network.random.below(queue.messages.length + 1);
       queue.messages.length = readable;
@@ -94,19 +97,19 @@ export class Connection {
     this.replaced = true;
   }
 
-  private queueOf(lane: StreamKind): LaneQueue {
-    let queue = this.lanes.get(lane);
+  private queueOf(stream: StreamKind): StreamQueue {
+    let queue = this.streams.get(stream);
     if (queue === undefined) {
-      const [sender, receiver] = isResponseStream(lane)
+      const [sender, receiver] = isResponseStream(stream)
         ? [this.acceptor, this.dialer]
         : [this.dialer, this.acceptor];
-      queue = { lane, sender, receiver, messages: [], bytes: 0, lastArrivalUs: 0, stalled: 0 };
-      this.lanes.set(lane, queue);
+      queue = { stream, sender, receiver, messages: [], bytes: 0, lastArrivalUs: 0, stalled: 0 };
+      this.streams.set(stream, queue);
     }
     return queue;
   }
 
-  private arriveLater(queue: LaneQueue): void {
+  private arriveLater(queue: StreamQueue): void {
     const { scheduler } = this.network;
     const atUs = Math.max(queue.lastArrivalUs + 1, scheduler.nowUs + this.network.delayUs());
     queue.lastArrivalUs = atUs;
@@ -115,25 +118,25 @@ export class Connection {
       'net arrival',
       queue.receiver.owner,
       () => this.arrive(queue),
-      LANE_CODES[queue.lane],
+      STREAM_CODES[queue.stream],
     );
   }
 
-  private arrive(queue: LaneQueue): void {
+  private arrive(queue: StreamQueue): void {
     const { sender, receiver } = queue;
     if (queue.messages.length === 0 || this.replaced) return;
-    if ((this.broken || !this.up) && isResponseStream(queue.lane)) return this.discard(queue);
-    if (this.network.isCut(sender.nodeId, receiver.nodeId)) {
+    if ((this.broken || !this.up) && isResponseStream(queue.stream)) return this.discard(queue);
+    if (this.network.isBlocked(sender.nodeId, receiver.nodeId)) {
       if (!this.broken) queue.stalled++;
       return;
     }
     const message = queue.messages.shift()!;
     queue.bytes -= message.length;
-    receiver.handlers.onMessage(sender.nodeId, queue.lane, message);
+    receiver.handlers.onMessage(sender.nodeId, queue.stream, message);
   }
 
-  /** The dialer takes nothing before its onUp and nothing after its onDown. */
-  private discard(queue: LaneQueue): void {
+  /** Drops a message, because the dialer receives nothing before `onUp` or after `onDown`. */
+  private discard(queue: StreamQueue): void {
     queue.bytes -= queue.messages.shift()!.length;
   }
 }

@@ -1,60 +1,59 @@
 /**
- * The Env of one life of one process: virtual time as this process sees it, its own dice, its timers.
- *
- * - Its monotonic clock has its own origin and runs at its own rate; its wall clock is off by an amount that faults may change.
- * - After `kill` no callback ever fires, whatever asked for it: code of the dead process may still run to its next await
- *   (the crash came within an event) but can't touch the world.
- * - Deferred calls keep the order in which they were asked for.
+ * The simulated `Env` of one process lifetime: its view of virtual time, its random source and its timers.
+ * - The monotonic clock has its own origin and rate. The wall clock has an offset that faults can change.
+ * - No callback fires after `kill`. If the crash happens within an event, the dead process's code may run
+ *   until its next await, but cannot affect the simulation.
+ * - Deferred calls run in FIFO order.
  */
 import { type Env, LOOP_BUDGET_MS, type Log, type Timer } from '../../src/runtime/env.js';
 import type { Random } from '../../src/runtime/random.js';
 import type { Owner, Scheduler } from './scheduler.js';
 
-/** What a machine's clocks are like, and what becomes of them while it runs. */
+/** The state of a machine's clocks. */
 export interface MachineClock {
   readonly rate: number;
   wallOffsetMs: number;
-  /** While the machine slept its monotonic clock stood still: between these two moments of the world. */
-  readonly sleeps: { readonly fromUs: number; untilUs: number }[];
+  /** Intervals of virtual time in which the machine was suspended and its monotonic clock stopped. */
+  readonly suspensions: { readonly fromUs: number; untilUs: number }[];
 }
 
-/** True time at the beginning of the world. */
+/** True time at the start of the simulation. */
 export const EPOCH_MS = 1_700_000_000_000;
-/** Of the sleeps that have begun. */
-export function sleptMsOf({ sleeps }: MachineClock): number {
-  return sleeps.reduce((sum, { fromUs, untilUs }) => sum + untilUs - fromUs, 0) / 1000;
+/** Returns the total length of all suspensions that have started. */
+export function totalSuspendedMs({ suspensions }: MachineClock): number {
+  return suspensions.reduce((sum, { fromUs, untilUs }) => sum + untilUs - fromUs, 0) / 1000;
 }
 
-/** A turn of a busy event loop. */
+/** Duration of one iteration of a busy event loop. */
 const DEFER_US_MAX = 30;
-/** Timers are late now and then. */
+/** Timers occasionally fire late, by up to this much. */
 const LATE_US_MAX = 3000;
-/** One look at the turn's length in so many finds it used up. */
-const SPENT_ONCE_IN = 16;
+/** One in this many calls of `loopIterationMs` reports that the time budget is exhausted. */
+const BUDGET_EXHAUSTED_EVERY = 16;
 
-export class ProcessLife implements Env, Owner {
+export class SimProcess implements Env, Owner {
   alive = true;
   pausedUntilUs = 0;
   pendingEvents = 0;
-  private readonly bornUs: number;
+  private readonly startUs: number;
   private readonly originMs: number;
   private readonly deferred: (() => void)[] = [];
 
   constructor(
     private readonly scheduler: Scheduler,
-    /** Of the machine, and of the life: `machine * 1000 + life`. */
+    /** Identifies the machine and the process lifetime: `machine * 1000 + boot count`. */
     readonly ownerId: number,
     private readonly clock: MachineClock,
     readonly random: Random,
     readonly log: Log,
   ) {
-    this.bornUs = scheduler.nowUs;
+    this.startUs = scheduler.nowUs;
     this.originMs = random.below(1_000_000);
   }
 
   monotonicMs(): number {
     const { nowUs } = this.scheduler;
-    return this.originMs + ((nowUs - this.bornUs - this.sleptUs(nowUs)) * this.clock.rate) / 1000;
+    return this.originMs + ((nowUs - this.startUs - this.suspendedUs(nowUs)) * this.clock.rate) / 1000;
   }
 
   cachedMonotonicMs(): number {
@@ -70,9 +69,9 @@ export class ProcessLife implements Env, Owner {
     const delayUs = Math.ceil((Math.max(0, delayMs) * 1000) / this.clock.rate) + 1 + lateUs;
     const { nowUs } = this.scheduler;
     let event = this.scheduler.after(delayUs, 'timer', this, () => {
-      // Timers go by the clock that stood still.
-      const sleptUs = this.sleptUs(this.scheduler.nowUs, nowUs);
-      if (sleptUs > 0) event = this.scheduler.after(sleptUs, 'timer', this, run);
+      // Timers follow the monotonic clock, so a suspension delays them.
+      const suspendedUs = this.suspendedUs(this.scheduler.nowUs, nowUs);
+      if (suspendedUs > 0) event = this.scheduler.after(suspendedUs, 'timer', this, run);
       else run();
     });
     return { cancel: () => event.cancel() };
@@ -83,26 +82,26 @@ export class ProcessLife implements Env, Owner {
     this.scheduler.after(this.random.below(DEFER_US_MAX), 'defer', this, () => this.deferred.shift()!());
   }
 
-  /** No time passes within an event: the dice say when others must have their turn. */
+  /** No virtual time passes within an event, so this randomly tells the caller to yield. */
   loopIterationMs(): number {
-    return this.random.below(SPENT_ONCE_IN) === 0 ? LOOP_BUDGET_MS : 0;
+    return this.random.below(BUDGET_EXHAUSTED_EVERY) === 0 ? LOOP_BUDGET_MS : 0;
   }
 
   pause(forUs: number): void {
     this.pausedUntilUs = Math.max(this.pausedUntilUs, this.scheduler.nowUs + forUs);
   }
 
-  /** As `pause`, and the monotonic clock stands still. */
-  sleep(forUs: number): void {
+  /** Like `pause`, but also stops the monotonic clock. */
+  suspend(forUs: number): void {
     const { nowUs } = this.scheduler;
     if (this.pausedUntilUs > nowUs) return;
     this.pause(forUs);
-    this.clock.sleeps.push({ fromUs: nowUs, untilUs: nowUs + forUs });
+    this.clock.suspensions.push({ fromUs: nowUs, untilUs: nowUs + forUs });
   }
 
   wakeUp(): void {
     this.pausedUntilUs = 0;
-    const last = this.clock.sleeps.at(-1);
+    const last = this.clock.suspensions.at(-1);
     if (last !== undefined)
       last.untilUs = Math.min(last.untilUs, Math.max(last.fromUs, this.scheduler.nowUs));
   }
@@ -111,10 +110,10 @@ export class ProcessLife implements Env, Owner {
     this.alive = false;
   }
 
-  private sleptUs(nowUs: number, sinceUs = this.bornUs): number {
-    let sleptUs = 0;
-    for (const { fromUs, untilUs } of this.clock.sleeps)
-      sleptUs += Math.max(0, Math.min(untilUs, nowUs) - Math.max(fromUs, sinceUs));
-    return sleptUs;
+  private suspendedUs(nowUs: number, sinceUs = this.startUs): number {
+    let suspendedUs = 0;
+    for (const { fromUs, untilUs } of this.clock.suspensions)
+      suspendedUs += Math.max(0, Math.min(untilUs, nowUs) - Math.max(fromUs, sinceUs));
+    return suspendedUs;
   }
 }

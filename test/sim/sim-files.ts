@@ -1,18 +1,21 @@
 /**
- * Files in memory, with a disk's crashes: the second seam of the simulated world.
+ * An in-memory file system that simulates crashes and power failures.
  *
- * The disk has two images. The cached one is what the running process sees; the durable one is what a power cut leaves. `sync`
- * moves a file's content over, `syncDirectory` the names of a folder. Every effect (one append, one sync, one rename) goes through
- * `schedule` and happens when the world lets it, so the world can cut the power between any two.
+ * The disk has two images: the cached one, which the running process sees, and the durable one, which
+ * survives a power failure. `sync` makes a file's content durable, and `syncDirectory` the names in a
+ * directory. Every operation goes through `schedule`, so the simulator can cut the power between any two.
  *
- * `crash` decides what becomes of everything in between:
- * - `drop`: nothing unsynced survives.
- * - `torn`: of unsynced bytes a prefix survives, its last sector maybe garbled, maybe with zeros after it; each unsynced cut and
- *   each unsynced name may have happened or not.
- * - `scattered`: like torn, but each unsynced sector survives or is zeros, on its own.
- * After it, what was asked of the old object never completes; `incarnation` is a fresh one on what survived.
+ * The mode of `crash` determines what happens to unsynced changes:
+ * - `drop`: none survive.
+ * - `torn`: a prefix of the unsynced bytes survives. Its last sector may be garbled, and zeros may follow it.
+ *   Each unsynced truncation and name change may or may not survive.
+ * - `scattered`: like `torn`, but each unsynced sector independently survives or is zeroed.
  *
- * Left out: making a folder is durable at once; reads never fail (see `corrupt` and `fault`).
+ * After a crash, pending operations of the old object never complete. `incarnation` returns a new object for
+ * the surviving data.
+ *
+ * Not modeled: creating a directory is durable immediately, and reads only fail through `corrupt` and
+ * `fault`.
  */
 
 import type { Random } from '../../src/runtime/random.js';
@@ -24,16 +27,16 @@ export type CrashMode = 'drop' | 'torn' | 'scattered';
 
 const SECTOR_BYTES = 512;
 
-/** Content by inode, because a name may be undone while its bytes are not. */
+/** Content is stored by inode, because a crash may undo a name change without affecting the bytes. */
 interface Inode {
-  /** A view that is never written to again: appending goes behind it, into `room`. */
+  /** An immutable view. Appends write after its end, into `backing`. */
   cached: Buffer;
   durable: Buffer;
-  /** Where `cached` lies, when there may be room behind it. */
-  room: Buffer;
+  /** The buffer that contains `cached`, possibly with spare capacity. */
+  backing: Buffer;
 }
 
-/** What all incarnations share. */
+/** State that all incarnations share. */
 interface Disk {
   readonly directories: Set<string>;
   names: Map<string, Inode>;
@@ -44,7 +47,7 @@ interface Disk {
 }
 
 export class SimFiles implements Files {
-  /** Returns an error to make the effect fail instead; for tests of broken disks. */
+  /** Hook for injecting disk errors. If it returns an error, the operation fails with it. */
   fault: (label: string) => Error | undefined = () => undefined;
   private readonly epoch: number;
 
@@ -55,7 +58,9 @@ export class SimFiles implements Files {
     this.epoch = disk.epoch;
   }
 
-  /** The power is cut. Nothing that was asked before ever completes. Answers whether anything unsynced was lost. */
+  /**
+   * Simulates a power failure. Pending operations never complete. Returns true if any unsynced data was lost.
+   */
   crash(random: Random, mode: CrashMode): boolean {
     const { disk } = this;
     disk.epoch += 1;
@@ -68,30 +73,30 @@ export class SimFiles implements Files {
       const inode = (happened ? disk.names : disk.durableNames).get(name);
       if (inode !== undefined) survivors.set(name, inode);
     }
-    for (const inode of new Set(survivors.values())) settle(inode, random, mode);
+    for (const inode of new Set(survivors.values())) applyCrash(inode, random, mode);
     disk.names = survivors;
     disk.durableNames = new Map(survivors);
-    const kept = ([name, cached]: [string, Buffer]): boolean =>
+    const isIntact = ([name, cached]: [string, Buffer]): boolean =>
       survivors.get(name)?.cached.equals(cached) === true;
-    return before.size !== survivors.size || ![...before].every(kept);
+    return before.size !== survivors.size || ![...before].every(isIntact);
   }
 
-  /** The process died, the machine did not: everything written is still there. */
+  /** Simulates a process crash. All written data remains in the page cache. */
   kill(): void {
     this.disk.epoch += 1;
   }
 
-  /** What a power cut would leave for certain: files by name. */
+  /** The files that are guaranteed to survive a power failure, by name. */
   get durable(): ReadonlyMap<string, { readonly durable: Buffer }> {
     return this.disk.durableNames;
   }
 
-  /** What a process that starts now would read: bytes by name. */
+  /** The contents that a newly started process would read, by name. */
   get content(): ReadonlyMap<string, Buffer> {
     return new Map([...this.disk.names].map(([path, inode]) => [path, inode.cached]));
   }
 
-  /** Rises with each crash that may have changed what is durable. */
+  /** Incremented by each event that may have changed durable data. */
   get crashes(): number {
     return this.disk.crashes;
   }
@@ -100,12 +105,12 @@ export class SimFiles implements Files {
     return new SimFiles(schedule, this.disk);
   }
 
-  /** Rot: changes bytes on the disk itself. */
+  /** Simulates corruption by changing the bytes on disk. */
   corrupt(path: string, change: (bytes: Buffer) => Buffer): void {
     const inode = this.inode(path);
     inode.cached = change(Buffer.from(inode.cached));
     inode.durable = inode.cached;
-    inode.room = NO_ROOM;
+    inode.backing = EMPTY_BUFFER;
     this.disk.crashes += 1;
   }
 
@@ -158,7 +163,7 @@ export class SimFiles implements Files {
     const temporary = `${path}.tmp`;
     const inode = newInode();
     await this.effect(`write ${temporary}`, () => {
-      this.take(bytes.length);
+      this.requireSpace(bytes.length);
       this.disk.names.set(temporary, inode);
       inode.cached = Buffer.from(bytes);
     });
@@ -197,7 +202,7 @@ export class SimFiles implements Files {
     let busy = false;
     let closed = false;
     const effect = async (label: string, run: () => void): Promise<void> => {
-      invariant(!busy && !closed, 'calls on one file are made one after the other', { path, label, closed });
+      invariant(!busy && !closed, 'operations on one file must not overlap', { path, label, closed });
       busy = true;
       await this.effect(`${label} ${path}`, run).finally(() => {
         busy = false;
@@ -212,7 +217,7 @@ export class SimFiles implements Files {
           for (const chunk of chunks) {
             const fits = Math.min(chunk.length, Math.max(0, this.freeNow()));
             grow(inode, chunk.subarray(0, fits));
-            // As a file system does: what there was room for is written.
+            // Like a real file system, write as much as fits before failing.
             if (fits < chunk.length) throw systemError('ENOSPC', path);
           }
         }),
@@ -223,8 +228,8 @@ export class SimFiles implements Files {
       truncate: (lengthBytes) =>
         effect('truncate', () => {
           inode.cached = inode.cached.subarray(0, lengthBytes);
-          // What was cut off may be durable still: nothing may be written over it.
-          inode.room = NO_ROOM;
+          // The truncated bytes may still be durable, so they must not be overwritten in place.
+          inode.backing = EMPTY_BUFFER;
         }),
       close: () =>
         effect('close', () => {
@@ -233,7 +238,10 @@ export class SimFiles implements Files {
     };
   }
 
-  /** A rejection comes when the effect would have; the label is what faults are chosen by. */
+  /**
+   * Schedules an operation. A failure is reported when the operation would have completed. `fault` selects
+   * operations by `label`.
+   */
   private effect<Value>(label: string, run: () => Value): Promise<Value> {
     return new Promise((resolve, reject) => {
       this.schedule(label, () => {
@@ -255,7 +263,7 @@ export class SimFiles implements Files {
     return inode;
   }
 
-  private take(bytes: number): void {
+  private requireSpace(bytes: number): void {
     if (bytes > this.freeNow()) throw systemError('ENOSPC', 'disk');
   }
 
@@ -266,22 +274,22 @@ export class SimFiles implements Files {
   }
 }
 
-const NO_ROOM = Buffer.alloc(0);
-const ROOM_BYTES_MIN = 1024;
+const EMPTY_BUFFER = Buffer.alloc(0);
+const BACKING_BYTES_MIN = 1024;
 
 function newInode(): Inode {
-  return { cached: NO_ROOM, durable: NO_ROOM, room: NO_ROOM };
+  return { cached: EMPTY_BUFFER, durable: EMPTY_BUFFER, backing: EMPTY_BUFFER };
 }
 
 function grow(inode: Inode, chunk: Uint8Array): void {
   const { length } = inode.cached;
   const needed = length + chunk.length;
-  if (inode.room.length < needed) {
-    inode.room = Buffer.allocUnsafeSlow(Math.max(2 * needed, ROOM_BYTES_MIN));
-    inode.room.set(inode.cached);
+  if (inode.backing.length < needed) {
+    inode.backing = Buffer.allocUnsafeSlow(Math.max(2 * needed, BACKING_BYTES_MIN));
+    inode.backing.set(inode.cached);
   }
-  inode.room.set(chunk, length);
-  inode.cached = inode.room.subarray(0, needed);
+  inode.backing.set(chunk, length);
+  inode.cached = inode.backing.subarray(0, needed);
 }
 
 function emptyDisk(): Disk {
@@ -295,11 +303,11 @@ function emptyDisk(): Disk {
   };
 }
 
-/** What a crash makes of one file's content. */
-function settle(inode: Inode, random: Random, mode: CrashMode): void {
+/** Applies a crash to the content of one file. */
+function applyCrash(inode: Inode, random: Random, mode: CrashMode): void {
   const { cached, durable } = inode;
   if (mode !== 'drop' && cached !== durable) {
-    // An unsynced cut is one more metadata change that happened or didn't; what was appended after it lies behind it.
+    // An unsynced truncation is a metadata change that may or may not survive.
     const base = cached.length < durable.length && random.below(2) === 1 ? cached : durable;
     const isAppend = cached.length > durable.length && cached.subarray(0, durable.length).equals(durable);
     inode.durable = isAppend
@@ -307,10 +315,13 @@ function settle(inode: Inode, random: Random, mode: CrashMode): void {
       : base;
   }
   inode.cached = inode.durable;
-  inode.room = NO_ROOM;
+  inode.backing = EMPTY_BUFFER;
 }
 
-/** Of the bytes after `from`: some. Bytes that were synced are never touched, not even in a shared sector. */
+/**
+ * Returns a random remnant of the bytes after `from`. Synced bytes are never damaged, even in a shared
+ * sector.
+ */
 function survivingTail(cached: Buffer, from: number, random: Random, mode: CrashMode): Buffer {
   const length = random.below(cached.length - from + 1);
   const tail = Buffer.from(cached.subarray(from, from + length));

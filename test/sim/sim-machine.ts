@@ -1,9 +1,10 @@
 /**
- * A machine of the simulated world: its disk outlives the lives of its process; it boots, crashes and boots again.
+ * A simulated machine. It runs one node process, which can crash and restart, and has a disk that persists
+ * across restarts.
  *
- * Every effect (a file or engine operation that is carried out, a message that is sent) is counted; `beforeEffect` may crash the machine
- * at any of them, and then that effect has not happened. A crash takes from the disk what its mode says (sim-files.ts, the memory
- * engine); a `kill` ends the process only, and the page cache stays.
+ * An effect is a file operation, an engine operation or a sent message. `beforeEffect` may crash the machine
+ * at any effect, which then does not happen. A power failure loses unsynced data according to its mode
+ * (`sim-files.ts` and the memory engine). A `kill` ends only the process, and preserves the page cache.
  */
 
 import type { PlacementClient } from '../../src/cluster/topology.js';
@@ -24,30 +25,30 @@ import type { Files } from '../../src/storage/files.js';
 import { invariant } from '../../src/util/assert.js';
 import { DurableImage } from './checks/durable-image.js';
 import type { Scheduler } from './scheduler.js';
-import { type MachineClock, ProcessLife } from './sim-env.js';
+import { type MachineClock, SimProcess } from './sim-env.js';
 import { type CrashMode, SimFiles } from './sim-files.js';
 import type { SimNetwork, SimTransport } from './sim-network.js';
 
 export interface DiskSettings {
   readonly operationUsMax: number;
   readonly syncUsMax: number;
-  /** One sync in so many takes up to `slowSyncUsMax`; 0: none. */
+  /** One in this many syncs takes up to `slowSyncUsMax`. 0 disables slow syncs. */
   readonly slowSyncEvery: number;
   readonly slowSyncUsMax: number;
 }
 
-/** Looks at disks from outside of the world, and changes nothing (test/storage/crash-matrix.ts). */
+/** Hooks for observing disks without changing them (test/storage/crash-matrix.ts). */
 export interface DiskWatch {
   files(machine: SimMachine, files: Files): Files;
   engine(machine: SimMachine, engine: Engine): Promise<Engine>;
-  /** On what its disk holds now. */
+  /** Called when the machine boots. */
   boots(machine: SimMachine): void;
-  /** Whatever the reason, and before its disk loses anything. */
+  /** Called when the process ends for any reason, before the disk loses data. */
   ends(machine: SimMachine): void;
   applied(slot: NodeSlot, entry: BinlogEntry): void;
 }
 
-export interface MachineParts {
+export interface MachineDeps {
   readonly scheduler: Scheduler;
   readonly network: SimNetwork;
   readonly seed: number;
@@ -58,60 +59,62 @@ export interface MachineParts {
   readonly observer: (machine: SimMachine) => NodeObserver;
   readonly placement: (
     machine: SimMachine,
-    life: ProcessLife,
+    proc: SimProcess,
     key: string,
     identity: Identity | undefined,
   ) => PlacementClient;
-  /** Where nodes carry the manager: before the node's data is opened, and when it is. */
-  readonly carried?: {
-    prepare(machine: SimMachine, files: Files, life: ProcessLife): Promise<void>;
-    carry(machine: SimMachine, files: Files, life: ProcessLife): Promise<void>;
+  /**
+   * Hooks for the built-in PM. `prepare` runs before the node opens its data, and `startManager` afterward.
+   */
+  readonly builtInPm?: {
+    prepare(machine: SimMachine, files: Files, proc: SimProcess): Promise<void>;
+    startManager(machine: SimMachine, files: Files, proc: SimProcess): Promise<void>;
   };
-  /** A node said that it cannot go on, or its disk operation rejected. */
+  /** Called when a node reports a fatal error or fails to open. */
   readonly fatal: (machine: SimMachine, reason: unknown) => void;
   readonly counted: (what: string) => void;
-  /** What a command takes of its leader's event loop, as PM hears; undefined: PM hears nothing of it. */
+  /** Event loop time per command on the leader, as reported to PM. If undefined, no load is reported. */
   readonly commandMs: number | undefined;
   readonly watch: DiskWatch | undefined;
-  /** Called with each effect's kind before it happens; true when the machine died of it. */
+  /** Called with each effect's kind before it happens. Returns true if it crashed the machine. */
   readonly beforeEffect: (machine: SimMachine, kind: string) => boolean;
 }
 
-export type EndMode = CrashMode | 'kill';
+export type StopMode = CrashMode | 'kill';
 
 export class SimMachine {
-  /** Effects carried out, over all lives. */
+  /** Number of effects performed, across all restarts. */
   effects = 0;
-  lives = 0;
+  bootCount = 0;
   node: Node | undefined;
-  life: ProcessLife | undefined;
-  /** As of the newest life that knew it. */
+  proc: SimProcess | undefined;
+  /** The node ID, or 0 until the node has registered. */
   nodeId = 0;
-  /** Its disk takes so many times as long. */
-  slowness = 1;
+  /** Factor by which disk operations are slowed down. */
+  diskSlowdown = 1;
   files: SimFiles;
-  /** What its disk would show after a power cut. */
+  /** The logs that would survive a power failure. */
   readonly image: DurableImage;
   engine: MemoryEngine;
   private transport: SimTransport | undefined;
-  /** What the node tells PM of its work, in worlds where commands take time. */
+  /** Source of the node's load reports to PM, in scenarios where commands have a cost. */
   activity: ActivityReader | undefined;
   private readonly seenRuns = new Map<number, number>();
   private workedMs = 0;
   private workedAtMs = 0;
   private readonly diskRng: Random;
-  /** Of the mark, how much is left of a disk that is filling up; undefined: it is not. */
-  private leftOfMark: number | undefined;
+  /** Free space as a fraction of the low watermark, or undefined if the disk is not being filled. */
+  private freeFraction: number | undefined;
 
-  /** `number` counts from 1 and names the machine; its node id is PM's to give. */
+  /** `number` identifies the machine and starts at 1. PM assigns the node ID separately. */
   constructor(
     readonly number: number,
-    private readonly parts: MachineParts,
+    private readonly deps: MachineDeps,
   ) {
-    this.diskRng = seededRandom(parts.seed, number, 0xd15c);
-    this.image = new DurableImage(() => parts.counted('purge with entries copied forward'));
+    this.diskRng = seededRandom(deps.seed, number, 0xd15c);
+    this.image = new DurableImage(() => deps.counted('purge with entries copied forward'));
     this.files = new SimFiles(() => invariant(false, 'disk used before boot'));
-    this.engine = new MemoryEngine(undefined, undefined, seededRandom(parts.seed, number, 0x57e9));
+    this.engine = new MemoryEngine(undefined, undefined, seededRandom(deps.seed, number, 0x57e9));
   }
 
   get isUp(): boolean {
@@ -119,73 +122,73 @@ export class SimMachine {
   }
 
   get clock(): MachineClock {
-    return this.parts.clock;
+    return this.deps.clock;
   }
 
   boot(): void {
-    invariant(this.life === undefined, 'booted twice', { machine: this.number });
-    const { parts } = this;
-    this.lives++;
-    const random = seededRandom(parts.seed, this.number, this.lives);
-    const life = new ProcessLife(
-      parts.scheduler,
-      this.number * 1000 + this.lives,
-      parts.clock,
+    invariant(this.proc === undefined, 'booted twice', { machine: this.number });
+    const { deps } = this;
+    this.bootCount++;
+    const random = seededRandom(deps.seed, this.number, this.bootCount);
+    const proc = new SimProcess(
+      deps.scheduler,
+      this.number * 1000 + this.bootCount,
+      deps.clock,
       random,
-      parts.log(this),
+      deps.log(this),
     );
-    this.life = life;
-    const schedule = this.scheduleOf(life);
+    this.proc = proc;
+    const schedule = this.scheduleOf(proc);
     this.files = this.files.incarnation(schedule);
     this.engine = this.engine.reopen(schedule);
-    parts.watch?.boots(this);
-    this.open(life).catch((reason) => {
-      if (life.alive) parts.fatal(this, reason);
+    deps.watch?.boots(this);
+    this.open(proc).catch((reason) => {
+      if (proc.alive) deps.fatal(this, reason);
     });
   }
 
-  /** The life ends here and now; what its disk keeps is the mode's to say. */
-  end(mode: EndMode, random: Random): void {
-    const { life } = this;
-    invariant(life !== undefined, 'ended twice', { machine: this.number });
-    this.parts.watch?.ends(this);
-    life.kill();
-    this.life = undefined;
+  /** Ends the process immediately. `mode` determines which data survives on the disk. */
+  end(mode: StopMode, random: Random): void {
+    const { proc } = this;
+    invariant(proc !== undefined, 'the process is not running', { machine: this.number });
+    this.deps.watch?.ends(this);
+    proc.kill();
+    this.proc = undefined;
     this.node = undefined;
     if (mode === 'kill') {
       this.files.kill();
       this.engine = this.engine.kill(random);
     } else {
-      if (this.files.crash(random, mode)) this.parts.counted('unsynced data lost');
+      if (this.files.crash(random, mode)) this.deps.counted('unsynced data lost');
       this.engine = this.engine.crash(mode === 'drop' ? NOTHING_SURVIVES : random);
     }
-    if (this.transport !== undefined) this.parts.network.died(this.transport, mode !== 'kill');
+    if (this.transport !== undefined) this.deps.network.died(this.transport, mode !== 'kill');
     this.transport = undefined;
   }
 
-  /** Less is left than nodes want to have: such a share of it. Undefined: as much as anybody wants. */
-  fillDisk(leftOfMark: number | undefined): void {
-    this.leftOfMark = leftOfMark;
-    if (leftOfMark === undefined) this.files.capacityBytes = CAPACITY_BYTES;
-    else if (this.life !== undefined) void this.fill();
+  /** Reduces the free space to a fraction of the low watermark. Pass undefined to remove the limit. */
+  fillDisk(freeFraction: number | undefined): void {
+    this.freeFraction = freeFraction;
+    if (freeFraction === undefined) this.files.capacityBytes = CAPACITY_BYTES;
+    else if (this.proc !== undefined) void this.fill();
   }
 
-  /** The question how much is used may be answered late, by a machine that was paused: then the disk may be mended already. */
+  /** On a paused machine `freeBytes` may return late, when the fault has already been healed. */
   private async fill(): Promise<void> {
     const { files } = this;
     files.capacityBytes = CAPACITY_BYTES;
     const usedBytes = CAPACITY_BYTES - (await files.freeBytes());
-    const { leftOfMark } = this;
-    if (leftOfMark === undefined) return;
-    this.parts.counted(leftOfMark < STARVING_SHARE ? 'disk without room' : 'disk with little room');
-    files.capacityBytes = usedBytes + Math.floor(this.parts.settings.binlog.freeBytesMin * leftOfMark);
+    const { freeFraction } = this;
+    if (freeFraction === undefined) return;
+    this.deps.counted(freeFraction < NEARLY_FULL_FRACTION ? 'disk full' : 'disk space low');
+    files.capacityBytes = usedBytes + Math.floor(this.deps.settings.binlog.freeBytesMin * freeFraction);
   }
 
-  private async open(life: ProcessLife): Promise<void> {
-    const { parts } = this;
+  private async open(proc: SimProcess): Promise<void> {
+    const { deps } = this;
     const stats = {
       pid: 1000 + this.number,
-      wallMs: () => life.wallMs(),
+      wallMs: () => proc.wallMs(),
       ports: { plain: 0, cluster: 0 },
       connections: () => 0,
       counters: () => ({
@@ -199,47 +202,51 @@ export class SimMachine {
       memoryLimits: () => ({ systemBytes: 0, peakBytes: 0, startBytes: 0 }),
       heap: () => ({ allocatedBytes: 0, activeBytes: 0 }),
       loop: () => ({ iterations: 0, busyMs: this.busyMs() }),
-      machineIdleMs: () => (parts.commandMs === undefined ? 0 : life.monotonicMs()),
+      machineIdleMs: () => (deps.commandMs === undefined ? 0 : proc.monotonicMs()),
       system: 'none',
       cpu: () => ({ user: 0, system: 0 }),
       sent: () => ({ messages: 0, frames: 0, bytes: 0 }),
       uptimeSeconds: () => 0,
     };
-    await parts.carried?.prepare(this, this.files, life);
-    if (!life.alive) return;
+    await deps.builtInPm?.prepare(this, this.files, proc);
+    if (!proc.alive) return;
     const node = await Node.open(
-      this.world(life),
-      parts.settings,
+      this.createRuntime(proc),
+      deps.settings,
       (own) => {
-        const view = createNodeServices(own, {}, stats, life);
-        if (parts.commandMs !== undefined) this.activity = this.activityOf(life, view, stats);
+        const view = createNodeServices(own, {}, stats, proc);
+        if (deps.commandMs !== undefined) this.activity = this.activityOf(proc, view, stats);
         return view;
       },
       stats.pid,
-      parts.observer(this),
+      deps.observer(this),
     );
-    if (!life.alive) return;
+    if (!proc.alive) return;
     this.node = node;
-    await parts.carried?.carry(this, this.files, life);
+    await deps.builtInPm?.startManager(this, this.files, proc);
   }
 
-  private activityOf(life: ProcessLife, view: NodeServices, stats: ActivityDeps['stats']): ActivityReader {
+  private activityOf(proc: SimProcess, view: NodeServices, stats: ActivityDeps['stats']): ActivityReader {
     const disk = () => ({ diskFreeBytes: 0, diskBytes: 0 });
     return new ActivityReader({
       ...{ view, stats, disk, node: () => this.node },
-      monotonicMs: () => life.monotonicMs(),
+      monotonicMs: () => proc.monotonicMs(),
     });
   }
 
-  /** Commands cost no virtual time: what they would take is reckoned, and no more than there was. */
+  /**
+   * Commands take no virtual time, so this computes the busy time from command counts, capped at the elapsed
+   * time.
+   */
   private busyMs(): number {
-    const { commandMs = 0 } = this.parts;
+    const { commandMs = 0 } = this.deps;
     if (commandMs === 0) return 0;
-    const nowMs = this.life!.monotonicMs();
+    const nowMs = this.proc!.monotonicMs();
     let workMs = 0;
     for (const [groupId, { runs }] of this.node?.view.costs.runCounts ?? []) {
       const isLed = this.node!.replicas.get(groupId)?.isLeader === true;
-      workMs += (runs - (this.seenRuns.get(groupId) ?? 0)) * (isLed ? commandMs : commandMs * FOLLOWED);
+      workMs +=
+        (runs - (this.seenRuns.get(groupId) ?? 0)) * (isLed ? commandMs : commandMs * FOLLOWER_COST_FACTOR);
       this.seenRuns.set(groupId, runs);
     }
     this.workedMs += Math.min(workMs, nowMs - this.workedAtMs);
@@ -247,63 +254,66 @@ export class SimMachine {
     return this.workedMs;
   }
 
-  private world(life: ProcessLife): NodeRuntime {
-    const { parts } = this;
+  private createRuntime(proc: SimProcess): NodeRuntime {
+    const { deps } = this;
     return {
-      env: life,
-      files: parts.watch?.files(this, this.files) ?? this.files,
-      openEngine: async () => parts.watch?.engine(this, this.engine) ?? this.engine,
+      env: proc,
+      files: deps.watch?.files(this, this.files) ?? this.files,
+      openEngine: async () => deps.watch?.engine(this, this.engine) ?? this.engine,
       connectPeers: async (identity) => {
         this.nodeId = identity.nodeId;
-        this.transport = parts.network.listen(identity.nodeId, life);
+        this.transport = deps.network.listen(identity.nodeId, proc);
         return this.transport;
       },
-      placement: (key, identity) => parts.placement(this, life, key, identity),
+      placement: (key, identity) => deps.placement(this, proc, key, identity),
       fatal: (reason) => {
-        // What a node that stops gives up is no trouble of its.
-        if (life.alive && !(reason instanceof DiskFull)) parts.fatal(this, reason);
+        // A full disk is an injected fault, not a bug.
+        if (proc.alive && !(reason instanceof DiskFull)) deps.fatal(this, reason);
       },
     };
   }
 
-  private scheduleOf(life: ProcessLife): (label: string, run: () => void) => void {
+  private scheduleOf(proc: SimProcess): (label: string, run: () => void) => void {
     return (label, run) => {
       const kind = kindOf(label);
-      this.parts.scheduler.after(this.latencyUs(kind), kind, life, () => {
+      this.deps.scheduler.after(this.latencyUs(kind), kind, proc, () => {
         if (!this.effect(kind)) run();
       });
     };
   }
 
-  /** Counts it; true when the machine died before it happened. */
+  /** Counts an effect. Returns true if the machine crashed before the effect could happen. */
   effect(kind: string): boolean {
-    if (this.life === undefined || this.parts.beforeEffect(this, kind)) return true;
+    if (this.proc === undefined || this.deps.beforeEffect(this, kind)) return true;
     this.effects++;
     return false;
   }
 
   private slowed(us: number): number {
-    return this.slowness === 1 ? us : Math.min(us * this.slowness, SLOWED_US_MAX);
+    return this.diskSlowdown === 1 ? us : Math.min(us * this.diskSlowdown, SLOWED_US_MAX);
   }
 
   private latencyUs(kind: string): number {
-    const { operationUsMax, syncUsMax, slowSyncEvery, slowSyncUsMax } = this.parts.disk;
+    const { operationUsMax, syncUsMax, slowSyncEvery, slowSyncUsMax } = this.deps.disk;
     if (!kind.includes('sync')) return this.slowed(1 + this.diskRng.below(operationUsMax));
     const slow = slowSyncEvery > 0 && this.diskRng.below(slowSyncEvery) === 0;
     return this.slowed(20 + this.diskRng.below(slow ? slowSyncUsMax : syncUsMax));
   }
 }
 
-/** What a command costs a follower, beside its leader. */
-const FOLLOWED = 0.2;
+/** Cost of a command on a follower, relative to the leader. */
+const FOLLOWER_COST_FACTOR = 0.2;
 
-/** A node on a disk with less than this is not likely to notice before a write fails. */
-export const STARVING_SHARE = 0.1;
+/** With less free space than this, a node is unlikely to notice before a write fails. */
+export const NEARLY_FULL_FRACTION = 0.1;
 
-/** Slow, not dead. */
+/** Upper limit on the latency of a slow disk, so that it still makes progress. */
 const SLOWED_US_MAX = 2_000_000;
 
-/** `append binlog/00000001.seg` is an append, `engine write synced` is what it says. */
+/**
+ * Returns the kind of an effect, such as `file append` for `append binlog/00000001.seg`. Engine labels are
+ * returned unchanged.
+ */
 function kindOf(label: string): string {
   if (label.startsWith('engine')) return label;
   const space = label.indexOf(' ');

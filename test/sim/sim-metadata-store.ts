@@ -1,7 +1,7 @@
 /**
- * The metadata store of the simulated world: one shared map with revisions, and a connection for each PM that can be slow, cut,
- * or lose the answer to a transaction that happened. Leases run on the world's clock. The same contract test examines it as
- * the real ones.
+ * A simulated metadata store for PM: one shared revisioned map, and one connection per PM. A connection can
+ * be slow, can be partitioned, or can lose the reply to a committed transaction. Leases use virtual time. It
+ * passes the same contract test as the real stores.
  */
 
 import {
@@ -23,7 +23,7 @@ import { RevisionedMap, WatchList } from '../../src/pm/stores/in-memory.js';
 import type { Env, Timer } from '../../src/runtime/env.js';
 
 export interface SimMetadataOptions {
-  /** One way, at most; drawn anew for each message. */
+  /** Maximum one-way delay. Each message gets a random delay. */
   readonly delayMaxMs?: number;
   readonly leaseMs?: number;
 }
@@ -32,7 +32,7 @@ export class SimMetadata {
   readonly map = new RevisionedMap();
   readonly delayMaxMs: number;
   readonly leaseMs: number;
-  /** Keys and values of a transaction that is committed. */
+  /** Called with the size of the keys and values of each committed transaction. */
   onWrite: (bytes: number) => void = () => {};
   private readonly connections = new Set<SimMetadataStore>();
   private holder: SimMetadataStore | undefined;
@@ -46,7 +46,7 @@ export class SimMetadata {
     this.leaseMs = options.leaseMs ?? 3000;
   }
 
-  /** A PM's end. `env` is the PM's own: what a dead PM would have run never runs. */
+  /** Opens a connection for a PM. It uses the PM's own `env`, so no callback runs after that PM has died. */
   connect(env: Env): SimMetadataStore {
     const connection = new SimMetadataStore(this, env);
     this.connections.add(connection);
@@ -58,11 +58,11 @@ export class SimMetadata {
     const changes = this.map.plan(writes);
     this.map.apply(changes);
     this.onWrite(bytesOf(writes));
-    for (const connection of this.connections) connection.tell(changes);
+    for (const connection of this.connections) connection.notify(changes);
     return { kind: 'committed', revision: this.map.revision };
   }
 
-  /** Takes the leader's key for `connection` if it is free; its revision, or undefined. */
+  /** Acquires the leader key for `connection` if it is free. Returns the key's revision, or undefined. */
   elect(connection: SimMetadataStore, candidate: string): number | undefined {
     const result = this.run(
       [{ key: LEADER_KEY, revision: 0 }],
@@ -87,7 +87,7 @@ export class SimMetadata {
     this.run([], [{ kind: 'delete', key: LEADER_KEY }]);
   }
 
-  /** The connection's process is gone: its lease is left to run out. */
+  /** Removes the connection of a dead process. Its lease is left to expire. */
   disconnect(connection: SimMetadataStore): void {
     this.connections.delete(connection);
   }
@@ -104,10 +104,10 @@ export class SimMetadataStore implements MetadataStore {
   private readonly watches: WatchList;
   private reachable = true;
   private repliesToLose = 0;
-  private standing: SimCampaign | undefined;
+  private activeCampaign: SimCampaign | undefined;
 
   constructor(
-    private readonly world: SimMetadata,
+    private readonly server: SimMetadata,
     readonly env: Env,
   ) {
     this.watches = new WatchList(env);
@@ -120,57 +120,60 @@ export class SimMetadataStore implements MetadataStore {
   setReachable(reachable: boolean): void {
     const isBack = reachable && !this.reachable;
     this.reachable = reachable;
-    if (isBack) this.watches.restart((prefix) => this.world.map.list(prefix));
+    if (isBack) this.watches.restart((prefix) => this.server.map.list(prefix));
   }
 
   get isReachable(): boolean {
     return this.reachable;
   }
 
-  /** The next transaction happens, or is refused, and its sender never learns. */
+  /** Drops the reply to the next transaction, whether it commits or conflicts. */
   loseNextReply(): void {
     this.repliesToLose += 1;
   }
 
-  tell(changes: readonly StoreChange[]): void {
+  notify(changes: readonly StoreChange[]): void {
     if (this.reachable) this.watches.publish(changes);
   }
 
   get(key: string): Promise<StoreRecord | undefined> {
-    return this.ask(() => this.world.map.get(key));
+    return this.request(() => this.server.map.get(key));
   }
 
   list(prefix: string): Promise<StoreView> {
-    return this.ask(() => this.world.map.list(prefix));
+    return this.request(() => this.server.map.list(prefix));
   }
 
   txn(compares: readonly StoreCompare[], writes: readonly StoreWrite[]): Promise<TxnResult> {
     const isLost = this.repliesToLose > 0;
     if (isLost) this.repliesToLose -= 1;
-    return this.ask(() => {
-      const result = this.world.run(compares, writes);
+    return this.request(() => {
+      const result = this.server.run(compares, writes);
       if (isLost) throw new StoreError('the answer was lost');
       return result;
     });
   }
 
   watch(prefix: string, handlers: WatchHandlers): Watch {
-    return this.watches.add(prefix, this.world.map.list(prefix), handlers);
+    return this.watches.add(prefix, this.server.map.list(prefix), handlers);
   }
 
   campaign(candidate: string, handlers: CampaignHandlers): Campaign {
-    this.standing = new SimCampaign(this.world, this, candidate, handlers);
-    return this.standing;
+    this.activeCampaign = new SimCampaign(this.server, this, candidate, handlers);
+    return this.activeCampaign;
   }
 
   async close(): Promise<void> {
     this.watches.clear();
-    this.standing?.stop();
-    this.world.disconnect(this);
+    this.activeCampaign?.stop();
+    this.server.disconnect(this);
   }
 
-  /** There and back, each way with its own delay; a cut on either way loses the answer. */
-  private async ask<T>(run: () => T): Promise<T> {
+  /**
+   * Simulates a round trip with a random delay in each direction. Fails if the store is unreachable in
+   * either.
+   */
+  private async request<T>(run: () => T): Promise<T> {
     await this.delay();
     if (!this.reachable) throw new StoreError('the store is out of reach');
     const reply = run();
@@ -180,7 +183,7 @@ export class SimMetadataStore implements MetadataStore {
   }
 
   private delay(): Promise<void> {
-    const delayMs = this.env.random.float() * this.world.delayMaxMs;
+    const delayMs = this.env.random.float() * this.server.delayMaxMs;
     return new Promise((resolve) => this.env.after(delayMs, resolve));
   }
 }
@@ -193,7 +196,7 @@ class SimCampaign implements Campaign {
   private stopped = false;
 
   constructor(
-    private readonly world: SimMetadata,
+    private readonly server: SimMetadata,
     private readonly store: SimMetadataStore,
     private readonly candidate: string,
     private readonly handlers: CampaignHandlers,
@@ -210,7 +213,7 @@ class SimCampaign implements Campaign {
 
   async resign(): Promise<void> {
     this.stop();
-    if (this.electedRevision !== undefined && this.store.isReachable) this.world.release(this.store);
+    if (this.electedRevision !== undefined && this.store.isReachable) this.server.release(this.store);
     this.electedRevision = undefined;
   }
 
@@ -223,28 +226,28 @@ class SimCampaign implements Campaign {
   private arm(delayMs: number): void {
     this.timer = this.store.env.after(delayMs, () => {
       if (this.stopped) return;
-      this.arm(this.world.leaseMs / 6);
+      this.arm(this.server.leaseMs / 6);
       if (this.electedRevision === undefined) this.attempt();
-      else this.keep(this.electedRevision);
+      else this.renewLease(this.electedRevision);
     });
   }
 
   private attempt(): void {
     if (!this.store.isReachable) return;
-    const revision = this.world.elect(this.store, this.candidate);
+    const revision = this.server.elect(this.store, this.candidate);
     if (revision === undefined) return;
     this.electedRevision = revision;
     this.renewedMs = this.store.env.monotonicMs();
     this.handlers.onElected({ key: LEADER_KEY, revision });
   }
 
-  private keep(revision: number): void {
+  private renewLease(revision: number): void {
     const { env } = this.store;
-    const isOurs = this.world.map.get(LEADER_KEY)?.revision === revision;
+    const isOurs = this.server.map.get(LEADER_KEY)?.revision === revision;
     if (this.store.isReachable && isOurs) {
-      this.world.renew(this.store);
+      this.server.renew(this.store);
       this.renewedMs = env.monotonicMs();
-    } else if (this.store.isReachable || env.monotonicMs() - this.renewedMs > this.world.leaseMs) {
+    } else if (this.store.isReachable || env.monotonicMs() - this.renewedMs > this.server.leaseMs) {
       this.electedRevision = undefined;
       this.handlers.onLost('the lease ran out');
     }

@@ -1,14 +1,17 @@
-/** The simulated network keeps what src/rpc/transport/transport.ts promises, whatever is cut, broken or slow. */
+/**
+ * Tests that the simulated network keeps the guarantees of src/rpc/transport/transport.ts under partitions,
+ * resets and delays.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isResponseStream, type StreamKind } from '../../src/rpc/transport/transport.js';
 import { silentLog } from '../../src/runtime/env.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { Scheduler } from './scheduler.js';
-import { ProcessLife } from './sim-env.js';
+import { SimProcess } from './sim-env.js';
 import { SimNetwork, type SimTransport } from './sim-network.js';
 
-const LANES: readonly StreamKind[] = [
+const STREAMS: readonly StreamKind[] = [
   'control',
   'sync',
   'ack',
@@ -18,12 +21,12 @@ const LANES: readonly StreamKind[] = [
   'snapshotAck',
 ];
 
-class Bench {
+class Fixture {
   readonly scheduler: Scheduler;
   readonly network: SimNetwork;
   readonly a: SimTransport;
   readonly b: SimTransport;
-  /** Ups and downs of a's connection as a saw them, and each message's number by lane, as it came. */
+  /** The up and down events that node `a` saw. */
   readonly seenByA: string[] = [];
   readonly arrived = new Map<string, number[]>();
   sent = 0;
@@ -38,8 +41,8 @@ class Bench {
       slowUsMax: 50_000,
       reconnectUsMax: 5000,
       keepaliveUsMax: 40_000,
-      laneBytesMax: 100,
-      harsh: undefined,
+      streamBytesMax: 100,
+      unreliable: undefined,
     };
     this.network = new SimNetwork(this.scheduler, random, settings, {
       sent: () => {},
@@ -53,16 +56,16 @@ class Bench {
   }
 
   process(nodeId: number): SimTransport {
-    const life = new ProcessLife(
+    const proc = new SimProcess(
       this.scheduler,
       nodeId * 1000,
-      { rate: 1, wallOffsetMs: 0, sleeps: [] },
+      { rate: 1, wallOffsetMs: 0, suspensions: [] },
       seededRandom(nodeId),
       silentLog,
     );
-    const transport = this.network.listen(nodeId, life);
+    const transport = this.network.listen(nodeId, proc);
     transport.handlers = {
-      onMessage: (_from, lane, message) => this.take(nodeId, lane, message),
+      onMessage: (_from, stream, message) => this.record(nodeId, stream, message),
       onUp: () => nodeId === 1 && this.seenByA.push('up'),
       onDown: () => nodeId === 1 && this.seenByA.push('down'),
     };
@@ -74,59 +77,59 @@ class Bench {
       [this.a, 2],
       [this.b, 1],
     ] as const) {
-      for (const lane of LANES) transport.send(to, lane, Buffer.from(String(++this.sent)));
+      for (const stream of STREAMS) transport.send(to, stream, Buffer.from(String(++this.sent)));
     }
   }
 
-  private take(nodeId: number, lane: StreamKind, message: Buffer): void {
-    const key = `${nodeId} ${lane}`;
-    if (nodeId === 1 && isResponseStream(lane)) assert.equal(this.seenByA.at(-1), 'up');
+  private record(nodeId: number, stream: StreamKind, message: Buffer): void {
+    const key = `${nodeId} ${stream}`;
+    if (nodeId === 1 && isResponseStream(stream)) assert.equal(this.seenByA.at(-1), 'up');
     const list = this.arrived.get(key) ?? [];
     this.arrived.set(key, list);
     list.push(Number(message.toString()));
   }
 }
 
-test('each lane keeps its order and repeats nothing, ups and downs alternate, answers come only while up', async () => {
+test('streams deliver in order without duplicates, up and down events alternate, and replies arrive only while up', async () => {
   for (let seed = 1; seed <= 40; seed++) {
-    const bench = new Bench(seed);
+    const fixture = new Fixture(seed);
     const rng = seededRandom(seed, 9);
     for (let step = 0; step < 60; step++) {
-      bench.send();
+      fixture.send();
       const fault = rng.below(12);
-      if (fault === 0) bench.network.reset(1, 2);
-      if (fault === 1) bench.network.cut(1, 2);
-      if (fault === 2) bench.network.cut(2, 1);
-      if (fault >= 9) bench.network.healAll();
-      await bench.scheduler.runUntil(bench.scheduler.nowUs + rng.below(20_000));
+      if (fault === 0) fixture.network.reset(1, 2);
+      if (fault === 1) fixture.network.partition(1, 2);
+      if (fault === 2) fixture.network.partition(2, 1);
+      if (fault >= 9) fixture.network.healAll();
+      await fixture.scheduler.runUntil(fixture.scheduler.nowUs + rng.below(20_000));
     }
-    for (const [lane, numbers] of bench.arrived) {
+    for (const [stream, numbers] of fixture.arrived) {
       assert.deepEqual(
         numbers,
         [...new Set(numbers)].sort((x, y) => x - y),
-        `seed ${seed}, ${lane}`,
+        `seed ${seed}, ${stream}`,
       );
     }
-    bench.seenByA.forEach((word, i) => {
-      assert.equal(word, i % 2 === 0 ? 'up' : 'down');
+    fixture.seenByA.forEach((event, i) => {
+      assert.equal(event, i % 2 === 0 ? 'up' : 'down');
     });
   }
 });
 
-test('a short cut loses nothing; a long one breaks the connection, and a new one comes after it', async () => {
-  const bench = new Bench(3);
-  await bench.scheduler.runUntil(200_000, () => bench.seenByA.length === 1);
-  bench.network.cut(1, 2);
-  bench.a.send(2, 'control', Buffer.from('1'));
-  await bench.scheduler.runUntil(bench.scheduler.nowUs + 500);
-  assert.equal(bench.arrived.size, 0);
-  bench.network.heal(1, 2);
-  await bench.scheduler.runUntil(bench.scheduler.nowUs + 100_000);
-  assert.deepEqual(bench.arrived.get('2 control'), [1]);
-  bench.network.cut(1, 2);
-  await bench.scheduler.runUntil(bench.scheduler.nowUs + 100_000);
-  assert.deepEqual(bench.seenByA, ['up', 'down']);
-  bench.network.healAll();
-  await bench.scheduler.runUntil(bench.scheduler.nowUs + 300_000);
-  assert.deepEqual(bench.seenByA, ['up', 'down', 'up']);
+test('a short partition loses nothing, and a long one breaks the connection until it heals', async () => {
+  const fixture = new Fixture(3);
+  await fixture.scheduler.runUntil(200_000, () => fixture.seenByA.length === 1);
+  fixture.network.partition(1, 2);
+  fixture.a.send(2, 'control', Buffer.from('1'));
+  await fixture.scheduler.runUntil(fixture.scheduler.nowUs + 500);
+  assert.equal(fixture.arrived.size, 0);
+  fixture.network.heal(1, 2);
+  await fixture.scheduler.runUntil(fixture.scheduler.nowUs + 100_000);
+  assert.deepEqual(fixture.arrived.get('2 control'), [1]);
+  fixture.network.partition(1, 2);
+  await fixture.scheduler.runUntil(fixture.scheduler.nowUs + 100_000);
+  assert.deepEqual(fixture.seenByA, ['up', 'down']);
+  fixture.network.healAll();
+  await fixture.scheduler.runUntil(fixture.scheduler.nowUs + 300_000);
+  assert.deepEqual(fixture.seenByA, ['up', 'down', 'up']);
 });

@@ -1,16 +1,18 @@
 /**
- * The network between the nodes: what `src/rpc/transport/transport.ts` promises, and everything that it does not.
+ * The simulated network between nodes. It provides the guarantees of `src/rpc/transport/transport.ts`, and no
+ * others.
  *
- * Modelled on two TCP connections with streams, as the real transport has them:
- * - Each node dials each peer. `control`, `sync`, `request` and `snapshot` go out on the connection that a node dialled; `ack`,
- *   `reply` and `snapshotAck` go back on the newest connection that it accepted from that peer.
- * - A cut link loses nothing at first: what is under way waits, and arrives when the link heals. When it does not heal in time the
- *   connection breaks, and what waited is gone. A broken connection never comes back; a new one is dialled.
- * - Of what was under way when a connection broke, the acceptor may still read a prefix of each lane until it accepts the next
- *   connection of that dialer; the dialer reads nothing after its onDown.
- * - A process that dies closes its connections at once (its kernel says so) or, when its machine died, in silence.
- * - A harsh network, a matter of the seed, does to Raft's own messages what no transport does: it loses, repeats and reorders them,
- *   and lets them come after their connection broke. Raft must bear that; the promise above holds for requests and replies.
+ * Like the real transport, it models two connections per pair of nodes, each with several streams:
+ * - Each node dials each peer. `control`, `sync`, `request` and `snapshot` use the dialed connection. `ack`,
+ *   `reply` and `snapshotAck` use the newest connection accepted from that peer.
+ * - A blocked link initially loses nothing: messages wait, and arrive when the link heals. If it does not
+ *   heal in time, the connection breaks and the messages are lost. A new connection is then dialed.
+ * - After a connection breaks, the acceptor may still receive a prefix of each stream until it accepts the
+ *   dialer's next connection. The dialer receives nothing after `onDown`.
+ * - When a process dies, its connections close immediately. When a machine loses power, they go silent.
+ * - For some seeds the network is unreliable for Raft messages, beyond what a real transport does. It drops,
+ *   duplicates and reorders them, and delivers them after their connection broke. Requests and replies keep
+ *   the guarantees above.
  */
 import { crc32c } from '@node-rs/crc32';
 import {
@@ -23,48 +25,50 @@ import {
 } from '../../src/rpc/transport/transport.js';
 import type { Random } from '../../src/runtime/random.js';
 import type { Owner, Scheduler } from './scheduler.js';
-import { Connection, LANE_CODES } from './sim-connection.js';
+import { Connection, STREAM_CODES } from './sim-connection.js';
 
-/** What may come in any order, more than once, or not at all. */
-const RAFT_LANES: ReadonlySet<StreamKind> = new Set(['control', 'sync', 'ack']);
+/** Streams whose messages may be reordered, duplicated or dropped. */
+const RAFT_STREAMS: ReadonlySet<StreamKind> = new Set(['control', 'sync', 'ack']);
 
 export interface NetworkSettings {
-  /** One way; drawn anew for each message. */
+  /** Range of the one-way delay. Each message gets a random delay. */
   readonly delayUsMin: number;
   readonly delayUsMax: number;
-  /** One message in so many takes up to `slowUsMax`; 0: none. */
+  /** One in this many messages takes up to `slowUsMax`. 0 disables slow messages. */
   readonly slowEvery: number;
   readonly slowUsMax: number;
   readonly reconnectUsMax: number;
-  /** A cut link breaks its connections after at most so long. */
+  /** Maximum time until a blocked link breaks its connections. */
   readonly keepaliveUsMax: number;
-  /** Unsent bytes of one lane. */
-  readonly laneBytesMax: number;
-  readonly harsh: HarshSettings | undefined;
+  /** Maximum unsent bytes per stream. */
+  readonly streamBytesMax: number;
+  readonly unreliable: UnreliableSettings | undefined;
 }
 
-/** What befalls Raft's messages; each number: one in so many, 0 none. */
-export interface HarshSettings {
+/**
+ * Faults for Raft messages. Each `...Every` field affects one in that many messages; 0 disables the fault.
+ */
+export interface UnreliableSettings {
   readonly lostEvery: number;
   readonly repeatedEvery: number;
   readonly strayEvery: number;
-  /** How late a stray message comes. */
+  /** Maximum extra delay of a reordered message. */
   readonly strayUsMax: number;
 }
 
 export interface NetworkTap {
-  sent(from: NodeId, to: NodeId, lane: StreamKind, message: Buffer): void;
+  sent(from: NodeId, to: NodeId, stream: StreamKind, message: Buffer): void;
   counted(what: string): void;
-  /** Called before the effect: true when the sender died of it. */
+  /** Called before a send. Returns true if the sender crashed at this point. */
   effect(from: Owner): boolean;
 }
 
 export class SimNetwork {
   private readonly listening = new Map<NodeId, SimTransport>();
-  /** Cut directions, `from * 1000 + to` -> number of the cut. */
-  private readonly cuts = new Map<number, number>();
-  private cutNumber = 0;
-  private isKind = false;
+  /** Blocked directed links. Maps `from * 1000 + to` to a number that identifies the blockage. */
+  private readonly blockedLinks = new Map<number, number>();
+  private blockNumber = 0;
+  private isHealed = false;
   private readonly connections = new Set<Connection>();
 
   constructor(
@@ -74,14 +78,14 @@ export class SimNetwork {
     readonly tap: NetworkTap,
   ) {}
 
-  /** A process with this identity has come to life. */
+  /** Registers a newly started process and returns its transport. */
   listen(nodeId: NodeId, owner: Owner): SimTransport {
     const transport = new SimTransport(this, nodeId, owner);
     this.listening.set(nodeId, transport);
     return transport;
   }
 
-  /** The process is gone; `silent`: its peers must find out by themselves. */
+  /** Removes a dead process. If `silent` is true, its peers only find out through a keepalive timeout. */
   died(transport: SimTransport, silent: boolean): void {
     if (this.listening.get(transport.nodeId) === transport) this.listening.delete(transport.nodeId);
     for (const connection of [...this.connections]) {
@@ -91,27 +95,27 @@ export class SimNetwork {
     }
   }
 
-  isCut(from: NodeId, to: NodeId): boolean {
-    return this.cuts.has(from * 1000 + to);
+  isBlocked(from: NodeId, to: NodeId): boolean {
+    return this.blockedLinks.has(from * 1000 + to);
   }
 
-  /** One direction carries nothing any more. */
-  cut(from: NodeId, to: NodeId): void {
-    if (this.isCut(from, to)) return;
+  /** Blocks one direction. Its connections break unless it heals in time. */
+  partition(from: NodeId, to: NodeId): void {
+    if (this.isBlocked(from, to)) return;
     const number = this.hold(from, to);
     for (const connection of this.connections) {
       if (!connection.uses(from, to)) continue;
-      this.breakLater(connection, () => this.cuts.get(from * 1000 + to) === number);
+      this.breakLater(connection, () => this.blockedLinks.get(from * 1000 + to) === number);
     }
   }
 
-  /** One direction carries nothing for now: all that was sent comes when it heals. */
+  /** Blocks one direction without breaking connections. All messages arrive when it heals. */
   clog(from: NodeId, to: NodeId): void {
-    if (!this.isCut(from, to)) this.hold(from, to);
+    if (!this.isBlocked(from, to)) this.hold(from, to);
   }
 
-  /** A process says nothing for so long, not even that it lives: connections whose keep-alive is shorter break. */
-  hushed(nodeId: NodeId, forUs: number): void {
+  /** Makes a process miss its keepalives for `forUs`. Connections with a shorter keepalive timeout break. */
+  silence(nodeId: NodeId, forUs: number): void {
     const transport = this.listening.get(nodeId);
     if (transport === undefined) return;
     const untilUs = this.scheduler.nowUs + forUs;
@@ -122,8 +126,8 @@ export class SimNetwork {
   }
 
   private hold(from: NodeId, to: NodeId): number {
-    const number = ++this.cutNumber;
-    this.cuts.set(from * 1000 + to, number);
+    const number = ++this.blockNumber;
+    this.blockedLinks.set(from * 1000 + to, number);
     return number;
   }
 
@@ -135,17 +139,17 @@ export class SimNetwork {
   }
 
   heal(from: NodeId, to: NodeId): void {
-    if (!this.cuts.delete(from * 1000 + to)) return;
+    if (!this.blockedLinks.delete(from * 1000 + to)) return;
     for (const connection of this.connections) connection.resume(from, to);
   }
 
-  /** All links carry again, and lanes are as wide as they need be. */
+  /** Heals all links, and disables stream limits, slow messages and unreliable delivery. */
   healAll(): void {
-    this.isKind = true;
-    for (const link of [...this.cuts.keys()]) this.heal(Math.floor(link / 1000), link % 1000);
+    this.isHealed = true;
+    for (const link of [...this.blockedLinks.keys()]) this.heal(Math.floor(link / 1000), link % 1000);
   }
 
-  /** A reset out of the blue: both connections of a pair, or one. */
+  /** Resets the connections that `dialer` has opened to `acceptor`. */
   reset(dialer: NodeId, acceptor: NodeId): void {
     for (const connection of [...this.connections]) {
       if (connection.dialer.nodeId === dialer && connection.acceptor.nodeId === acceptor)
@@ -153,11 +157,14 @@ export class SimNetwork {
     }
   }
 
-  /** How often, and how much later than others, a message of this lane arrives; undefined: once, in its turn. */
-  strayDelaysUs(lane: StreamKind): readonly number[] | undefined {
-    const { harsh } = this.settings;
-    if (harsh === undefined || this.isKind || !RAFT_LANES.has(lane)) return undefined;
-    const { lostEvery, repeatedEvery, strayEvery, strayUsMax } = harsh;
+  /**
+   * Returns one delay for each out-of-order delivery of a message (none if it is dropped), or undefined for
+   * normal delivery.
+   */
+  strayDelaysUs(stream: StreamKind): readonly number[] | undefined {
+    const { unreliable } = this.settings;
+    if (unreliable === undefined || this.isHealed || !RAFT_STREAMS.has(stream)) return undefined;
+    const { lostEvery, repeatedEvery, strayEvery, strayUsMax } = unreliable;
     const chance = (every: number): boolean => every > 0 && this.random.below(every) === 0;
     if (chance(lostEvery)) return this.strays('message lost', 0, 0);
     if (chance(repeatedEvery)) return this.strays('message repeated', 2, strayUsMax);
@@ -169,18 +176,18 @@ export class SimNetwork {
     return Array.from({ length: count }, () => this.delayUs() + this.random.below(lateUsMax));
   }
 
-  laneFull(): false {
-    this.tap.counted('lane full');
+  streamFull(): false {
+    this.tap.counted('stream full');
     return false;
   }
 
-  get laneBytesMax(): number {
-    return this.isKind ? Number.POSITIVE_INFINITY : this.settings.laneBytesMax;
+  get streamBytesMax(): number {
+    return this.isHealed ? Number.POSITIVE_INFINITY : this.settings.streamBytesMax;
   }
 
   delayUs(): number {
     const { delayUsMin, delayUsMax, slowEvery, slowUsMax } = this.settings;
-    const slow = slowEvery > 0 && !this.isKind && this.random.below(slowEvery) === 0;
+    const slow = slowEvery > 0 && !this.isHealed && this.random.below(slowEvery) === 0;
     return delayUsMin + this.random.below((slow ? slowUsMax : delayUsMax) - delayUsMin + 1);
   }
 
@@ -189,13 +196,13 @@ export class SimNetwork {
       if (!dialer.wants(to, attempt)) return;
       const acceptor = this.listening.get(to);
       const reachable =
-        acceptor !== undefined && !this.isCut(dialer.nodeId, to) && !this.isCut(to, dialer.nodeId);
+        acceptor !== undefined && !this.isBlocked(dialer.nodeId, to) && !this.isBlocked(to, dialer.nodeId);
       if (!reachable || this.random.below(16) === 0) return dialer.dialAgain(to, attempt);
       this.accept(dialer, acceptor, attempt);
     });
   }
 
-  /** The acceptor may be paused, or die before it answers: then the dialer tries again. */
+  /** The acceptor may be paused or may die before it responds. The dialer then retries. */
   private accept(dialer: SimTransport, acceptor: SimTransport, attempt: object): void {
     let replied = false;
     let late = false;
@@ -230,13 +237,13 @@ export class SimNetwork {
   }
 }
 
-/** One process's end of it. */
+/** The transport of one process. */
 export class SimTransport implements PeerTransport {
   handlers: TransportHandlers = { onMessage: () => {}, onUp: () => {}, onDown: () => {} };
-  /** Newest connection of each peer that dialled us. */
+  /** The newest connection accepted from each peer. */
   readonly accepted = new Map<NodeId, Connection>();
-  private readonly dialled = new Map<NodeId, Connection>();
-  /** Peers to keep connections with, and the standing attempt for each. */
+  private readonly dialed = new Map<NodeId, Connection>();
+  /** The peers to stay connected to, each with a token that identifies the current attempt. */
   private attempts = new Map<NodeId, object>();
 
   constructor(
@@ -245,17 +252,17 @@ export class SimTransport implements PeerTransport {
     readonly owner: Owner,
   ) {}
 
-  send(to: NodeId, lane: StreamKind, message: Buffer): boolean {
+  send(to: NodeId, stream: StreamKind, message: Buffer): boolean {
     if (!this.owner.alive || this.network.tap.effect(this.owner)) return false;
-    const connection = isResponseStream(lane) ? this.accepted.get(to) : this.dialled.get(to);
+    const connection = isResponseStream(stream) ? this.accepted.get(to) : this.dialed.get(to);
     if (connection === undefined || connection.broken) return false;
-    this.network.scheduler.trace.fold(LANE_CODES[lane] + message.length * 8);
+    this.network.scheduler.trace.fold(STREAM_CODES[stream] + message.length * 8);
     this.network.scheduler.trace.fold(crc32c(message));
-    this.network.tap.sent(this.nodeId, to, lane, message);
-    return connection.send(lane, message);
+    this.network.tap.sent(this.nodeId, to, stream, message);
+    return connection.send(stream, message);
   }
 
-  /** This network takes all at once. */
+  /** Always 0, because the simulated network accepts messages immediately. */
   unsentBytes(): number {
     return 0;
   }
@@ -287,21 +294,21 @@ export class SimTransport implements PeerTransport {
   }
 
   connected(to: NodeId, connection: Connection): void {
-    this.dialled.set(to, connection);
+    this.dialed.set(to, connection);
     this.handlers.onUp(to);
   }
 
   disconnected(from: NodeId, connection: Connection): void {
-    if (this.dialled.get(from) !== connection) return;
-    this.dialled.delete(from);
+    if (this.dialed.get(from) !== connection) return;
+    this.dialed.delete(from);
     const attempt = this.attempts.get(from);
     if (attempt !== undefined) this.dialAgain(from, attempt);
     this.handlers.onDown(from);
   }
 
   private drop(nodeId: NodeId): void {
-    const connection = this.dialled.get(nodeId);
-    this.dialled.delete(nodeId);
+    const connection = this.dialed.get(nodeId);
+    this.dialed.delete(nodeId);
     if (connection === undefined) return;
     this.network.break(connection);
     this.handlers.onDown(nodeId);

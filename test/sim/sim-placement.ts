@@ -1,8 +1,10 @@
 /**
- * PM in the simulated world: the real manager and leadership on the simulated metadata store, and the nodes' way to it.
+ * PM in the simulator: the real manager and leader election on a simulated metadata store, and the nodes'
+ * client for it.
  *
- * What a session says crosses as the bytes of the real wire: only the stream under it is left out (test/pm and test/rpc examine it). What that
- * may do is here: answers come late or never, sessions end, PM dies and another life of it reads back what was committed.
+ * Session messages use the real wire encoding. Only the gRPC stream is replaced; test/pm and test/rpc cover
+ * it. The simulated stream delays and drops replies and ends sessions. PM can crash and restart from the
+ * committed metadata.
  */
 
 import type { Activity } from '../../src/cluster/activity.js';
@@ -37,7 +39,7 @@ import { decodeTopology, type NodeAddress } from '../../src/rpc/placement/topolo
 import type { Log } from '../../src/runtime/env.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import type { Scheduler } from './scheduler.js';
-import { type MachineClock, ProcessLife } from './sim-env.js';
+import { type MachineClock, SimProcess } from './sim-env.js';
 import { SimMetadata } from './sim-metadata-store.js';
 
 export interface PlacementSettings {
@@ -46,9 +48,9 @@ export interface PlacementSettings {
   readonly slots: number;
   readonly replicas: number;
   readonly balanceLeaders: boolean;
-  /** PM splits and merges slots by itself. */
-  readonly growth?: AutoSplitLimits | undefined;
-  /** The manager lives in the nodes (carried-placement.ts). */
+  /** Enables automatic splits and merges. */
+  readonly autoSplit?: AutoSplitLimits | undefined;
+  /** Runs PM inside the nodes (`built-in-placement.ts`). */
   readonly isCarried?: boolean;
 }
 
@@ -59,8 +61,8 @@ const REPLY_TIMEOUT_MS = 1000;
 const PM_OWNER = 900;
 const STORE_OWNER = 999_999;
 
-export interface PmLife {
-  readonly life: ProcessLife;
+export interface PmProcess {
+  readonly proc: SimProcess;
   readonly address: string;
   readonly manager: Manager;
   readonly leadership: Leadership;
@@ -68,14 +70,14 @@ export interface PmLife {
 }
 
 export class SimPlacement {
-  /** The messages that sessions have in common. */
+  /** Topology messages that are shared between sessions. */
   readonly messages = new TopologyMessages();
-  /** A message of a session leaves for its node, or for PM. */
+  /** Called when a session message is sent to a node or to PM. */
   onMessage: (nodeId: number, to: 'node' | 'pm', bytes: number) => void = () => {};
   readonly metadata: SimMetadata;
-  private current: PmLife | undefined;
-  private lives = 0;
-  private readonly clock: MachineClock = { rate: 1, wallOffsetMs: 0, sleeps: [] };
+  private current: PmProcess | undefined;
+  private startCount = 0;
+  private readonly clock: MachineClock = { rate: 1, wallOffsetMs: 0, suspensions: [] };
   private readonly rng: Random;
 
   constructor(
@@ -86,63 +88,69 @@ export class SimPlacement {
   ) {
     this.rng = seededRandom(seed, 0xde1a);
     const random = seededRandom(seed, 0x57043);
-    this.metadata = new SimMetadata(new ProcessLife(scheduler, STORE_OWNER, this.clock, random, log));
+    this.metadata = new SimMetadata(new SimProcess(scheduler, STORE_OWNER, this.clock, random, log));
   }
 
-  get pm(): PmLife | undefined {
+  get pm(): PmProcess | undefined {
     return this.current;
   }
 
-  /** What every node should know. */
+  /** PM's current topology. */
   get topology(): Topology | undefined {
     return this.current?.manager.topology;
   }
 
   start(): void {
-    this.lives++;
-    const random = seededRandom(this.seed, 0x9a11, this.lives);
-    const life = new ProcessLife(this.scheduler, PM_OWNER * 1000 + this.lives, this.clock, random, this.log);
-    const store = this.metadata.connect(life);
-    const own = this.newLife(life, store, 'pm-1:9300');
+    this.startCount++;
+    const random = seededRandom(this.seed, 0x9a11, this.startCount);
+    const proc = new SimProcess(
+      this.scheduler,
+      PM_OWNER * 1000 + this.startCount,
+      this.clock,
+      random,
+      this.log,
+    );
+    const store = this.metadata.connect(proc);
+    const own = this.createPm(proc, store, 'pm-1:9300');
     this.current = { ...own, disconnect: () => this.metadata.disconnect(store) };
   }
 
-  protected newLife(
-    life: ProcessLife,
+  protected createPm(
+    proc: SimProcess,
     store: MetadataStore,
     address: string,
     more: Partial<ManagerOptions> = {},
-  ): PmLife {
+  ): PmProcess {
     const joined: { leadership?: Leadership } = {};
     const { by, slots, replicas } = this.settings;
     const manager = new Manager({
       store,
-      env: life,
+      env: proc,
       fence: () => joined.leadership?.fence(),
       hashPassword: async (password) => `hashed:${password}`,
       verifyPassword: async (password, hash) => hash === `hashed:${password}`,
       bootstrapNodes: this.settings.nodes,
       defaultTable: { slots, replicas, ...(by && { by }) },
       balanceLeaders: this.settings.balanceLeaders,
-      ...(this.settings.growth && { autoSplitLimits: this.settings.growth }),
+      ...(this.settings.autoSplit && { autoSplitLimits: this.settings.autoSplit }),
       ...more,
     });
     const initialize = (): Promise<void> => manager.initialize();
     const onChange = (): void => {
       if (leadership.otherLeader !== undefined) manager.nodeRegistry.endAllSessions('another one leads');
     };
-    const leadership = new Leadership({ store, env: life, address, initialize, onChange });
+    const leadership = new Leadership({ store, env: proc, address, initialize, onChange });
     joined.leadership = leadership;
-    return { life, address, manager, leadership, disconnect: () => {} };
+    return { proc, address, manager, leadership, disconnect: () => {} };
   }
 
-  /** The PM that a node reaches when it asks for one. */
-  offered(_life: ProcessLife): PmLife | undefined {
+  /** Returns the PM that a node reaches when it connects. */
+  reachablePm(_proc: SimProcess): PmProcess | undefined {
     return this.pm;
   }
 
-  /** Whether nothing gets through between a node and a PM. */
-  isCut(_nodeId: number, _pm: PmLife): boolean {
+  /** Returns true if a node and a PM cannot reach each other. */
+  isPartitioned(_nodeId: number, _pm: PmProcess): boolean {
     return false;
   }
 
@@ -155,7 +163,7 @@ export class SimPlacement {
     if (pm === undefined) return;
     this.current = undefined;
     for (const session of pm.manager.nodeRegistry.sessions()) session.end('PM died');
-    pm.life.kill();
+    pm.proc.kill();
     pm.disconnect();
   }
 
@@ -164,17 +172,20 @@ export class SimPlacement {
   }
 }
 
-/** A node's end. Each of its sessions is an object of its own, so that a late word of an old one is known as such. */
+/**
+ * A node's PM client. Each session is a separate object, so that late messages of an old session can be
+ * ignored.
+ */
 export class SimPlacementClient implements PlacementClient {
   private handlers: PlacementHandlers | undefined;
   private session: Session | undefined;
   private closed = false;
-  /** The number of the attempt under way. */
+  /** Number of the current connection attempt. */
   private attempt = 0;
 
   constructor(
     private readonly placement: SimPlacement,
-    private readonly life: ProcessLife,
+    private readonly proc: SimProcess,
     private readonly options: {
       readonly name: string;
       readonly zone?: string;
@@ -207,13 +218,13 @@ export class SimPlacementClient implements PlacementClient {
     return { epoch: state.cluster.epoch, isDone };
   }
 
-  /** PM may die before it answers. */
-  private call<Reply>(ask: (pm: PmLife) => Promise<Reply>): Promise<Reply> {
+  /** Calls PM with a timeout, because PM may die before it replies. */
+  private call<Reply>(request: (pm: PmProcess) => Promise<Reply>): Promise<Reply> {
     const { session } = this;
     if (session === undefined) return Promise.reject(new Error('no session'));
     return new Promise((resolve, reject) => {
-      this.life.after(REPLY_TIMEOUT_MS, () => reject(new Error('no answer')));
-      session.toPm(() => void ask(session.pm).then(resolve, reject));
+      this.proc.after(REPLY_TIMEOUT_MS, () => reject(new Error('no answer')));
+      session.toPm(() => void request(session.pm).then(resolve, reject));
     });
   }
 
@@ -226,25 +237,25 @@ export class SimPlacementClient implements PlacementClient {
 
   private tryLater(delayMs: number): void {
     const attempt = ++this.attempt;
-    this.life.after(delayMs * (0.5 + this.life.random.float()), () => {
+    this.proc.after(delayMs * (0.5 + this.proc.random.float()), () => {
       if (this.closed || attempt !== this.attempt) return;
-      const pm = this.placement.offered(this.life);
-      if (pm === undefined || this.placement.isCut(this.identity?.nodeId ?? 0, pm))
+      const pm = this.placement.reachablePm(this.proc);
+      if (pm === undefined || this.placement.isPartitioned(this.identity?.nodeId ?? 0, pm))
         return this.tryLater(RETRY_MS);
-      this.life.after(REPLY_TIMEOUT_MS, () => {
+      this.proc.after(REPLY_TIMEOUT_MS, () => {
         if (attempt === this.attempt && this.session === undefined) this.tryLater(RETRY_MS);
       });
       this.register(pm, attempt);
     });
   }
 
-  private register(pm: PmLife, attempt: number): void {
+  private register(pm: PmProcess, attempt: number): void {
     const { scheduler } = this.placement;
     const { registrationKey } = this;
     const { name, zone = '', boot } = this.options;
     const address = { ...addressOf(name, this.placement.isCarried), zone };
     const known = { ...this.identity, ...(boot && { boot }) };
-    scheduler.after(this.placement.delayUs(), 'pm register', pm.life, () => {
+    scheduler.after(this.placement.delayUs(), 'pm register', pm.proc, () => {
       pm.manager.register({ registrationKey, address, ...known, featureLevel: FEATURE_LEVEL }).then(
         (identity) =>
           this.toNode(attempt, 'pm registered', () => void this.registered(pm, identity, attempt)),
@@ -253,18 +264,18 @@ export class SimPlacementClient implements PlacementClient {
     });
   }
 
-  private async registered(pm: PmLife, identity: Identity, attempt: number): Promise<void> {
+  private async registered(pm: PmProcess, identity: Identity, attempt: number): Promise<void> {
     if (this.identity === undefined) await this.handlers!.onRegistered(identity);
     this.identity = identity;
     if (this.closed || attempt !== this.attempt) return;
-    const session = new Session(this.placement, this.life, pm, identity.nodeId, {
-      topology: (topology) => this.took(session, topology),
+    const session = new Session(this.placement, this.proc, pm, identity.nodeId, {
+      topology: (topology) => this.onTopology(session, topology),
       transfers: (orders) => session === this.session && this.handlers!.onTransfers(orders),
       ended: (reason) => this.ended(session, reason),
     });
     this.session = session;
-    // A PM that dies with our first word unread ends no session that it knows of.
-    this.life.after(REPLY_TIMEOUT_MS, () => {
+    // If PM dies before it reads the first message, it never ends the session.
+    this.proc.after(REPLY_TIMEOUT_MS, () => {
       if (!session.up) this.ended(session, 'no answer');
     });
     session.toPm(() => {
@@ -278,7 +289,7 @@ export class SimPlacementClient implements PlacementClient {
     });
   }
 
-  private took(session: Session, topology: Topology): void {
+  private onTopology(session: Session, topology: Topology): void {
     if (this.closed || session !== this.session) return;
     this.handlers!.onTopology(topology);
     if (session.up) return;
@@ -294,7 +305,7 @@ export class SimPlacementClient implements PlacementClient {
   }
 
   private toNode(attempt: number, kind: string, run: () => void): void {
-    this.placement.scheduler.after(this.placement.delayUs(), kind, this.life, () => {
+    this.placement.scheduler.after(this.placement.delayUs(), kind, this.proc, () => {
       if (!this.closed && attempt === this.attempt) run();
     });
   }
@@ -314,29 +325,29 @@ interface SessionEvents {
 class Session implements NodeSession {
   up = false;
   private isOver = false;
-  /** Words in order, each way. */
+  /** FIFO queues of messages, one per direction. */
   private readonly forNode: (() => void)[] = [];
   private readonly forPm: (() => void)[] = [];
-  /** The newest topology, as PM has told it and as the node has made it of what it was told. */
-  private told: Topology | undefined;
-  private heard: Topology | undefined;
-  private readonly toldReplicas = new ReportDeltaEncoder();
-  private readonly heardReplicas = new ReportDeltaDecoder();
+  /** The last topology that PM sent. `received` is the node's reconstruction of it. */
+  private sentTopology: Topology | undefined;
+  private received: Topology | undefined;
+  private readonly deltaEncoder = new ReportDeltaEncoder();
+  private readonly deltaDecoder = new ReportDeltaDecoder();
 
   constructor(
     private readonly placement: SimPlacement,
-    private readonly life: ProcessLife,
-    readonly pm: PmLife,
+    private readonly proc: SimProcess,
+    readonly pm: PmProcess,
     readonly nodeId: number,
     private readonly events: SessionEvents,
   ) {}
 
   sendTopology(topology: Topology): void {
-    this.send(this.placement.messages.messageFor(this.told, topology));
-    this.told = topology;
+    this.send(this.placement.messages.messageFor(this.sentTopology, topology));
+    this.sentTopology = topology;
   }
 
-  /** Words for people. */
+  /** Notices are only meant for operators, so they are ignored. */
   sendNotice(): void {}
 
   sendTransfers(orders: readonly TransferOrder[]): void {
@@ -345,29 +356,29 @@ class Session implements NodeSession {
 
   report(report: NodeReport, activity: Activity | undefined): void {
     const message: SessionRequest = {
-      report: encodeReport(this.toldReplicas.computeDelta(report), activity),
+      report: encodeReport(this.deltaEncoder.computeDelta(report), activity),
     };
     const bytes = WIRE.requestSerialize(message);
     this.placement.onMessage(this.nodeId, 'pm', bytes.length);
     this.toPm(() => {
       const { manager } = this.pm;
-      const { report: heard } = WIRE.requestDeserialize(bytes) as SessionRequest;
-      manager.report(this.heardReplicas.applyDelta(decodeReport(heard!)));
-      if (heard!.activity) manager.nodeRegistry.noteLoads(this.nodeId, heard!.activity);
+      const { report: received } = WIRE.requestDeserialize(bytes) as SessionRequest;
+      manager.report(this.deltaDecoder.applyDelta(decodeReport(received!)));
+      if (received!.activity) manager.nodeRegistry.noteLoads(this.nodeId, received!.activity);
     });
   }
 
   private send(message: SessionResponse): void {
     const bytes = WIRE.responseSerialize(message);
     this.placement.onMessage(this.nodeId, 'node', bytes.length);
-    this.toNode(() => this.take(WIRE.responseDeserialize(bytes) as SessionResponse));
+    this.toNode(() => this.onResponse(WIRE.responseDeserialize(bytes) as SessionResponse));
   }
 
-  private take({ topology, change, transfers }: SessionResponse): void {
-    if (topology) this.heard = decodeTopology(topology);
-    else if (change) this.heard = applyTopologyChange(this.heard!, decodeTopologyChange(change));
+  private onResponse({ topology, change, transfers }: SessionResponse): void {
+    if (topology) this.received = decodeTopology(topology);
+    else if (change) this.received = applyTopologyChange(this.received!, decodeTopologyChange(change));
     if (transfers) this.events.transfers(transfers.orders);
-    else this.events.topology(this.heard!);
+    else this.events.topology(this.received!);
   }
 
   end(reason: string): void {
@@ -377,20 +388,20 @@ class Session implements NodeSession {
   toPm(run: () => void): void {
     if (this.isBroken()) return;
     this.forPm.push(run);
-    this.placement.scheduler.after(this.placement.delayUs(), 'pm word', this.pm.life, () =>
+    this.placement.scheduler.after(this.placement.delayUs(), 'pm word', this.pm.proc, () =>
       this.forPm.shift()!(),
     );
   }
 
-  /** A stream that loses a word is over, for both ends. */
+  /** Ends the session on both sides if a message cannot be delivered. */
   private isBroken(): boolean {
-    if (!this.isOver && !this.placement.isCut(this.nodeId, this.pm)) return false;
+    if (!this.isOver && !this.placement.isPartitioned(this.nodeId, this.pm)) return false;
     if (!this.isOver) {
       this.isOver = true;
       const { scheduler } = this.placement;
       const delayUs = this.placement.delayUs();
-      scheduler.after(delayUs, 'pm stream broken', this.pm.life, () => this.pm.manager.closeSession(this));
-      scheduler.after(delayUs, 'node stream broken', this.life, () => this.events.ended('it is cut'));
+      scheduler.after(delayUs, 'pm stream broken', this.pm.proc, () => this.pm.manager.closeSession(this));
+      scheduler.after(delayUs, 'node stream broken', this.proc, () => this.events.ended('it is cut'));
     }
     return true;
   }
@@ -398,7 +409,7 @@ class Session implements NodeSession {
   private toNode(run: () => void): void {
     if (this.isBroken()) return;
     this.forNode.push(run);
-    this.placement.scheduler.after(this.placement.delayUs(), 'node word', this.life, () =>
+    this.placement.scheduler.after(this.placement.delayUs(), 'node word', this.proc, () =>
       this.forNode.shift()!(),
     );
   }

@@ -1,28 +1,30 @@
 /**
- * One seed, one run: the world comes up, clients work while faults strike, then everything heals and must be found in order.
+ * Runs one seed of the deterministic simulator: starts a cluster, runs clients while faults are injected,
+ * heals the cluster, and verifies it.
  *
- * The end asks for liveness (every slot led, every read answered, within bounded virtual time), for the clients' verdict
- * (checks/judge.ts), for equal replicas (checks/dumps.ts), and for all of that once more after a power cut of every machine.
+ * The final verification checks liveness (every slot gets a leader and every read succeeds within a limit of
+ * virtual time), the client history (`checks/history-checker.ts`) and replica equality (`checks/dumps.ts`).
+ * It repeats the reads and the comparison after a power failure of all machines.
  */
 
 import type { TableInfo } from '../../src/cluster/topology.js';
 import { intervalOf, isByRange, slotOfKey } from '../../src/slot/model/table-layout.js';
-import { nextChanceUs } from './activity.js';
+import { nextSendTimeUs } from './activity.js';
+import { areOperationsDone } from './admin-operations.js';
 import { ASYNC_TABLE, AsyncWorkload } from './async-workload.js';
-import { startCensus } from './census.js';
 import { compareReplicas } from './checks/dumps.js';
-import { judge } from './checks/judge.js';
-import { unrest } from './checks/rest.js';
+import { checkHistory } from './checks/history-checker.js';
+import { pendingWork } from './checks/pending-work.js';
 import type { FaultKind, PlannedFault } from './fault-plan.js';
-import { isOver } from './moves.js';
-import { probe } from './probes.js';
+import { startKeyCountClients } from './key-count-workload.js';
+import { setProbeListener } from './probes.js';
 import { QueueWorkload } from './queue-workload.js';
-import { scanMeets } from './scan-all.js';
-import { type ClientSettings, type Next, SimClient } from './sim-clients.js';
-import { type Form, type Scenario, scenarioOf, verifySettings } from './swarm.js';
-import { judgeUnits, startUnits } from './unit-clients.js';
-import { type Command, foundIn, Workload } from './workload.js';
-import { World, type WorldOptions } from './world.js';
+import { assertScanFinds } from './scan-all.js';
+import { type Form, generateScenario, type Scenario, verifySettings } from './scenario.js';
+import { type ClientSettings, type NextAction, SimClient } from './sim-client.js';
+import { SimCluster, type SimClusterOptions } from './sim-cluster.js';
+import { checkTxns, startTxnClients } from './txn-clients.js';
+import { type Command, parseReadResult, Workload } from './workload.js';
 
 export interface RunResult {
   readonly traceHash: string;
@@ -30,9 +32,9 @@ export interface RunResult {
   readonly virtualMs: number;
   readonly counters: ReadonlyMap<string, number>;
   readonly undecided: number;
-  /** Commands answered with what was asked for. */
+  /** Number of commands that succeeded. */
   readonly answered: number;
-  /** Faults that struck, each in words. */
+  /** A description of each injected fault. */
   readonly faults: readonly string[];
 }
 
@@ -40,9 +42,9 @@ export class RunFailure extends Error {
   override readonly name = 'RunFailure';
   constructor(
     message: string,
-    /** Where the world stood. */
+    /** The state of the cluster at the time of the failure. */
     readonly report: string,
-    /** Faults that struck, each in words. */
+    /** A description of each injected fault. */
     readonly faults: readonly string[],
     cause: unknown,
   ) {
@@ -51,51 +53,57 @@ export class RunFailure extends Error {
 }
 
 const HEAL_MS_MAX = 30_000;
-/** The longest timeout of a blocking command, plus the longest request timeout for a request that was lost before the faults ended. */
+/**
+ * The longest timeout of a blocking command, plus the longest request timeout for a request that was lost
+ * before the faults ended.
+ */
 const BLOCKED_MS_MAX = 2000 + 5500;
-const REST_MS_MAX = 10_000;
+const IDLE_MS_MAX = 10_000;
 const READ_ATTEMPTS_MAX = 20;
 const FINAL_CLIENT: ClientSettings = { pipeline: 16, thinkUsMax: 2000 };
-const ONE_BY_ONE: ClientSettings = { pipeline: 1, thinkUsMax: 20_000 };
+const UNPIPELINED: ClientSettings = { pipeline: 1, thinkUsMax: 20_000 };
 const WAITERS = 5;
 const COUNTED_KEYS = 40;
-/** Less than a client's patience. */
-const WAITED_S = 7;
+/** Shorter than a client's reply timeout. */
+const BLOCK_SECONDS = 7;
 const PUSHER: ClientSettings = { pipeline: 2, thinkUsMax: 150_000 };
-/** After the healing clients make so many commands for each answer that is still missing, at most. */
+/** After healing, clients may send up to this many extra commands for each reply that is still required. */
 const EXTRA_COMMANDS = 10;
 
-/** A run made smaller than its seed would have it: what is not named is as the seed says. */
+/** Options of a run. Anything that is not set is derived from the seed. */
 export interface RunOptions {
   readonly form?: Form;
-  readonly say?: (line: string) => void;
-  /** Numbers of the faults that strike. */
+  readonly logLine?: (line: string) => void;
+  /** Numbers of the faults to inject. */
   readonly faults?: readonly number[];
-  /** Numbers of the clients, from 1. */
+  /** Numbers of the clients to run, starting at 1. */
   readonly clients?: readonly number[];
   readonly commands?: number;
   readonly turnEach?: boolean;
-  /** Of the table. */
+  /** Uses a range-partitioned table. */
   readonly by?: 'range';
-  /** The nodes carry the placement manager. */
+  /** Uses the built-in PM. */
   readonly isCarried?: boolean;
-  /** Every second fault is a change of members, so that nodes leave a group and come back to it. */
+  /** Makes every second fault a membership change, so that nodes leave groups and rejoin them. */
   readonly changesMembers?: boolean;
   /** Two of three faults misroute requests, or split or merge slots. The table starts with four slots. */
   readonly misroutes?: boolean;
-  /** No random run, but a table that grows under load (growth-world.ts). */
+  /** Runs the auto-split scenario (`auto-split-scenario.ts`) instead of a random run. */
   readonly isGrowing?: boolean;
 }
 
 export function simulate(seed: number, options: RunOptions = {}): Promise<RunResult> {
-  const { say, turnEach } = options;
-  const drawn = scenarioOf(seed, options.form);
-  const scenario = restricted({ ...drawn, node: { ...drawn.node, verify: verifySettings(seed) } }, options);
-  const world = { seed, scenario, ...(say && { say }), ...(turnEach && { turnEach }) };
-  return runWorld(world, (own) => randomRun(own, options));
+  const { logLine, turnEach } = options;
+  const generated = generateScenario(seed, options.form);
+  const scenario = applyOptions(
+    { ...generated, node: { ...generated.node, verify: verifySettings(seed) } },
+    options,
+  );
+  const clusterOptions = { seed, scenario, ...(logLine && { logLine }), ...(turnEach && { turnEach }) };
+  return runSimulation(clusterOptions, (own) => randomRun(own, options));
 }
 
-function restricted(scenario: Scenario, options: RunOptions): Scenario {
+function applyOptions(scenario: Scenario, options: RunOptions): Scenario {
   const { by, isCarried, misroutes, faults, commands } = options;
   const planned = scenario.faults.map((fault) => ({ ...fault, kind: faultKind(fault, options) }));
   return {
@@ -104,7 +112,7 @@ function restricted(scenario: Scenario, options: RunOptions): Scenario {
     ...(isCarried && { isCarried }),
     ...(misroutes && { slots: 4 }),
     faults: planned.filter(({ number }) => faults?.includes(number) ?? true),
-    // Smaller than it is, nothing is owed.
+    // A shrunk run has no minimum number of replies.
     ...(commands !== undefined && { commands, repliesMin: 0 }),
   };
 }
@@ -114,20 +122,23 @@ function faultKind({ number, kind }: PlannedFault, { changesMembers, misroutes }
   return misroutes ? ([kind, 'misroute', 'slots'] as const)[number % 3]! : kind;
 }
 
-/** Runs `story` in a world of its own, guarded: whatever goes wrong anywhere comes out as a RunFailure. */
-export async function runWorld(
-  options: WorldOptions,
-  scenario: (world: World) => Promise<number>,
+/**
+ * Runs `scenario` in a new simulated cluster. Any error, including an unhandled rejection, is thrown as a
+ * `RunFailure`.
+ */
+export async function runSimulation(
+  options: SimClusterOptions,
+  scenario: (sim: SimCluster) => Promise<number>,
 ): Promise<RunResult> {
-  const world = new World(options);
-  probe(world);
-  const rejected = (reason: unknown): void => world.scheduler.fail(reason);
+  const sim = new SimCluster(options);
+  setProbeListener(sim);
+  const rejected = (reason: unknown): void => sim.scheduler.fail(reason);
   process.on('unhandledRejection', rejected);
   try {
-    const undecided = await scenario(world);
-    const { scheduler, counters } = world;
+    const undecided = await scenario(sim);
+    const { scheduler, counters } = sim;
     const { eventsRun: events, nowMs: virtualMs, trace } = scheduler;
-    const { replied, faults } = world;
+    const { replied, faults } = sim;
     return {
       traceHash: trace.hash,
       events,
@@ -135,188 +146,198 @@ export async function runWorld(
       counters,
       undecided,
       answered: replied,
-      faults: faults.scenario,
+      faults: faults.transcript,
     };
   } catch (cause) {
     const error = cause instanceof Error ? cause : new Error(String(cause));
-    const report = [
-      `at ${world.scheduler.nowMs} ms`,
-      world.describe(),
-      ...world.scheduler.trace.lastEvents(),
-    ].join('\n');
-    throw new RunFailure(error.message, report, world.faults.scenario, error);
+    const report = [`at ${sim.scheduler.nowMs} ms`, sim.describe(), ...sim.scheduler.trace.lastEvents()].join(
+      '\n',
+    );
+    throw new RunFailure(error.message, report, sim.faults.transcript, error);
   } finally {
-    probe(undefined);
+    setProbeListener(undefined);
     process.off('unhandledRejection', rejected);
-    for (const machine of world.machines) machine.life?.kill();
+    for (const machine of sim.machines) machine.proc?.kill();
   }
 }
 
-async function randomRun(world: World, options: RunOptions): Promise<number> {
-  const { scenario, scheduler } = world;
-  const workload = newWorkload(world, scenario);
-  await world.start();
-  /** Once the world is healed: commands that may be made until enough are answered. */
+async function randomRun(sim: SimCluster, options: RunOptions): Promise<number> {
+  const { scenario, scheduler } = sim;
+  const workload = newWorkload(sim, scenario);
+  await sim.start();
+  /**
+   * Set after healing: the total number of commands that clients may send to reach the required number of
+   * replies.
+   */
   let commandsMax: number | undefined;
   const counting = {
     keys: COUNTED_KEYS,
-    isAlone: false,
+    hasNoOtherKeys: false,
     client: { pipeline: 1, thinkUsMax: 100_000 },
-    goesOn: () => commandsMax === undefined,
+    shouldContinue: () => commandsMax === undefined,
   };
-  if (isCounted(world)) world.clients.push(...(await startCensus(world, counting)));
-  const bornUs = scheduler.nowUs;
-  const next = (session: string): Next => {
+  if (hasKeyCountClients(sim)) sim.clients.push(...(await startKeyCountClients(sim, counting)));
+  const startUs = scheduler.nowUs;
+  const next = (session: string): NextAction => {
     if (commandsMax !== undefined)
-      return mayAsk(world, workload, commandsMax) ? workload.next(session) : undefined;
-    const { made } = workload;
-    if (made >= scenario.commands) return { againAtUs: bornUs + scenario.lifeUs };
-    const atUs = nextChanceUs(scenario.bursts, scheduler.nowUs - bornUs, made) ?? scenario.lifeUs;
-    return bornUs + atUs > scheduler.nowUs ? { againAtUs: bornUs + atUs } : workload.next(session);
+      return maySend(sim, workload, commandsMax) ? workload.next(session) : undefined;
+    const { commandCount } = workload;
+    if (commandCount >= scenario.commands) return { againAtUs: startUs + scenario.runDurationUs };
+    const atUs =
+      nextSendTimeUs(scenario.bursts, scheduler.nowUs - startUs, commandCount) ?? scenario.runDurationUs;
+    return startUs + atUs > scheduler.nowUs ? { againAtUs: startUs + atUs } : workload.next(session);
   };
   scenario.clients.forEach((settings, i) => {
     if (options.clients?.includes(i + 1) === false) return;
     const machine = 1 + (i % scenario.machines);
-    world.clients.push(new SimClient(i + 1, machine, world, world.rng(100 + i), settings, next));
+    sim.clients.push(new SimClient(i + 1, machine, sim, sim.rng(100 + i), settings, next));
   });
-  const quick = newAsyncWorkload(world);
+  const asyncWorkload = newAsyncWorkload(sim);
   scenario.asyncTable?.clients.forEach((settings, i) => {
-    const ask = (): Next => {
+    const nextCommand = (): NextAction => {
       if (commandsMax !== undefined) return undefined;
-      const atUs = nextChanceUs(scenario.bursts, scheduler.nowUs - bornUs, quick.made) ?? scenario.lifeUs;
-      return bornUs + atUs > scheduler.nowUs ? { againAtUs: bornUs + atUs } : quick.next();
+      const atUs =
+        nextSendTimeUs(scenario.bursts, scheduler.nowUs - startUs, asyncWorkload.commandCount) ??
+        scenario.runDurationUs;
+      return startUs + atUs > scheduler.nowUs ? { againAtUs: startUs + atUs } : asyncWorkload.next();
     };
     const [number, machine] = [501 + i, 1 + ((i + 1) % scenario.machines)];
-    world.clients.push(new SimClient(number, machine, world, world.rng(number), settings, ask));
+    sim.clients.push(new SimClient(number, machine, sim, sim.rng(number), settings, nextCommand));
   });
-  const queues = newQueues(world, () => commandsMax === undefined);
-  const units = startUnits(world, bornUs, () => commandsMax === undefined);
-  for (const client of world.clients) client.start();
-  world.carried?.operate(world.rng(11), () => commandsMax !== undefined);
-  world.faults.start(scenario.faults);
-  await scheduler.runUntil(bornUs + scenario.lifeUs);
-  commandsMax = workload.made + EXTRA_COMMANDS * Math.max(0, scenario.repliesMin - world.replied);
-  await healed(world);
-  const waiters = world.clients.filter((client) => client.isBlocked);
-  await world.wait('blocked clients to get their replies', BLOCKED_MS_MAX, () =>
+  const queues = newQueues(sim, () => commandsMax === undefined);
+  const txnWorkload = startTxnClients(sim, startUs, () => commandsMax === undefined);
+  for (const client of sim.clients) client.start();
+  sim.builtInPm?.startOperator(sim.rng(11), () => commandsMax !== undefined);
+  sim.faults.start(scenario.faults);
+  await scheduler.runUntil(startUs + scenario.runDurationUs);
+  commandsMax = workload.commandCount + EXTRA_COMMANDS * Math.max(0, scenario.repliesMin - sim.replied);
+  await healAndConverge(sim);
+  const waiters = sim.clients.filter((client) => client.isBlocked);
+  await sim.wait('blocked clients to get their replies', BLOCKED_MS_MAX, () =>
     waiters.every((client) => !client.isBlocked),
   );
-  await world.wait('the clients to finish', HEAL_MS_MAX, () => world.clients.every((client) => client.ended));
-  await goesOn(world, workload);
-  await asyncGoesOn(world, quick);
-  await judgeUnits(world, units);
-  if (world.carried !== undefined) world.counted('operators served', world.carried.judge());
+  await sim.wait('the clients to finish', HEAL_MS_MAX, () => sim.clients.every((client) => client.ended));
+  await checkWritable(sim, workload);
+  await checkAsyncWritable(sim, asyncWorkload);
+  await checkTxns(sim, txnWorkload);
+  if (sim.builtInPm !== undefined)
+    sim.counted('operator requests acknowledged', sim.builtInPm.checkDecisions());
   if (queues !== undefined) {
-    await nothingIsLeft(world, queues);
-    await nobodyWaitsInVain(world, queues);
+    await drainQueues(sim, queues);
+    await checkBlockedClientsAreServed(sim, queues);
   }
-  return inOrder(world, workload);
+  return verifyFinalState(sim, workload);
 }
 
-/** In some worlds; not where somebody flushes. */
-function isCounted(world: World): boolean {
-  return !world.scenario.workload.flushes && world.rng(9).below(3) === 0;
+/** Enables the key count workload for some seeds, but never together with flushes. */
+function hasKeyCountClients(sim: SimCluster): boolean {
+  return !sim.scenario.workload.flushes && sim.rng(9).below(3) === 0;
 }
 
-function newAsyncWorkload(world: World): AsyncWorkload {
-  const settings = world.scenario.asyncTable ?? { slots: 0, replicas: 1, keys: 1, flushes: false };
-  return new AsyncWorkload(settings, world.rng(6), (words, fate) =>
-    world.oracles.cutWrites.settled(words, fate),
+function newAsyncWorkload(sim: SimCluster): AsyncWorkload {
+  const settings = sim.scenario.asyncTable ?? { slots: 0, replicas: 1, keys: 1, flushes: false };
+  return new AsyncWorkload(settings, sim.rng(6), (values, outcome) =>
+    sim.invariants.lostWrites.settled(values, outcome),
   );
 }
 
-/** Not where somebody flushes: nobody could tell what became of a word. */
-function newQueues(world: World, goesOn: () => boolean): QueueWorkload | undefined {
-  const { queues, workload, machines } = world.scenario;
+/**
+ * Starts the queue clients. They are skipped if the workload flushes, because lost values could not be
+ * detected.
+ */
+function newQueues(sim: SimCluster, shouldContinue: () => boolean): QueueWorkload | undefined {
+  const { queues, workload, machines } = sim.scenario;
   if (queues === undefined || workload.flushes) return undefined;
-  const words = new QueueWorkload(queues, world.rng(7));
+  const queueWorkload = new QueueWorkload(queues, sim.rng(7));
   const clients = queues.pushers + queues.waiters;
   for (let at = 0; at < clients; at++) {
-    const ask = at < queues.pushers ? () => words.push() : () => words.pop();
-    const settings = at < queues.pushers ? PUSHER : ONE_BY_ONE;
+    const nextCommand = at < queues.pushers ? () => queueWorkload.push() : () => queueWorkload.pop();
+    const settings = at < queues.pushers ? PUSHER : UNPIPELINED;
     const [number, machine] = [701 + at, 1 + (at % machines)];
-    const next = (): Next => (goesOn() ? ask() : undefined);
-    world.clients.push(new SimClient(number, machine, world, world.rng(number), settings, next));
+    const next = (): NextAction => (shouldContinue() ? nextCommand() : undefined);
+    sim.clients.push(new SimClient(number, machine, sim, sim.rng(number), settings, next));
   }
-  return words;
+  return queueWorkload;
 }
 
-/** Who waits for longer than anything may take gets a word as soon as there is one for him. */
-async function nobodyWaitsInVain(world: World, queues: QueueWorkload): Promise<void> {
-  const { machines } = world.scenario;
-  let heard = 0;
+/** Checks that blocked clients are served as soon as values are available, well before their timeout. */
+async function checkBlockedClientsAreServed(sim: SimCluster, queues: QueueWorkload): Promise<void> {
+  const { machines } = sim.scenario;
+  let served = 0;
   const waiters = Array.from({ length: WAITERS }, (_, at) => {
     let isServed = false;
-    const given = (): void => {
+    const onDelivered = (): void => {
       isServed = true;
-      heard++;
+      served++;
     };
-    // Again where it was refused, because the slot has too much to do.
-    const next = (): Next => (isServed ? undefined : queues.waitLong(WAITED_S, given));
-    return new SimClient(770 + at, 1 + (at % machines), world, world.rng(770 + at), ONE_BY_ONE, next);
+    // Retry if the slot is overloaded and rejects the command.
+    const next = (): NextAction => (isServed ? undefined : queues.waitLong(BLOCK_SECONDS, onDelivered));
+    return new SimClient(770 + at, 1 + (at % machines), sim, sim.rng(770 + at), UNPIPELINED, next);
   });
   for (const client of waiters) client.start();
-  const push = (): Next => (heard < WAITERS ? queues.push('queue') : undefined);
-  const pusher = new SimClient(780, 1, world, world.rng(780), ONE_BY_ONE, push);
+  const push = (): NextAction => (served < WAITERS ? queues.push('queue') : undefined);
+  const pusher = new SimClient(780, 1, sim, sim.rng(780), UNPIPELINED, push);
   pusher.start();
-  await world.wait('each waiting client to get a word', (WAITED_S * 1000) / 2, () => heard === WAITERS);
+  await sim.wait('each blocked client to get a value', (BLOCK_SECONDS * 1000) / 2, () => served === WAITERS);
 }
 
-/** Who asks gets what there is, until there is nothing. */
-async function nothingIsLeft(world: World, queues: QueueWorkload): Promise<void> {
+/** Pops until all queues are empty, and checks that no value was lost. */
+async function drainQueues(sim: SimCluster, queues: QueueWorkload): Promise<void> {
   for (const kind of ['queue', 'ranking'] as const) {
     let isEmpty = false;
     const ended = (): void => {
       isEmpty = true;
     };
-    const next = (): Next => (isEmpty ? undefined : queues.drain(kind, ended));
-    const client = new SimClient(790, 1, world, world.rng(790), ONE_BY_ONE, next);
+    const next = (): NextAction => (isEmpty ? undefined : queues.drain(kind, ended));
+    const client = new SimClient(790, 1, sim, sim.rng(790), UNPIPELINED, next);
     client.start();
-    await world.wait(`each ${kind} to be emptied`, HEAL_MS_MAX, () => client.ended);
+    await sim.wait(`each ${kind} to be emptied`, HEAL_MS_MAX, () => client.ended);
   }
-  queues.judge();
-  world.counted('words given', queues.given);
+  queues.check();
+  sim.counted('queue values delivered', queues.deliveredCount);
 }
 
-/** Every group of the async table must take a write. */
-async function asyncGoesOn(world: World, quick: AsyncWorkload): Promise<void> {
-  if (world.scenario.asyncTable === undefined) return;
-  const table = tableNamed(world, ASYNC_TABLE);
+/** Checks that every group of the async table accepts a write. */
+async function checkAsyncWritable(sim: SimCluster, asyncWorkload: AsyncWorkload): Promise<void> {
+  if (sim.scenario.asyncTable === undefined) return;
+  const table = tableNamed(sim, ASYNC_TABLE);
   for (let slot = 0; slot < table.slots; slot++) {
     let written = false;
     const done = (): void => {
       written = true;
     };
-    const next = (): Command | undefined => (written ? undefined : quick.set(keyOfSlot(table, slot), done));
-    const settings = { ...ONE_BY_ONE, table: ASYNC_TABLE };
-    const client = new SimClient(950 + slot, 1, world, world.rng(950 + slot), settings, next);
+    const next = (): Command | undefined =>
+      written ? undefined : asyncWorkload.set(keyOfSlot(table, slot), done);
+    const settings = { ...UNPIPELINED, table: ASYNC_TABLE };
+    const client = new SimClient(950 + slot, 1, sim, sim.rng(950 + slot), settings, next);
     client.start();
-    await world.wait(`a write to async slot ${slot}`, HEAL_MS_MAX, () => client.ended && written);
+    await sim.wait(`a write to async slot ${slot}`, HEAL_MS_MAX, () => client.ended && written);
   }
 }
 
-function mayAsk(world: World, workload: Workload, commandsMax: number): boolean {
-  return world.replied < world.scenario.repliesMin && workload.made < commandsMax;
+function maySend(sim: SimCluster, workload: Workload, commandsMax: number): boolean {
+  return sim.replied < sim.scenario.repliesMin && workload.commandCount < commandsMax;
 }
 
-export function newWorkload(world: World, { workload, wallOffsetMsMax }: Scenario): Workload {
+export function newWorkload(sim: SimCluster, { workload, wallOffsetMsMax }: Scenario): Workload {
   return new Workload(
     {
-      history: world.history,
+      history: sim.history,
       settings: workload,
       whenMayExpire: (ttlMs, run) => {
-        // Slot time follows the clocks of several machines, slewed; a key may die as much too early as they differ.
+        // Slot time is slewed toward the clocks of several machines, so a key may expire early by as much as
+        // they differ.
         const earliestMs = Math.max(0, ttlMs * 0.7 - 3 * wallOffsetMsMax);
-        world.scheduler.after(earliestMs * 1000, 'may expire', undefined, run);
+        sim.scheduler.after(earliestMs * 1000, 'may expire', undefined, run);
       },
     },
-    world.rng(5),
+    sim.rng(5),
   );
 }
 
-/** Nothing stands in the way any more: every group must commit a write, and in the end all nodes must come to rest. */
-async function goesOn(world: World, workload: Workload): Promise<void> {
-  const table = tableNamed(world, 'default');
+/** Checks that every group of the default table commits a write after the faults have ended. */
+async function checkWritable(sim: SimCluster, workload: Workload): Promise<void> {
+  const table = tableNamed(sim, 'default');
   for (let slot = 0; slot < table.slots; slot++) {
     let written = false;
     const next = (session: string): Command | undefined => {
@@ -324,30 +345,32 @@ async function goesOn(world: World, workload: Workload): Promise<void> {
       const command = workload.set(keyOfSlot(table, slot), session);
       return {
         argv: command.argv,
-        settle: (fate, reply) => {
-          written = written || fate === 'done';
-          command.settle(fate, reply);
+        settle: (outcome, reply) => {
+          written = written || outcome === 'done';
+          command.settle(outcome, reply);
         },
       };
     };
-    const client = new SimClient(910 + slot, 1, world, world.rng(910 + slot), ONE_BY_ONE, next);
+    const client = new SimClient(910 + slot, 1, sim, sim.rng(910 + slot), UNPIPELINED, next);
     client.start();
-    await world.wait(`a write to slot ${slot}`, HEAL_MS_MAX, () => client.ended && written);
+    await sim.wait(`a write to slot ${slot}`, HEAL_MS_MAX, () => client.ended && written);
   }
 }
 
-async function comesToRest(world: World): Promise<void> {
-  const restless = (): string[] =>
-    world.machines.flatMap(({ number, node }) => unrest(node!).map((what) => `machine ${number}: ${what}`));
-  await world.wait(
-    'everything to come to rest',
-    REST_MS_MAX,
-    () => restless().length === 0,
-    () => restless().join('\n'),
+async function waitUntilIdle(sim: SimCluster): Promise<void> {
+  const pending = (): string[] =>
+    sim.machines.flatMap(({ number, node }) =>
+      pendingWork(node!).map((what) => `machine ${number}: ${what}`),
+    );
+  await sim.wait(
+    'all nodes to become idle',
+    IDLE_MS_MAX,
+    () => pending().length === 0,
+    () => pending().join('\n'),
   );
 }
 
-/** Keys that only this asks for. */
+/** Returns a key in the given slot that no workload uses. */
 function keyOfSlot(table: TableInfo, slot: number): string {
   if (isByRange(table)) return `${intervalOf(table, slot).from}!reg`;
   for (let number = 0; ; number++) {
@@ -356,39 +379,42 @@ function keyOfSlot(table: TableInfo, slot: number): string {
   }
 }
 
-function tableNamed({ placement }: World, name: string): TableInfo {
+function tableNamed({ placement }: SimCluster, name: string): TableInfo {
   return placement.topology!.tables.find((table) => table.name === name)!;
 }
 
-export async function healed(world: World): Promise<void> {
-  world.faults.heal();
-  for (const machine of world.machines) world.bootIfDown(machine);
-  await world.wait('operators to have what they asked for', HEAL_MS_MAX, () => isOver(world.placement));
-  await world.wait('all replicas to be equal', HEAL_MS_MAX, () => world.allEqual());
+export async function healAndConverge(sim: SimCluster): Promise<void> {
+  sim.faults.heal();
+  for (const machine of sim.machines) sim.bootIfDown(machine);
+  await sim.wait('admin operations to finish', HEAL_MS_MAX, () => areOperationsDone(sim.placement));
+  await sim.wait('all replicas to be equal', HEAL_MS_MAX, () => sim.hasConverged());
 }
 
-/** Everything acknowledged is there, everywhere, also after the lights went out. Resolves with the number of undecided keys. */
-export async function inOrder(world: World, workload: Workload): Promise<number> {
-  // Of what may expire nothing is left when its time has certainly come.
-  await world.scheduler.runUntil(world.scheduler.nowUs + expiryUs(world.scenario) + world.sleptMs * 1000);
-  for (const { number } of world.machines) await readEverything(world, workload, 901, number);
-  await world.wait('all replicas to be equal', HEAL_MS_MAX, () => world.allEqual());
-  await comesToRest(world);
-  const before = await compareReplicas(world);
-  for (const { life, node } of world.machines) world.oracles.cutWrites.judgeCounts(life!.ownerId, node!);
-  world.oracles.cutWrites.judgeLosses();
-  for (const machine of world.machines) world.endMachine(machine, 'drop');
-  await healed(world);
-  await scanMeets(world, await readEverything(world, workload, 902));
-  await world.wait('all replicas to be equal', HEAL_MS_MAX, () => world.allEqual());
-  const after = await compareReplicas(world);
+/**
+ * Verifies that every acknowledged write is on every replica, before and after a power failure. Resolves with
+ * the number of undecided keys.
+ */
+export async function verifyFinalState(sim: SimCluster, workload: Workload): Promise<number> {
+  // Wait until every key with a TTL must have expired.
+  await sim.scheduler.runUntil(sim.scheduler.nowUs + expiryUs(sim.scenario) + sim.suspendedMs * 1000);
+  for (const { number } of sim.machines) await readEverything(sim, workload, 901, number);
+  await sim.wait('all replicas to be equal', HEAL_MS_MAX, () => sim.hasConverged());
+  await waitUntilIdle(sim);
+  const before = await compareReplicas(sim);
+  for (const { proc, node } of sim.machines) sim.invariants.lostWrites.checkCounts(proc!.ownerId, node!);
+  sim.invariants.lostWrites.checkLosses();
+  for (const machine of sim.machines) sim.stopMachine(machine, 'drop');
+  await healAndConverge(sim);
+  await assertScanFinds(sim, await readEverything(sim, workload, 902));
+  await sim.wait('all replicas to be equal', HEAL_MS_MAX, () => sim.hasConverged());
+  const after = await compareReplicas(sim);
   for (const [groupId, rows] of before) {
     if (after.get(groupId)?.size !== rows.size)
-      throw new Error(`group ${groupId}: keys came or went while nobody wrote`);
+      throw new Error(`group ${groupId}: the number of rows changed without a write`);
   }
-  const verdict = judge(world.history);
-  if (verdict.faults.length > 0) throw new Error(verdict.faults.join('\n'));
-  world.counted('keys judged', verdict.keys);
+  const verdict = checkHistory(sim.history);
+  if (verdict.violations.length > 0) throw new Error(verdict.violations.join('\n'));
+  sim.counted('keys checked', verdict.keys);
   return verdict.undecided.length;
 }
 
@@ -396,22 +422,25 @@ function expiryUs({ workload, wallOffsetMsMax }: Scenario): number {
   return (workload.ttlMsMax * 1.5 + 3 * wallOffsetMsMax + 500) * 1000;
 }
 
-/** Reads each key through this machine, or any, until it is answered: now nothing may stand in the way. Resolves with those that there are. */
+/**
+ * Reads every key through the given machine, or a random one, and retries until the read succeeds. Resolves
+ * with the keys that exist.
+ */
 async function readEverything(
-  world: World,
+  sim: SimCluster,
   workload: Workload,
   purpose: number,
   machine?: number,
 ): Promise<ReadonlySet<string>> {
   const found = new Set<string>();
-  const rng = world.rng(purpose);
-  const waiting = new Set(world.history.keys.keys());
+  const rng = sim.rng(purpose);
+  const waiting = new Set(sim.history.keys.keys());
   const attempts = new Map<string, number>();
   const queue = [...waiting];
   const again = (key: string): void => {
-    const made = (attempts.get(key) ?? 0) + 1;
-    attempts.set(key, made);
-    if (made > READ_ATTEMPTS_MAX) throw new Error(`GET ${key} is still refused`);
+    const attempt = (attempts.get(key) ?? 0) + 1;
+    attempts.set(key, attempt);
+    if (attempt > READ_ATTEMPTS_MAX) throw new Error(`GET ${key} is still rejected`);
     queue.push(key);
   };
   const next = (session: string): Command | undefined => {
@@ -420,21 +449,21 @@ async function readEverything(
     const command = workload.get(key, session);
     return {
       argv: command.argv,
-      settle: (fate, reply) => {
-        command.settle(fate, reply);
-        if (fate !== 'done') return again(key);
+      settle: (outcome, reply) => {
+        command.settle(outcome, reply);
+        if (outcome !== 'done') return again(key);
         if (key.startsWith('ttl') && reply!.kind !== 'null')
-          throw new Error(`${key} is alive after its time`);
+          throw new Error(`${key} exists after its expiry`);
         waiting.delete(key);
-        if (foundIn(key, reply!) !== null) found.add(key.split('/')[0]!);
+        if (parseReadResult(key, reply!) !== null) found.add(key.split('/')[0]!);
       },
     };
   };
   let client: SimClient | undefined;
-  await world.wait('every key to be read', HEAL_MS_MAX, () => {
+  await sim.wait('every key to be read', HEAL_MS_MAX, () => {
     if (queue.length > 0 && (client === undefined || client.ended)) {
-      const through = machine ?? 1 + rng.below(world.machines.length);
-      client = new SimClient(purpose + 1000 * (machine ?? 0), through, world, rng, FINAL_CLIENT, next);
+      const through = machine ?? 1 + rng.below(sim.machines.length);
+      client = new SimClient(purpose + 1000 * (machine ?? 0), through, sim, rng, FINAL_CLIENT, next);
       client.start();
     }
     return waiting.size === 0;

@@ -1,15 +1,19 @@
 /**
- * The fingerprint of a run: every event and every message folded into 64 bits, and the last events kept for a failure's report.
+ * The trace of a run: a 64-bit hash of every event and message, which detects nondeterminism, and the most
+ * recent events for failure reports.
  */
-const KEPT_EVENTS = 40;
+const RECENT_EVENTS = 40;
 
 const kindNumbers = new Map<string, number>();
 
 export class Trace {
   private high = 0x811c9dc5;
   private low = 0x1b873593;
-  /** A ring of the last events. They become text only for a report: to format each took longer than many an event. */
-  private readonly last = Array.from({ length: KEPT_EVENTS }, () => ({
+  /**
+   * Ring buffer of recent events. They are only formatted for a report, because formatting costs more than
+   * many events do.
+   */
+  private readonly last = Array.from({ length: RECENT_EVENTS }, () => ({
     atUs: 0,
     kind: '',
     ownerId: 0,
@@ -19,14 +23,14 @@ export class Trace {
 
   event(atUs: number, kind: string, ownerId: number, size: number): void {
     this.fold(atUs);
-    this.fold(numberOf(kind));
+    this.fold(hashKind(kind));
     this.fold(ownerId);
     this.fold(size);
-    const kept = this.last[this.count++ % KEPT_EVENTS]!;
-    kept.atUs = atUs;
-    kept.kind = kind;
-    kept.ownerId = ownerId;
-    kept.size = size;
+    const entry = this.last[this.count++ % RECENT_EVENTS]!;
+    entry.atUs = atUs;
+    entry.kind = kind;
+    entry.ownerId = ownerId;
+    entry.size = size;
   }
 
   fold(value: number): void {
@@ -40,17 +44,17 @@ export class Trace {
     return hex(this.high) + hex(this.low);
   }
 
-  /** Oldest first. */
+  /** Returns the recent events, oldest first. */
   lastEvents(): readonly string[] {
-    const from = this.count % KEPT_EVENTS;
+    const from = this.count % RECENT_EVENTS;
     return [...this.last.slice(from), ...this.last.slice(0, from)]
       .filter(({ kind }) => kind !== '')
       .map(({ atUs, kind, ownerId, size }) => `${(atUs / 1000).toFixed(3)} ms  #${ownerId} ${kind} ${size}`);
   }
 }
 
-/** FNV-1a, kept per kind. */
-function numberOf(kind: string): number {
+/** Returns the FNV-1a hash of an event kind, cached. */
+function hashKind(kind: string): number {
   let number = kindNumbers.get(kind);
   if (number === undefined) {
     number = 0x811c9dc5;

@@ -1,18 +1,18 @@
-/** A worker of batch.ts: runs the seeds it is handed, each twice, and says what came of them. */
+/** Worker thread of `batch.ts`. Runs each seed that it receives, twice if requested, and posts the result. */
 import { parentPort } from 'node:worker_threads';
 import type { Job, Report } from './batch.js';
-import { play } from './play.js';
+import { runSeed } from './run-seed.js';
 import { RunFailure } from './simulate.js';
 
 parentPort!.on('message', (job: Job) => {
-  void reportOf(job).then((report) => parentPort!.postMessage(report));
+  void runJob(job).then((report) => parentPort!.postMessage(report));
 });
 
-async function reportOf({ seed, options, twice }: Job): Promise<Report> {
+async function runJob({ seed, options, twice }: Job): Promise<Report> {
   try {
-    const result = await play(seed, options);
+    const result = await runSeed(seed, options);
     if (twice) {
-      const again = await play(seed, options);
+      const again = await runSeed(seed, options);
       if (again.traceHash !== result.traceHash)
         throw new Error(`two runs differ: ${result.traceHash}, ${again.traceHash}`);
     }

@@ -1,4 +1,7 @@
-/** The order in which entries are applied, whatever order they are told of in. */
+/**
+ * Tests that the applier applies entries in index order, regardless of the order in which they are reported
+ * as written.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Applier, type ApplierDeps } from '../../src/slot/apply/applier.js';
@@ -9,9 +12,9 @@ import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
 
 const entry = (index: number): BinlogEntry => ({ index, term: 1, kind: 'empty', data: Buffer.alloc(0) });
 
-test('written entries of an async table are applied in their order, also when a batch is told of after the next one', () => {
+test('applies written entries of an async table in order, even if batches are reported out of order', () => {
   const applied: number[] = [];
-  const host = {
+  const deps = {
     mustWaitToApply: () => false,
     disks: { checkpointer: { isUncommittedFull: false } },
     mayApply: () => true,
@@ -24,7 +27,7 @@ test('written entries of an async table are applied in their order, also when a 
     {} as SlotState,
     {} as StateMachine<string>,
     {} as Loader,
-    host,
+    deps,
   );
   applier.addWritten([entry(3)]);
   applier.applyAvailable();

@@ -1,6 +1,7 @@
 /**
- * Entries larger than a checkpoint's batch: the batches keep their bound, and a power cut after any of them leaves the old state or
- * the new one, from which the log goes on, and in the end not a row too many.
+ * Tests checkpoints of entries that are larger than one batch. Every batch must stay within the size limit. A
+ * power loss after any batch must leave the old or the new state, from which log replay continues, and no
+ * rows may leak.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -10,9 +11,9 @@ import { stateRange } from '../../src/slot/model/key-encoding.js';
 import type { BodyLimits } from '../../src/slot/model/value-body.js';
 import { readAllRows } from '../../src/storage/engine/rows.js';
 import { show } from '../commands/harness.js';
-import { shownBy } from '../commands/shown.js';
-import { CHECKPOINT, Home } from './home.js';
-import { noLeftovers } from './leftovers.js';
+import { withTextReplies } from '../commands/text-machine.js';
+import { assertNoLeakedRows } from './leak-check.js';
+import { CHECKPOINT, StateHarness } from './state-harness.js';
 
 const LIMITS: BodyLimits = {
   inlineEntriesMax: 4,
@@ -23,18 +24,21 @@ const LIMITS: BodyLimits = {
 };
 const BATCH_BYTES = 4000;
 const SETTINGS = { ...CHECKPOINT, checkpointBytesMax: BATCH_BYTES, slotDirtyBytesMax: BATCH_BYTES };
-/** A page, its key, and what a flip holds beside pages. */
+/** Allowance for one page, its key, and the other rows of the final batch that switches the root. */
 const SLACK_BYTES = 600;
 
-const machine = shownBy(show);
+const testMachine = withTextReplies(show);
 
 const members = (from: number, count: number): string =>
   Array.from({ length: count }, (_, i) => `${from + i} member${from + i}`).join(' ');
 
-/** What is there before, the entry that is larger than a batch, and what follows before the next checkpoint. */
+/**
+ * Each scenario has a setup command, a command that is larger than a batch, and commands that follow before
+ * the next checkpoint.
+ */
 const SCENARIOS: readonly (readonly [name: string, ...lines: string[]])[] = [
-  ['a copy', `zadd z ${members(0, 300)}`, 'copy z y', 'zrem y member7', 'zadd y 5.5 new'],
-  ['a copy that is gone at once', `zadd z ${members(0, 300)}`, 'copy z y', 'del y', 'set y v'],
+  ['COPY', `zadd z ${members(0, 300)}`, 'copy z y', 'zrem y member7', 'zadd y 5.5 new'],
+  ['COPY followed by DEL', `zadd z ${members(0, 300)}`, 'copy z y', 'del y', 'set y v'],
   [
     'growth',
     `zadd z ${members(0, 100)}`,
@@ -49,82 +53,85 @@ const SCENARIOS: readonly (readonly [name: string, ...lines: string[]])[] = [
     'setrange t 5000 mid',
     `append t ${'y'.repeat(80)}`,
   ],
-  ['an append', `set t ${'x'.repeat(500)}`, `append t ${'y'.repeat(9000)}`, 'setrange t 100 mid', 'copy t z'],
-  ['a gap of zeros', `set t ${'x'.repeat(150)}`, 'setrange t 9000 end', 'append t more', 'rename t z'],
+  ['APPEND', `set t ${'x'.repeat(500)}`, `append t ${'y'.repeat(9000)}`, 'setrange t 100 mid', 'copy t z'],
+  ['SETRANGE past the end', `set t ${'x'.repeat(150)}`, 'setrange t 9000 end', 'append t more', 'rename t z'],
 ];
 const READS = ['zrange z 0 -1 withscores', 'zrange y 0 -1 withscores', 'get t', 'get z', 'get y'];
 
 for (const [name, before, large, ...after] of SCENARIOS) {
-  test(`${name}: bounded batches, and any of them may be the last before a power cut`, async () => {
-    const whole = await run(before!, large!, after, Number.POSITIVE_INFINITY);
-    assert.ok(whole.batches.length > 2, `${whole.batches.length} batches`);
-    for (const bytes of whole.batches)
+  test(`${name}: batches stay within the size limit, and a power loss after any of them is safe`, async () => {
+    const uninterrupted = await run(before!, large!, after, Number.POSITIVE_INFINITY);
+    assert.ok(uninterrupted.batches.length > 2, `${uninterrupted.batches.length} batches`);
+    for (const bytes of uninterrupted.batches)
       assert.ok(bytes <= BATCH_BYTES + SLACK_BYTES, `a batch of ${bytes} bytes`);
-    for (let cutAfter = 0; cutAfter <= whole.batches.length; cutAfter++) {
-      const cut = await run(before!, large!, after, cutAfter);
-      assert.deepEqual(cut.contents, whole.contents, `cut after ${cutAfter} batches`);
+    for (let crashAfter = 0; crashAfter <= uninterrupted.batches.length; crashAfter++) {
+      const crashed = await run(before!, large!, after, crashAfter);
+      assert.deepEqual(crashed.contents, uninterrupted.contents, `power loss after ${crashAfter} batches`);
     }
   });
 }
 
-test('what a power cut leaves of a new state is cleared, also where the log never comes so far again', async () => {
-  for (let cutAfter = 1; ; cutAfter++) {
-    const home = new Home(seededRandom(cutAfter), LIMITS, machine);
-    await home.open(SETTINGS);
-    await append(home, `zadd z ${members(0, 300)}`);
-    const batches = watch(home);
-    void home.checkpointer.runRound();
-    for (let draws = 0; batches.length < cutAfter && draws < 1000; draws++) await home.bag.draw();
-    if (batches.length < cutAfter) return;
-    // Another's snapshot takes the place of the log.
-    home.log.length = 0;
-    home.appliedIndex = 0;
-    await home.restart(true, SETTINGS);
-    const { byReplica } = await home.bag.until(readStoredStates(home.engine));
-    // The root switch was under way, and has survived: the state is the replica's own.
+test('a partially written state is garbage collected after a power loss, even if its entries are never replayed', async () => {
+  for (let crashAfter = 1; ; crashAfter++) {
+    const harness = new StateHarness(seededRandom(crashAfter), LIMITS, testMachine);
+    await harness.open(SETTINGS);
+    await append(harness, `zadd z ${members(0, 300)}`);
+    const batches = recordBatchSizes(harness);
+    void harness.checkpointer.runRound();
+    for (let draws = 0; batches.length < crashAfter && draws < 1000; draws++) await harness.tasks.runOne();
+    if (batches.length < crashAfter) return;
+    // Simulate a snapshot from another replica that replaces the log.
+    harness.log.length = 0;
+    harness.appliedIndex = 0;
+    await harness.restart(true, SETTINGS);
+    const { byReplica } = await harness.tasks.until(readStoredStates(harness.engine));
+    // The root switch was in flight and survived the crash, so the state belongs to the replica.
     if (byReplica.size > 0) return;
-    for (let round = 0; round < 3; round++) await home.bag.until(home.checkpointer.runRound());
+    for (let round = 0; round < 3; round++) await harness.tasks.until(harness.checkpointer.runRound());
     const everything = { from: stateRange(1).from, to: Buffer.alloc(5, 0xff) };
-    const left = await home.bag.until(readAllRows(home.engine, everything));
-    assert.deepEqual(left, [], `cut after ${cutAfter} batches`);
+    const left = await harness.tasks.until(readAllRows(harness.engine, everything));
+    assert.deepEqual(left, [], `power loss after ${crashAfter} batches`);
   }
 });
 
-/** The power is cut when so many batches of the large entry's checkpoint are in the engine. */
+/**
+ * Runs a scenario, with a power loss after `crashAfter` batches of the large entry's checkpoint have reached
+ * the engine.
+ */
 async function run(
   before: string,
   large: string,
   after: readonly string[],
-  cutAfter: number,
+  crashAfter: number,
 ): Promise<{ readonly batches: number[]; readonly contents: string[] }> {
-  const home = new Home(seededRandom(3), LIMITS, machine);
-  await home.open(SETTINGS);
-  await append(home, before);
-  await home.bag.until(home.checkpointer.runRound());
-  home.state.evict(0);
-  await append(home, large);
-  const batches = watch(home);
-  const round = home.checkpointer.runRound();
-  if (cutAfter === Number.POSITIVE_INFINITY) {
-    await home.bag.until(round);
-    for (const line of after) await append(home, line);
+  const harness = new StateHarness(seededRandom(3), LIMITS, testMachine);
+  await harness.open(SETTINGS);
+  await append(harness, before);
+  await harness.tasks.until(harness.checkpointer.runRound());
+  harness.state.evict(0);
+  await append(harness, large);
+  const batches = recordBatchSizes(harness);
+  const round = harness.checkpointer.runRound();
+  if (crashAfter === Number.POSITIVE_INFINITY) {
+    await harness.tasks.until(round);
+    for (const line of after) await append(harness, line);
   } else {
-    for (let draws = 0; batches.length < cutAfter && draws < 10_000; draws++) await home.bag.draw();
-    // Logged before the cut: they are replayed with the large entry.
-    for (const line of after) await append(home, line);
-    await home.restart(true, SETTINGS);
+    for (let draws = 0; batches.length < crashAfter && draws < 10_000; draws++) await harness.tasks.runOne();
+    // These commands are logged before the power loss, so they are replayed with the large entry.
+    for (const line of after) await append(harness, line);
+    await harness.restart(true, SETTINGS);
   }
   const found = [...batches];
   const contents: string[] = [];
-  for (const line of READS) contents.push(await home.read(line));
-  await noLeftovers(home);
-  for (const line of READS) contents.push(await home.read(line));
+  for (const line of READS) contents.push(await harness.read(line));
+  await assertNoLeakedRows(harness);
+  for (const line of READS) contents.push(await harness.read(line));
   return { batches: found, contents };
 }
 
-async function append(home: Home, line: string): Promise<void> {
-  const commands = [line.split(' ').map((word) => Buffer.from(word, 'latin1'))];
-  await home.append({
+async function append(harness: StateHarness, line: string): Promise<void> {
+  const commands = [line.split(' ').map((arg) => Buffer.from(arg, 'latin1'))];
+  await harness.append({
     featureLevel: 1,
     timeMs: 1000,
     seedHigh: 1,
@@ -133,12 +140,12 @@ async function append(home: Home, line: string): Promise<void> {
   });
 }
 
-/** The sizes of the batches that are in the engine from now on. */
-function watch(home: Home): number[] {
+/** Returns an array that collects the size of each batch written to the engine from now on. */
+function recordBatchSizes(harness: StateHarness): number[] {
   const sizes: number[] = [];
-  const write = home.engine.write.bind(home.engine);
-  home.engine.write = async (batch, options) => {
-    assert.ok(options.sync, 'each is synced: the flip leads to what went ahead');
+  const write = harness.engine.write.bind(harness.engine);
+  harness.engine.write = async (batch, options) => {
+    assert.ok(options.sync, 'every batch must be synced, because the root switch refers to earlier batches');
     await write(batch, options);
     let bytes = 0;
     for (const one of batch) bytes += one.key.length + (one.kind === 'put' ? one.value.length : 0);
@@ -149,24 +156,24 @@ function watch(home: Home): number[] {
 
 test('an interrupted checkpoint leaves no page of a sketch that a replay would read too early', async () => {
   const items = Array.from({ length: 40 }, (_, at) => `item${at}`);
-  for (let cutAfter = 1; cutAfter <= 2; cutAfter++) {
-    const home = new Home(seededRandom(cutAfter), LIMITS, machine);
-    await home.open(SETTINGS);
-    await append(home, 'set k v');
-    await home.bag.until(home.checkpointer.runRound());
-    await append(home, 'cms.initbydim sketch 100000 4');
-    await append(home, `cms.incrby sketch ${items.map((item) => `${item} 1`).join(' ')}`);
-    const batches = watch(home);
-    void home.checkpointer.runRound();
-    for (let draws = 0; batches.length < cutAfter && draws < 1000; draws++) await home.bag.draw();
+  for (let crashAfter = 1; crashAfter <= 2; crashAfter++) {
+    const harness = new StateHarness(seededRandom(crashAfter), LIMITS, testMachine);
+    await harness.open(SETTINGS);
+    await append(harness, 'set k v');
+    await harness.tasks.until(harness.checkpointer.runRound());
+    await append(harness, 'cms.initbydim sketch 100000 4');
+    await append(harness, `cms.incrby sketch ${items.map((item) => `${item} 1`).join(' ')}`);
+    const batches = recordBatchSizes(harness);
+    void harness.checkpointer.runRound();
+    for (let draws = 0; batches.length < crashAfter && draws < 1000; draws++) await harness.tasks.runOne();
     // The replay writes a checkpoint between the two entries, and evicts the sketch.
-    const increments = home.log.pop()!;
-    await home.restart(true, SETTINGS);
-    await home.bag.until(home.checkpointer.runRound());
-    home.state.evict(0);
-    home.log.push(increments);
-    if (home.appliedIndex < home.log.length) await home.applyNext();
-    const counts = await home.read(`cms.query sketch ${items.join(' ')}`);
+    const increments = harness.log.pop()!;
+    await harness.restart(true, SETTINGS);
+    await harness.tasks.until(harness.checkpointer.runRound());
+    harness.state.evict(0);
+    harness.log.push(increments);
+    if (harness.appliedIndex < harness.log.length) await harness.applyNext();
+    const counts = await harness.read(`cms.query sketch ${items.join(' ')}`);
     assert.equal(counts, `[${items.map(() => ':1').join(', ')}]`);
   }
 });

@@ -1,8 +1,8 @@
 /**
- * Ten thousand runs of each property of a slot's state: records, collections, and trees over both engines; against their plain models,
- * through faults, checkpoints, crashes and reloads.
+ * Runs each model-based test of the slot state 10,000 times: records, collections, and trees on both engines,
+ * through page faults, checkpoints, crashes and reloads.
  */
 process.env.TALUS_PROPERTY_RUNS ??= '10000';
-await import('./state.test.js');
-await import('./collections.test.js');
-await import('./tree-lives.test.js');
+await import('./slot-state.test.js');
+await import('./paged-collections.test.js');
+await import('./tree-crash.test.js');

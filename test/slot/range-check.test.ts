@@ -10,40 +10,40 @@ import { KeyOwnership } from '../../src/slot/state/key-ownership.js';
 
 const machine = { keys: (argv: readonly Buffer[]): readonly Buffer[] => argv.slice(1) };
 
-function asked(own: KeyOwnership, ...words: readonly string[]): boolean {
-  const commands = [words.map((word) => Buffer.from(word))];
-  return ownsRequest(own, machine, { body: { kind: 'pipelined', commands } });
+function accepts(ownership: KeyOwnership, ...args: readonly string[]): boolean {
+  const commands = [args.map((arg) => Buffer.from(arg))];
+  return ownsRequest(ownership, machine, { body: { kind: 'pipelined', commands } });
 }
 
-test('a slot has the keys of its own hash slots, whatever its table has', () => {
-  const own = new KeyOwnership();
-  assert.ok(asked(own, 'GET', 'a'));
+test('a slot owns only the keys of its own hash slots', () => {
+  const ownership = new KeyOwnership();
+  assert.ok(accepts(ownership, 'GET', 'a'));
   const hash = hash14(Buffer.from('a'));
-  own.interval = { from: hash, to: hash + 1 };
-  assert.ok(asked(own, 'GET', 'a'));
-  assert.equal(asked(own, 'GET', 'b'), false);
+  ownership.interval = { from: hash, to: hash + 1 };
+  assert.ok(accepts(ownership, 'GET', 'a'));
+  assert.equal(accepts(ownership, 'GET', 'b'), false);
 });
 
-test('a unit can neither begin nor be decided where all keys were taken in by another slot, but it can end there', () => {
-  const own = new KeyOwnership();
-  own.mergeTarget = { groupId: 1, isComplete: true };
-  const isTaken = (step: InternalCommand): boolean =>
-    ownsRequest(own, machine, { body: internalBatch(step) });
+test('a slot that was merged away rejects lock and commit, but accepts releases and status checks', () => {
+  const ownership = new KeyOwnership();
+  ownership.mergeTarget = { groupId: 1, isComplete: true };
+  const isAccepted = (command: InternalCommand): boolean =>
+    ownsRequest(ownership, machine, { body: internalBatch(command) });
   const txnId = '1.1.x.1';
-  assert.equal(isTaken({ kind: 'lock', txnId, exclusive: [], shared: [], waits: true }), false);
-  assert.equal(isTaken({ kind: 'commit', txnId, writeSet: Buffer.alloc(0), participants: [] }), false);
-  assert.ok(isTaken(releaseLocksCommand(txnId)));
-  assert.ok(isTaken({ kind: 'isOpen', txnId }));
+  assert.equal(isAccepted({ kind: 'lock', txnId, exclusive: [], shared: [], waits: true }), false);
+  assert.equal(isAccepted({ kind: 'commit', txnId, writeSet: Buffer.alloc(0), participants: [] }), false);
+  assert.ok(isAccepted(releaseLocksCommand(txnId)));
+  assert.ok(isAccepted({ kind: 'isOpen', txnId }));
 });
 
 test('a slot that was never split or merged rejects foreign keys, also if the request names no range', () => {
-  const own = new KeyOwnership();
+  const ownership = new KeyOwnership();
   const [mine, foreign] = [Buffer.from('a'), Buffer.from('b')];
-  own.initialInterval = { from: hash14(mine), to: hash14(mine) + 1 };
-  assert.ok(asked(own, 'GET', 'a'));
-  assert.ok(asked(own, 'DBSIZE'));
-  assert.equal(asked(own, 'MGET', 'a', 'b'), false);
-  const stepsOn = (key: Buffer): readonly InternalCommand[] => [
+  ownership.initialInterval = { from: hash14(mine), to: hash14(mine) + 1 };
+  assert.ok(accepts(ownership, 'GET', 'a'));
+  assert.ok(accepts(ownership, 'DBSIZE'));
+  assert.equal(accepts(ownership, 'MGET', 'a', 'b'), false);
+  const commandsOn = (key: Buffer): readonly InternalCommand[] => [
     { kind: 'lock', txnId: 'u', exclusive: [key], shared: [], waits: true },
     { kind: 'lock', txnId: 'u', exclusive: [], shared: [key], waits: true },
     { kind: 'readKeys', keys: [key] },
@@ -52,6 +52,10 @@ test('a slot that was never split or merged rejects foreign keys, also if the re
     { kind: 'copyPages', keys: [key] },
   ];
   for (const key of [mine, foreign])
-    for (const step of stepsOn(key))
-      assert.equal(ownsRequest(own, machine, { body: internalBatch(step) }), key === mine, step.kind);
+    for (const command of commandsOn(key))
+      assert.equal(
+        ownsRequest(ownership, machine, { body: internalBatch(command) }),
+        key === mine,
+        command.kind,
+      );
 });

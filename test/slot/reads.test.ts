@@ -1,4 +1,4 @@
-/** Reads that lean on a lease, and a process that is stopped at the worst moment. */
+/** Tests lease reads, including a process pause in the middle of a read. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PageFault } from '../../src/slot/model/txn.js';
@@ -7,21 +7,21 @@ import { argv } from './tiny-machine.js';
 
 const GET = { kind: 'pipelined', commands: [argv('get k')] } as const;
 
-class Stand extends StubSlot {
+class ReadHarness extends StubSlot {
   readonly requests = this.admission.requests;
   private readonly reads = this.admission.reads;
   readonly replies: string[] = [];
   value = 'old';
-  /** What happens while the read runs. */
-  meanwhile = (): void => {};
+  /** Called while the read runs. */
+  duringRead = (): void => {};
 
   override read = (): string => {
     const seen = this.value;
-    this.meanwhile();
+    this.duringRead();
     return seen;
   };
 
-  ask(): void {
+  submitRead(): void {
     this.admission.enqueue({
       session: 's',
       kind: 'read',
@@ -32,68 +32,68 @@ class Stand extends StubSlot {
     });
   }
 
-  /** At once, or not at all. */
-  now(): readonly string[] | undefined {
+  /** Returns the replies if the read can be served immediately. */
+  tryReadNow(): readonly string[] | undefined {
     return this.reads.tryNow(GET);
   }
 
-  indexKnown(context: number, leased: boolean): void {
+  confirmReadIndex(context: number, leased: boolean): void {
     this.requests.startReadIndexRound(context);
     this.requests.onReadIndex(context, 0, leased);
     this.reads.serve(0);
   }
 }
 
-test('a read by lease is answered when the lease still holds after it has run', () => {
-  const stand = new Stand();
-  stand.ask();
-  stand.indexKnown(1, true);
-  assert.deepEqual(stand.replies, ['old']);
+test('a lease read is returned if the lease is still valid after the read', () => {
+  const harness = new ReadHarness();
+  harness.submitRead();
+  harness.confirmReadIndex(1, true);
+  assert.deepEqual(harness.replies, ['old']);
 });
 
-test('a read that outlasts the lease is answered once this member is known to have led all the while, and runs no second time', () => {
-  const stand = new Stand();
+test('a read that outlasts the lease is returned once leadership is confirmed, without running again', () => {
+  const harness = new ReadHarness();
   let runs = 0;
-  stand.meanwhile = () => {
+  harness.duringRead = () => {
     runs++;
-    stand.leaseHolds = false;
+    harness.leaseHolds = false;
   };
-  stand.ask();
-  stand.indexKnown(1, true);
-  assert.deepEqual(stand.replies, []);
-  assert.ok(stand.requests.wantsReadIndex);
-  stand.indexKnown(2, false);
-  assert.deepEqual(stand.replies, ['old']);
+  harness.submitRead();
+  harness.confirmReadIndex(1, true);
+  assert.deepEqual(harness.replies, []);
+  assert.ok(harness.requests.wantsReadIndex);
+  harness.confirmReadIndex(2, false);
+  assert.deepEqual(harness.replies, ['old']);
   assert.equal(runs, 1);
 });
 
-test('what a read saw while others elected a leader and wrote is told to nobody', () => {
-  const stand = new Stand();
-  stand.meanwhile = () => {
-    stand.leaseHolds = false;
+test('a read that outlasts the lease is rejected if leadership was lost', () => {
+  const harness = new ReadHarness();
+  harness.duringRead = () => {
+    harness.leaseHolds = false;
   };
-  stand.ask();
-  stand.indexKnown(1, true);
-  stand.requests.rejectUnlogged();
-  stand.indexKnown(2, false);
-  assert.deepEqual(stand.replies, ['rejected']);
+  harness.submitRead();
+  harness.confirmReadIndex(1, true);
+  harness.requests.rejectUnlogged();
+  harness.confirmReadIndex(2, false);
+  assert.deepEqual(harness.replies, ['rejected']);
 });
 
-test('a read is answered at once by a lease that holds before and after it', () => {
-  const stand = new Stand();
-  assert.deepEqual(stand.now(), ['old']);
-  stand.meanwhile = () => {
-    stand.leaseHolds = false;
+test('a read is served immediately if the lease is valid before and after it', () => {
+  const harness = new ReadHarness();
+  assert.deepEqual(harness.tryReadNow(), ['old']);
+  harness.duringRead = () => {
+    harness.leaseHolds = false;
   };
-  assert.equal(stand.now(), undefined, 'the process was stopped while it ran');
-  assert.equal(stand.now(), undefined);
+  assert.equal(harness.tryReadNow(), undefined, 'the lease expired during the read');
+  assert.equal(harness.tryReadNow(), undefined);
 });
 
-test('a read that meets what is not in memory has to wait, and leaves nothing behind', () => {
-  const stand = new Stand();
-  stand.meanwhile = () => {
+test('a read that causes a page fault is not served immediately and leaves no pending state', () => {
+  const harness = new ReadHarness();
+  harness.duringRead = () => {
     throw new PageFault([{ kind: 'record', key: Buffer.from('cold') }]);
   };
-  assert.equal(stand.now(), undefined);
-  assert.ok(!stand.requests.wantsReadIndex);
+  assert.equal(harness.tryReadNow(), undefined);
+  assert.ok(!harness.requests.wantsReadIndex);
 });

@@ -1,12 +1,15 @@
-/** A node's slots share the memory of the pool: nobody is held to a share that others leave unused, and nobody loses his own. */
+/**
+ * Tests how a node's slots share the buffer pool. A slot may use memory that others leave unused, and is
+ * always entitled to its own share.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SharedPool } from '../../src/slot/state/pool/shared-pool.js';
 
-/** A sixty-fourth of it, 100, is spare. */
+/** One sixty-fourth of the pool (100 bytes) is headroom. */
 const POOL = { poolBytes: 6400 };
 
-test('one large collection may fill what the other slots leave, and gives way when they need it', () => {
+test('one slot may use the memory that others leave unused, and must release it when they need it', () => {
   const pool = new SharedPool(POOL);
   const called: string[] = [];
   const join = (name: string) => pool.join(() => called.push(name));
@@ -21,11 +24,11 @@ test('one large collection may fill what the other slots leave, and gives way wh
   assert.equal(large!.reportUsage(6300), 5000);
   assert.equal(large!.reportUsage(5000), 5000);
 
-  assert.equal(small!.reportUsage(6400), 1600, 'nobody gives up his own share');
+  assert.equal(small!.reportUsage(6400), 1600, 'each slot keeps its own share');
   assert.equal(large!.reportUsage(5000), 1600);
 });
 
-test('what a slot held is free when it is gone, and what it says afterwards counts no more', () => {
+test('a slot that leaves frees its memory, and its later reports are ignored', () => {
   const pool = new SharedPool(POOL);
   const [one, other] = [pool.join(() => {}), pool.join(() => {})];
   one.reportUsage(6000);
@@ -35,7 +38,7 @@ test('what a slot held is free when it is gone, and what it says afterwards coun
   assert.equal(other.shareBytes, 6400);
 });
 
-test('who can not give way is not called upon at every step', () => {
+test('a slot that cannot shrink is not asked to on every report', () => {
   const pool = new SharedPool(POOL);
   let calls = 0;
   const stuck = pool.join(() => calls++);

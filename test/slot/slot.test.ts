@@ -1,10 +1,13 @@
-/** One replica among its peers: what is answered, when, and what must not leave before the disk has it. */
+/**
+ * Tests a slot's replicas in a Raft group: the replies that clients get, and the messages that must wait for
+ * durability.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { decodeEntry, encodeEntry } from '../../src/slot/model/log-entry.js';
 import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
-import { Group, type Member, SETTINGS } from './group.js';
+import { GroupHarness, type Member, SETTINGS } from './group-harness.js';
 
 function commandEntries(member: Member): BinlogEntry[] {
   return member.binlog.batches
@@ -13,25 +16,25 @@ function commandEntries(member: Member): BinlogEntry[] {
     .filter(({ kind }) => kind === 'command');
 }
 
-test('a group elects, writes, reads, and its replicas hold the same', async () => {
-  const group = new Group(3);
+test('a group elects a leader, serves writes and reads, and its replicas converge', async () => {
+  const group = new GroupHarness(3);
   const leader = await group.elect();
-  group.ask(leader, 'write', 'set a 1');
-  group.ask(leader, 'read', 'get a');
+  group.submit(leader, 'write', 'set a 1');
+  group.submit(leader, 'read', 'get a');
   await group.clock.pass(300);
   assert.deepEqual(group.replies, ['set a 1 -> ok', 'get a -> 1@never']);
   for (const { slot } of group.members)
     assert.deepEqual([slot.appliedPosition, slot.state.keys], [leader.slot.appliedPosition, 1]);
 });
 
-test('what arrives while a batch is on its way to the disk goes as one entry after it', async () => {
-  const group = new Group(1);
+test('writes that arrive during a sync are batched into one entry', async () => {
+  const group = new GroupHarness(1);
   const leader = await group.elect();
-  leader.binlog.prompt = false;
-  for (const key of ['a', 'b']) group.ask(leader, 'write', `set ${key} 1`, { session: key });
+  leader.binlog.autoFlush = false;
+  for (const key of ['a', 'b']) group.submit(leader, 'write', `set ${key} 1`, { session: key });
   await group.settle();
   for (const key of ['c', 'd', 'e']) {
-    group.ask(leader, 'write', `set ${key} 1`, { session: key });
+    group.submit(leader, 'write', `set ${key} 1`, { session: key });
     await group.settle();
   }
   assert.deepEqual(group.replies, []);
@@ -44,28 +47,28 @@ test('what arrives while a batch is on its way to the disk goes as one entry aft
   assert.equal(group.replies.length, 5);
 });
 
-test('a write that comes to a new leader before that may propose is answered as soon as it may', async () => {
-  const group = new Group(3);
-  const isLed = (): boolean => group.members.some(({ slot }) => slot.isLeader);
-  for (let waitedMs = 0; waitedMs < 5000 && !isLed(); waitedMs++) await group.clock.pass(1);
+test('a write that reaches a new leader before it may propose is acknowledged without extra delay', async () => {
+  const group = new GroupHarness(3);
+  const hasLeader = (): boolean => group.members.some(({ slot }) => slot.isLeader);
+  for (let waitedMs = 0; waitedMs < 5000 && !hasLeader(); waitedMs++) await group.clock.pass(1);
   const { leader } = group;
   assert.notEqual(leader.slot.appliedPosition.term, leader.slot.status.term);
-  group.ask(leader, 'write', 'set k 1');
-  // A few ways there and back, and no heartbeat.
+  group.submit(leader, 'write', 'set k 1');
+  // This is enough time for a few round trips, but not for a heartbeat.
   await group.clock.pass(20);
   assert.deepEqual(group.replies, ['set k 1 -> ok']);
 });
 
-test('nothing that depends on a record leaves before its batch is durable: votes and acknowledgements', async () => {
-  const group = new Group(3);
+test('votes and append replies are sent only after their records are durable', async () => {
+  const group = new GroupHarness(3);
   const leader = await group.elect();
-  for (const member of group.followers) member.binlog.prompt = false;
-  const marks = group.followers.map(({ events }) => events.length);
-  group.ask(leader, 'write', 'set a 1');
+  for (const member of group.followers) member.binlog.autoFlush = false;
+  const eventCounts = group.followers.map(({ events }) => events.length);
+  group.submit(leader, 'write', 'set a 1');
   await group.settle();
   await group.clock.pass(20);
   group.followers.forEach(({ events }, i) => {
-    const since = events.slice(marks[i]);
+    const since = events.slice(eventCounts[i]);
     assert.ok(since.includes('append entries'), since.join());
     assert.ok(!since.includes('send appendReply'), since.join());
   });
@@ -73,7 +76,7 @@ test('nothing that depends on a record leaves before its batch is durable: votes
   group.followers[0]!.binlog.flush();
   await group.clock.pass(20);
   assert.deepEqual(group.replies, ['set a 1 -> ok']);
-  // A vote, too: a deposed quorum must not hear of one that the disk would deny.
+  // Votes too must be durable before they are sent.
   group.isolate(leader);
   const voters = group.members.filter(({ id }) => id !== leader.id);
   for (const { binlog } of voters) binlog.flush();
@@ -82,16 +85,19 @@ test('nothing that depends on a record leaves before its batch is durable: votes
     events.forEach((event, sent) => {
       if (event !== 'send vote' && event !== 'send voteReply') return;
       const save = events.lastIndexOf('append hardState', sent);
-      assert.ok(events.slice(save, sent).includes('durable'), `${event} before its term was durable`);
+      assert.ok(
+        events.slice(save, sent).includes('durable'),
+        `${event} happened before its term was durable`,
+      );
     });
   }
 });
 
-test("the leader's own disk counts like any other: alone with its fsync pending, nothing is answered", async () => {
-  const group = new Group(1);
+test('a single-voter leader acknowledges a write only after its own sync', async () => {
+  const group = new GroupHarness(1);
   const leader = await group.elect();
-  leader.binlog.prompt = false;
-  group.ask(leader, 'write', 'set a 1');
+  leader.binlog.autoFlush = false;
+  group.submit(leader, 'write', 'set a 1');
   await group.clock.pass(500);
   assert.deepEqual(group.replies, []);
   leader.binlog.flush();
@@ -99,75 +105,75 @@ test("the leader's own disk counts like any other: alone with its fsync pending,
   assert.deepEqual(group.replies, ['set a 1 -> ok']);
 });
 
-test('after a failed write to the log nothing leaves any more', async () => {
-  const group = new Group(3);
+test('a replica sends no messages after a failed binlog write', async () => {
+  const group = new GroupHarness(3);
   const leader = await group.elect();
   const follower = group.followers[0]!;
-  follower.binlog.prompt = false;
-  group.ask(leader, 'write', 'set a 1');
+  follower.binlog.autoFlush = false;
+  group.submit(leader, 'write', 'set a 1');
   await group.clock.pass(50);
-  const mark = follower.events.length;
+  const eventCount = follower.events.length;
   follower.binlog.fail();
   await group.clock.pass(500);
   assert.deepEqual(follower.fatal, ['Error: EIO']);
   assert.deepEqual(
-    follower.events.slice(mark).filter((event) => event.startsWith('send')),
+    follower.events.slice(eventCount).filter((event) => event.startsWith('send')),
     [],
   );
 });
 
-test('a leader cut off refuses what was in no entry and calls the rest unknown or done, never both', async () => {
-  const group = new Group(3);
+test('a partitioned leader rejects unlogged writes and reports lost logged writes as unknown', async () => {
+  const group = new GroupHarness(3);
   const old = await group.elect();
   group.isolate(old);
-  group.ask(old, 'write', 'set lost 1', { forMs: 60_000 });
+  group.submit(old, 'write', 'set lost 1', { timeoutMs: 60_000 });
   await group.settle();
   await group.clock.pass(6000);
   const next = group.leader;
   assert.notEqual(next, old);
-  group.ask(old, 'write', 'set refused 1');
-  group.ask(next, 'write', 'set kept 1');
+  group.submit(old, 'write', 'set refused 1');
+  group.submit(next, 'write', 'set kept 1');
   await group.clock.pass(200);
   assert.deepEqual(group.replies, ['set refused 1 -> notLeader', 'set kept 1 -> ok']);
   group.heal();
   await group.clock.pass(3000);
   assert.equal(group.replies[2], 'set lost 1 -> unknown');
-  group.ask(group.leader, 'read', 'get lost');
+  group.submit(group.leader, 'read', 'get lost');
   await group.clock.pass(500);
   assert.equal(group.replies[3], 'get lost -> (none)');
 });
 
-test('a cut off leader answers no read once its lease is over', async () => {
-  const group = new Group(3);
+test('a partitioned leader serves no reads after its lease expires', async () => {
+  const group = new GroupHarness(3);
   const old = await group.elect();
   group.isolate(old);
   await group.clock.pass(400);
-  group.ask(old, 'read', 'get a', { forMs: 60_000 });
+  group.submit(old, 'read', 'get a', { timeoutMs: 60_000 });
   await group.clock.pass(6000);
   assert.deepEqual(group.replies, ['get a -> notLeader']);
 });
 
-test('a request for another term of this leader is refused at once', async () => {
-  const group = new Group(1);
+test('a request for a different term is rejected immediately', async () => {
+  const group = new GroupHarness(1);
   const leader = await group.elect();
   const { term } = leader.slot.status;
-  group.ask(leader, 'write', 'set a 1', { term: term + 1 });
-  group.ask(leader, 'write', 'set b 1', { term });
+  group.submit(leader, 'write', 'set a 1', { term: term + 1 });
+  group.submit(leader, 'write', 'set b 1', { term });
   await group.settle();
   assert.deepEqual(group.replies, ['set a 1 -> notLeader', 'set b 1 -> ok']);
 });
 
-test('the bounds answer: too many, no disk, too large; and a large command spoils no neighbour', async () => {
-  const group = new Group(1);
+test('rejects oversized writes without affecting their neighbors, and rejects writes when the disk is full', async () => {
+  const group = new GroupHarness(1);
   const leader = await group.elect();
-  leader.binlog.prompt = false;
-  group.ask(leader, 'write', 'set first 1', { session: 'first' });
+  leader.binlog.autoFlush = false;
+  group.submit(leader, 'write', 'set first 1', { session: 'first' });
   await group.settle();
-  group.ask(leader, 'write', 'set small 1', { session: 'small' });
-  group.ask(leader, 'write', `set big ${'x'.repeat(1950)}`, { session: 'big' });
-  group.ask(leader, 'write', `set huge ${'x'.repeat(4000)}`, { session: 'huge' });
-  group.ask(leader, 'write', 'set after 1', { session: 'after' });
-  leader.binlog.prompt = true;
+  group.submit(leader, 'write', 'set small 1', { session: 'small' });
+  group.submit(leader, 'write', `set big ${'x'.repeat(1950)}`, { session: 'big' });
+  group.submit(leader, 'write', `set huge ${'x'.repeat(4000)}`, { session: 'huge' });
+  group.submit(leader, 'write', 'set after 1', { session: 'after' });
+  leader.binlog.autoFlush = true;
   leader.binlog.flush();
   await group.settle();
   assert.deepEqual([...group.replies].sort(), [
@@ -179,14 +185,14 @@ test('the bounds answer: too many, no disk, too large; and a large command spoil
   ]);
   group.replies.length = 0;
   leader.gauges.diskLow = true;
-  group.ask(leader, 'write', 'set a 1');
-  group.ask(leader, 'read', 'get small');
+  group.submit(leader, 'write', 'set a 1');
+  group.submit(leader, 'read', 'get small');
   await group.settle();
   assert.deepEqual(group.replies, ['set a 1 -> diskFull', 'get small -> 1@never']);
 });
 
-test('a replica that meets an entry of a newer version stops, and applies nothing more', async () => {
-  const group = new Group(1);
+test('a replica stops applying at an entry with a newer feature level', async () => {
+  const group = new GroupHarness(1);
   const leader = await group.elect();
   const entry = { timeMs: 1, seedHigh: 0, seedLow: 0, bodies: [] };
   const { raft } = leader.slot;
@@ -198,16 +204,16 @@ test('a replica that meets an entry of a newer version stops, and applies nothin
     leader.fatal.join(),
     /feature level \d+, but this build supports only up to \d+; restart this node with the newer/,
   );
-  group.ask(leader, 'write', 'set a 1');
+  group.submit(leader, 'write', 'set a 1');
   await group.settle();
   assert.deepEqual([leader.slot.appliedPosition.index, group.replies], [applied, []]);
 });
 
-test('requests beyond the bound are refused as busy, and only those', async () => {
-  const group = new Group(1, { ...SETTINGS, outstandingRequestsMax: 3 });
+test('only requests beyond the limit are rejected as busy', async () => {
+  const group = new GroupHarness(1, { ...SETTINGS, outstandingRequestsMax: 3 });
   const leader = await group.elect();
-  leader.binlog.prompt = false;
-  for (const key of ['a', 'b', 'c', 'd']) group.ask(leader, 'write', `set ${key} 1`, { session: key });
+  leader.binlog.autoFlush = false;
+  for (const key of ['a', 'b', 'c', 'd']) group.submit(leader, 'write', `set ${key} 1`, { session: key });
   assert.deepEqual(group.replies, ['set d 1 -> busy']);
   await group.settle();
   leader.binlog.flush();
@@ -215,11 +221,11 @@ test('requests beyond the bound are refused as busy, and only those', async () =
   assert.equal(group.replies.length, 4);
 });
 
-test('a deadline passes: unknown if it was appended', async () => {
-  const group = new Group(1, { ...SETTINGS, requestTimeoutMs: 100 });
+test('a logged write that times out has an unknown outcome', async () => {
+  const group = new GroupHarness(1, { ...SETTINGS, requestTimeoutMs: 100 });
   const leader = await group.elect();
-  leader.binlog.prompt = false;
-  group.ask(leader, 'write', 'set a 1', { forMs: 100 });
+  leader.binlog.autoFlush = false;
+  group.submit(leader, 'write', 'set a 1', { timeoutMs: 100 });
   await group.clock.pass(200);
   assert.deepEqual(group.replies, ['set a 1 -> unknown']);
   leader.binlog.flush();
@@ -228,12 +234,12 @@ test('a deadline passes: unknown if it was appended', async () => {
   assert.equal(leader.slot.requests.outstanding, 0);
 });
 
-test('keys die by the log, without traffic, on all replicas alike', async () => {
-  const group = new Group(3);
+test('keys expire through the log on all replicas, even without traffic', async () => {
+  const group = new GroupHarness(3);
   const leader = await group.elect();
   const atMs = Math.floor(leader.slot.clock.nowMs() + 2000);
-  group.ask(leader, 'write', 'set a 1');
-  group.ask(leader, 'write', `expire a ${atMs}`);
+  group.submit(leader, 'write', 'set a 1');
+  group.submit(leader, 'write', `expire a ${atMs}`);
   await group.clock.pass(1500);
   for (const { slot } of group.members) assert.equal(slot.state.keys, 1);
   await group.clock.pass(1500);
@@ -241,46 +247,46 @@ test('keys die by the log, without traffic, on all replicas alike', async () => 
     assert.deepEqual([slot.state.keys, slot.appliedPosition], [0, leader.slot.appliedPosition]);
 });
 
-test('keys that die together are removed while somebody writes all the time, more than the writes could', async () => {
-  const group = new Group(3);
+test('keys that expire together are removed quickly under continuous writes', async () => {
+  const group = new GroupHarness(3);
   const leader = await group.elect();
   const atMs = Math.floor(leader.slot.clock.nowMs() + 1000);
   for (let key = 0; key < 2500; key++) {
-    group.ask(leader, 'write', `set k${key} 1`);
-    group.ask(leader, 'write', `expire k${key} ${atMs}`);
+    group.submit(leader, 'write', `set k${key} 1`);
+    group.submit(leader, 'write', `expire k${key} ${atMs}`);
     if (key % 40 === 0) await group.clock.pass(3);
   }
   await group.clock.pass(20);
   assert.equal(leader.slot.state.keys, 2500);
   await group.clock.pass(atMs - leader.slot.clock.nowMs() - 10);
-  // A write waits whenever an entry can be made.
-  leader.binlog.prompt = false;
+  // Keep a write queued whenever the leader can propose an entry.
+  leader.binlog.autoFlush = false;
   let writes = 0;
   for (; writes < 400 && leader.slot.state.keys > 1; writes++) {
-    group.ask(leader, 'write', 'set other 1');
+    group.submit(leader, 'write', 'set other 1');
     await group.clock.pass(1);
     leader.binlog.flush();
   }
   assert.equal(leader.slot.state.keys, 1, `after ${writes} writes`);
 });
 
-test('a read that finds a key dead waits for the entry that says so', async () => {
-  const group = new Group(3);
+test('a read that finds an expired key waits for the clock entry to commit', async () => {
+  const group = new GroupHarness(3);
   const leader = await group.elect();
   const atMs = Math.floor(leader.slot.clock.nowMs() + 50);
-  group.ask(leader, 'write', 'set a 1');
-  group.ask(leader, 'write', `expire a ${atMs}`);
+  group.submit(leader, 'write', 'set a 1');
+  group.submit(leader, 'write', `expire a ${atMs}`);
   await group.clock.pass(45);
   group.replies.length = 0;
   const before = leader.slot.appliedPosition.index;
   await group.clock.pass(3);
-  for (const { binlog } of group.followers) binlog.prompt = false;
+  for (const { binlog } of group.followers) binlog.autoFlush = false;
   await group.clock.pass(4);
-  group.ask(leader, 'read', 'get a');
+  group.submit(leader, 'read', 'get a');
   await group.clock.pass(100);
   assert.deepEqual(group.replies, []);
   for (const { binlog } of group.followers) {
-    binlog.prompt = true;
+    binlog.autoFlush = true;
     binlog.flush();
   }
   await group.clock.pass(100);
@@ -288,14 +294,14 @@ test('a read that finds a key dead waits for the entry that says so', async () =
   assert.ok(leader.slot.appliedPosition.index > before);
 });
 
-test('no read runs while a slot hands keys over: it would find nothing of them', async () => {
-  const group = new Group(1);
+test('reads wait while a split is being applied', async () => {
+  const group = new GroupHarness(1);
   const leader = await group.elect();
   const { state } = leader.slot;
-  group.ask(leader, 'write', 'set a 1');
+  group.submit(leader, 'write', 'set a 1');
   await group.clock.pass(10);
   state.ownership.newSlot = { groupId: 9, interval: { from: 1, to: 2 }, keys: 0, members: [] };
-  group.ask(leader, 'read', 'get a');
+  group.submit(leader, 'read', 'get a');
   await group.clock.pass(100);
   assert.deepEqual(group.replies, ['set a 1 -> ok']);
   state.ownership.newSlot = undefined;
@@ -304,11 +310,11 @@ test('no read runs while a slot hands keys over: it would find nothing of them',
   assert.deepEqual(group.replies.slice(1), ['get a -> 1@never']);
 });
 
-test('held back applying stops between entries and goes on', async () => {
-  const group = new Group(1);
+test('applying pauses during a write stall and resumes afterwards', async () => {
+  const group = new GroupHarness(1);
   const leader = await group.elect();
   leader.gauges.applyHeld = true;
-  group.ask(leader, 'write', 'set a 1');
+  group.submit(leader, 'write', 'set a 1');
   await group.clock.pass(100);
   assert.deepEqual(group.replies, []);
   leader.gauges.applyHeld = false;
@@ -316,13 +322,13 @@ test('held back applying stops between entries and goes on', async () => {
   assert.deepEqual(group.replies, ['set a 1 -> ok']);
 });
 
-test('a checkpoint takes the slot between entries, frees the log beyond its tail, and the pool keeps its bound under reads alone', async () => {
+test('a checkpoint compacts the log, and the buffer pool stays within its limit under a read-only load', async () => {
   const settings = { ...SETTINGS, logTailBytes: 1024, poolBytes: 20_000 };
-  const group = new Group(1, settings);
+  const group = new GroupHarness(1, settings);
   const leader = await group.elect();
   const value = 'x'.repeat(900);
   for (let key = 0; key < 2500; key++) {
-    group.ask(leader, 'write', `set k${key} ${value}`, { session: `${key}` });
+    group.submit(leader, 'write', `set k${key} ${value}`, { session: `${key}` });
     if (key % 50 === 0) await group.settle();
   }
   await group.settle();
@@ -330,7 +336,7 @@ test('a checkpoint takes the slot between entries, frees the log beyond its tail
   assert.ok(leader.binlog.released > 0);
   assert.ok(leader.binlog.released <= leader.slot.appliedPosition.index);
   for (let key = 0; key < 200; key++) {
-    group.ask(leader, 'read', `get k${key}`, { session: `r${key}` });
+    group.submit(leader, 'read', `get k${key}`, { session: `r${key}` });
     await group.settle();
   }
   assert.equal(
@@ -340,16 +346,16 @@ test('a checkpoint takes the slot between entries, frees the log beyond its tail
   assert.ok(leader.slot.state.poolBytes < settings.poolBytes + 5000, `${leader.slot.state.poolBytes}`);
 });
 
-test('a slot that is closed answers everyone', async () => {
-  const group = new Group(1);
+test('closing a slot completes all requests', async () => {
+  const group = new GroupHarness(1);
   const leader = await group.elect();
-  leader.binlog.prompt = false;
-  group.ask(leader, 'write', 'set a 1', { session: 'a' });
+  leader.binlog.autoFlush = false;
+  group.submit(leader, 'write', 'set a 1', { session: 'a' });
   await group.settle();
-  group.ask(leader, 'write', 'set b 1', { session: 'b' });
-  group.ask(leader, 'read', 'get c', { session: 'c' });
+  group.submit(leader, 'write', 'set b 1', { session: 'b' });
+  group.submit(leader, 'read', 'get c', { session: 'c' });
   leader.slot.close();
-  group.ask(leader, 'write', 'set d 1', { session: 'd' });
+  group.submit(leader, 'write', 'set d 1', { session: 'd' });
   assert.deepEqual([...group.replies].sort(), [
     'get c -> notLeader',
     'set a 1 -> unknown',
@@ -358,14 +364,14 @@ test('a slot that is closed answers everyone', async () => {
   ]);
 });
 
-test('leadership handed over: refused or done, and the successor has it all', async () => {
-  const group = new Group(3);
+test('during a leadership transfer each write is rejected or acknowledged, and the new leader has all acknowledged writes', async () => {
+  const group = new GroupHarness(3);
   const leader = await group.elect();
   const target = group.followers[0]!;
-  for (let key = 0; key < 5; key++) group.ask(leader, 'write', `set k${key} 1`, { session: `${key}` });
+  for (let key = 0; key < 5; key++) group.submit(leader, 'write', `set k${key} 1`, { session: `${key}` });
   await group.settle();
   assert.ok(leader.slot.transferLeadershipTo(target.id));
-  for (let key = 5; key < 10; key++) group.ask(leader, 'write', `set k${key} 1`, { session: `${key}` });
+  for (let key = 5; key < 10; key++) group.submit(leader, 'write', `set k${key} 1`, { session: `${key}` });
   await group.clock.pass(1500);
   assert.equal(group.leader, target);
   assert.equal(group.replies.length, 10);
@@ -377,15 +383,15 @@ test('leadership handed over: refused or done, and the successor has it all', as
   );
 });
 
-test('a follower serves a read that is meant for it, from what was committed when it came, and no other', async () => {
-  const group = new Group(3);
+test('a follower serves only follower reads, and they see all earlier committed writes', async () => {
+  const group = new GroupHarness(3);
   const leader = await group.elect();
   const [follower] = group.followers;
-  group.ask(leader, 'write', 'set a 1');
+  group.submit(leader, 'write', 'set a 1');
   while (group.replies.length === 0) await group.clock.pass(1);
-  group.ask(follower!, 'read', 'get a', { here: true });
-  group.ask(follower!, 'read', 'get a');
-  group.ask(follower!, 'write', 'set a 2', { here: true });
+  group.submit(follower!, 'read', 'get a', { followerRead: true });
+  group.submit(follower!, 'read', 'get a');
+  group.submit(follower!, 'write', 'set a 2', { followerRead: true });
   await group.clock.pass(300);
   assert.deepEqual(group.replies.sort(), [
     'get a -> 1@never',
@@ -395,30 +401,30 @@ test('a follower serves a read that is meant for it, from what was committed whe
   ]);
 });
 
-test('a follower that hears no leader refuses the read instead of answering what it has', async () => {
-  const group = new Group(3);
+test('a partitioned follower rejects a follower read instead of returning stale data', async () => {
+  const group = new GroupHarness(3);
   const leader = await group.elect();
-  group.ask(leader, 'write', 'set a 1');
+  group.submit(leader, 'write', 'set a 1');
   await group.clock.pass(300);
   const [follower] = group.followers;
   group.isolate(follower!);
-  group.ask(leader, 'write', 'set a 2');
-  group.ask(follower!, 'read', 'get a', { here: true });
+  group.submit(leader, 'write', 'set a 2');
+  group.submit(follower!, 'read', 'get a', { followerRead: true });
   await group.clock.pass(4000);
   assert.deepEqual(group.replies, ['set a 1 -> ok', 'set a 2 -> ok', 'get a -> notLeader']);
 });
 
-test('a follower does not judge by its own clock that a key is dead: only the leader can log it', async () => {
-  const group = new Group(3);
+test('a follower does not expire a key by its own clock', async () => {
+  const group = new GroupHarness(3);
   const leader = await group.elect();
-  group.ask(leader, 'write', 'set a 1');
-  group.ask(leader, 'write', `expire a ${1_700_000_000_000 + Math.ceil(group.nowMs) + 200}`);
+  group.submit(leader, 'write', 'set a 1');
+  group.submit(leader, 'write', `expire a ${1_700_000_000_000 + Math.ceil(group.nowMs) + 200}`);
   await group.clock.pass(150);
-  // The clock entry that removes the key stays on its way to the disks.
-  for (const { binlog } of group.members) binlog.prompt = false;
+  // Keep the clock entry that removes the key from becoming durable.
+  for (const { binlog } of group.members) binlog.autoFlush = false;
   await group.clock.pass(100);
   const [follower] = group.followers;
-  group.ask(follower!, 'read', 'get a', { here: true });
+  group.submit(follower!, 'read', 'get a', { followerRead: true });
   await group.clock.pass(50);
   assert.equal(group.replies.at(-1), 'get a -> notLeader');
 });

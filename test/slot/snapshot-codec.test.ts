@@ -1,4 +1,6 @@
-/** What is said about a snapshot survives the wire, and what comes from the wire can do no worse than a FormatError. */
+/**
+ * Tests the snapshot wire format: messages round-trip, and malformed input can only cause a `FormatError`.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -80,49 +82,49 @@ function decodesOrRejects(decode: (bytes: Buffer) => unknown, input: Buffer): vo
   }
 }
 
-test('what is said is what is heard', () => {
+test('messages and acknowledgments round-trip', () => {
   fc.assert(
-    fc.property(message, (said) => {
-      assert.deepEqual(decodeSnapshotMessage(encodeSnapshotMessage(said)), said);
+    fc.property(message, (sent) => {
+      assert.deepEqual(decodeSnapshotMessage(encodeSnapshotMessage(sent)), sent);
     }),
     { numRuns: 500 },
   );
   fc.assert(
-    fc.property(ack, (said) => {
-      assert.deepEqual(decodeSnapshotAck(encodeSnapshotAck(said)), said);
+    fc.property(ack, (sent) => {
+      assert.deepEqual(decodeSnapshotAck(encodeSnapshotAck(sent)), sent);
     }),
     { numRuns: 500 },
   );
 });
 
-test('whatever is cut, changed or made up is decoded or refused', () => {
+test('truncated, mutated and random input either decodes or throws FormatError', () => {
   const change = fc.tuple(fc.nat(), fc.nat(255), fc.boolean());
   fc.assert(
     fc.property(
       fc.oneof(message.map(encodeSnapshotMessage), ack.map(encodeSnapshotAck)),
       change,
-      (whole, how) => {
-        const [position, byte, cuts] = how;
-        const at = position % whole.length;
-        const bent = cuts ? whole.subarray(0, at) : Buffer.from(whole);
-        if (!cuts) bent[at] = byte;
-        decodesOrRejects(decodeSnapshotMessage, bent);
-        decodesOrRejects(decodeSnapshotAck, bent);
+      (encoded, mutation) => {
+        const [position, byte, truncates] = mutation;
+        const at = position % encoded.length;
+        const mutated = truncates ? encoded.subarray(0, at) : Buffer.from(encoded);
+        if (!truncates) mutated[at] = byte;
+        decodesOrRejects(decodeSnapshotMessage, mutated);
+        decodesOrRejects(decodeSnapshotAck, mutated);
       },
     ),
     { numRuns: 3000 },
   );
   fc.assert(
     fc.property(fc.nat(4), bytes(60), (kind, noise) => {
-      const made = Buffer.concat([Buffer.of(1, kind), noise]);
-      decodesOrRejects(decodeSnapshotMessage, made);
-      decodesOrRejects(decodeSnapshotAck, made);
+      const forged = Buffer.concat([Buffer.of(1, kind), noise]);
+      decodesOrRejects(decodeSnapshotMessage, forged);
+      decodesOrRejects(decodeSnapshotAck, forged);
     }),
     { numRuns: 3000 },
   );
 });
 
-test('a chunk with another byte in it is refused, and so is one that is too long, or of another version', () => {
+test('rejects a chunk that is corrupt, too long or of an unknown version', () => {
   const chunk = encodeSnapshotMessage({
     kind: 'chunk',
     transferId: 't',
@@ -147,31 +149,31 @@ const row = fc.record(
   plain,
 );
 
-test('rows of any size are the same rows after any cutting', () => {
+test('rows of any size survive chunking at any chunk size', () => {
   fc.assert(
     fc.property(fc.array(row, { maxLength: 30 }), fc.integer({ min: 1, max: 400 }), (rows, chunkBytes) => {
-      const cutter = new RowChunker(chunkBytes);
+      const chunker = new RowChunker(chunkBytes);
       const chunks: Buffer[] = [];
       for (const each of rows) {
-        cutter.add(each);
-        if (cutter.hasFullChunk) chunks.push(...cutter.takeChunks(false));
+        chunker.add(each);
+        if (chunker.hasFullChunk) chunks.push(...chunker.takeChunks(false));
       }
-      chunks.push(...cutter.takeChunks(true));
+      chunks.push(...chunker.takeChunks(true));
       assert.ok(chunks.every((chunk, at) => chunk.length === chunkBytes || at === chunks.length - 1));
       const assembler = new RowAssembler();
       const found = chunks.flatMap((chunk) => assembler.add(chunk));
       assert.deepEqual(found, rows);
-      assert.deepEqual([assembler.rows, assembler.checksum], [cutter.rows, cutter.checksum]);
+      assert.deepEqual([assembler.rows, assembler.checksum], [chunker.rows, chunker.checksum]);
       assert.ok(assembler.isComplete);
     }),
     { numRuns: 500 },
   );
 });
 
-test('a row that is not there to its end is told by `whole`; one that cannot be is a FormatError', () => {
-  const cutter = new RowChunker(1000);
-  cutter.add({ key: Buffer.from('key'), value: Buffer.from('value') });
-  const [stream] = cutter.takeChunks(true);
+test('a truncated row leaves isComplete false, and an invalid row throws FormatError', () => {
+  const chunker = new RowChunker(1000);
+  chunker.add({ key: Buffer.from('key'), value: Buffer.from('value') });
+  const [stream] = chunker.takeChunks(true);
   const short = new RowAssembler();
   assert.deepEqual(short.add(stream!.subarray(0, -1)), []);
   assert.equal(short.isComplete, false);

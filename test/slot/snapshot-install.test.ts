@@ -1,4 +1,4 @@
-/** The commit point of a snapshot and what may come before and after it, step by step. */
+/** Tests the steps of installing a snapshot, before and after its commit point. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { decodeSnapshotRecord } from '../../src/slot/checkpoint/state-switch.js';
@@ -18,14 +18,14 @@ const SNAPSHOT: ReceivedSnapshot = {
   resident: emptyResidentState(),
 };
 
-class Stand {
+class InstallerHarness {
   readonly engine = new MemoryEngine();
   readonly events: string[] = [];
   readonly records: BinlogRecord[] = [];
   readonly afterSave: (() => void)[] = [];
   wanted = true;
   readonly applier = { isMidEntry: false };
-  readonly installs = new SnapshotInstaller(this.engine, {
+  readonly installer = new SnapshotInstaller(this.engine, {
     replicaId: REPLICA,
     wantsSnapshot: () => this.wanted,
     applier: this.applier,
@@ -35,11 +35,11 @@ class Stand {
     fatal: (reason) => assert.fail(String(reason)),
   });
 
-  turn(): void {
-    this.installs.advance(this.records, this.afterSave);
+  advance(): void {
+    this.installer.advance(this.records, this.afterSave);
   }
 
-  async saved(): Promise<void> {
+  async finishSave(): Promise<void> {
     for (const done of this.afterSave.splice(0)) done();
     await new Promise((resolve) => setImmediate(resolve));
   }
@@ -54,75 +54,79 @@ class Stand {
   }
 }
 
-test('the mark, saved; then the pointer, on disk; then memory', async () => {
-  const stand = new Stand();
-  await stand.engine.write([{ kind: 'put', key: nodeKey('garbage', 8), value: Buffer.alloc(0) }], {
+test('installs in order: the snapshot record, then the state pointer, then the in-memory switch', async () => {
+  const harness = new InstallerHarness();
+  await harness.engine.write([{ kind: 'put', key: nodeKey('garbage', 8), value: Buffer.alloc(0) }], {
     sync: true,
   });
-  const done = stand.installs.install(SNAPSHOT);
+  const done = harness.installer.install(SNAPSHOT);
   assert.deepEqual(
-    [stand.installs.isPending, stand.installs.isInstalling, stand.events],
+    [harness.installer.isPending, harness.installer.isInstalling, harness.events],
     [true, false, ['woken']],
   );
-  stand.turn();
-  const [mark] = stand.records;
-  assert.ok(mark?.kind === 'snapshot');
+  harness.advance();
+  const [record] = harness.records;
+  assert.ok(record?.kind === 'snapshot');
   assert.deepEqual(
-    [mark.replicaId, mark.index, mark.term, decodeSnapshotRecord(mark.metadata)],
+    [record.replicaId, record.index, record.term, decodeSnapshotRecord(record.metadata)],
     [REPLICA, 9, 2, 8],
   );
-  assert.equal(stand.installs.isInstalling, true);
+  assert.equal(harness.installer.isInstalling, true);
   await new Promise((resolve) => setImmediate(resolve));
-  assert.equal(await stand.pointer(), undefined, 'not before the mark is durable');
-  stand.turn();
-  assert.equal(stand.records.length, 1, 'once');
-  await stand.saved();
+  assert.equal(
+    await harness.pointer(),
+    undefined,
+    'the pointer is not written before the snapshot record is durable',
+  );
+  harness.advance();
+  assert.equal(harness.records.length, 1, 'once');
+  await harness.finishSave();
   assert.equal(await done, 'installed');
-  assert.equal((await stand.pointer())?.readUInt32BE(), 8);
-  assert.deepEqual(await stand.garbage(), [3, 4]);
-  assert.deepEqual(stand.events, ['woken', 'switched', 'woken']);
-  assert.deepEqual([stand.installs.isPending, stand.installs.isInstalling], [false, false]);
+  assert.equal((await harness.pointer())?.readUInt32BE(), 8);
+  assert.deepEqual(await harness.garbage(), [3, 4]);
+  assert.deepEqual(harness.events, ['woken', 'switched', 'woken']);
+  assert.deepEqual([harness.installer.isPending, harness.installer.isInstalling], [false, false]);
 });
 
-test('not in the middle of an entry; and not when it is no longer wanted', async () => {
-  const stand = new Stand();
-  stand.applier.isMidEntry = true;
-  const done = stand.installs.install(SNAPSHOT);
-  stand.turn();
-  assert.deepEqual([stand.records.length, stand.installs.isPending], [0, true]);
-  stand.wanted = false;
-  stand.applier.isMidEntry = false;
-  stand.turn();
+test('does not install in the middle of an entry, or when the snapshot is no longer needed', async () => {
+  const harness = new InstallerHarness();
+  harness.applier.isMidEntry = true;
+  const done = harness.installer.install(SNAPSHOT);
+  harness.advance();
+  assert.deepEqual([harness.records.length, harness.installer.isPending], [0, true]);
+  harness.wanted = false;
+  harness.applier.isMidEntry = false;
+  harness.advance();
   assert.equal(await done, 'unwanted');
-  assert.deepEqual([stand.records.length, stand.installs.isPending], [0, false]);
+  assert.deepEqual([harness.records.length, harness.installer.isPending], [0, false]);
 });
 
-test('closed before its turn, nothing has happened; closed past the mark, the replica stays deaf and the start does the rest', async () => {
-  const before = new Stand();
-  const never = before.installs.install(SNAPSHOT);
-  before.installs.close();
+test('closing cancels an install before its snapshot record, and leaves it to the next startup afterwards', async () => {
+  const before = new InstallerHarness();
+  const never = before.installer.install(SNAPSHOT);
+  before.installer.close();
   assert.equal(await never, 'unwanted');
-  before.turn();
+  before.advance();
   assert.equal(before.records.length, 0);
-  assert.equal(await before.installs.install(SNAPSHOT), 'unwanted', 'nor is one taken later');
+  assert.equal(await before.installer.install(SNAPSHOT), 'unwanted', 'later snapshots are rejected too');
 
-  const after = new Stand();
-  const left = after.installs.install(SNAPSHOT);
-  after.turn();
-  after.installs.close();
+  const after = new InstallerHarness();
+  const left = after.installer.install(SNAPSHOT);
+  after.advance();
+  after.installer.close();
   assert.equal(await left, 'left');
-  await after.saved();
+  await after.finishSave();
   assert.equal(await after.pointer(), undefined);
-  assert.equal(after.installs.isInstalling, true);
+  assert.equal(after.installer.isInstalling, true);
   assert.deepEqual(after.events.includes('switched'), false);
 });
 
-test('closed while the pointer moves: it ends first', async () => {
-  const stand = new Stand();
-  const done = stand.installs.install(SNAPSHOT);
-  stand.turn();
-  for (const saved of stand.afterSave) saved();
-  stand.installs.close();
+test('an install that is already writing the pointer completes despite close', async () => {
+  const harness = new InstallerHarness();
+  const done = harness.installer.install(SNAPSHOT);
+  harness.advance();
+  for (const saved of harness.afterSave) saved();
+  harness.installer.close();
   assert.equal(await done, 'installed');
-  assert.equal((await stand.pointer())?.readUInt32BE(), 8);
+  assert.equal((await harness.pointer())?.readUInt32BE(), 8);
 });

@@ -1,4 +1,7 @@
-/** A snapshot on its way in, message by message: what it refuses, what it leaves behind, and when it is installed. */
+/**
+ * Tests the snapshot receiver message by message: which transfers it rejects, how it cleans up, and when it
+ * installs.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Checkpointer } from '../../src/slot/checkpoint/checkpointer.js';
@@ -11,14 +14,14 @@ import type { EngineRange } from '../../src/storage/engine/engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { readAllRows } from '../../src/storage/engine/rows.js';
 import { VirtualClock } from '../pm/virtual-env.js';
-import { CHECKPOINT } from './home.js';
+import { CHECKPOINT } from './state-harness.js';
 
 const transferId = 't';
 const configuration = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
 const meta = { appliedIndex: 9, appliedTerm: 2, timeMs: 1, keys: 2, configuration };
 const SILENCE_MS = 1000;
 
-class Stand {
+class ReceiverHarness {
   readonly clock = new VirtualClock();
   readonly engine = new MemoryEngine((_label, run) => {
     if (this.stuck) this.pending.push(run);
@@ -28,10 +31,10 @@ class Stand {
   readonly installed: ReceivedSnapshot[] = [];
   readonly checkpointer: Checkpointer;
   readonly receiver: SnapshotReceiver;
-  readonly over: Promise<boolean>;
+  readonly finished: Promise<boolean>;
   outcome: InstallOutcome = 'installed';
   diskLow = false;
-  /** The engine does nothing until it is `unstuck`. */
+  /** If true, engine operations block until `unstick` is called. */
   stuck = false;
   private readonly pending: (() => void)[] = [];
 
@@ -46,17 +49,17 @@ class Stand {
       checkpointer: this.checkpointer,
       silenceMs: SILENCE_MS,
       begin: { kind: 'begin', transferId, groupId: 1, from: 1, to: 2, term: 3, meta },
-      sendAck: (ack) => void this.acks.push(words(ack)),
+      sendAck: (ack) => void this.acks.push(formatAck(ack)),
       diskLow: () => this.diskLow,
       install: async (snapshot) => {
         if (this.outcome === 'installed') this.installed.push(snapshot);
         return this.outcome;
       },
     });
-    this.over = this.receiver.run();
+    this.finished = this.receiver.run();
   }
 
-  async take(...messages: readonly SnapshotMessage[]): Promise<void> {
+  async deliver(...messages: readonly SnapshotMessage[]): Promise<void> {
     for (const message of messages) {
       this.receiver.onMessage(message);
       await this.clock.pass(0);
@@ -72,16 +75,16 @@ class Stand {
     return (await readAllRows(this.engine, range)).map(([key]) => key);
   }
 
-  /** What is left of a failed transfer goes with the next checkpoints, and all of it. */
+  /** Asserts that the transfer failed, and that the next checkpoint round deletes all of its rows. */
   async assertNothingLeft(): Promise<void> {
-    assert.equal(await this.over, false);
+    assert.equal(await this.finished, false);
     await this.clock.settle(this.checkpointer.runRound());
     assert.deepEqual(await this.rows(nodeAreaRange('garbage')), []);
     assert.deepEqual(await this.rows({ from: stateRange(1).from, to: stateRange(9).to }), []);
   }
 }
 
-function words(ack: SnapshotAck): string {
+function formatAck(ack: SnapshotAck): string {
   if (ack.kind === 'written') return `written ${ack.sequence}`;
   return ack.kind === 'rejected' ? `rejected: ${ack.reason}` : ack.kind;
 }
@@ -90,40 +93,40 @@ function stream(): {
   readonly chunks: SnapshotMessage[];
   readonly end: Extract<SnapshotMessage, { kind: 'end' }>;
 } {
-  const cutter = new RowChunker(10);
+  const chunker = new RowChunker(10);
   for (const key of ['aaaaaaa', 'bbbbbbb'])
-    cutter.add({ key: Buffer.from(key), value: Buffer.from(`of ${key}`) });
-  const chunks = [...cutter.takeChunks(true)].map((bytes, i): SnapshotMessage => {
+    chunker.add({ key: Buffer.from(key), value: Buffer.from(`of ${key}`) });
+  const chunks = [...chunker.takeChunks(true)].map((bytes, i): SnapshotMessage => {
     return { kind: 'chunk', transferId, sequence: i + 1, bytes };
   });
-  const { rows, checksum } = cutter;
+  const { rows, checksum } = chunker;
   return { chunks, end: { kind: 'end', transferId, sequence: chunks.length, rows, checksum } };
 }
 
-test('its id is garbage on disk before the first row, rows come, the meta last; then it is installed', async () => {
-  const stand = new Stand();
-  await stand.clock.pass(0);
-  assert.deepEqual(stand.acks, ['written 0']);
-  const [garbage] = await stand.rows(nodeAreaRange('garbage'));
+test('marks the state ID as garbage first, then writes the rows and the metadata, and then installs', async () => {
+  const harness = new ReceiverHarness();
+  await harness.clock.pass(0);
+  assert.deepEqual(harness.acks, ['written 0']);
+  const [garbage] = await harness.rows(nodeAreaRange('garbage'));
   const stateId = parseNodeKey(garbage!);
   const { chunks, end } = stream();
-  await stand.take(...chunks);
-  assert.equal(stand.acks.at(-1), `written ${chunks.length}`);
-  assert.equal((await stand.rows(stateRange(stateId))).length, 2);
-  // Rounds of checkpoints meanwhile must leave it alone.
-  await stand.clock.settle(stand.checkpointer.runRound());
-  assert.equal((await stand.rows(stateRange(stateId))).length, 2);
-  await stand.take(end);
-  assert.equal(await stand.over, true);
-  assert.equal(stand.acks.at(-1), 'installed');
-  const [snapshot] = stand.installed;
+  await harness.deliver(...chunks);
+  assert.equal(harness.acks.at(-1), `written ${chunks.length}`);
+  assert.equal((await harness.rows(stateRange(stateId))).length, 2);
+  // Checkpoint rounds during the transfer must not delete its rows.
+  await harness.clock.settle(harness.checkpointer.runRound());
+  assert.equal((await harness.rows(stateRange(stateId))).length, 2);
+  await harness.deliver(end);
+  assert.equal(await harness.finished, true);
+  assert.equal(harness.acks.at(-1), 'installed');
+  const [snapshot] = harness.installed;
   assert.deepEqual([snapshot!.stateId, snapshot!.term, snapshot!.meta], [stateId, 3, meta]);
-  assert.ok((await stand.rows(stateRange(stateId))).at(-1)!.equals(metaKey(stateId)));
+  assert.ok((await harness.rows(stateRange(stateId))).at(-1)!.equals(metaKey(stateId)));
 });
 
-test('what does not follow, or does not add up, ends it, and nothing of it stays', async () => {
+test('an out-of-order or inconsistent stream aborts the transfer and leaves no rows', async () => {
   const { chunks, end } = stream();
-  const wrong: Readonly<Record<string, readonly SnapshotMessage[]>> = {
+  const invalidStreams: Readonly<Record<string, readonly SnapshotMessage[]>> = {
     'a gap': [chunks[0]!, chunks[2]!],
     'twice the same': [chunks[0]!, chunks[0]!],
     'an early end': [...chunks.slice(0, -1), end],
@@ -138,118 +141,118 @@ test('what does not follow, or does not add up, ends it, and nothing of it stays
     'no rows at all': [{ kind: 'chunk', transferId, sequence: 1, bytes: Buffer.alloc(8) }],
     'given up': [chunks[0]!, { kind: 'cancel', transferId }],
   };
-  for (const [name, messages] of Object.entries(wrong)) {
-    const stand = new Stand();
-    await stand.clock.pass(0);
-    await stand.take(...messages);
-    assert.match(stand.acks.at(-1)!, /^rejected/, name);
-    assert.deepEqual(stand.installed, [], name);
-    await stand.assertNothingLeft();
+  for (const [name, messages] of Object.entries(invalidStreams)) {
+    const harness = new ReceiverHarness();
+    await harness.clock.pass(0);
+    await harness.deliver(...messages);
+    assert.match(harness.acks.at(-1)!, /^rejected/, name);
+    assert.deepEqual(harness.installed, [], name);
+    await harness.assertNothingLeft();
   }
 });
 
-test('silence ends it; a sign of generation does not', async () => {
-  const stand = new Stand();
+test('a silent sender causes a timeout, and a slow sender does not', async () => {
+  const harness = new ReceiverHarness();
   const { chunks } = stream();
   for (const chunk of chunks) {
-    await stand.clock.pass(SILENCE_MS * 0.9);
-    await stand.take(chunk);
+    await harness.clock.pass(SILENCE_MS * 0.9);
+    await harness.deliver(chunk);
   }
-  assert.equal(stand.acks.at(-1), `written ${chunks.length}`);
-  await stand.clock.pass(SILENCE_MS * 2);
-  assert.equal(stand.acks.at(-1), 'rejected: nothing heard');
-  await stand.assertNothingLeft();
+  assert.equal(harness.acks.at(-1), `written ${chunks.length}`);
+  await harness.clock.pass(SILENCE_MS * 2);
+  assert.equal(harness.acks.at(-1), 'rejected: nothing heard');
+  await harness.assertNothingLeft();
 });
 
-test('while a complete state waits for the disk its sender is told again and again that it lives', async () => {
-  const stand = new Stand();
-  await stand.clock.pass(0);
+test('keeps sending acknowledgments while a complete snapshot waits for the disk', async () => {
+  const harness = new ReceiverHarness();
+  await harness.clock.pass(0);
   const { chunks, end } = stream();
-  await stand.take(...chunks);
-  stand.stuck = true;
-  await stand.take(end);
-  const before = stand.acks.length;
-  await stand.clock.pass(SILENCE_MS * 3);
-  assert.ok(stand.acks.length >= before + 3);
-  assert.equal(stand.acks.at(-1), `written ${chunks.length}`);
-  stand.unstick();
-  await stand.clock.pass(SILENCE_MS);
-  assert.equal(await stand.over, true);
+  await harness.deliver(...chunks);
+  harness.stuck = true;
+  await harness.deliver(end);
+  const before = harness.acks.length;
+  await harness.clock.pass(SILENCE_MS * 3);
+  assert.ok(harness.acks.length >= before + 3);
+  assert.equal(harness.acks.at(-1), `written ${chunks.length}`);
+  harness.unstick();
+  await harness.clock.pass(SILENCE_MS);
+  assert.equal(await harness.finished, true);
 });
 
-test('a sender that ignores its window is cut off', async () => {
-  const stand = new Stand();
-  await stand.clock.pass(0);
-  stand.stuck = true;
+test('rejects a sender that exceeds its window', async () => {
+  const harness = new ReceiverHarness();
+  await harness.clock.pass(0);
+  harness.stuck = true;
   for (let sequence = 1; sequence <= RECEIVED_CHUNKS_MAX + 1; sequence++) {
-    stand.receiver.onMessage({ kind: 'chunk', transferId, sequence, bytes: Buffer.alloc(1) });
+    harness.receiver.onMessage({ kind: 'chunk', transferId, sequence, bytes: Buffer.alloc(1) });
   }
-  assert.match(stand.acks.at(-1)!, /^rejected: chunk/);
-  stand.unstick();
-  await stand.assertNothingLeft();
+  assert.match(harness.acks.at(-1)!, /^rejected: chunk/);
+  harness.unstick();
+  await harness.assertNothingLeft();
 });
 
-test('a write that is under way when it ends is waited for: its rows must not come after the clearing', async () => {
-  const stand = new Stand();
-  await stand.clock.pass(0);
+test('a canceled transfer waits for its write in flight, so that no rows land after the cleanup', async () => {
+  const harness = new ReceiverHarness();
+  await harness.clock.pass(0);
   const { chunks } = stream();
-  stand.stuck = true;
-  await stand.take(...chunks.slice(0, 3));
-  stand.receiver.cancel('enough');
-  let over = false;
-  void stand.over.then(() => {
-    over = true;
+  harness.stuck = true;
+  await harness.deliver(...chunks.slice(0, 3));
+  harness.receiver.cancel('enough');
+  let isFinished = false;
+  void harness.finished.then(() => {
+    isFinished = true;
   });
-  await stand.clock.pass(10);
-  assert.equal(over, false);
-  stand.unstick();
-  await stand.clock.pass(10);
-  await stand.assertNothingLeft();
+  await harness.clock.pass(10);
+  assert.equal(isFinished, false);
+  harness.unstick();
+  await harness.clock.pass(10);
+  await harness.assertNothingLeft();
 });
 
-test('a disk that fills up, and a replica that needs it no more, end it too', async () => {
-  const full = new Stand();
+test('aborts the transfer if the disk fills up or the snapshot is no longer needed', async () => {
+  const full = new ReceiverHarness();
   await full.clock.pass(0);
   full.diskLow = true;
-  await full.take(...stream().chunks.slice(0, 1));
+  await full.deliver(...stream().chunks.slice(0, 1));
   assert.equal(full.acks.at(-1), 'rejected: the disk is nearly full');
   await full.assertNothingLeft();
-  const late = new Stand();
+  const late = new ReceiverHarness();
   await late.clock.pass(0);
   late.outcome = 'unwanted';
   const { chunks, end } = stream();
-  await late.take(...chunks, end);
+  await late.deliver(...chunks, end);
   assert.equal(late.acks.at(-1), 'rejected: no longer needed');
   await late.assertNothingLeft();
 });
 
-test('it is installed in a turn of its own: no checkpoint is under way, and none begins', async () => {
-  const stand = new Stand();
-  await stand.clock.pass(0);
+test('installation does not overlap with a checkpoint', async () => {
+  const harness = new ReceiverHarness();
+  await harness.clock.pass(0);
   const { chunks, end } = stream();
   let done: () => void = () => {};
-  void stand.checkpointer.exclusive(
+  void harness.checkpointer.exclusive(
     () =>
       new Promise<void>((resolve) => {
         done = resolve;
       }),
   );
-  await stand.take(...chunks, end);
-  await stand.clock.pass(SILENCE_MS * 3);
-  assert.deepEqual([stand.installed, stand.receiver.isInstalling], [[], true]);
-  stand.receiver.cancel('too late for that');
+  await harness.deliver(...chunks, end);
+  await harness.clock.pass(SILENCE_MS * 3);
+  assert.deepEqual([harness.installed, harness.receiver.isInstalling], [[], true]);
+  harness.receiver.cancel('too late for that');
   done();
-  assert.equal(await stand.over, true);
+  assert.equal(await harness.finished, true);
 });
 
-test('what a closing node leaves to its next start survives the last checkpoint of this one', async () => {
-  const stand = new Stand();
-  await stand.clock.pass(0);
-  stand.outcome = 'deferred';
+test('a snapshot left for the next startup survives the final checkpoint', async () => {
+  const harness = new ReceiverHarness();
+  await harness.clock.pass(0);
+  harness.outcome = 'deferred';
   const { chunks, end } = stream();
-  await stand.take(...chunks, end);
-  assert.equal(await stand.over, false);
-  await stand.clock.settle(stand.checkpointer.runRound());
-  const [garbage] = await stand.rows(nodeAreaRange('garbage'));
-  assert.equal((await stand.rows(stateRange(parseNodeKey(garbage!)))).length, 3);
+  await harness.deliver(...chunks, end);
+  assert.equal(await harness.finished, false);
+  await harness.clock.settle(harness.checkpointer.runRound());
+  const [garbage] = await harness.rows(nodeAreaRange('garbage'));
+  assert.equal((await harness.rows(stateRange(parseNodeKey(garbage!)))).length, 3);
 });

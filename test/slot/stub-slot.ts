@@ -1,4 +1,7 @@
-/** A slot's admission by itself: its slot leads, has an empty state and a clock that stands, and gives no turns. The test moves the requests on. */
+/**
+ * A stub slot for testing admission in isolation. It is always the leader, has an empty state and a manual
+ * clock, and schedules nothing. The test advances the requests.
+ */
 import assert from 'node:assert/strict';
 import { Admission } from '../../src/slot/admission.js';
 import type { Argv } from '../../src/slot/model/state-machine.js';
@@ -6,7 +9,7 @@ import type { ServedSlot } from '../../src/slot/requests/served-slot.js';
 import { emptyPoolStats } from '../../src/slot/state/pool/pool-stats.js';
 import { SlotState } from '../../src/slot/state/slot-state.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
-import { SETTINGS } from './group.js';
+import { SETTINGS } from './group-harness.js';
 
 export class StubSlot {
   nowMs = 0;

@@ -1,6 +1,7 @@
 /**
- * A state machine small enough to be checked by eye, for tests of the slot beneath the commands: it touches every door of the
- * View and the Txn, and can break on purpose. Beside it, the same doors over a plain Map: the model that a slot is held to.
+ * A minimal state machine for testing the slot without the real commands. It exercises `View` and `Txn`, and
+ * can fail on purpose. This file also has the reference model, which implements the same interfaces on a
+ * plain Map.
  */
 import assert from 'node:assert/strict';
 import { applyInternalCommand, readInternalCommand } from '../../src/commands/core/internal-commands.js';
@@ -20,16 +21,22 @@ import {
   type View,
   type WriteContext,
 } from '../../src/slot/model/txn.js';
-import { WithDoors } from './with-doors.js';
+import { WithHandles } from './with-handles.js';
 
-/** `set k v`, `expire k atMs`, `del k`, `both k k v`, `roll k`, `boom k`, `clear`, `note name text`, `say channel text`; `get k`, `size`, `scan from count`, of a table by range also `scan to count back`, `notes`. */
+/**
+ * Writes: `set k v`, `expire k atMs`, `del k`, `both k k v`, `roll k`, `boom k`, `clear`, `note name text`
+ * and `say channel text`.
+ *
+ * Reads: `get k`, `size`, `notes`, `scan from count`, and, for a range-partitioned table, `scan to count
+ * back`.
+ */
 export const tinyMachine: StateMachine<string> = {
-  read: readOne,
-  readInternal: (view, step) => wordsOf(readInternalCommand(view, step)),
-  applyInternal: (txn, step) => wordsOf(applyInternalCommand(txn, step)),
+  read: runRead,
+  readInternal: (view, command) => formatReply(readInternalCommand(view, command)),
+  applyInternal: (txn, command) => formatReply(applyInternalCommand(txn, command)),
   apply(txn, argv, ctx) {
     try {
-      return { reply: writeOne(txn, argv, ctx), failed: false };
+      return { reply: runWrite(txn, argv, ctx), failed: false };
     } catch (thrown) {
       if (thrown instanceof PageFault) throw thrown;
       return { reply: `failed: ${(thrown as Error).message}`, failed: true };
@@ -43,18 +50,21 @@ export const tinyMachine: StateMachine<string> = {
   },
 };
 
-/** Rows of a locked key are told apart from none. */
-function wordsOf(reply: Reply): string {
-  if (reply.kind === 'array') return `[${reply.items.map(wordsOf).join(' ')}]`;
+/**
+ * Formats the reply to an internal command, so that the rows of a locked key can be distinguished from no
+ * rows.
+ */
+function formatReply(reply: Reply): string {
+  if (reply.kind === 'array') return `[${reply.items.map(formatReply).join(' ')}]`;
   if (reply.kind === 'integer') return String(reply.value);
   return 'text' in reply ? reply.text : reply.kind;
 }
 
 export function argv(line: string): Buffer[] {
-  return line.split(' ').map((word) => Buffer.from(word, 'latin1'));
+  return line.split(' ').map((arg) => Buffer.from(arg, 'latin1'));
 }
 
-function readOne(view: View, args: Argv, ctx: ReadContext): string {
+function runRead(view: View, args: Argv, ctx: ReadContext): string {
   switch (args[0]!.toString()) {
     case 'get':
       return show(view.get(args[1]!));
@@ -68,7 +78,7 @@ function readOne(view: View, args: Argv, ctx: ReadContext): string {
     case 'time':
       return String(ctx.nowMs);
     case 'scan': {
-      const { keys, next } = view.scan(view.isByRange ? walkByName(args) : walkByHash(args));
+      const { keys, next } = view.scan(view.isByRange ? nameScanRange(args) : hashScanRange(args));
       return `${next ?? 'end'}: ${keys.map(({ key }) => toKeyName(key)).join(' ')}`;
     }
     default:
@@ -76,12 +86,12 @@ function readOne(view: View, args: Argv, ctx: ReadContext): string {
   }
 }
 
-function walkByHash([, from, count]: Argv): ScanRange {
+function hashScanRange([, from, count]: Argv): ScanRange {
   return { from: Number(from), count: Number(count) };
 }
 
-/** `0`: from that end. */
-function walkByName([, edge, count, order]: Argv): ScanRange {
+/** Parses a scan by key name. The cursor `0` starts at the beginning, or at the end for a backward scan. */
+function nameScanRange([, edge, count, order]: Argv): ScanRange {
   const name = edge!.equals(Buffer.from('0')) ? undefined : toKeyName(edge!);
   const isBackwards = order !== undefined;
   return isBackwards
@@ -89,7 +99,7 @@ function walkByName([, edge, count, order]: Argv): ScanRange {
     : { from: name ?? '', count: Number(count) };
 }
 
-function writeOne(txn: Txn, args: Argv, ctx: WriteContext): string {
+function runWrite(txn: Txn, args: Argv, ctx: WriteContext): string {
   const key = args[1]!;
   switch (args[0]!.toString()) {
     case 'set':
@@ -120,7 +130,7 @@ function writeOne(txn: Txn, args: Argv, ctx: WriteContext): string {
       txn.clear();
       return 'ok';
     default:
-      return readOne(txn, args, ctx);
+      return runRead(txn, args, ctx);
   }
 }
 
@@ -138,7 +148,7 @@ export function show(record: KeyRecord | undefined): string {
   return `${value}@${record.expireAtMs ?? 'never'}`;
 }
 
-/** What a slot should hold, the naive way. */
+/** A naive reference model of a slot's contents. */
 export class Model {
   records = new Map<string, KeyRecord>();
   internals = new Map<string, Buffer>();
@@ -150,9 +160,9 @@ export class Model {
       if (expireAtMs !== undefined && expireAtMs <= entry.timeMs) this.records.delete(name);
     }
     let position = 0;
-    return entry.bodies.map((group) => {
-      assert.ok(group.kind !== 'step');
-      return group.commands.map((args) => {
+    return entry.bodies.map((body) => {
+      assert.ok(body.kind !== 'step');
+      return body.commands.map((args) => {
         const before = new Map(this.records);
         const random = seededRandom(entry.seedHigh, entry.seedLow, position++);
         const ctx: WriteContext = { nowMs: entry.timeMs, index, featureLevel: entry.featureLevel, random };
@@ -164,7 +174,7 @@ export class Model {
     });
   }
 
-  /** In the order in which they lie. */
+  /** The key names in storage order. */
   get names(): string[] {
     if (this.isByRange) return [...this.records.keys()].sort();
     const position = (name: string): number => hashPosition(keyHashesOf(Buffer.from(name, 'latin1')));
@@ -176,7 +186,7 @@ export class Model {
   }
 }
 
-class ModelTxn extends WithDoors implements Txn {
+class ModelTxn extends WithHandles implements Txn {
   constructor(
     private readonly records: Map<string, KeyRecord>,
     internals: Map<string, Buffer>,
@@ -209,7 +219,7 @@ class ModelTxn extends WithDoors implements Txn {
   }
 
   cursorForName(): never {
-    throw new Error('of a table by range');
+    throw new Error('the model does not support cursors of range-partitioned tables');
   }
 
   nameForCursor(): undefined {}

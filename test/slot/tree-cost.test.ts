@@ -1,4 +1,7 @@
-/** What operations on large trees touch: pages read, written, freed and loaded; how full pages are. */
+/**
+ * Tests the cost of operations on large trees (pages read, written, freed and loaded), and how full the pages
+ * are.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
@@ -12,18 +15,18 @@ import {
   type TreeRoot,
 } from '../../src/slot/tree/tree.js';
 import { InvariantError } from '../../src/util/assert.js';
-import { checkTree, type TreeFacts } from './tree-check.js';
+import { checkTree, type TreeSummary } from './tree-check.js';
 import { type Outcome, PageStore } from './tree-store.js';
 
 const ENTRIES = 30_000;
 const keyOf = (n: number): Buffer => Buffer.from(`member:${String(n).padStart(7, '0')}`);
 const entryOf = (n: number): TreeEntry => ({ key: keyOf(n), value: Buffer.from('12345678') });
 
-class Ordered {
+class OrderedHarness {
   readonly store = new PageStore();
   root: TreeRoot = EMPTY_ROOT;
 
-  does<T>(operation: (tree: OrderedTree) => T): Outcome<T> {
+  run<T>(operation: (tree: OrderedTree) => T): Outcome<T> {
     return this.store.warm((pages) => {
       const tree = new OrderedTree(pages, this.root);
       const result = operation(tree);
@@ -36,18 +39,18 @@ class Ordered {
     return this.store.cold((pages) => operation(new OrderedTree(pages, this.root)));
   }
 
-  check(): TreeFacts {
+  check(): TreeSummary {
     return checkTree(this.store, this.root, { pageBytesTarget: PAGE_BYTES_TARGET, width: 2 }, true);
   }
 }
 
-class Positional {
+class PositionalHarness {
   readonly store = new PageStore();
   root: TreeRoot = EMPTY_ROOT;
 
   constructor(readonly target = PAGE_BYTES_TARGET) {}
 
-  does<T>(operation: (tree: PositionalTree) => T): Outcome<T> {
+  run<T>(operation: (tree: PositionalTree) => T): Outcome<T> {
     return this.store.warm((pages) => {
       const tree = new PositionalTree(pages, this.root, this.target);
       const result = operation(tree);
@@ -56,123 +59,125 @@ class Positional {
     });
   }
 
-  check(fill = true): TreeFacts {
+  check(fill = true): TreeSummary {
     return checkTree(this.store, this.root, { pageBytesTarget: this.target, width: 1 }, fill);
   }
 }
 
-function large(): Ordered {
-  const tree = new Ordered();
-  tree.does((one) => one.append(Array.from({ length: ENTRIES }, (_, n) => entryOf(n))));
+function large(): OrderedHarness {
+  const tree = new OrderedHarness();
+  tree.run((handle) => handle.append(Array.from({ length: ENTRIES }, (_, n) => entryOf(n))));
   return tree;
 }
 
-/** Leaves at their fullest. */
-function leastLeaves({ leafBytes }: TreeFacts): number {
+/** Returns the number of leaves that the tree would have if all were full. */
+function minLeaves({ leafBytes }: TreeSummary): number {
   return Math.ceil(leafBytes / PAGE_BYTES_TARGET);
 }
 
-test('a tree that is built in order has full pages, and few writes', () => {
-  const tree = new Ordered();
+test('a bulk-loaded tree has full pages, and each page is written once', () => {
+  const tree = new OrderedHarness();
   const entries = Array.from({ length: ENTRIES }, (_, n) => entryOf(n));
-  const built = tree.does((one) => one.append(entries));
-  const facts = tree.check();
+  const built = tree.run((handle) => handle.append(entries));
+  const summary = tree.check();
   assert.deepEqual(
-    facts.rows,
+    summary.rows,
     entries.map(({ key, value }) => [key, value]),
   );
-  assert.ok(facts.leaves <= 1.05 * leastLeaves(facts), `${facts.leaves} leaves`);
+  assert.ok(summary.leaves <= 1.05 * minLeaves(summary), `${summary.leaves} leaves`);
   assert.equal(built.written, tree.store.pages.size);
 });
 
-test('keys that come in ascending or descending order fill their pages one by one', () => {
+test('single inserts in ascending or descending order produce full pages', () => {
   for (const direction of [1, -1]) {
-    const tree = new Ordered();
+    const tree = new OrderedHarness();
     for (let n = 0; n < 5000; n++)
-      tree.does((one) => one.put(keyOf(50_000 + direction * n), Buffer.alloc(8)));
-    const facts = tree.check();
-    assert.ok(facts.leaves <= 1.05 * leastLeaves(facts) + 1, `${facts.leaves} leaves`);
+      tree.run((handle) => handle.put(keyOf(50_000 + direction * n), Buffer.alloc(8)));
+    const summary = tree.check();
+    assert.ok(summary.leaves <= 1.05 * minLeaves(summary) + 1, `${summary.leaves} leaves`);
   }
 });
 
-test('keys that come in random order leave pages about two thirds full', () => {
-  const tree = new Ordered();
+test('inserts in random order leave pages about two thirds full', () => {
+  const tree = new OrderedHarness();
   const random = seededRandom(3);
-  for (let n = 0; n < 20_000; n++) tree.does((one) => one.put(keyOf(random.below(ENTRIES)), Buffer.alloc(8)));
-  const facts = tree.check();
-  assert.ok(facts.leaves <= 1.6 * leastLeaves(facts), `${facts.leaves} leaves`);
+  for (let n = 0; n < 20_000; n++)
+    tree.run((handle) => handle.put(keyOf(random.below(ENTRIES)), Buffer.alloc(8)));
+  const summary = tree.check();
+  assert.ok(summary.leaves <= 1.6 * minLeaves(summary), `${summary.leaves} leaves`);
 });
 
-test('one key costs its way down; a change writes no more than that, an overwrite one page, the same value none', () => {
+test('a point operation touches one page per level, an overwrite writes one page, and a no-op writes none', () => {
   const tree = large();
   const { height } = tree.root;
-  assert.equal(tree.does((one) => one.get(keyOf(777))).reads, height);
-  assert.equal(tree.does((one) => one.rank(keyOf(777))).reads, height);
-  assert.equal(tree.does((one) => one.at(17_777)).reads, height);
-  assert.ok(tree.does((one) => one.countBetween(keyOf(5), keyOf(28_000))).reads <= 2 * height);
-  assert.equal(tree.does((one) => one.put(keyOf(777), Buffer.from('other'))).written, 1);
-  assert.equal(tree.does((one) => one.put(keyOf(777), Buffer.from('other'))).written, 0);
-  assert.equal(tree.does((one) => one.delete(keyOf(778))).written, height);
-  assert.equal(tree.does((one) => one.put(keyOf(778), Buffer.from('again'))).written, height);
-  assert.equal(tree.does((one) => one.delete(Buffer.from('nobody'))).written, 0);
+  assert.equal(tree.run((handle) => handle.get(keyOf(777))).reads, height);
+  assert.equal(tree.run((handle) => handle.rank(keyOf(777))).reads, height);
+  assert.equal(tree.run((handle) => handle.at(17_777)).reads, height);
+  assert.ok(tree.run((handle) => handle.countBetween(keyOf(5), keyOf(28_000))).reads <= 2 * height);
+  assert.equal(tree.run((handle) => handle.put(keyOf(777), Buffer.from('other'))).written, 1);
+  assert.equal(tree.run((handle) => handle.put(keyOf(777), Buffer.from('other'))).written, 0);
+  assert.equal(tree.run((handle) => handle.delete(keyOf(778))).written, height);
+  assert.equal(tree.run((handle) => handle.put(keyOf(778), Buffer.from('again'))).written, height);
+  assert.equal(tree.run((handle) => handle.delete(Buffer.from('nobody'))).written, 0);
   tree.check();
 });
 
-test('ten of the middle cost the way down and the pages that they lie in, read upwards or downwards', () => {
+test('a short range reads only the path from the root and its own leaves, in either direction', () => {
   const tree = large();
   const bound = tree.root.height + 2;
-  assert.ok(tree.does((one) => [...one.ascend(15_000, 15_010)]).reads <= bound);
-  assert.ok(tree.does((one) => [...one.descend(15_000, 15_010)]).reads <= bound);
-  const cold = tree.cold((one) => [...one.ascend(15_000, 15_010)]);
+  assert.ok(tree.run((handle) => [...handle.ascend(15_000, 15_010)]).reads <= bound);
+  assert.ok(tree.run((handle) => [...handle.descend(15_000, 15_010)]).reads <= bound);
+  const cold = tree.cold((handle) => [...handle.ascend(15_000, 15_010)]);
   assert.equal(cold.result.length, 10);
   assert.ok(cold.loaded <= bound && cold.runs <= bound, `${cold.loaded} pages, ${cold.runs} runs`);
 });
 
-test('a reader without an end that stops early has loaded a window, not the tree', () => {
+test('an open-ended scan that stops early loads only a window of the tree', () => {
   const tree = large();
   for (const read of [
-    (one: OrderedTree) => one.ascendFrom(keyOf(15_000)),
-    (one: OrderedTree) => one.descendFrom(keyOf(15_000)),
+    (handle: OrderedTree) => handle.ascendFrom(keyOf(15_000)),
+    (handle: OrderedTree) => handle.descendFrom(keyOf(15_000)),
   ]) {
-    const { loaded } = tree.cold((one) => {
+    const { loaded } = tree.cold((handle) => {
       let left = 100;
-      for (const _ of read(one)) if (--left === 0) break;
+      for (const _ of read(handle)) if (--left === 0) break;
     });
     assert.ok(loaded <= tree.root.height + 20, `${loaded} pages`);
   }
 });
 
-test('a long range on a cold tree is loaded in groups: level by level when asked for, else in growing windows', () => {
+test('a long range on a cold tree is loaded in batches: by level with readAhead, and otherwise in growing windows', () => {
   const tree = large();
   const { height } = tree.root;
   const pages = tree.store.pages.size;
-  const ahead = tree.cold((one) => {
-    one.readAhead(0, one.count);
-    return [...one.ascend()].length;
+  const ahead = tree.cold((handle) => {
+    handle.readAhead(0, handle.count);
+    return [...handle.ascend()].length;
   });
   assert.equal(ahead.result, ENTRIES);
   assert.ok(ahead.runs <= height + 1 + Math.ceil(pages / READ_AHEAD_PAGES_MAX), `${ahead.runs} runs`);
-  for (const read of [(one: OrderedTree) => one.ascend(), (one: OrderedTree) => one.descend()]) {
-    const windows = tree.cold((one) => [...read(one)].length);
+  for (const read of [(handle: OrderedTree) => handle.ascend(), (handle: OrderedTree) => handle.descend()]) {
+    const windows = tree.cold((handle) => [...read(handle)].length);
     assert.equal(windows.result, ENTRIES);
-    // A window ends with its parent: as many as there are inner pages, those of the levels, and the first small ones.
+    // A read-ahead window ends at its parent page. Allow one attempt per inner page, one per level, and a few
+    // for the initial small windows.
     assert.ok(windows.runs <= height + 8 + pages / 25, `${windows.runs} runs, ${pages} pages`);
   }
 });
 
-test('many keys of a cold tree are loaded together', () => {
+test('prefetch loads many keys of a cold tree together', () => {
   const tree = large();
   const random = seededRandom(9);
   const keys = Array.from({ length: 100 }, () => keyOf(random.below(ENTRIES)));
-  const { runs, result } = tree.cold((one) => {
-    one.prefetch(keys);
-    return keys.map((key) => one.get(key)?.toString());
+  const { runs, result } = tree.cold((handle) => {
+    handle.prefetch(keys);
+    return keys.map((key) => handle.get(key)?.toString());
   });
   assert.equal(new Set(result).size, 1);
   assert.ok(runs <= tree.root.height + 1, `${runs} runs`);
 });
 
-test('many keys are changed in one pass: each page is read and written once, and a cold level is one load', () => {
+test('a batch of changes reads and writes each page once, and loads each cold level once', () => {
   const tree = large();
   const { height } = tree.root;
   const random = seededRandom(11);
@@ -181,41 +186,41 @@ test('many keys are changed in one pass: each page is read and written once, and
     return { key, value: i % 3 === 0 ? undefined : Buffer.from('changed!') };
   });
   const changes = sortKeepingLast(some);
-  const cold = tree.cold((one) => one.change(changes));
+  const cold = tree.cold((handle) => handle.change(changes));
   assert.ok(cold.runs <= height + 2, `${cold.runs} runs`);
   const pages = tree.store.pages.size;
-  const { reads, written } = tree.does((one) => one.change(changes));
+  const { reads, written } = tree.run((handle) => handle.change(changes));
   assert.ok(reads <= pages, `${reads} reads, ${pages} pages`);
   assert.ok(written <= tree.store.pages.size, `${written} written`);
-  assert.equal(tree.does((one) => one.change(changes)).written, 0, 'nothing is left to change');
+  assert.equal(tree.run((handle) => handle.change(changes)).written, 0, 'nothing is left to change');
   tree.check();
 });
 
-test('many new keys at either end, or in an empty tree, fill their pages', () => {
+test('a batch of new keys at either end, or in an empty tree, produces full pages', () => {
   const entries = Array.from({ length: ENTRIES }, (_, n) => entryOf(n));
   for (const parts of [
     [entries],
     [entries.slice(0, 20), entries.slice(20)],
     [entries.slice(9000), entries.slice(0, 9000)],
   ]) {
-    const tree = new Ordered();
-    for (const part of parts) tree.does((one) => one.change(part));
-    const facts = tree.check();
-    assert.equal(facts.rows.length, ENTRIES);
-    assert.ok(facts.leaves <= 1.05 * leastLeaves(facts) + 1, `${facts.leaves} leaves`);
+    const tree = new OrderedHarness();
+    for (const part of parts) tree.run((handle) => handle.change(part));
+    const summary = tree.check();
+    assert.equal(summary.rows.length, ENTRIES);
+    assert.ok(summary.leaves <= 1.05 * minLeaves(summary) + 1, `${summary.leaves} leaves`);
   }
 });
 
-test('a long range is removed without reading the leaves that go, and loads what it must in groups', () => {
+test('deleting a long range does not read the deleted leaves, and loads other pages in batches', () => {
   const tree = large();
   const { height } = tree.root;
   const leaves = tree.check().leaves;
   const inners = tree.store.pages.size - leaves;
-  const remove = (one: OrderedTree): number => one.deleteRange(10, 29_000);
+  const remove = (handle: OrderedTree): number => handle.deleteRange(10, 29_000);
   const cold = tree.cold(remove);
   const groups = Math.ceil(inners / READ_AHEAD_PAGES_MAX) + height;
   assert.ok(cold.runs <= height + 2 + groups, `${cold.runs} runs`);
-  const { result, reads, written, freed } = tree.does(remove);
+  const { result, reads, written, freed } = tree.run(remove);
   assert.equal(result, 28_990);
   assert.ok(reads <= inners + 4 * height, `${reads} reads, ${inners} inner pages`);
   assert.ok(written <= 3 * height, `${written} written`);
@@ -226,95 +231,98 @@ test('a long range is removed without reading the leaves that go, and loads what
   );
 });
 
-test('a list that is pushed to at either end has full pages', () => {
+test('pushing to either end of a list produces full pages', () => {
   for (const push of ['pushLast', 'pushFirst'] as const) {
-    const list = new Positional();
-    for (let n = 0; n < 5000; n++) list.does((one) => one[push]([keyOf(n)]));
-    const facts = list.check();
-    assert.ok(facts.leaves <= 1.05 * leastLeaves(facts) + 1, `${push}: ${facts.leaves} leaves`);
+    const list = new PositionalHarness();
+    for (let n = 0; n < 5000; n++) list.run((handle) => handle[push]([keyOf(n)]));
+    const summary = list.check();
+    assert.ok(summary.leaves <= 1.05 * minLeaves(summary) + 1, `${push}: ${summary.leaves} leaves`);
   }
 });
 
-test('a queue writes little more than its way down, keeps no page that ran empty, and stays flat', () => {
+test('a queue writes about one page per level for each operation, and does not grow', () => {
   for (const [push, pop] of [
     ['pushLast', 'popFirst'],
     ['pushFirst', 'popLast'],
   ] as const) {
-    const list = new Positional();
-    list.does((one) => one.pushLast(Array.from({ length: 5000 }, (_, n) => keyOf(n))));
+    const list = new PositionalHarness();
+    list.run((handle) => handle.pushLast(Array.from({ length: 5000 }, (_, n) => keyOf(n))));
     const { size } = list.store.pages;
     let written = 0;
     for (let n = 0; n < 10_000; n++) {
-      written += list.does((one) => one[push]([keyOf(n)])).written;
-      written += list.does((one) => one[pop]()).written;
+      written += list.run((handle) => handle[push]([keyOf(n)])).written;
+      written += list.run((handle) => handle[pop]()).written;
     }
-    assert.ok(written / 20_000 <= list.root.height + 0.1, `${written / 20_000} pages a change`);
+    assert.ok(written / 20_000 <= list.root.height + 0.1, `${written / 20_000} pages per change`);
     assert.ok(list.store.pages.size <= size + 4, `${list.store.pages.size} pages, ${size} before`);
     list.check();
   }
 });
 
-test('a tree that was popped down to a few entries is as low as one that was never high', () => {
-  const list = new Positional();
-  list.does((one) => one.pushLast(Array.from({ length: 3000 }, (_, n) => keyOf(n))));
+test('a tree loses height as its entries are popped', () => {
+  const list = new PositionalHarness();
+  list.run((handle) => handle.pushLast(Array.from({ length: 3000 }, (_, n) => keyOf(n))));
   while (list.root.count > 0) {
-    list.does((one) => (one.count % 2 === 0 ? one.popFirst() : one.popLast()));
+    list.run((handle) => (handle.count % 2 === 0 ? handle.popFirst() : handle.popLast()));
     if (list.root.count <= 20) assert.ok(list.root.height <= 1, `${list.root.height} levels`);
   }
   assert.deepEqual({ ...list.root, nextPage: 1 }, EMPTY_ROOT);
   assert.equal(list.store.pages.size, 0);
 });
 
-test('an entry larger than a page stands alone: its neighbours change without it', () => {
-  const tree = new Ordered();
-  for (let n = 0; n < 20; n++) tree.does((one) => one.put(keyOf(n), Buffer.alloc(8)));
-  const vast = Buffer.alloc(8 << 20, 'v');
-  tree.does((one) => one.put(keyOf(10), vast));
+test('an entry larger than a page gets its own page, which changes to its neighbors do not rewrite', () => {
+  const tree = new OrderedHarness();
+  for (let n = 0; n < 20; n++) tree.run((handle) => handle.put(keyOf(n), Buffer.alloc(8)));
+  const huge = Buffer.alloc(8 << 20, 'v');
+  tree.run((handle) => handle.put(keyOf(10), huge));
   for (const n of [9, 11]) {
-    const { effects } = tree.does((one) => one.put(keyOf(n), Buffer.from('changed')));
+    const { effects } = tree.run((handle) => handle.put(keyOf(n), Buffer.from('changed')));
     assert.ok(JSON.stringify(effects).length < 10_000);
   }
-  assert.equal(tree.does((one) => one.get(keyOf(10))).result?.equals(vast), true);
-  assert.equal(tree.does((one) => one.delete(keyOf(10))).result?.equals(vast), true);
-  assert.equal(tree.store.pages.size, 1, 'what they parted is one page again');
+  assert.equal(tree.run((handle) => handle.get(keyOf(10))).result?.equals(huge), true);
+  assert.equal(tree.run((handle) => handle.delete(keyOf(10))).result?.equals(huge), true);
+  assert.equal(tree.store.pages.size, 1, 'the remaining pages are merged into one');
 });
 
-test('pages that large entries parted come together when those shrink', () => {
-  const list = new Positional();
+test('pages separated by large entries are merged when those entries shrink', () => {
+  const list = new PositionalHarness();
   const large = Buffer.alloc(2000);
-  list.does((one) => one.pushLast(Array.from({ length: 400 }, (_, n) => (n % 2 === 0 ? large : keyOf(n)))));
+  list.run((handle) =>
+    handle.pushLast(Array.from({ length: 400 }, (_, n) => (n % 2 === 0 ? large : keyOf(n)))),
+  );
   assert.equal(list.check(false).leaves, 400);
-  for (let n = 0; n < 400; n += 2) list.does((one) => one.setAt(n, keyOf(n)));
-  const facts = list.check(false);
-  assert.ok(facts.leaves <= 3 * leastLeaves(facts) + 2, `${facts.leaves} leaves`);
+  for (let n = 0; n < 400; n += 2) list.run((handle) => handle.setAt(n, keyOf(n)));
+  const summary = list.check(false);
+  assert.ok(summary.leaves <= 3 * minLeaves(summary) + 2, `${summary.leaves} leaves`);
 });
 
-test('what is put next to a large entry time and again shares pages', () => {
+test('repeated inserts next to a large entry share pages', () => {
   for (const largeBytes of [900, 5000]) {
     for (const offset of [0, 1]) {
-      const list = new Positional();
-      list.does((one) => one.pushLast(Array.from({ length: 300 }, (_, n) => keyOf(n))));
-      list.does((one) => one.insertAt(150, [Buffer.alloc(largeBytes)]));
+      const list = new PositionalHarness();
+      list.run((handle) => handle.pushLast(Array.from({ length: 300 }, (_, n) => keyOf(n))));
+      list.run((handle) => handle.insertAt(150, [Buffer.alloc(largeBytes)]));
       for (let n = 0; n < 1000; n++) {
         const rank = offset === 1 ? 151 : 150 + n;
-        list.does((one) => one.insertAt(rank, [keyOf(n)]));
+        list.run((handle) => handle.insertAt(rank, [keyOf(n)]));
       }
-      const facts = list.check(false);
-      assert.ok(facts.leaves <= 3 * leastLeaves(facts), `${facts.leaves} leaves, ${largeBytes} bytes`);
+      const summary = list.check(false);
+      assert.ok(summary.leaves <= 3 * minLeaves(summary), `${summary.leaves} leaves, ${largeBytes} bytes`);
     }
   }
 });
 
-test('a page that came without a change of any count is known to the root all the same', () => {
-  // A leaf splits and its parent has room: above it nothing changes, and the number given must not be given again.
-  const list = new Positional(16);
-  list.does((one) => one.pushLast(Array.from({ length: 40 }, () => Buffer.from('four'))));
-  list.does((one) => one.setAt(20, Buffer.alloc(100)));
+test('the root records a newly allocated page even if no count changes', () => {
+  // A leaf splits and its parent has room, so no higher page changes. The new page number must still not be
+  // reused.
+  const list = new PositionalHarness(16);
+  list.run((handle) => handle.pushLast(Array.from({ length: 40 }, () => Buffer.from('four'))));
+  list.run((handle) => handle.setAt(20, Buffer.alloc(100)));
   assert.equal(list.root.nextPage, list.store.nextPage);
   list.check(false);
 });
 
-test('two trees of one key share their pages', () => {
+test('two trees of one key share a page number space', () => {
   const store = new PageStore();
   let scores = EMPTY_ROOT;
   let members = EMPTY_ROOT;
@@ -339,13 +347,13 @@ test('two trees of one key share their pages', () => {
   checkTree(store, members, { pageBytesTarget: 64, width: 2 });
 });
 
-test('what breaks the rules stops the run', () => {
+test('misuse of a tree throws InvariantError', () => {
   const tree = large();
-  const changedUnderReader = (one: OrderedTree): void => {
-    for (const { key } of one.ascend()) one.delete(key);
+  const changedUnderReader = (handle: OrderedTree): void => {
+    for (const { key } of handle.ascend()) handle.delete(key);
   };
   assert.throws(() => tree.cold(changedUnderReader), InvariantError);
-  assert.throws(() => tree.cold((one) => one.append([entryOf(5)])), InvariantError);
-  const list = new Positional();
-  assert.throws(() => list.does((one) => one.insertAt(1, [keyOf(1)])), InvariantError);
+  assert.throws(() => tree.cold((handle) => handle.append([entryOf(5)])), InvariantError);
+  const list = new PositionalHarness();
+  assert.throws(() => list.run((handle) => handle.insertAt(1, [keyOf(1)])), InvariantError);
 });

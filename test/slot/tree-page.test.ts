@@ -1,4 +1,7 @@
-/** Pages on disk: what was written is read, the format is pinned, and anything else is refused. */
+/**
+ * Tests the on-disk format of tree pages: pages round-trip, the format is stable, and invalid pages are
+ * rejected.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -19,7 +22,9 @@ import { FormatError } from '../../src/util/bytes.js';
 const string = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes));
 const ascending = (strings: Buffer[]): Buffer[] => strings.sort(Buffer.compare);
 const distinct = (minLength: number): fc.Arbitrary<Buffer[]> =>
-  fc.uniqueArray(string, { minLength, maxLength: 30, selector: (one) => one.toString('hex') }).map(ascending);
+  fc
+    .uniqueArray(string, { minLength, maxLength: 30, selector: (value) => value.toString('hex') })
+    .map(ascending);
 const rows = { minLength: 1, maxLength: 30 } as const;
 
 const leafOfValues = fc
@@ -36,7 +41,9 @@ const child = fc.tuple(fc.integer({ min: 1, max: 0xffffffff }), fc.integer({ min
 const inner = fc
   .tuple(fc.array(child, rows), fc.option(distinct(30), { nil: undefined }))
   .map(([children, bounds]): TreePage => {
-    const separators = bounds?.slice(0, children.length).map((one, i) => (i === 0 ? Buffer.alloc(0) : one));
+    const separators = bounds
+      ?.slice(0, children.length)
+      .map((value, i) => (i === 0 ? Buffer.alloc(0) : value));
     return {
       kind: 'inner',
       children: children.map(([number]) => number),
@@ -46,18 +53,18 @@ const inner = fc
   });
 const page = fc.oneof(leafOfValues, leafOfKeys, inner);
 
-test('a page comes back as it was written', () => {
+test('a page round-trips', () => {
   fc.assert(
-    fc.property(page, (one) => {
-      const bytes = encodePage(one);
-      assert.ok(pagesEqual(decodePage(bytes), one));
+    fc.property(page, (value) => {
+      const bytes = encodePage(value);
+      assert.ok(pagesEqual(decodePage(bytes), value));
       assert.deepEqual(encodePage(decodePage(bytes)), bytes);
     }),
     { numRuns: 500 },
   );
 });
 
-test('the format is part of what is on disk', () => {
+test('the page encoding is stable', () => {
   const bytes = (...texts: string[]): Buffer[] => texts.map((text) => Buffer.from(text));
   const pages: [TreePage, string][] = [
     [{ kind: 'leaf', width: 1, strings: byteListOf(bytes('ab', '')) }, '010002' + '0200' + '6162'],
@@ -74,13 +81,13 @@ test('the format is part of what is on disk', () => {
       '010302' + '0701' + '0902' + '0001' + '6d',
     ],
   ];
-  for (const [one, hex] of pages) assert.equal(encodePage(one).toString('hex'), hex);
+  for (const [value, hex] of pages) assert.equal(encodePage(value).toString('hex'), hex);
 });
 
-test('a page that was cut, prolonged, or is of another version or kind is refused', () => {
+test('rejects a page that is truncated, has trailing bytes, or has an unknown version or kind', () => {
   fc.assert(
-    fc.property(page, (one) => {
-      const bytes = encodePage(one);
+    fc.property(page, (value) => {
+      const bytes = encodePage(value);
       for (let length = 0; length < bytes.length; length++) {
         assert.throws(() => decodePage(bytes.subarray(0, length)), FormatError);
       }
@@ -92,7 +99,7 @@ test('a page that was cut, prolonged, or is of another version or kind is refuse
   );
 });
 
-test('what contradicts itself is refused', () => {
+test('rejects inconsistent pages', () => {
   const leaf = (...keys: string[]): TreePage => {
     return {
       kind: 'leaf',
@@ -104,7 +111,7 @@ test('what contradicts itself is refused', () => {
     const separators = byteListOf([Buffer.alloc(0), Buffer.from('m')]);
     return { kind: 'inner', children: [1, 2], counts: [1, 1], separators, ...part };
   };
-  const wrong: Record<string, TreePage> = {
+  const invalidPages: Record<string, TreePage> = {
     'no rows': leaf(),
     'keys out of order': leaf('b', 'a'),
     'a key twice': leaf('a', 'a'),
@@ -118,16 +125,16 @@ test('what contradicts itself is refused', () => {
     }),
     'a separator that is empty': innerOf({ separators: byteListOf([Buffer.alloc(0), Buffer.alloc(0)]) }),
   };
-  for (const [name, one] of Object.entries(wrong)) {
-    assert.throws(() => decodePage(encodePage(one)), FormatError, name);
+  for (const [name, value] of Object.entries(invalidPages)) {
+    assert.throws(() => decodePage(encodePage(value)), FormatError, name);
   }
   assert.doesNotThrow(() => decodePage(encodePage(innerOf({}))));
 });
 
-test('mutated bytes and noise are read as a page that means the same when written again, or refused', () => {
+test('mutated and random bytes either decode to a page that round-trips or throw FormatError', () => {
   const changes = fc.array(fc.tuple(fc.nat(200), fc.nat(255)), { minLength: 1, maxLength: 4 });
-  const mutated = fc.tuple(page, changes).map(([one, edits]) => {
-    const bytes = encodePage(one);
+  const mutated = fc.tuple(page, changes).map(([value, edits]) => {
+    const bytes = encodePage(value);
     for (const [at, byte] of edits) bytes[at % bytes.length] = byte;
     return bytes;
   });
@@ -136,29 +143,29 @@ test('mutated bytes and noise are read as a page that means the same when writte
     .map(([kind, bytes]) => Buffer.from([1, kind, ...bytes]));
   fc.assert(
     fc.property(fc.oneof(mutated, noise), (bytes) => {
-      let one: TreePage;
+      let value: TreePage;
       try {
-        one = decodePage(bytes);
+        value = decodePage(bytes);
       } catch (error) {
         assert.ok(error instanceof FormatError, String(error));
         return;
       }
-      assert.ok(cellCount(one) > 0);
-      assert.ok(pagesEqual(decodePage(encodePage(one)), one));
+      assert.ok(cellCount(value) > 0);
+      assert.ok(pagesEqual(decodePage(encodePage(value)), value));
     }),
     { numRuns: 3000 },
   );
 });
 
-test('a count from a damaged source costs nothing', () => {
-  const vast = Buffer.from([0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f]);
+test('a corrupt, huge count is rejected without allocating', () => {
+  const hugeCount = Buffer.from([0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f]);
   for (const kind of [0, 1, 2, 3]) {
-    assert.throws(() => decodePage(Buffer.concat([Buffer.from([1, kind]), vast])), FormatError);
-    assert.throws(() => decodePage(Buffer.concat([Buffer.from([1, kind, 1]), vast])), FormatError);
+    assert.throws(() => decodePage(Buffer.concat([Buffer.from([1, kind]), hugeCount])), FormatError);
+    assert.throws(() => decodePage(Buffer.concat([Buffer.from([1, kind, 1]), hugeCount])), FormatError);
   }
 });
 
-test('strings compare bytewise, short ones, long ones, and those that differ late', () => {
+test('strings compare bytewise, regardless of their length and common prefix', () => {
   const tail = fc.uint8Array({ maxLength: 4 });
   const prefixLength = fc.constantFrom(0, 1, 29, 30, 31, 32, 33, 64);
   const near = fc
@@ -172,7 +179,7 @@ test('strings compare bytewise, short ones, long ones, and those that differ lat
   );
 });
 
-test('a separator is the shortest that parts two keys', () => {
+test('shortestSeparator returns the shortest string that separates two keys', () => {
   fc.assert(
     fc.property(string, string, (a, b) => {
       const [below, above] = ascending([a, b]) as [Buffer, Buffer];
@@ -185,13 +192,13 @@ test('a separator is the shortest that parts two keys', () => {
   );
 });
 
-test('a key is looked for where it belongs', () => {
+test('findKeyIndex and findChildIndex return the position of a key', () => {
   fc.assert(
     fc.property(distinct(1), string, (keys, key) => {
-      const below = keys.filter((one) => Buffer.compare(one, key) < 0).length;
-      const strings = byteListOf(keys.flatMap((one) => [one, one]));
+      const below = keys.filter((value) => Buffer.compare(value, key) < 0).length;
+      const strings = byteListOf(keys.flatMap((value) => [value, value]));
       assert.equal(findKeyIndex({ kind: 'leaf', width: 2, strings }, key), below);
-      const bounds = [Buffer.alloc(0), ...keys.filter((one) => one.length > 0)];
+      const bounds = [Buffer.alloc(0), ...keys.filter((value) => value.length > 0)];
       const children = bounds.map((_, i) => i + 1);
       const at = findChildIndex(
         { kind: 'inner', children, counts: children, separators: byteListOf(bounds) },

@@ -1,6 +1,7 @@
 /**
- * What must hold of any tree after any operations: it answers as a plain array would, keeps its invariants, and does the same when
- * every page faults at its first access. Run some hundred times by tree.test.ts, ten thousand times by tree.long.ts.
+ * Properties that every B+tree must satisfy after any operations: it returns the same results as a plain
+ * array, keeps its invariants, and behaves the same when every page faults on first access. tree.test.ts runs
+ * them a few hundred times, and tree.long.ts 10,000 times.
  */
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
@@ -12,14 +13,20 @@ import { PageStore } from './tree-store.js';
 
 type Property = fc.IProperty<unknown>;
 
-/** Small: entries of a third of a page at most, children of a sixth; then pages are well filled. */
+/**
+ * Page sizes at which a small entry takes at most a third of a page and a child at most a sixth, so that
+ * pages must be well filled.
+ */
 export const SMALL_TARGETS = [96, 160] as const;
 const TARGETS = [1, 8, 16, 24, 48, 100, 1024] as const;
 
 const bytes = (maxLength: number): fc.Arbitrary<Buffer> =>
   fc.uint8Array({ maxLength }).map((array) => Buffer.from(array));
 const prefix = Buffer.alloc(80, 'prefix-');
-/** Few enough to meet again, with empty, long, and nearly equal ones; some larger than a page. */
+/**
+ * Generates keys from a set small enough for repeats. It includes empty, long and nearly equal keys, and keys
+ * larger than a page.
+ */
 const key = fc.oneof(
   { weight: 6, arbitrary: fc.nat(300).map((n) => Buffer.from(n.toString(7))) },
   { weight: 2, arbitrary: fc.array(fc.constantFrom(0, 1, 255), { maxLength: 3 }).map((a) => Buffer.from(a)) },
@@ -36,10 +43,10 @@ const value = fc.oneof(
 const smallKeyOf = (n: number): Buffer => Buffer.from(n.toString(9).padStart(3, '0'));
 const smallKey = fc.nat(700).map(smallKeyOf);
 const smallValue = bytes(12);
-/** A rank as a share of the count, both ends and beyond included. */
-const share = fc.oneof(fc.constantFrom(-0.1, 0, 0.5, 1, 1.1), fc.double({ min: 0, max: 1, noNaN: true }));
+/** A rank as a fraction of the count, including both ends and out-of-range values. */
+const fraction = fc.oneof(fc.constantFrom(-0.1, 0, 0.5, 1, 1.1), fc.double({ min: 0, max: 1, noNaN: true }));
 
-/** One thing that is done to a tree and its model, with a name for the report of a failure. */
+/** One operation on a tree and its model, with a name for failure reports. */
 class Step<S> {
   constructor(
     private readonly name: string,
@@ -60,7 +67,7 @@ function step<S, A extends readonly unknown[]>(
   return args.map((some) => new Step(name, some, (subject: S) => run(subject, ...some)));
 }
 
-/** A tree on a store, and the array that it must equal. */
+/** A tree on a page store, and the array that it must equal. */
 class Subject<Tree extends { root: TreeRoot }, Row> {
   readonly store = new PageStore();
   root: TreeRoot = EMPTY_ROOT;
@@ -74,8 +81,11 @@ class Subject<Tree extends { root: TreeRoot }, Row> {
     private readonly width: 1 | 2,
   ) {}
 
-  /** Cold and warm do the same; a single operation on a cold tree is run depth + 2 times at most. */
-  does<T>(operation: (tree: Tree) => T, expected: T, pagesRead: 'few' | 'many' = 'few'): void {
+  /**
+   * Runs the operation cold and warm, and asserts equal results. A point operation on a cold tree may take at
+   * most height + 2 attempts.
+   */
+  check<T>(operation: (tree: Tree) => T, expected: T, pagesRead: 'few' | 'many' = 'few'): void {
     const { root } = this;
     const act = (pages: Pages): { reply: T; root: TreeRoot } => {
       const tree = this.treeOn(pages, root);
@@ -92,15 +102,15 @@ class Subject<Tree extends { root: TreeRoot }, Row> {
     if (warm.written + warm.freed === 0) assert.equal(warm.result.root, root);
     this.root = warm.result.root;
     const shape = { pageBytesTarget: this.target, width: this.width };
-    const facts = checkTree(this.store, this.root, shape, this.fill);
-    assert.ok(sameRows(facts.rows, this.rows.map(this.stringsOf)), 'the tree holds what the model holds');
+    const summary = checkTree(this.store, this.root, shape, this.fill);
+    assert.ok(sameRows(summary.rows, this.rows.map(this.stringsOf)), 'the tree holds what the model holds');
   }
 
   rank(part: number): number {
     return Math.floor(part * this.rows.length);
   }
 
-  /** The rows of the ranks from `from` to `to`, as a range must give them. */
+  /** Returns the model's rows with ranks from `from` to `to`. */
   slice(from: number, to: number): Row[] {
     return this.rows.slice(Math.max(0, from), Math.max(0, to));
   }
@@ -109,7 +119,7 @@ class Subject<Tree extends { root: TreeRoot }, Row> {
     const [from, to] = [this.rank(a), this.rank(b)];
     const removed = this.slice(from, to).length;
     this.rows = this.rows.filter((_, i) => i < from || i >= to);
-    this.does((tree) => operation(tree, from, to), removed, 'many');
+    this.check((tree) => operation(tree, from, to), removed, 'many');
   }
 }
 
@@ -139,30 +149,33 @@ class OrderedSubject extends Subject<OrderedTree, TreeEntry> {
   put(key: Buffer, value: Buffer): void {
     const before = this.find(key);
     this.rows.splice(this.below(key), before === undefined ? 0 : 1, { key, value });
-    this.does((tree) => tree.put(key, value), before);
+    this.check((tree) => tree.put(key, value), before);
   }
 
   delete(key: Buffer): void {
     const before = this.find(key);
     if (before !== undefined) this.rows.splice(this.below(key), 1);
-    this.does((tree) => tree.delete(key), before);
+    this.check((tree) => tree.delete(key), before);
   }
 
-  /** Each key once; undefined removes it. In one pass it comes to what one after the other does. */
+  /**
+   * Applies a batch with one change per key; undefined deletes the key. The result must equal that of
+   * applying the changes one by one.
+   */
   change(some: readonly (readonly [key: Buffer, value: Buffer | undefined])[]): void {
     const byKey = new Map(some.map(([key, value]) => [key.toString('latin1'), { key, value }]));
     const changes = [...byKey.values()].sort((a, b) => Buffer.compare(a.key, b.key));
     const before = changes.map(({ key }) => this.find(key));
     const keys = changes.map(({ key }) => key);
-    this.does((tree) => tree.getAll(keys), before, 'many');
+    this.check((tree) => tree.getAll(keys), before, 'many');
     changes.forEach(({ key, value }, i) => {
       const removed = before[i] === undefined ? 0 : 1;
       this.rows.splice(this.below(key), removed, ...(value === undefined ? [] : [{ key, value }]));
     });
-    this.does((tree) => tree.change(changes), before, 'many');
+    this.check((tree) => tree.change(changes), before, 'many');
   }
 
-  /** New keys above all others: each is the one before and `suffix`. */
+  /** Appends keys that sort after all others. Each key is the previous key plus `suffix`. */
   append(values: readonly Buffer[], suffix: Buffer): void {
     let last = this.rows.at(-1)?.key ?? Buffer.from('a');
     const added = values.map((value) => {
@@ -170,7 +183,7 @@ class OrderedSubject extends Subject<OrderedTree, TreeEntry> {
       return { key: last, value };
     });
     this.rows.push(...added);
-    this.does((tree) => tree.append(added), undefined, 'many');
+    this.check((tree) => tree.append(added), undefined, 'many');
   }
 }
 
@@ -191,9 +204,9 @@ function orderedSteps(
     { weight: 5, arbitrary: step('put', fc.tuple(key, value), (s: S, k, v) => s.put(k, v)) },
     { weight: 4, arbitrary: step('delete', fc.tuple(key), (s: S, k) => s.delete(k)) },
     {
-      // Keys that are there, from one place on: what empties neighbouring pages.
+      // Delete consecutive existing keys, which empties neighboring pages.
       weight: 2,
-      arbitrary: step('delete some', fc.tuple(share, fc.nat(12)), (s: S, part, times) => {
+      arbitrary: step('delete some', fc.tuple(fraction, fc.nat(12)), (s: S, part, times) => {
         const [first, end] = [s.rank(part), s.rank(part) + times];
         for (const row of s.slice(first, end)) s.delete(row.key);
       }),
@@ -203,7 +216,7 @@ function orderedSteps(
       arbitrary: step('change', fc.tuple(batchOf(key, value)), (s: S, some) => s.change(some)),
     },
     {
-      // Most of what is there, or all: pages that run empty side by side.
+      // Delete most or all keys in one batch, which empties many adjacent pages.
       weight: 1,
       arbitrary: step('change most', fc.tuple(fc.integer({ min: 1, max: 9 }), value), (s: S, each, v) => {
         s.change(s.rows.map((row, i) => [row.key, i % each === 1 ? v : undefined]));
@@ -211,38 +224,38 @@ function orderedSteps(
     },
     {
       weight: 1,
-      arbitrary: step('deleteRange', fc.tuple(share, share), (s: S, a, b) => {
+      arbitrary: step('deleteRange', fc.tuple(fraction, fraction), (s: S, a, b) => {
         s.deleteRange((tree, from, to) => tree.deleteRange(from, to), a, b);
       }),
     },
   );
   const reads = fc.oneof(
     step('get, rank', fc.tuple(key), (s: S, k) => {
-      s.does((tree) => tree.get(k), s.find(k));
-      s.does((tree) => tree.rank(k), s.keyRank(k));
+      s.check((tree) => tree.get(k), s.find(k));
+      s.check((tree) => tree.rank(k), s.keyRank(k));
     }),
-    step('at', fc.tuple(share), (s: S, part) => {
+    step('at', fc.tuple(fraction), (s: S, part) => {
       const rank = s.rank(part);
-      s.does((tree) => tree.at(rank), s.rows[rank]);
+      s.check((tree) => tree.at(rank), s.rows[rank]);
     }),
     step('countBetween, ranks', fc.tuple(key, key), (s: S, a, b) => {
-      s.does((tree) => tree.countBetween(a, b), Math.max(0, s.below(b) - s.below(a)));
+      s.check((tree) => tree.countBetween(a, b), Math.max(0, s.below(b) - s.below(a)));
       const keys = [a, b, a];
-      s.does(
+      s.check(
         (tree) => tree.ranks(keys),
         keys.map((one) => s.keyRank(one)),
       );
     }),
-    step('ascend, descend', fc.tuple(share, share), (s: S, a, b) => {
+    step('ascend, descend', fc.tuple(fraction, fraction), (s: S, a, b) => {
       const [from, to] = [s.rank(a), s.rank(b)];
-      s.does((tree) => [...tree.ascend(from, to)], s.slice(from, to), 'many');
-      s.does((tree) => [...tree.descend(from, to)], s.slice(from, to).reverse(), 'many');
+      s.check((tree) => [...tree.ascend(from, to)], s.slice(from, to), 'many');
+      s.check((tree) => [...tree.descend(from, to)], s.slice(from, to).reverse(), 'many');
     }),
     step('ascendFrom, descendFrom', fc.tuple(key, fc.nat(9)), (s: S, k, count) => {
       const { rank, found } = s.keyRank(k);
-      s.does((tree) => take(tree.ascendFrom(k), count), s.slice(rank, rank + count), 'many');
+      s.check((tree) => take(tree.ascendFrom(k), count), s.slice(rank, rank + count), 'many');
       const down = s.slice(0, rank + (found ? 1 : 0)).reverse();
-      s.does((tree) => take(tree.descendFrom(k), count), down.slice(0, count), 'many');
+      s.check((tree) => take(tree.descendFrom(k), count), down.slice(0, count), 'many');
     }),
   );
   return fc.oneof({ weight: 3, arbitrary: changes }, { weight: 1, arbitrary: reads });
@@ -280,7 +293,7 @@ export function smallOrderedProperty(): Property {
         .sort((a, b) => a - b)
         .map((n) => ({ key: smallKeyOf(n), value: Buffer.from('value') }));
       subject.rows = [...entries];
-      subject.does((tree) => tree.append(entries), undefined, 'many');
+      subject.check((tree) => tree.append(entries), undefined, 'many');
       for (const step of steps) step.run(subject);
     },
   );
@@ -299,23 +312,23 @@ class PositionalSubject extends Subject<PositionalTree, Buffer> {
 
   insertAt(rank: number, values: readonly Buffer[]): void {
     this.rows.splice(rank, 0, ...values);
-    this.does((tree) => tree.insertAt(rank, values), undefined);
+    this.check((tree) => tree.insertAt(rank, values), undefined);
   }
 
   setAt(rank: number, value: Buffer): void {
     const before = this.rows[rank];
     if (before !== undefined) this.rows[rank] = value;
-    this.does((tree) => tree.setAt(rank, value), before);
+    this.check((tree) => tree.setAt(rank, value), before);
   }
 
   pushLast(values: readonly Buffer[]): void {
     this.rows.push(...values);
-    this.does((tree) => tree.pushLast(values), undefined, 'many');
+    this.check((tree) => tree.pushLast(values), undefined, 'many');
   }
 
   removeAt(rank: number): void {
     const [before] = rank < 0 ? [] : this.rows.splice(rank, 1);
-    this.does((tree) => tree.removeAt(rank), before);
+    this.check((tree) => tree.removeAt(rank), before);
   }
 }
 
@@ -327,8 +340,8 @@ function positionalSteps(value: fc.Arbitrary<Buffer>): fc.Arbitrary<Step<Positio
   const times = fc.tuple(fc.nat(12));
   return fc.oneof(
     step('insertAt', fc.tuple(inside, few), (s: S, part, values) => s.insertAt(s.rank(part), values)),
-    step('setAt', fc.tuple(share, value), (s: S, part, one) => s.setAt(s.rank(part), one)),
-    step('removeAt', fc.tuple(share, fc.nat(10)), (s: S, part, more) => {
+    step('setAt', fc.tuple(fraction, value), (s: S, part, one) => s.setAt(s.rank(part), one)),
+    step('removeAt', fc.tuple(fraction, fc.nat(10)), (s: S, part, more) => {
       const rank = s.rank(part);
       for (let i = 0; i <= more; i++) s.removeAt(rank);
     }),
@@ -337,26 +350,26 @@ function positionalSteps(value: fc.Arbitrary<Buffer>): fc.Arbitrary<Step<Positio
       for (const one of values) s.insertAt(0, [one]);
     }),
     step('popFirst', times, (s: S, count) => {
-      for (let i = 0; i < count; i++) s.does((tree) => tree.popFirst(), s.rows.shift());
+      for (let i = 0; i < count; i++) s.check((tree) => tree.popFirst(), s.rows.shift());
     }),
     step('popLast', times, (s: S, count) => {
-      for (let i = 0; i < count; i++) s.does((tree) => tree.popLast(), s.rows.pop());
+      for (let i = 0; i < count; i++) s.check((tree) => tree.popLast(), s.rows.pop());
     }),
-    step('deleteRange', fc.tuple(share, share), (s: S, a, b) => {
+    step('deleteRange', fc.tuple(fraction, fraction), (s: S, a, b) => {
       s.deleteRange((tree, from, to) => tree.deleteRange(from, to), a, b);
     }),
-    step('at, ascend, descend, readAhead', fc.tuple(share, share), (s: S, a, b) => {
+    step('at, ascend, descend, readAhead', fc.tuple(fraction, fraction), (s: S, a, b) => {
       const [from, to] = [s.rank(a), s.rank(b)];
-      s.does((tree) => tree.at(from), s.rows[from]);
-      s.does((tree) => [...tree.ascend(from, to)], s.slice(from, to), 'many');
-      s.does((tree) => [...tree.descend(from, to)], s.slice(from, to).reverse(), 'many');
-      readsAhead(s, from, to);
+      s.check((tree) => tree.at(from), s.rows[from]);
+      s.check((tree) => [...tree.ascend(from, to)], s.slice(from, to), 'many');
+      s.check((tree) => [...tree.descend(from, to)], s.slice(from, to).reverse(), 'many');
+      checkReadAhead(s, from, to);
     }),
   );
 }
 
-/** A range read ahead is loaded in bounded groups, and then read without another fault. */
-function readsAhead(subject: PositionalSubject, from: number, to: number): void {
+/** Checks that `readAhead` loads a range in limited batches, after which reading it causes no page faults. */
+function checkReadAhead(subject: PositionalSubject, from: number, to: number): void {
   const { store, root, target } = subject;
   const read = (pages: Pages): Buffer[] => {
     const tree = new PositionalTree(pages, root, target);
@@ -390,7 +403,7 @@ export function smallPositionalProperty(): Property {
     (target, start, steps) => {
       const subject = new PositionalSubject(target, true);
       subject.rows = [...start];
-      subject.does((tree) => tree.pushLast(start), undefined, 'many');
+      subject.check((tree) => tree.pushLast(start), undefined, 'many');
       for (const step of steps) step.run(subject);
     },
   );
@@ -406,7 +419,7 @@ function take<T>(source: Iterable<T>, count: number): T[] {
   return taken;
 }
 
-/** As deepEqual would say, at a tenth of its time. */
+/** Compares rows like `deepEqual`, but ten times faster. */
 function sameRows(a: readonly (readonly Buffer[])[], b: readonly (readonly Buffer[])[]): boolean {
   const same = (one: readonly Buffer[], other: readonly Buffer[] | undefined): boolean =>
     other !== undefined && one.length === other.length && one.every((string, i) => string.equals(other[i]!));

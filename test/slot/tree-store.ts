@@ -1,29 +1,30 @@
 /**
- * Pages for trees under test: a store that holds what was committed, and runs over it that see nothing until it was loaded.
+ * A page store for tree tests. It holds the committed pages, and runs operations either warm (all pages
+ * cached) or cold (each page faults until it is loaded).
  *
- * A run judges what it is told: a page is written only if it is the collection's and its content differs, freed once, and numbers
- * are never given twice.
+ * It also checks the tree's calls: a page is written only if it exists and its content changed, a page is
+ * freed only once, and page numbers are never reused.
  */
 import assert from 'node:assert/strict';
 import { encodePage, type PageNumber, pagesEqual, type TreePage } from '../../src/slot/tree/page.js';
 import { type Pages, READ_AHEAD_PAGES_MAX } from '../../src/slot/tree/tree.js';
 
-/** What a run lacks; the tree must let it pass. */
+/** Thrown when pages are not loaded. The tree must let it propagate. */
 class Fault {
   constructor(readonly needs: readonly PageNumber[]) {}
 }
 
 export interface Outcome<T> {
   readonly result: T;
-  /** How often the operation was begun. */
+  /** The number of attempts that the operation took. */
   readonly runs: number;
-  /** Pages that a cold operation had loaded. */
+  /** The number of pages that a cold operation loaded. */
   readonly loaded: number;
-  /** Distinct pages read, written and freed by the run that ended. */
+  /** The numbers of distinct pages that the final attempt read, wrote and freed. */
   readonly reads: number;
   readonly written: number;
   readonly freed: number;
-  /** Everything that the run did to the store, comparable. */
+  /** All changes that the attempt made to the store, in a form that can be compared. */
   readonly effects: unknown;
 }
 
@@ -31,27 +32,27 @@ export class PageStore {
   readonly pages = new Map<PageNumber, TreePage>();
   nextPage = 1;
 
-  /** Runs with everything in memory and keeps the effects. */
+  /** Runs the operation with all pages cached, and commits its changes. */
   warm<T>(operation: (pages: Pages) => T): Outcome<T> {
-    const run = new Run(this, undefined);
+    const run = new Attempt(this, undefined);
     const result = operation(run);
     const outcome = run.outcome(result, 1);
     run.commit();
     return outcome;
   }
 
-  /** Runs with nothing in memory, again after each fault, and drops the effects. */
+  /** Runs the operation with no pages cached, retries it after each fault, and discards its changes. */
   cold<T>(operation: (pages: Pages) => T): Outcome<T> {
     const loaded = new Set<PageNumber>();
     for (let runs = 1; ; runs++) {
-      const run = new Run(this, loaded);
+      const run = new Attempt(this, loaded);
       try {
         return run.outcome(operation(run), runs);
       } catch (error) {
         if (!(error instanceof Fault)) throw error;
         assert.ok(
           error.needs.length > 0 && error.needs.length <= READ_AHEAD_PAGES_MAX,
-          'a fault names a group',
+          'a fault requests at least one page and at most the read-ahead limit',
         );
         for (const page of error.needs) loaded.add(page);
       }
@@ -59,11 +60,11 @@ export class PageStore {
   }
 }
 
-class Run implements Pages {
+class Attempt implements Pages {
   private readonly wasRead = new Set<PageNumber>();
   private readonly written = new Map<PageNumber, TreePage>();
   private readonly freed = new Set<PageNumber>();
-  private readonly born = new Set<PageNumber>();
+  private readonly allocated = new Set<PageNumber>();
   private next: PageNumber;
 
   constructor(
@@ -75,20 +76,20 @@ class Run implements Pages {
 
   read(page: PageNumber): TreePage {
     const content = this.contentOf(page);
-    if (this.lacks(page)) throw new Fault([page]);
+    if (this.isMissing(page)) throw new Fault([page]);
     this.wasRead.add(page);
     return content;
   }
 
   write(page: PageNumber, content: TreePage): void {
-    if (!this.born.has(page) || this.written.has(page)) {
-      assert.ok(!pagesEqual(this.contentOf(page), content), `page ${page} is written as it was`);
+    if (!this.allocated.has(page) || this.written.has(page)) {
+      assert.ok(!pagesEqual(this.contentOf(page), content), `page ${page} is written without a change`);
     }
     this.written.set(page, content);
   }
 
   allocate(): PageNumber {
-    this.born.add(this.next);
+    this.allocated.add(this.next);
     return this.next++;
   }
 
@@ -96,14 +97,14 @@ class Run implements Pages {
     assert.ok(!this.freed.has(page), `page ${page} is freed twice`);
     assert.ok(
       this.written.has(page) || this.store.pages.has(page),
-      `page ${page} is freed and was never there`,
+      `page ${page} is freed but does not exist`,
     );
     this.freed.add(page);
   }
 
   prefetch(pages: readonly PageNumber[]): void {
     for (const page of pages) this.contentOf(page);
-    const missing = pages.filter((page) => this.lacks(page));
+    const missing = pages.filter((page) => this.isMissing(page));
     if (missing.length > 0) throw new Fault(missing);
   }
 
@@ -121,7 +122,7 @@ class Run implements Pages {
     return { result, runs, loaded, reads, written: this.written.size, freed: this.freed.size, effects };
   }
 
-  private lacks(page: PageNumber): boolean {
+  private isMissing(page: PageNumber): boolean {
     return this.loaded !== undefined && !this.loaded.has(page) && !this.written.has(page);
   }
 

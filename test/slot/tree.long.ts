@@ -1,4 +1,4 @@
-/** The properties of tree.test.ts, ten thousand times each. */
+/** Runs each property of tree.test.ts 10,000 times. */
 import { test } from 'node:test';
 import fc from 'fast-check';
 import {
@@ -16,7 +16,7 @@ for (const [name, property] of [
   ['positional', positionalProperty],
   ['positional, small values', smallPositionalProperty],
 ] as const) {
-  test(`${RUNS} random lives of a tree: ${name}`, () => {
+  test(`tree properties hold for ${RUNS} random operation sequences: ${name}`, () => {
     fc.assert(property(), { numRuns: RUNS });
   });
 }

@@ -1,4 +1,4 @@
-/** Trees against plain arrays, under random operations (tree-properties.ts). */
+/** Compares trees with plain arrays under random operations (see tree-properties.ts). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -15,7 +15,7 @@ import { PageStore } from './tree-store.js';
 
 const RUNS = 200;
 
-test('an ordered tree answers as a sorted array would, cold or warm, whatever the size of keys and values', () => {
+test('an ordered tree matches a sorted array, cold or warm, for keys and values of any size', () => {
   fc.assert(orderedProperty(), { numRuns: RUNS });
 });
 
@@ -23,7 +23,7 @@ test('an ordered tree of small entries keeps its pages well filled', () => {
   fc.assert(smallOrderedProperty(), { numRuns: RUNS });
 });
 
-test('a positional tree answers as an array would, cold or warm, whatever the size of values', () => {
+test('a positional tree matches an array, cold or warm, for values of any size', () => {
   fc.assert(positionalProperty(), { numRuns: RUNS });
 });
 
@@ -31,8 +31,8 @@ test('a positional tree of small values keeps its pages well filled', () => {
   fc.assert(smallPositionalProperty(), { numRuns: RUNS });
 });
 
-/** A page that was left alone below its parent stayed small when the parent joined its neighbour. */
-test('whatever range goes, what is left of a page finds company', () => {
+/** Regression test: an only child stayed underfull after its parent was merged with a sibling. */
+test('deleting any range leaves no underfull page', () => {
   const target = 96;
   const full = new PageStore();
   const values = Array.from({ length: 200 }, (_, i) => Buffer.alloc(20, i));
@@ -43,7 +43,7 @@ test('whatever range goes, what is left of a page finds company', () => {
   });
   assert.ok(root.height >= 3);
   for (let from = 0; from < values.length; from++) {
-    // About as many as lie below one page of the middle level.
+    // Delete about as many entries as one page of the middle level covers.
     for (let to = from + 40; to <= Math.min(from + 75, values.length); to += 3) {
       const store = new PageStore();
       for (const [number, page] of full.pages) store.pages.set(number, page);

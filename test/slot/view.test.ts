@@ -1,4 +1,7 @@
-/** Runs over a state: what a fault, a failing command, an atomic group, a clear and a death leave behind. */
+/**
+ * Tests the execution of entries on a slot state: page faults, failing commands, atomic batches, clears and
+ * expiry.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
@@ -7,10 +10,10 @@ import { encodeEntry } from '../../src/slot/model/log-entry.js';
 import type { CommandBatch } from '../../src/slot/model/request-body.js';
 import { toKeyRecord } from '../../src/slot/state/pool/cached-record.js';
 import { ReadView } from '../../src/slot/state/view.js';
-import { faultOf, Home } from './home.js';
+import { runOrFault, StateHarness } from './state-harness.js';
 import { argv, tinyMachine } from './tiny-machine.js';
 
-const lone = (...lines: string[]): CommandBatch => ({ kind: 'pipelined', commands: lines.map(argv) });
+const pipelined = (...lines: string[]): CommandBatch => ({ kind: 'pipelined', commands: lines.map(argv) });
 const atomic = (...lines: string[]): CommandBatch => ({ kind: 'atomic', commands: lines.map(argv) });
 const entry = (timeMs: number, ...bodies: CommandBatch[]) => ({
   featureLevel: 1,
@@ -20,130 +23,131 @@ const entry = (timeMs: number, ...bodies: CommandBatch[]) => ({
   bodies,
 });
 
-/** All is in the engine, nothing in memory. */
-async function cold(home: Home): Promise<void> {
-  await home.bag.until(home.checkpointer.runRound());
-  home.state.evict(0);
+/** Checkpoints the state and evicts all of it from memory. */
+async function evictAll(harness: StateHarness): Promise<void> {
+  await harness.tasks.until(harness.checkpointer.runRound());
+  harness.state.evict(0);
 }
 
-async function opened(): Promise<Home> {
-  const home = new Home(seededRandom(1));
-  await home.open();
-  return home;
+async function openHarness(): Promise<StateHarness> {
+  const harness = new StateHarness(seededRandom(1));
+  await harness.open();
+  return harness;
 }
 
-test('an atomic group that faults has published nothing; a lone command that is done stays done', async () => {
-  const home = await opened();
-  await home.append(entry(1, lone('set a 1', 'set b 2')));
-  await cold(home);
-  // `boom` is told to nobody beforehand, so its key is met cold in the middle of the run.
-  const data = encodeEntry(entry(2, lone('set a 10'), atomic('set a 11', 'scan 0 10', 'del b')));
-  const run = new EntryExecution(home.state, tinyMachine, data, 2);
+test('an atomic batch that faults publishes nothing, while completed pipelined commands stay applied', async () => {
+  const harness = await openHarness();
+  await harness.append(entry(1, pipelined('set a 1', 'set b 2')));
+  await evictAll(harness);
+  // The range that the scan needs is not prefetched, so the atomic batch faults after its first write.
+  const data = encodeEntry(entry(2, pipelined('set a 10'), atomic('set a 11', 'scan 0 10', 'del b')));
+  const run = new EntryExecution(harness.state, tinyMachine, data, 2);
   assert.ok(run.resume()?.every(({ kind }) => kind === 'record'));
-  await home.bag.until(home.state.load([Buffer.from('a'), Buffer.from('b')]));
+  await harness.tasks.until(harness.state.load([Buffer.from('a'), Buffer.from('b')]));
   assert.equal(run.resume()?.[0]?.kind, 'range');
-  assert.equal(home.state.keys, 2);
-  const inMemory = home.state.find('a');
+  assert.equal(harness.state.keys, 2);
+  const inMemory = harness.state.find('a');
   assert.ok(inMemory !== undefined && inMemory !== 'absent');
   const record = toKeyRecord(inMemory.record!);
   assert.equal(record.kind === 'string' && String(record.value), '10');
 });
 
-test('however often a run faults, replies, dice and effects are those of a warm run', async () => {
-  const groups = [
-    lone('roll a'),
+test('replies, random numbers and writes are the same with and without page faults', async () => {
+  const bodies = [
+    pipelined('roll a'),
     atomic('roll b', 'boom a', 'roll c', 'scan 0 99', 'size'),
-    lone('both b c x', 'del a'),
+    pipelined('both b c x', 'del a'),
   ];
-  const [warm, chilly] = [await opened(), await opened()];
-  for (const home of [warm, chilly]) await home.append(entry(1, lone('set a 1', 'set b 2', 'set c 3')));
-  await cold(chilly);
+  const [warm, evicted] = [await openHarness(), await openHarness()];
+  for (const harness of [warm, evicted])
+    await harness.append(entry(1, pipelined('set a 1', 'set b 2', 'set c 3')));
+  await evictAll(evicted);
   warm.faults = 0;
-  chilly.faults = 0;
-  const replies = [await warm.append(entry(2, ...groups)), await chilly.append(entry(2, ...groups))];
+  evicted.faults = 0;
+  const replies = [await warm.append(entry(2, ...bodies)), await evicted.append(entry(2, ...bodies))];
   assert.deepEqual(replies[1], replies[0]);
-  assert.ok(chilly.faults > warm.faults);
+  assert.ok(evicted.faults > warm.faults);
   for (const line of ['get a', 'get b', 'get c', 'size', 'scan 0 99'])
-    assert.equal(await chilly.read(line), await warm.read(line));
+    assert.equal(await evicted.read(line), await warm.read(line));
 });
 
-test("dice depend on the command's position in the entry, not on what ran before it", async () => {
-  const home = await opened();
-  const [first, second] = await home.append(entry(1, lone('roll a'), atomic('roll b', 'roll c')));
+test("random numbers depend only on the command's position in the entry", async () => {
+  const harness = await openHarness();
+  const [first, second] = await harness.append(entry(1, pipelined('roll a'), atomic('roll b', 'roll c')));
   assert.equal(new Set([...first!, ...second!]).size, 3);
-  const other = await opened();
-  const again = await other.append(entry(1, lone('set a 0'), atomic('boom b', 'roll c')));
+  const other = await openHarness();
+  const again = await other.append(entry(1, pipelined('set a 0'), atomic('boom b', 'roll c')));
   assert.equal(again[1]![1], second![1]);
 });
 
-test('a command that breaks drops its own effects, and the others of its atomic group stay', async () => {
-  const home = await opened();
-  const replies = await home.append(
-    entry(1, lone('set a 1'), lone('boom a'), atomic('set b 1', 'boom b', 'set c 1')),
+test("a failing command's changes are discarded, and the rest of its atomic batch is applied", async () => {
+  const harness = await openHarness();
+  const replies = await harness.append(
+    entry(1, pipelined('set a 1'), pipelined('boom a'), atomic('set b 1', 'boom b', 'set c 1')),
   );
   assert.deepEqual(replies, [['ok'], ['failed: on purpose'], ['ok', 'failed: on purpose', 'ok']]);
   assert.deepEqual(
-    [await home.read('get a'), await home.read('get b'), await home.read('size')],
+    [await harness.read('get a'), await harness.read('get b'), await harness.read('size')],
     ['1@never', '1@never', '3'],
   );
 });
 
-test('after a clear the same group sees an empty slot, in scans too, and what it puts then stays', async () => {
-  const home = await opened();
-  await home.append(entry(1, lone('set a 1', 'set b 2')));
-  await cold(home);
-  const [replies] = await home.append(
+test('after a clear, the rest of the batch sees an empty slot, and its writes persist', async () => {
+  const harness = await openHarness();
+  await harness.append(entry(1, pipelined('set a 1', 'set b 2')));
+  await evictAll(harness);
+  const [replies] = await harness.append(
     entry(2, atomic('clear', 'scan 0 99', 'get a', 'size', 'set c 3', 'scan 0 99', 'size')),
   );
   assert.deepEqual(replies, ['ok', 'end: ', '(none)', '0', 'ok', 'end: c', '1']);
-  assert.equal(await home.read('scan 0 99'), 'end: c');
+  assert.equal(await harness.read('scan 0 99'), 'end: c');
 });
 
-test('a scan inside an entry that meets the dead, cold, has them loaded and removed', async () => {
-  const home = await opened();
+test('a scan within an entry loads and removes cold expired keys', async () => {
+  const harness = await openHarness();
   const names = Array.from({ length: 1200 }, (_, i) => `k${i}`);
-  await home.append(
-    entry(1, lone(...names.flatMap((name) => [`set ${name} v`, `expire ${name} 50`]), 'set stays v')),
+  await harness.append(
+    entry(1, pipelined(...names.flatMap((name) => [`set ${name} v`, `expire ${name} 50`]), 'set stays v')),
   );
-  await cold(home);
-  const [replies] = await home.append(entry(60, atomic('scan 0 5000', 'size')));
+  await evictAll(harness);
+  const [replies] = await harness.append(entry(60, atomic('scan 0 5000', 'size')));
   assert.deepEqual(replies, ['end: stays', '1']);
-  assert.equal(home.state.keys, 1);
+  assert.equal(harness.state.keys, 1);
 });
 
-test('a read asks for a clock entry when it newly finds a key dead, and never says so before', async () => {
-  const home = await opened();
-  await home.append(entry(1, lone('set a 1', 'expire a 50', 'set b 2')));
-  const view = (nowMs: number): ReadView => new ReadView(home.state, nowMs, {}, 0);
+test('a read requests a clock entry before it reports a newly expired key', async () => {
+  const harness = await openHarness();
+  await harness.append(entry(1, pipelined('set a 1', 'expire a 50', 'set b 2')));
+  const view = (nowMs: number): ReadView => new ReadView(harness.state, nowMs, {}, 0);
   const reads = ['get a', 'size'];
   for (const line of reads) {
     assert.equal(
-      typeof faultOf(() => tinyMachine.read(view(49), argv(line), { nowMs: 49, random: seededRandom(1) })),
+      typeof runOrFault(() => tinyMachine.read(view(49), argv(line), { nowMs: 49, random: seededRandom(1) })),
       'string',
     );
     assert.deepEqual(
-      faultOf(() => tinyMachine.read(view(50), argv(line), { nowMs: 50, random: seededRandom(1) })),
+      runOrFault(() => tinyMachine.read(view(50), argv(line), { nowMs: 50, random: seededRandom(1) })),
       [{ kind: 'clock', untilMs: 50 }],
     );
   }
-  assert.equal(await home.read('get b', 50), '2@never');
-  await home.append(entry(50));
-  assert.deepEqual([await home.read('get a', 50), await home.read('size', 50)], ['(none)', '1']);
+  assert.equal(await harness.read('get b', 50), '2@never');
+  await harness.append(entry(50));
+  assert.deepEqual([await harness.read('get a', 50), await harness.read('size', 50)], ['(none)', '1']);
 });
 
-test('DBSIZE needs no clock entry for an expiry that was taken back', async () => {
-  const home = await opened();
-  await home.append(entry(1, lone('set a 1', 'expire a 50', 'set a 2')));
-  assert.equal(await home.read('size', 1000), '1');
+test('DBSIZE needs no clock entry for an expiry that was removed', async () => {
+  const harness = await openHarness();
+  await harness.append(entry(1, pipelined('set a 1', 'expire a 50', 'set a 2')));
+  assert.equal(await harness.read('size', 1000), '1');
 });
 
-test('keys named beforehand come in one load', async () => {
-  const home = await opened();
-  await home.append(entry(1, lone('set a 1', 'set b 2', 'set c 3')));
-  await cold(home);
-  const view = new ReadView(home.state, 1, {}, 0);
+test('prefetched keys are requested in one load', async () => {
+  const harness = await openHarness();
+  await harness.append(entry(1, pipelined('set a 1', 'set b 2', 'set c 3')));
+  await evictAll(harness);
+  const view = new ReadView(harness.state, 1, {}, 0);
   const keys = ['a', 'b', 'missing'].map((name) => Buffer.from(name));
-  const needs = faultOf(() => {
+  const needs = runOrFault(() => {
     view.prefetch(keys);
     return 'nothing missing';
   });

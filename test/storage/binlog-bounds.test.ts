@@ -1,4 +1,7 @@
-/** The file that says which segments there must be, written by the log that rolls and by the purge beside it. */
+/**
+ * Tests the bounds file, which records the oldest and newest binlog segment. Segment rolls and purges both
+ * update it.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BOUNDS_FILE, BoundsWriter, readBounds } from '../../src/storage/binlog/bounds.js';
@@ -6,10 +9,10 @@ import type { Files } from '../../src/storage/files.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
 import { withDirectory } from '../../testkit/directories.js';
 
-const onDisk = (run: (files: Files) => Promise<void>) => withDirectory((root) => run(nodeFiles(root)));
+const withTempFiles = (run: (files: Files) => Promise<void>) => withDirectory((root) => run(nodeFiles(root)));
 
-test('a log that rolls and a purge at the same time take back nothing of what the other says', async () => {
-  await onDisk(async (files) => {
+test('concurrent updates by a roll and a purge do not overwrite each other', async () => {
+  await withTempFiles(async (files) => {
     const bounds = new BoundsWriter(files, { oldest: 8, newest: 17 });
     await Promise.all([bounds.update({ newest: 18 }), bounds.update({ oldest: 9 })]);
     assert.deepEqual(await readBounds(files), { oldest: 9, newest: 18 });
@@ -18,8 +21,8 @@ test('a log that rolls and a purge at the same time take back nothing of what th
   });
 });
 
-test('what could not be written is not said later either: the segment was given up', async () => {
-  await onDisk(async (files) => {
+test('a failed update is not included in later writes', async () => {
+  await withTempFiles(async (files) => {
     let isFull = false;
     const writeFileAtomic: Files['writeFileAtomic'] = (path, bytes) =>
       isFull ? Promise.reject(new Error('no room')) : files.writeFileAtomic(path, bytes);

@@ -1,33 +1,41 @@
-/** The power is cut at every single effect of a life, in every way a disk may take it. Nothing acknowledged is lost. */
+/**
+ * Simulates a power loss at every disk operation of a binlog workload, in every crash mode. No acknowledged
+ * write may be lost.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { runs } from '../runs.js';
+import { runs } from '../property-runs.js';
 import type { CrashMode } from '../sim/sim-files.js';
-import { live, newLife } from './crash-script.js';
+import { emptyDisk, runUntilCrash } from './binlog-crash-scenario.js';
 
-/** Of twenty lives each. */
-const LIVES_SERIES = 15;
+/** The number of series, each of which has twenty crashes. */
+const CRASH_SERIES = 15;
 const modes: readonly CrashMode[] = ['drop', 'torn', 'scattered'];
 
 for (const mode of modes) {
-  test(`a crash at every effect of a life, then a second life: ${mode}`, async () => {
+  test(`the binlog recovers from a crash at every disk operation, and from a second crash: ${mode}`, async () => {
     for (const seed of [1, 2, 3]) {
       let crashes = 0;
       for (let crashAt = 1; ; crashAt++) {
-        const first = await live(newLife(), seed, crashAt, mode);
+        const first = await runUntilCrash(emptyDisk(), seed, crashAt, mode);
         if (!first.crashed) break;
         crashes += 1;
-        await live(first, seed + 1000, 40 + (crashAt % 90), mode);
+        await runUntilCrash(first, seed + 1000, 40 + (crashAt % 90), mode);
       }
-      assert.ok(crashes > 100, `${crashes} effects`);
+      assert.ok(crashes > 100, `${crashes} disk operations`);
     }
   });
 
-  test(`twenty lives on one disk, each cut short: ${mode}`, async () => {
-    for (let seed = 1; seed <= runs(LIVES_SERIES); seed++) {
-      let life: Awaited<ReturnType<typeof live>> | ReturnType<typeof newLife> = newLife();
-      for (let age = 0; age < 20; age++)
-        life = await live(life, seed * 100 + age, 5 + ((seed * 31 + age * 17) % 200), mode);
+  test(`the binlog recovers from twenty consecutive crashes on one disk: ${mode}`, async () => {
+    for (let seed = 1; seed <= runs(CRASH_SERIES); seed++) {
+      let state: Awaited<ReturnType<typeof runUntilCrash>> | ReturnType<typeof emptyDisk> = emptyDisk();
+      for (let crashCount = 0; crashCount < 20; crashCount++)
+        state = await runUntilCrash(
+          state,
+          seed * 100 + crashCount,
+          5 + ((seed * 31 + crashCount * 17) % 200),
+          mode,
+        );
     }
   });
 }

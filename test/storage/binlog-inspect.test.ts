@@ -1,4 +1,7 @@
-/** The reader for people: names what recovery would find, tells what is in the frames, and changes nothing. */
+/**
+ * Tests the binlog inspection tool: it reports the corruption that recovery would find, prints the frames,
+ * and modifies nothing.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { formatDumpLine, frameToLines } from '../../src/node/disk/binlog-dump.js';
@@ -9,9 +12,12 @@ import { encodeDescriptor, toMemberId } from '../../src/slot/model/replica-descr
 import type { BinlogRecord } from '../../src/storage/binlog/binlog.js';
 import { inspectBinlog } from '../../src/storage/binlog/inspect.js';
 import { SimFiles } from '../sim/sim-files.js';
-import { append, descriptor, hardState, open, run } from './log-model.js';
+import { append, descriptor, entryRange, hardState, open } from './log-model.js';
 
-async function written(batches: readonly (readonly BinlogRecord[])[], segmentBytes = 1e6): Promise<SimFiles> {
+async function writeLog(
+  batches: readonly (readonly BinlogRecord[])[],
+  segmentBytes = 1e6,
+): Promise<SimFiles> {
   const files = new SimFiles();
   const { binlog } = await open(files, undefined, { segmentBytes, binlogBytesMax: 1e9 });
   for (const batch of batches) await binlog.append(batch);
@@ -28,18 +34,18 @@ async function imageOf(files: SimFiles): Promise<string> {
   return names.map((name, i) => `${name}=${all[i]!.toString('hex')}`).join();
 }
 
-test('a whole log is whole, while it is open too', async () => {
-  const files = await written([
+test('an intact binlog has no corruption, even while it is open', async () => {
+  const files = await writeLog([
     [descriptor(1), descriptor(2)],
-    [append(1, run(1, 3, 1))],
+    [append(1, entryRange(1, 3, 1))],
     [hardState(2, 4, 9)],
   ]);
   const found = await inspectBinlog(files, () => {});
   assert.deepEqual([found.corruption, found.frames, found.replicas, found.segments], [[], 4, 2, 1]);
 });
 
-test('each kind of damage is named with file and place, and nothing is changed by looking', async () => {
-  const batches: BinlogRecord[][] = [[descriptor(1)], [append(1, run(1, 3, 1))]];
+test('reports each kind of corruption with its file and offset, without modifying any file', async () => {
+  const batches: BinlogRecord[][] = [[descriptor(1)], [append(1, entryRange(1, 3, 1))]];
   for (let i = 1; i <= 120; i++) batches.push([hardState(1, i, 1)]);
   const cases: readonly (readonly [RegExp, (files: SimFiles) => void | Promise<void>])[] = [
     [/00000001\.seg at \d+: a frame of replica 1 may be missing/, (files) => flip(files, '00000001', 120)],
@@ -53,14 +59,14 @@ test('each kind of damage is named with file and place, and nothing is changed b
       },
     ],
   ];
-  for (const [message, harm] of cases) {
-    const files = await written(batches, 500);
-    await harm(files);
+  for (const [message, corrupt] of cases) {
+    const files = await writeLog(batches, 500);
+    await corrupt(files);
     const before = await imageOf(files);
     assert.match((await corruptionOf(files)).join('\n'), message);
     assert.equal(await imageOf(files), before);
   }
-  const files = await written(batches, 500);
+  const files = await writeLog(batches, 500);
   const newest = (await files.list('binlog')).at(-1)!;
   await files.remove(`binlog/${newest}`);
   assert.match((await corruptionOf(files)).join(), new RegExp(`${newest} is missing`));
@@ -73,15 +79,15 @@ function flip(files: SimFiles, segment: string, at: number): void {
   });
 }
 
-test('a torn last batch is no damage', async () => {
-  const files = await written([[descriptor(1)], [append(1, run(1, 3, 1))]]);
+test('a torn last batch is not corruption', async () => {
+  const files = await writeLog([[descriptor(1)], [append(1, entryRange(1, 3, 1))]]);
   files.corrupt('binlog/00000001.seg', (bytes) => bytes.subarray(0, bytes.length - 3));
   const found = await inspectBinlog(files, () => {});
   assert.deepEqual(found.corruption, []);
   assert.ok(found.tornBytes > 0);
 });
 
-test('dump: births, votes, marks, members and commands, byte for byte', async () => {
+test('dump prints descriptors, hard states, snapshot records, membership changes and commands', async () => {
   const command = encodeEntry({
     featureLevel: 1,
     timeMs: 1_700_000_000_000,
@@ -106,9 +112,15 @@ test('dump: births, votes, marks, members and commands, byte for byte', async ()
     autoLeave: true,
     operations: [{ kind: 'voter', id: toMemberId(4, 2) }],
   });
-  const born = encodeDescriptor({ groupId: 7, tableId: 0, slot: 3, memberId: 2, voters: [1, 2, 3] });
-  const files = await written([
-    [{ kind: 'birth', replicaId: 5, descriptor: born }],
+  const encodedDescriptor = encodeDescriptor({
+    groupId: 7,
+    tableId: 0,
+    slot: 3,
+    memberId: 2,
+    voters: [1, 2, 3],
+  });
+  const files = await writeLog([
+    [{ kind: 'birth', replicaId: 5, descriptor: encodedDescriptor }],
     [
       append(5, [
         { index: 1, term: 2, kind: 'empty', data: Buffer.alloc(0) },
@@ -136,10 +148,10 @@ test('dump: births, votes, marks, members and commands, byte for byte', async ()
     `${at} hardState: term 2, votedFor 3.1, commit 1`,
     `${at} snapshot [batch]: index 4, term 2, keepsSuffix true, state 12`,
   ]);
-  const some: unknown[] = [];
+  const indexes: unknown[] = [];
   await inspectBinlog(files, (frame, segment) => {
-    for (const { index } of frameToLines(frame, segment, { replicaId: 5, from: 3 })) some.push(index);
+    for (const { index } of frameToLines(frame, segment, { replicaId: 5, from: 3 })) indexes.push(index);
     assert.deepEqual(frameToLines(frame, segment, { replicaId: 6 }), []);
   });
-  assert.deepEqual(some, [3, 4]);
+  assert.deepEqual(indexes, [3, 4]);
 });

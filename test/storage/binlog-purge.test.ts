@@ -1,18 +1,21 @@
-/** Purge frees whole segments and loses nothing that anyone may still need, whatever it had to carry forward. */
+/**
+ * Tests binlog purging: it deletes whole segments, and first rewrites all records in them that are still
+ * needed.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
 import type { Binlog } from '../../src/storage/binlog/binlog.js';
 import { SimFiles } from '../sim/sim-files.js';
-import { append, descriptor, hardState, open, run } from './log-model.js';
+import { append, descriptor, entryRange, hardState, open } from './log-model.js';
 
 const small = { segmentBytes: 1000, binlogBytesMax: 2000 };
 
 async function fill(binlog: Binlog, replicaId: number, first: number, last: number, term = 1): Promise<void> {
-  for (let i = first; i <= last; i++) await binlog.append([append(replicaId, run(i, i, term))]);
+  for (let i = first; i <= last; i++) await binlog.append([append(replicaId, entryRange(i, i, term))]);
 }
 
-test('released entries go with their segments; births, votes, marks and tombstones stay, over many turns', async () => {
+test('repeated purges drop released entries, and keep descriptors, hard states, snapshot records and tombstones', async () => {
   const files = new SimFiles();
   const { binlog } = await open(files, undefined, small);
   await binlog.append([descriptor(1), descriptor(2), descriptor(3), descriptor(4)]);
@@ -43,55 +46,64 @@ test('released entries go with their segments; births, votes, marks and tombston
   assert.equal(replicas.get(4)!.lastIndex, 50);
 });
 
-test('an unreleased replica is named before anything is copied, and copied only if that frees enough', async () => {
+test('a replica that pins a segment is reported first, and its entries are rewritten only if that frees enough space', async () => {
   const pinned: number[] = [];
   const files = new SimFiles();
   const { binlog } = await open(files, undefined, { ...small, onPinned: (id) => pinned.push(id) });
   await binlog.append([descriptor(1), descriptor(2)]);
-  await binlog.append([append(2, run(1, 3, 1))]);
+  await binlog.append([append(2, entryRange(1, 3, 1))]);
   await fill(binlog, 1, 1, 120);
   binlog.release(1, 120);
   await binlog.purge();
-  assert.deepEqual(pinned, [2], 'never released pins');
+  assert.deepEqual(pinned, [2], 'a replica that never released entries pins the segment');
   assert.deepEqual((await files.list('binlog'))[0], '00000001.seg');
   await binlog.purge();
-  assert.deepEqual(pinned, [2], 'its few bytes were worth carrying');
+  assert.deepEqual(pinned, [2], 'the few pinned bytes were rewritten');
   assert.notEqual((await files.list('binlog'))[0], '00000001.seg');
-  assert.deepEqual(await binlog.read(2, 1, 1e6), run(1, 3, 1));
+  assert.deepEqual(await binlog.read(2, 1, 1e6), entryRange(1, 3, 1));
   binlog.release(2, 3);
   pinned.length = 0;
   await fill(binlog, 2, 4, 120);
   for (let i = 0; i < 3; i++) await binlog.purge();
   assert.ok(
     pinned.length >= 2 && pinned.every((id) => id === 2),
-    'a log that is all needed is not carried in circles',
+    'a log whose entries are all needed is not rewritten repeatedly',
   );
-  assert.deepEqual(await binlog.read(2, 4, 1e6), run(4, 120, 1));
+  assert.deepEqual(await binlog.read(2, 4, 1e6), entryRange(4, 120, 1));
 });
 
-test('copied entries stay readable, survive restarts, and may be cut like any other', async () => {
+test('rewritten entries stay readable, survive restarts and can be truncated', async () => {
   const files = new SimFiles();
   const { binlog } = await open(files, undefined, small);
-  await binlog.append([descriptor(1), descriptor(2), append(2, run(1, 2, 1)), append(2, run(3, 5, 2))]);
+  await binlog.append([
+    descriptor(1),
+    descriptor(2),
+    append(2, entryRange(1, 2, 1)),
+    append(2, entryRange(3, 5, 2)),
+  ]);
   await fill(binlog, 1, 1, 30);
-  await binlog.append([append(2, run(6, 8, 2))]);
+  await binlog.append([append(2, entryRange(6, 8, 2))]);
   await fill(binlog, 1, 31, 150);
   binlog.release(1, 150);
   binlog.release(2, 1);
   for (let i = 0; i < 4; i++) await binlog.purge();
-  const expected = [...run(2, 2, 1), ...run(3, 8, 2)];
+  const expected = [...entryRange(2, 2, 1), ...entryRange(3, 8, 2)];
   assert.deepEqual(await binlog.read(2, 2, 1e6), expected);
   await binlog.close();
   const second = await open(files.incarnation(), ({ replicaId }) => (replicaId === 1 ? 150 : 1), small);
   assert.equal(second.replicas.get(2)!.corruptionReason, undefined);
   assert.deepEqual(second.replicas.get(2)!.entries, expected);
-  await second.binlog.append([append(2, run(4, 4, 3))]);
+  await second.binlog.append([append(2, entryRange(4, 4, 3))]);
   await second.binlog.close();
   const third = await open(files.incarnation(), ({ replicaId }) => (replicaId === 1 ? 150 : 1), small);
-  assert.deepEqual(third.replicas.get(2)!.entries, [...run(2, 2, 1), ...run(3, 3, 2), ...run(4, 4, 3)]);
+  assert.deepEqual(third.replicas.get(2)!.entries, [
+    ...entryRange(2, 2, 1),
+    ...entryRange(3, 3, 2),
+    ...entryRange(4, 4, 3),
+  ]);
 });
 
-test('a vote cast while purge carries the old one forward is not undone by it', async () => {
+test('rewriting an old hard state does not undo a concurrent vote', async () => {
   const files = new SimFiles();
   const { binlog } = await open(files, undefined, small);
   await binlog.append([descriptor(1), descriptor(2), hardState(2, 1, 11)]);
@@ -108,17 +120,17 @@ test('a vote cast while purge carries the old one forward is not undone by it', 
   assert.deepEqual(replicas.get(2)!.hardState, { term: 30, votedFor: 130, commit: 0 });
 });
 
-test('readers are right while purge takes the files away under them', async () => {
+test('reads stay correct while purge deletes their segments', async () => {
   const files = new SimFiles();
   const { binlog } = await open(files, undefined, small);
-  await binlog.append([descriptor(1), descriptor(2), append(2, run(1, 5, 1))]);
+  await binlog.append([descriptor(1), descriptor(2), append(2, entryRange(1, 5, 1))]);
   await fill(binlog, 1, 1, 100);
   binlog.release(1, 100);
   await binlog.purge();
   const reads: Promise<unknown>[] = [];
   const purging = binlog.purge().then(() => binlog.purge());
   for (let i = 0; i < 200; i++) {
-    reads.push(binlog.read(2, 1, 1e6).then((entries) => assert.deepEqual(entries, run(1, 5, 1))));
+    reads.push(binlog.read(2, 1, 1e6).then((entries) => assert.deepEqual(entries, entryRange(1, 5, 1))));
     reads.push(
       binlog.read(1, 20, 1e6).then((entries) => {
         assert.ok(entries.length === 0 || entries.length === 81, `${entries.length} entries`);
@@ -129,37 +141,37 @@ test('readers are right while purge takes the files away under them', async () =
   await Promise.all([...reads, purging]);
 });
 
-test('a log below its bound, or with one segment only, is left alone', async () => {
+test('a binlog that is below its size limit or has only one segment is not purged', async () => {
   const files = new SimFiles();
   const { binlog } = await open(files, undefined, { segmentBytes: 1e6, binlogBytesMax: 100 });
-  await binlog.append([descriptor(1), append(1, run(1, 50, 1))]);
+  await binlog.append([descriptor(1), append(1, entryRange(1, 50, 1))]);
   binlog.release(1, 50);
   await binlog.purge();
   assert.deepEqual(await files.list('binlog'), ['00000001.seg']);
   assert.equal((await binlog.read(1, 1, 1e6)).length, 50);
 });
 
-test('what is carried forward is on disk before what it was carried from is gone', async () => {
-  const effects: string[] = [];
+test('rewritten records are synced before their old segment is deleted', async () => {
+  const operations: string[] = [];
   const files = new SimFiles((label, run) => {
-    effects.push(label);
+    operations.push(label);
     queueMicrotask(run);
   });
   const { binlog } = await open(files, undefined, small);
-  await binlog.append([descriptor(1), descriptor(2), append(2, run(1, 5, 1)), hardState(2, 3, 1)]);
+  await binlog.append([descriptor(1), descriptor(2), append(2, entryRange(1, 5, 1)), hardState(2, 3, 1)]);
   await fill(binlog, 1, 1, 120);
   binlog.release(1, 120);
   for (let i = 0; i < 4; i++) await binlog.purge();
-  const removals = effects.flatMap((label, at) => (label.startsWith('remove') ? [at] : []));
+  const removals = operations.flatMap((label, at) => (label.startsWith('remove') ? [at] : []));
   assert.ok(removals.length >= 2);
   for (const at of removals) {
-    const last = effects.slice(0, at).findLast((label) => /^(append|sync) /.test(label));
-    assert.match(last!, /^sync /, 'nothing appended waits for its sync');
-    assert.match(effects[at + 1]!, /^syncFolder/);
+    const last = operations.slice(0, at).findLast((label) => /^(append|sync) /.test(label));
+    assert.match(last!, /^sync /, 'all appends are synced before the removal');
+    assert.match(operations[at + 1]!, /^syncFolder/);
   }
 });
 
-test('the log stays within its bound, or twice what is needed of it, however rarely some replicas checkpoint', async () => {
+test('the binlog stays within its limit or twice its live size, even if some replicas rarely checkpoint', async () => {
   for (let seed = 1; seed <= 20; seed++) {
     const random = seededRandom(seed);
     const due = new Set<number>();
@@ -169,9 +181,9 @@ test('the log stays within its bound, or twice what is needed of it, however rar
     const { binlog } = await open(new SimFiles(), undefined, { ...small, onPinned: (id) => due.add(id) });
     await binlog.append([1, 2, 3, 4].map((id) => descriptor(id)));
     for (let step = 0; step < 400; step++) {
-      // The first is busy, the others less and less.
+      // The first replica gets most of the writes, and each further replica gets fewer.
       const id = 1 + Math.floor(4 * random.float() ** 4);
-      await binlog.append([append(id, run(last[id]! + 1, last[id]! + 1, 1))]);
+      await binlog.append([append(id, entryRange(last[id]! + 1, last[id]! + 1, 1))]);
       last[id]!++;
       if (id === 1) due.add(id);
       if (step % 10 !== 0) continue;
@@ -185,7 +197,7 @@ test('the log stays within its bound, or twice what is needed of it, however rar
       await binlog.purge();
       const live = last.reduce((sum, index, one) => sum + (index - released[one]!) * entryBytes, 0);
       const bound = Math.max(small.binlogBytesMax, 2 * live) + 2 * small.segmentBytes;
-      assert.ok(binlog.sizeBytes <= bound, `seed ${seed}: ${binlog.sizeBytes} beyond ${bound}`);
+      assert.ok(binlog.sizeBytes <= bound, `seed ${seed}: ${binlog.sizeBytes} bytes exceed ${bound}`);
     }
   }
 });

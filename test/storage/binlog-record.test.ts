@@ -1,4 +1,7 @@
-/** The frame format: what goes in comes out, and bytes that were touched are never taken for what they aren't. */
+/**
+ * Tests the binlog frame format: records round-trip, and corrupted bytes are never decoded as a different
+ * record.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32c } from '@node-rs/crc32';
@@ -70,20 +73,20 @@ function decodeAll(bytes: Buffer, segment: number): { records: StoredRecord[]; s
   return { records: found, starts };
 }
 
-test('every record of a batch comes back as it was, and only the first one starts the batch', () => {
+test('every record of a batch round-trips, and only the first has the batch start flag', () => {
   const { records: found, starts } = decodeAll(encode(records, 42), 42);
   assert.deepEqual(found, records);
   assert.deepEqual(starts, [true, ...records.slice(1).map(() => false)]);
 });
 
-test('a frame of one segment is nothing in another', () => {
+test('a frame is invalid in any other segment', () => {
   const bytes = encode(records, 42);
   for (let segment = 0; segment < 200; segment++) {
     if (segment !== 42) assert.equal(findFrame(bytes, 0, segment), undefined);
   }
 });
 
-test('a run of entries is the same bytes on the wire, and its term runs need no decoding', () => {
+test('entries round-trip, and their term ranges can be read without decoding the entries', () => {
   const bytes = encodeEntries(entries);
   assert.deepEqual(decodeEntries(bytes), entries);
   const runs = [
@@ -96,7 +99,7 @@ test('a run of entries is the same bytes on the wire, and its term runs need no 
   assert.throws(() => encodeEntries([entries[0]!, entries[2]!]), FormatError);
 });
 
-test('no single changed byte goes unseen', () => {
+test('any single changed byte is detected', () => {
   const bytes = encode(records, 42);
   const ends = new Map<number, number>();
   for (let position = 0; position < bytes.length; ) {
@@ -107,20 +110,20 @@ test('no single changed byte goes unseen', () => {
   }
   for (const [start, end] of ends) {
     for (let at = start; at < end; at++) {
-      const touched = Buffer.from(bytes);
-      touched[at]! ^= 1 << (at % 8);
-      const frame = parseFrame(touched, start, 42);
+      const corrupted = Buffer.from(bytes);
+      corrupted[at]! ^= 1 << (at % 8);
+      const frame = parseFrame(corrupted, start, 42);
       assert.notEqual(frame.kind, 'good', `byte ${at - start} of the frame at ${start}`);
-      // The payload's damage leaves the header's word on whose it was.
+      // If only the payload is corrupt, the header still identifies the replica.
       if (at >= start + 16) assert.equal(frame.kind, 'badPayload');
     }
   }
 });
 
-test('random bytes, cuts and mixtures end in FormatError or in nothing, never in another error or another record', () => {
+test('truncated and mutated segments never yield a record that was not written', () => {
   const random = seededRandom(11);
   const valid = encode(records, 42);
-  const whole = new Set(decodeAll(valid, 42).records.map((record) => JSON.stringify(record)));
+  const validRecords = new Set(decodeAll(valid, 42).records.map((record) => JSON.stringify(record)));
   for (let round = 0; round < 3000; round++) {
     const bytes = Buffer.from(valid.subarray(0, random.below(valid.length + 1)));
     for (let change = random.below(6); change > 0 && bytes.length > 0; change--) {
@@ -131,12 +134,12 @@ test('random bytes, cuts and mixtures end in FormatError or in nothing, never in
       frame !== undefined;
       frame = findFrame(bytes, frame.endOffset, 42)
     ) {
-      assert.ok(whole.has(JSON.stringify(decodeRecord(frame))));
+      assert.ok(validRecords.has(JSON.stringify(decodeRecord(frame))));
     }
   }
 });
 
-test('decoding a payload of noise throws FormatError only', () => {
+test('decoding a random payload throws no error other than FormatError', () => {
   const random = seededRandom(12);
   const valid = encodeEntries(entries);
   for (let round = 0; round < 5000; round++) {
@@ -154,7 +157,7 @@ test('decoding a payload of noise throws FormatError only', () => {
   }
 });
 
-test('a segment header is whole or it is nothing; a newer version is refused by name', () => {
+test('a truncated or corrupt segment header is invalid, and a newer version is rejected with the file name', () => {
   const header = { segment: 7, previousEndBytes: 2 ** 33, lastReplicaId: 0xfffffffe };
   const bytes = encodeSegmentHeader(header);
   assert.deepEqual(decodeSegmentHeader(bytes, 7), header);
@@ -163,9 +166,9 @@ test('a segment header is whole or it is nothing; a newer version is refused by 
     assert.equal(decodeSegmentHeader(bytes.subarray(0, length), 7), undefined);
   }
   for (let at = 0; at < bytes.length; at++) {
-    const touched = Buffer.from(bytes);
-    touched[at]! ^= 0x10;
-    assert.equal(decodeSegmentHeader(touched, 7), undefined);
+    const corrupted = Buffer.from(bytes);
+    corrupted[at]! ^= 0x10;
+    assert.equal(decodeSegmentHeader(corrupted, 7), undefined);
   }
   const newer = Buffer.from(bytes);
   newer.writeUInt32BE(2, 8);
@@ -173,7 +176,7 @@ test('a segment header is whole or it is nothing; a newer version is refused by 
   assert.throws(() => decodeSegmentHeader(newer, 7), /00000007\.seg: version 2/);
 });
 
-test('segment names sort and parse', () => {
+test('segment names are zero-padded and parsed strictly', () => {
   assert.equal(segmentPath(1), 'binlog/00000001.seg');
   assert.equal(parseSegmentName('00000001.seg'), 1);
   assert.equal(parseSegmentName('4294967295.seg'), 0xffffffff);

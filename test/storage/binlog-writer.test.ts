@@ -1,38 +1,38 @@
-/** What a caller of append and read sees: group commit, order, laziness, failures that are final. */
+/** Tests the binlog's append and read paths: group commit, ordering, lazy records and fatal errors. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
 import { DISK_CRITICAL, DISK_LOW, DISK_OK } from '../../src/storage/disk-space.js';
 import { InvariantError } from '../../src/util/assert.js';
 import { SimFiles } from '../sim/sim-files.js';
-import { append, descriptor, entry, hardState, open, run } from './log-model.js';
+import { append, descriptor, entry, entryRange, hardState, open } from './log-model.js';
 
-/** A disk that does one effect when told to. */
+/** Returns a simulated disk that performs one operation per call of `step`. */
 function steppedDisk(): {
   files: SimFiles;
-  effects: { label: string; run: () => void }[];
+  operations: { label: string; run: () => void }[];
   step: () => Promise<string>;
 } {
-  const effects: { label: string; run: () => void }[] = [];
+  const operations: { label: string; run: () => void }[] = [];
   const files = new SimFiles((label, run) => {
     if (label === 'freeBytes') queueMicrotask(run);
-    else effects.push({ label, run });
+    else operations.push({ label, run });
   });
   const step = async (): Promise<string> => {
     await settle();
-    const effect = effects.shift();
-    effect?.run();
+    const operation = operations.shift();
+    operation?.run();
     await settle();
-    return effect?.label ?? 'nothing';
+    return operation?.label ?? 'nothing';
   };
-  return { files, effects, step };
+  return { files, operations, step };
 }
 
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 async function steppedLog(): Promise<{
   files: SimFiles;
-  effects: { label: string; run: () => void }[];
+  operations: { label: string; run: () => void }[];
   step: () => Promise<string>;
   binlog: Awaited<ReturnType<typeof open>>['binlog'];
 }> {
@@ -40,13 +40,13 @@ async function steppedLog(): Promise<{
   const opening = open(disk.files);
   for (let label = await disk.step(); label !== 'nothing'; label = await disk.step());
   const { binlog } = await opening;
-  const born = binlog.append([1, 2, 3].map((id) => descriptor(id)));
+  const created = binlog.append([1, 2, 3].map((id) => descriptor(id)));
   for (let label = await disk.step(); label !== 'nothing'; label = await disk.step());
-  await born;
+  await created;
   return { ...disk, binlog };
 }
 
-test('a new log creates its segment, its header, its name and its bounds before the first batch goes there', async () => {
+test('a new binlog syncs its segment header, directory and bounds file before the first batch', async () => {
   const { files, step } = steppedDisk();
   const opening = open(files);
   for (let label = await step(); label !== 'nothing'; label = await step());
@@ -72,11 +72,12 @@ test('a new log creates its segment, its header, its name and its bounds before 
   ]);
 });
 
-test('what many replicas append together is one write and one sync, and nothing is durable before the sync', async () => {
+test('concurrent appends share one write and one sync, and are durable only after the sync', async () => {
   const { binlog, step } = await steppedLog();
   const before = { ...binlog.stats };
   const durable: number[] = [];
-  for (const id of [1, 2, 3]) void binlog.append([append(id, run(1, 2, 1))]).then(() => durable.push(id));
+  for (const id of [1, 2, 3])
+    void binlog.append([append(id, entryRange(1, 2, 1))]).then(() => durable.push(id));
   assert.match(await step(), /^append/);
   assert.deepEqual(durable, []);
   assert.match(await step(), /^sync/);
@@ -87,8 +88,8 @@ test('what many replicas append together is one write and one sync, and nothing 
   assert.deepEqual(more, [1, 3, 6]);
 });
 
-test('what is appended while a batch is in flight goes as the next one, in order', async () => {
-  const { binlog, step, effects } = await steppedLog();
+test('appends made while a batch is in flight form the next batch, in order', async () => {
+  const { binlog, step, operations } = await steppedLog();
   const durable: string[] = [];
   const note = (name: string) => () => void durable.push(name);
   void binlog.append([append(1, [entry(1, 1)])]).then(note('a'));
@@ -96,7 +97,7 @@ test('what is appended while a batch is in flight goes as the next one, in order
   void binlog.append([append(1, [entry(2, 1)])]).then(note('b'));
   void binlog.append([append(2, [entry(1, 1)])]).then(note('c'));
   await settle();
-  assert.equal(effects.length, 1, 'one sync in flight and nothing else');
+  assert.equal(operations.length, 1, 'only the sync is in flight');
   await step();
   assert.deepEqual(durable, ['a']);
   await step();
@@ -104,7 +105,7 @@ test('what is appended while a batch is in flight goes as the next one, in order
   assert.deepEqual(durable, ['a', 'b', 'c']);
 });
 
-test('lazy records cost no sync of their own, and go before what is appended after them', async () => {
+test('lazy records need no sync of their own, and are written with the next append', async () => {
   const { binlog, step } = await steppedLog();
   let lazy = false;
   void binlog.append([hardState(1, 1, 0, 1)], { lazy: true }).then(() => {
@@ -117,7 +118,7 @@ test('lazy records cost no sync of their own, and go before what is appended aft
   assert.equal(lazy, true);
 });
 
-test('lazy records are bounded: enough of them go by themselves, and close takes the rest', async () => {
+test('lazy records are flushed when too many accumulate, and on close', async () => {
   const files = new SimFiles();
   const { binlog } = await open(files);
   await binlog.append([descriptor(1)]);
@@ -134,7 +135,7 @@ test('lazy records are bounded: enough of them go by themselves, and close takes
   assert.deepEqual(replicas.get(1)?.hardState, { term: 2, votedFor: 9, commit: 0 });
 });
 
-test('a failed sync is final: the batch, what waits, and what comes later are all rejected', async () => {
+test('a failed sync rejects the current batch, all queued appends and all later ones', async () => {
   const { binlog, step, files } = await steppedLog();
   const outcomes = [append(1, [entry(1, 1)]), append(2, [entry(1, 1)])].map((record) =>
     binlog.append([record]),
@@ -148,25 +149,29 @@ test('a failed sync is final: the batch, what waits, and what comes later are al
   files.fault = () => undefined;
   for (const outcome of await settled) assert.equal(outcome.status, 'rejected');
   await assert.rejects(binlog.append([append(1, [entry(1, 1)])]), /EIO/);
-  assert.equal(await step(), 'nothing', 'the disk is left alone');
+  assert.equal(await step(), 'nothing', 'no further disk operations follow');
 });
 
-test('entries read back across batches, replicas, terms and segments, from memory of places only', async () => {
+test('entries are read back from disk across batches, replicas, terms and segments', async () => {
   const { binlog } = await open(new SimFiles(), undefined, { binlogBytesMax: 1e9 });
   await binlog.append([descriptor(1), descriptor(2)]);
-  const kept: Record<number, ReturnType<typeof run>> = { 1: [], 2: [] };
+  const written: Record<number, ReturnType<typeof entryRange>> = { 1: [], 2: [] };
   for (let index = 1; index <= 400; index += 4) {
     for (const id of [1, 2]) {
-      const entries = run(index, index + 3, 1 + Math.floor(index / 50) * id, 'x'.repeat(index % 90));
-      kept[id]!.push(...entries);
+      const entries = entryRange(index, index + 3, 1 + Math.floor(index / 50) * id, 'x'.repeat(index % 90));
+      written[id]!.push(...entries);
       await binlog.append([append(id, entries)]);
     }
   }
   for (const id of [1, 2]) {
     for (const from of [1, 2, 50, 399, 400]) {
-      assert.deepEqual(await binlog.read(id, from, 1e9), kept[id]!.slice(from - 1));
+      assert.deepEqual(await binlog.read(id, from, 1e9), written[id]!.slice(from - 1));
     }
-    assert.deepEqual(await binlog.read(id, 1, 0), kept[id]!.slice(0, 1), 'at least one');
+    assert.deepEqual(
+      await binlog.read(id, 1, 0),
+      written[id]!.slice(0, 1),
+      'a read returns at least one entry',
+    );
     const some = await binlog.read(id, 200, 300);
     assert.ok(some.length > 1 && some.length < 30);
     assert.deepEqual(await binlog.read(id, 401, 100), []);
@@ -176,19 +181,19 @@ test('entries read back across batches, replicas, terms and segments, from memor
 
 test('a read waits for entries whose batch is still in flight', async () => {
   const { binlog, step } = await steppedLog();
-  void binlog.append([append(1, run(1, 3, 1))]);
+  void binlog.append([append(1, entryRange(1, 3, 1))]);
   await settle();
   const reading = binlog.read(1, 1, 1e6);
   for (let label = await step(); label !== 'nothing'; label = await step());
-  assert.deepEqual(await reading, run(1, 3, 1));
+  assert.deepEqual(await reading, entryRange(1, 3, 1));
 });
 
-test('entries that start at or before the last one replace the suffix, for readers and after a restart', async () => {
+test('overlapping entries replace the log suffix, for reads and after a restart', async () => {
   const files = new SimFiles();
   const { binlog } = await open(files);
-  await binlog.append([descriptor(1), append(1, run(1, 10, 1))]);
-  await binlog.append([append(1, run(5, 6, 2)), append(1, run(7, 7, 3))]);
-  const expected = [...run(1, 4, 1), ...run(5, 6, 2), ...run(7, 7, 3)];
+  await binlog.append([descriptor(1), append(1, entryRange(1, 10, 1))]);
+  await binlog.append([append(1, entryRange(5, 6, 2)), append(1, entryRange(7, 7, 3))]);
+  const expected = [...entryRange(1, 4, 1), ...entryRange(5, 6, 2), ...entryRange(7, 7, 3)];
   assert.deepEqual(await binlog.read(1, 1, 1e6), expected);
   files.kill();
   const { replicas } = await open(files.incarnation());
@@ -202,7 +207,7 @@ test('entries that start at or before the last one replace the suffix, for reade
   assert.equal(found.lastIndex, 7);
 });
 
-test('recovery tells how many bytes the kept entries take, up to which one', async () => {
+test('recovery reports the size of the retained entries by index', async () => {
   const files = new SimFiles();
   const { binlog } = await open(files);
   const large = (index: number) => ({ ...entry(index, 1), data: Buffer.alloc(100_000) });
@@ -218,35 +223,40 @@ test('recovery tells how many bytes the kept entries take, up to which one', asy
   assert.deepEqual(replicas.get(2)!.runs, []);
 });
 
-test('a snapshot mark ends another history, and keeps what followed it in the same one', async () => {
+test('a snapshot record discards a conflicting log, and keeps the suffix of a matching one', async () => {
   const files = new SimFiles();
   const { binlog } = await open(files);
   const snapshot = (replicaId: number, index: number, term: number) =>
     ({ kind: 'snapshot', replicaId, index, term, metadata: Buffer.from(`at ${index}`) }) as const;
-  await binlog.append([descriptor(1), descriptor(2), append(1, run(1, 10, 1)), append(2, run(1, 10, 1))]);
-  await binlog.append([snapshot(1, 7, 2), append(1, run(8, 9, 2)), snapshot(2, 7, 1)]);
-  assert.deepEqual(await binlog.read(1, 8, 1e6), run(8, 9, 2));
+  await binlog.append([
+    descriptor(1),
+    descriptor(2),
+    append(1, entryRange(1, 10, 1)),
+    append(2, entryRange(1, 10, 1)),
+  ]);
+  await binlog.append([snapshot(1, 7, 2), append(1, entryRange(8, 9, 2)), snapshot(2, 7, 1)]);
+  assert.deepEqual(await binlog.read(1, 8, 1e6), entryRange(8, 9, 2));
   assert.deepEqual(await binlog.read(1, 7, 1e6), []);
   files.kill();
   const { replicas } = await open(files.incarnation(), () => 7);
-  assert.deepEqual(replicas.get(1)!.entries, run(8, 9, 2));
+  assert.deepEqual(replicas.get(1)!.entries, entryRange(8, 9, 2));
   assert.deepEqual(replicas.get(1)!.snapshot, { index: 7, term: 2, metadata: Buffer.from('at 7') });
   assert.equal(replicas.get(1)!.compactedTerm, 2);
-  assert.deepEqual(replicas.get(2)!.entries, run(8, 10, 1));
+  assert.deepEqual(replicas.get(2)!.entries, entryRange(8, 10, 1));
 });
 
-test('recovery hands out the entries that the engine lacks, and the terms of all', async () => {
+test('recovery returns the unapplied entries, and the terms of all entries', async () => {
   const files = new SimFiles();
   const { binlog } = await open(files);
   await binlog.append([descriptor(1), hardState(1, 3, 5, 8)]);
-  for (let i = 1; i <= 10; i++) await binlog.append([append(1, run(i, i, 1 + Math.floor(i / 6)))]);
+  for (let i = 1; i <= 10; i++) await binlog.append([append(1, entryRange(i, i, 1 + Math.floor(i / 6)))]);
   await binlog.close();
-  const asked: unknown[] = [];
+  const queried: unknown[] = [];
   const { replicas } = await open(files.incarnation(), (replica) => {
-    asked.push(replica);
+    queried.push(replica);
     return 7;
   });
-  assert.deepEqual(asked, [{ replicaId: 1, descriptor: Buffer.from('birth of 1'), snapshot: undefined }]);
+  assert.deepEqual(queried, [{ replicaId: 1, descriptor: Buffer.from('birth of 1'), snapshot: undefined }]);
   const found = replicas.get(1)!;
   assert.deepEqual(
     found.entries.map(({ index }) => index),
@@ -259,22 +269,22 @@ test('recovery hands out the entries that the engine lacks, and the terms of all
   assert.deepEqual(found.hardState, { term: 3, votedFor: 5, commit: 8 });
 });
 
-test('broken promises stop the log: no vote is taken back, no hole is made, no id is used twice', async () => {
-  const broken = [
+test('the binlog rejects a retracted vote, a gap in the log and a reused replica ID', async () => {
+  const invalidRecords = [
     hardState(1, 4),
     hardState(1, 5, 8),
     hardState(1, 5, 0),
-    append(1, run(12, 12, 1)),
-    append(1, run(3, 3, 1)),
+    append(1, entryRange(12, 12, 1)),
+    append(1, entryRange(3, 3, 1)),
     append(1, []),
-    append(9, run(1, 1, 1)),
+    append(9, entryRange(1, 1, 1)),
     { kind: 'snapshot', replicaId: 1, index: 2, term: 1, metadata: Buffer.alloc(0) } as const,
     { kind: 'tombstone', replicaId: 2, tombstone: Buffer.alloc(0) } as const,
     hardState(2, 1),
   ];
-  for (const record of broken) {
+  for (const record of invalidRecords) {
     const { binlog } = await open(new SimFiles());
-    await binlog.append([descriptor(1), descriptor(2), append(1, run(1, 10, 1)), hardState(1, 5, 7)]);
+    await binlog.append([descriptor(1), descriptor(2), append(1, entryRange(1, 10, 1)), hardState(1, 5, 7)]);
     await binlog.append([{ kind: 'snapshot', replicaId: 1, index: 3, term: 1, metadata: Buffer.alloc(0) }]);
     await binlog.append([{ kind: 'tombstone', replicaId: 2, tombstone: Buffer.alloc(0) }]);
     await assert.rejects(binlog.append([record]), InvariantError, JSON.stringify(record));
@@ -282,7 +292,7 @@ test('broken promises stop the log: no vote is taken back, no hole is made, no i
   }
 });
 
-test('replica ids rise at once, also before their births are durable', async () => {
+test('lastReplicaId increases before the descriptor record is durable', async () => {
   const files = new SimFiles();
   const { binlog } = await open(files);
   assert.equal(binlog.lastReplicaId, 0);
@@ -294,7 +304,7 @@ test('replica ids rise at once, also before their births are durable', async () 
   assert.equal(again.binlog.lastReplicaId, 5);
 });
 
-test('a nearly full disk shows before it is full, and goes away by itself', async () => {
+test('the disk state follows the free space, with hysteresis', async () => {
   const files = new SimFiles();
   files.capacityBytes = 1_000_000;
   const { binlog } = await open(files, undefined, { freeBytesMin: 500_000 });
@@ -302,36 +312,44 @@ test('a nearly full disk shows before it is full, and goes away by itself', asyn
   files.capacityBytes = 400_000;
   assert.equal(await binlog.sampleDiskState(), DISK_LOW);
   files.capacityBytes = 520_000;
-  assert.equal(await binlog.sampleDiskState(), DISK_LOW, 'not back at the very mark');
+  assert.equal(await binlog.sampleDiskState(), DISK_LOW, 'the state stays low just above the watermark');
   files.capacityBytes = 240_000;
   assert.equal(await binlog.sampleDiskState(), DISK_CRITICAL);
   files.capacityBytes = 300_000;
-  assert.equal(await binlog.sampleDiskState(), DISK_CRITICAL, 'nor out of the reserve');
+  assert.equal(
+    await binlog.sampleDiskState(),
+    DISK_CRITICAL,
+    'the state stays critical just above the reserve',
+  );
   files.capacityBytes = 400_000;
   assert.equal(await binlog.sampleDiskState(), DISK_LOW);
   files.capacityBytes = 700_000;
   assert.equal(await binlog.sampleDiskState(), DISK_OK);
 });
 
-test('what may be synced later is written at once, and durable with the next append that wants a sync, told first', async () => {
+test('an unsynced append is written immediately, and becomes durable before the next synced append completes', async () => {
   const { binlog, step } = await steppedLog();
   const path = 'binlog/00000001.seg';
-  const told: string[] = [];
-  const { written, durable } = binlog.appendUnsynced([append(1, run(1, 2, 1))]);
-  void written.then(() => told.push('written'));
-  void durable.then(() => told.push('durable'));
+  const events: string[] = [];
+  const { written, durable } = binlog.appendUnsynced([append(1, entryRange(1, 2, 1))]);
+  void written.then(() => events.push('written'));
+  void durable.then(() => events.push('durable'));
   assert.equal(await step(), `append ${path}`);
-  assert.deepEqual(told, ['written']);
+  assert.deepEqual(events, ['written']);
   assert.equal(await step(), 'nothing');
-  assert.equal((await binlogRead(binlog.read(1, 1, 1000), step)).length, 2, 'read before it is synced');
-  void binlog.append([hardState(2, 1)]).then(() => told.push('vote'));
+  assert.equal(
+    (await stepAndAwait(binlog.read(1, 1, 1000), step)).length,
+    2,
+    'entries are readable before they are synced',
+  );
+  void binlog.append([hardState(2, 1)]).then(() => events.push('vote'));
   assert.deepEqual([await step(), await step()], [`append ${path}`, `sync ${path}`]);
-  assert.deepEqual(told, ['written', 'durable', 'vote']);
+  assert.deepEqual(events, ['written', 'durable', 'vote']);
 });
 
-test('a sync that is asked for covers what was written; without anything unsynced it costs nothing', async () => {
+test('sync covers all written data, and does nothing if all data is already synced', async () => {
   const { binlog, step } = await steppedLog();
-  const { durable } = binlog.appendUnsynced([append(1, run(1, 2, 1))]);
+  const { durable } = binlog.appendUnsynced([append(1, entryRange(1, 2, 1))]);
   await step();
   const synced = binlog.sync();
   assert.equal(await step(), 'sync binlog/00000001.seg');
@@ -340,11 +358,11 @@ test('a sync that is asked for covers what was written; without anything unsynce
   assert.equal(await step(), 'nothing');
 });
 
-test('a segment that ends takes no unsynced bytes with it, nor does the end of the log', async () => {
+test('unsynced data is synced when the segment rolls or the binlog closes', async () => {
   const { binlog, step, files } = await steppedLog();
-  const big = binlog.appendUnsynced([append(1, run(1, 20, 1, 'x'.repeat(150)))]);
+  const big = binlog.appendUnsynced([append(1, entryRange(1, 20, 1, 'x'.repeat(150)))]);
   await step();
-  const next = binlog.appendUnsynced([append(1, run(21, 21, 1))]);
+  const next = binlog.appendUnsynced([append(1, entryRange(21, 21, 1))]);
   const first = 'binlog/00000001.seg';
   assert.deepEqual([await step(), await step()], [`sync ${first}`, `close ${first}`]);
   await big.durable;
@@ -356,9 +374,9 @@ test('a segment that ends takes no unsynced bytes with it, nor does the end of t
   assert.equal((await open(again)).replicas.get(1)?.lastIndex, 21);
 });
 
-test('a failed sync rejects all that was written since the last one', async () => {
+test('a failed sync rejects all appends since the previous sync', async () => {
   const { binlog, step, files } = await steppedLog();
-  const { written, durable } = binlog.appendUnsynced([append(1, run(1, 2, 1))]);
+  const { written, durable } = binlog.appendUnsynced([append(1, entryRange(1, 2, 1))]);
   await step();
   await written;
   files.fault = (label) => (label.startsWith('sync') ? new Error('EIO') : undefined);
@@ -369,7 +387,7 @@ test('a failed sync rejects all that was written since the last one', async () =
   await assert.rejects(binlog.append([hardState(1, 1)]), /EIO/);
 });
 
-async function binlogRead<Value>(reading: Promise<Value>, step: () => Promise<string>): Promise<Value> {
+async function stepAndAwait<Value>(reading: Promise<Value>, step: () => Promise<string>): Promise<Value> {
   await step();
   return reading;
 }

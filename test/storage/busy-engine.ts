@@ -1,6 +1,7 @@
 /**
- * `node busy-engine.js <folder> <batch>`: a process that writes to an engine until it is killed, and names each batch once it is synced. Its
- * memory table is small, so that LevelDB writes tables nearly all the time.
+ * `node busy-engine.js <directory> <batch>`: a process that writes to an engine until it is killed, and
+ * prints the number of each batch once it is synced. Its memtable is small, so that LevelDB is almost always
+ * writing a table.
  */
 import { createHash } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
@@ -10,11 +11,11 @@ import { openEngineDirectory } from '../../src/storage/engine/engine-directory.j
 const ROWS = 100;
 const WRITE_BUFFER_BYTES = 256 * 1024;
 
-/** A batch's rows: keys all over the place, values that can't be compressed. */
+/** Returns the rows of a batch, with uniformly distributed keys and incompressible values. */
 export function rowsOf(batch: number): (EngineWrite & { readonly kind: 'put' })[] {
   return Array.from({ length: ROWS }, (_, row) => {
-    const parts = Array.from({ length: 16 }, (_, part) => digest(`${batch}/${row}/${part}`));
-    return { kind: 'put', key: parts[0]!.subarray(0, 16), value: Buffer.concat(parts) };
+    const hashes = Array.from({ length: 16 }, (_, part) => digest(`${batch}/${row}/${part}`));
+    return { kind: 'put', key: hashes[0]!.subarray(0, 16), value: Buffer.concat(hashes) };
   });
 }
 

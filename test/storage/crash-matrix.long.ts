@@ -1,17 +1,20 @@
-/** The crash matrix on fakes, whole: every effect, of one machine and of all, with unsynced data lost in every way and in none. */
+/**
+ * The full crash matrix on simulated disks. It crashes one node or all nodes at every disk operation, in
+ * every crash mode.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { EndMode } from '../sim/sim-machine.js';
-import { crashMatrix, linesOf, uncrashed } from './crash-matrix.js';
+import type { StopMode } from '../sim/sim-machine.js';
+import { crashMatrix, formatTallies, uncoveredFailpoints } from './crash-matrix.js';
 
-const MODES: readonly EndMode[] = ['kill', 'drop', 'torn', 'scattered'];
+const MODES: readonly StopMode[] = ['kill', 'drop', 'torn', 'scattered'];
 
 for (const mode of MODES) {
   for (const who of ['one', 'all'] as const) {
-    test(`a crash of ${who} at every effect: ${mode}`, async (context) => {
+    test(`recovers when ${who === 'one' ? 'one node crashes' : 'all nodes crash'} at every disk operation: ${mode}`, async (context) => {
       const tallies = await crashMatrix({ who, mode, every: 1 });
-      for (const line of linesOf(tallies)) context.diagnostic(line);
-      assert.deepEqual(uncrashed(tallies), []);
+      for (const line of formatTallies(tallies)) context.diagnostic(line);
+      assert.deepEqual(uncoveredFailpoints(tallies), []);
     });
   }
 }

@@ -1,16 +1,16 @@
-/** A crash at many effects on a disk, of one machine and of all (crash-matrix.ts); the long form takes every one. */
+/** Runs a sample of the crash matrix (see crash-matrix.ts), with crashes of one node and of all nodes. */
 import { test } from 'node:test';
-import { crashMatrix, linesOf, type MatrixPart } from './crash-matrix.js';
+import { crashMatrix, formatTallies, type MatrixOptions } from './crash-matrix.js';
 
-/** The rest is left to crash-matrix.long.ts. */
-const PARTS: readonly MatrixPart[] = [
+/** crash-matrix.long.ts covers the remaining combinations. */
+const SAMPLES: readonly MatrixOptions[] = [
   { who: 'one', mode: 'torn', every: 11 },
   { who: 'all', mode: 'drop', every: 13 },
 ];
 
-for (const part of PARTS) {
-  test(`a crash of ${part.who} at one effect in ${part.every}: ${part.mode}`, async (context) => {
-    const tallies = await crashMatrix(part);
-    for (const line of linesOf(tallies)) context.diagnostic(line);
+for (const sample of SAMPLES) {
+  test(`recovers when ${sample.who === 'one' ? 'one node crashes' : 'all nodes crash'} at one in ${sample.every} disk operations: ${sample.mode}`, async (context) => {
+    const tallies = await crashMatrix(sample);
+    for (const line of formatTallies(tallies)) context.diagnostic(line);
   });
 }

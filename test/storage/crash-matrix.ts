@@ -1,59 +1,60 @@
 /**
- * The crash matrix on fakes: the storage story (storage-story.ts), told again and again with a crash at another effect each time, and
- * judged at every boot (disk-judge.ts) and at its end (test/sim/simulate.ts: nothing acknowledged lost, equal replicas, and so once more
- * after a power cut of all).
+ * The crash matrix on simulated disks. It runs the storage scenario (storage-scenario.ts) many times, and
+ * crashes at a different disk operation each time. disk-checker.ts checks the disks at every boot. At the
+ * end, test/sim/simulate.ts checks that no acknowledged write is lost and that all replicas are equal, and
+ * checks this again after a power loss on all nodes.
  */
 import assert from 'node:assert/strict';
 import { type CrashPoint, countEffects, crashAt } from '../sim/crash-script.js';
-import { DiskJudge, type Tallies } from './disk-judge.js';
+import { DiskChecker, type Tallies } from './disk-checker.js';
 import { FAILPOINTS } from './failpoints.js';
-import { STORAGE_SCENARIO } from './storage-story.js';
+import { STORAGE_SCENARIO } from './storage-scenario.js';
 
-/** With fewer the story has lost something on the way. */
-const EFFECTS_MIN = 250;
+/** If the scenario has fewer disk operations than this, it no longer covers all that it should. */
+const OPERATIONS_MIN = 250;
 
-export interface MatrixPart extends Omit<CrashPoint, 'effect'> {
-  /** 1: every effect. */
+export interface MatrixOptions extends Omit<CrashPoint, 'effect'> {
+  /** Crash at one in this many disk operations. */
   readonly every: number;
 }
 
-export async function crashMatrix({ who, mode, every }: MatrixPart): Promise<Tallies> {
+export async function crashMatrix({ who, mode, every }: MatrixOptions): Promise<Tallies> {
   const tallies: Tallies = new Map();
-  const whole = new DiskJudge(tallies);
-  const effects = await countEffects(STORAGE_SCENARIO, whole);
-  assert.ok(effects >= EFFECTS_MIN, `only ${effects} effects`);
+  const baseline = new DiskChecker(tallies);
+  const operationCount = await countEffects(STORAGE_SCENARIO, baseline);
+  assert.ok(operationCount >= OPERATIONS_MIN, `only ${operationCount} disk operations`);
   assert.deepEqual(
     FAILPOINTS.filter((point) => !tallies.has(point)),
     [],
-    'the story passes every failpoint',
+    'the scenario passes every failpoint',
   );
   const failures: string[] = [];
-  for (let effect = 0; effect < effects; effect += every) {
-    const judge = new DiskJudge(tallies);
-    await crashAt(STORAGE_SCENARIO, { effect, who, mode }, judge).catch((reason: Error) =>
-      failures.push(`effect ${effect}: ${reason.message}`),
+  for (let effect = 0; effect < operationCount; effect += every) {
+    const checker = new DiskChecker(tallies);
+    await crashAt(STORAGE_SCENARIO, { effect, who, mode }, checker).catch((reason: Error) =>
+      failures.push(`disk operation ${effect}: ${reason.message}`),
     );
-    assert.ok(judge.judged > 0, `effect ${effect}: nothing was judged`);
+    assert.ok(checker.checkedReplicas > 0, `disk operation ${effect}: no replica was checked`);
   }
   assert.deepEqual(failures, []);
   return tallies;
 }
 
-/** One line each, for the report of a run. */
-export function linesOf(tallies: Tallies): readonly string[] {
+/** Formats one report line per failpoint. */
+export function formatTallies(tallies: Tallies): readonly string[] {
   return FAILPOINTS.map((point) => {
-    const { passed = 0, endedBefore = 0, endedAfter = 0 } = tallies.get(point) ?? {};
-    return `${point}: passed ${passed}, lives ended before it ${endedBefore}, after it ${endedAfter}`;
+    const { passed = 0, crashedBefore = 0, crashedAfter = 0 } = tallies.get(point) ?? {};
+    return `${point}: passed ${passed}, crashed before ${crashedBefore}, crashed after ${crashedAfter}`;
   });
 }
 
-/** Failpoints that no crash came right before, or right after. */
-export function uncrashed(tallies: Tallies): readonly string[] {
+/** Returns the failpoints that had no crash immediately before or immediately after them. */
+export function uncoveredFailpoints(tallies: Tallies): readonly string[] {
   return FAILPOINTS.flatMap((point) => {
-    const { endedBefore = 0, endedAfter = 0 } = tallies.get(point) ?? {};
+    const { crashedBefore = 0, crashedAfter = 0 } = tallies.get(point) ?? {};
     return [
-      ...(endedBefore === 0 ? [`before ${point}`] : []),
-      ...(endedAfter === 0 ? [`after ${point}`] : []),
+      ...(crashedBefore === 0 ? [`before ${point}`] : []),
+      ...(crashedAfter === 0 ? [`after ${point}`] : []),
     ];
   });
 }

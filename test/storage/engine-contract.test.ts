@@ -1,4 +1,4 @@
-/** One exam for every engine, and what a crash may do to the one in memory. */
+/** Contract tests that every engine must pass, and tests of the in-memory engine's crash simulation. */
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -11,13 +11,13 @@ import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { readFirstRows, readNextRows } from '../../src/storage/engine/rows.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 
-/** `reopen` closes cleanly and opens again. */
+/** The engine under test. `reopen` closes it cleanly and opens it again. */
 interface Subject {
   readonly engine: Engine;
   reopen(): Promise<Engine>;
 }
 
-async function onLevel(run: (subject: Subject) => Promise<void>): Promise<void> {
+async function withLevelEngine(run: (subject: Subject) => Promise<void>): Promise<void> {
   const root = temporaryDirectory();
   let engine = await openLevelEngine(join(root, 'deep', 'engine'));
   const reopen = async (): Promise<Engine> => {
@@ -33,7 +33,7 @@ async function onLevel(run: (subject: Subject) => Promise<void>): Promise<void> 
   }
 }
 
-async function inMemory(run: (subject: Subject) => Promise<void>): Promise<void> {
+async function withMemoryEngine(run: (subject: Subject) => Promise<void>): Promise<void> {
   const engine = new MemoryEngine();
   const reopen = async (): Promise<Engine> => {
     await engine.close();
@@ -42,7 +42,7 @@ async function inMemory(run: (subject: Subject) => Promise<void>): Promise<void>
   await run({ engine, reopen });
 }
 
-async function sealed(run: (subject: Subject) => Promise<void>): Promise<void> {
+async function withChecksumEngine(run: (subject: Subject) => Promise<void>): Promise<void> {
   const memory = new MemoryEngine();
   const engine = withChecksums(memory);
   const reopen = async (): Promise<Engine> => {
@@ -65,7 +65,7 @@ async function text(engine: Engine, key: string): Promise<string | undefined> {
   return (await engine.get(Buffer.from(key)))?.toString();
 }
 
-/** More than a step reads at once. */
+/** Writes more data than one iterator step reads. */
 async function writeLarge(
   engine: Engine,
 ): Promise<{ readonly keys: readonly string[]; readonly range: EngineRange }> {
@@ -89,11 +89,11 @@ async function drain(iterator: EngineIterator, count: number, steps: number[] = 
 }
 
 for (const [name, withEngine] of [
-  ['level', onLevel],
-  ['memory', inMemory],
-  ['sealed', sealed],
+  ['level', withLevelEngine],
+  ['memory', withMemoryEngine],
+  ['sealed', withChecksumEngine],
 ] as const) {
-  test(`${name}: puts, deletes and replacements of one batch are there together`, () =>
+  test(`${name}: the puts and deletes of a batch are all applied`, () =>
     withEngine(async ({ engine }) => {
       await engine.write([put('a', '1'), put('b', '2')], synced);
       await engine.write([put('a', '3'), remove('b'), put('c', ''), remove('missing')], unsynced);
@@ -115,7 +115,7 @@ for (const [name, withEngine] of [
       assert.equal(await text(engine, 'b'), '2');
     }));
 
-  test(`${name}: a step of an iterator may be short, and only an empty one is the end`, () =>
+  test(`${name}: an iterator step may be short, and only an empty step means the end`, () =>
     withEngine(async ({ engine }) => {
       const { keys, range } = await writeLarge(engine);
       let shortSteps = 0;
@@ -124,13 +124,13 @@ for (const [name, withEngine] of [
         assert.deepEqual(await drain(engine.iterate(range), count, steps), keys);
         shortSteps += steps.slice(0, -1).filter((rows) => rows < count).length;
       }
-      assert.ok(shortSteps > 0, 'else this exam asks for nothing');
-      const firstOf = (most: number): Promise<string[]> => readFirstRows(engine, range, most, String);
+      assert.ok(shortSteps > 0, 'the test needs at least one short step');
+      const firstOf = (limit: number): Promise<string[]> => readFirstRows(engine, range, limit, String);
       assert.deepEqual(await firstOf(299), keys.slice(0, 299));
       assert.deepEqual(await firstOf(301), keys);
     }));
 
-  test(`${name}: keys are ordered by their bytes, a range includes its start and not its end`, () =>
+  test(`${name}: keys sort bytewise, and a range includes its start but not its end`, () =>
     withEngine(async ({ engine }) => {
       const keys = [[0], [0, 0], [0, 255], [1], [127], [128], [255], [255, 0]].map((key) => Buffer.from(key));
       const shuffled = [5, 2, 7, 0, 3, 6, 1, 4].map((i) => put(keys[i]!, 'x'));
@@ -166,7 +166,7 @@ for (const [name, withEngine] of [
         await engine.write([put(a, 'new'), put(b, 'new'), put(c, 'new'), remove(d), put(e, 'new')], synced);
         assert.deepEqual(await next(10), [`${c}=new`, `${e}=new`]);
         await engine.write([put(isBackwards ? 'a' : 'y', 'late')], synced);
-        assert.deepEqual(await iterator.next(10), [], 'the end stays the end');
+        assert.deepEqual(await iterator.next(10), [], 'an exhausted iterator stays exhausted');
         await iterator.close();
       }));
   }
@@ -182,7 +182,7 @@ for (const [name, withEngine] of [
       );
     }));
 
-  test(`${name}: a clean stop keeps everything, synced or not`, () =>
+  test(`${name}: a clean shutdown keeps both synced and unsynced writes`, () =>
     withEngine(async ({ engine, reopen }) => {
       await engine.write([put('synced', '1')], synced);
       await engine.write([put('unsynced', '2')], unsynced);
@@ -191,7 +191,7 @@ for (const [name, withEngine] of [
       assert.equal(await text(again, 'unsynced'), '2');
     }));
 
-  test(`${name}: the caller's buffers are its own again after the call`, () =>
+  test(`${name}: the caller may reuse its buffers after a write`, () =>
     withEngine(async ({ engine }) => {
       const key = Buffer.from('key');
       const value = Buffer.from('value');
@@ -203,7 +203,7 @@ for (const [name, withEngine] of [
     }));
 }
 
-test('memory: a synced batch survives a crash, and of the unsynced ones any, before it or after it', async () => {
+test('memory: a synced batch survives a crash, and any subset of the unsynced batches may survive', async () => {
   const outcomes = new Set<string>();
   for (let seed = 0; seed < 200; seed++) {
     const engine = new MemoryEngine();
@@ -217,12 +217,16 @@ test('memory: a synced batch survives a crash, and of the unsynced ones any, bef
     assert.equal(await text(after, 'x'), await text(after, 'y'), 'a batch is atomic');
     const x = await text(after, 'x');
     outcomes.add(`${await text(after, 'before')} ${x} ${await text(after, 'z')}`);
-    assert.equal(await text(after.crash(seededRandom(seed + 1)), 'x'), x, 'what a crash left stays');
+    assert.equal(
+      await text(after.crash(seededRandom(seed + 1)), 'x'),
+      x,
+      'data that survived one crash survives the next',
+    );
   }
-  assert.equal(outcomes.size, 8, 'every subset of three');
+  assert.equal(outcomes.size, 8, 'every subset of the three unsynced batches occurs');
 });
 
-test('memory: what survives is applied in the order of the writes', async () => {
+test('memory: surviving batches are applied in write order', async () => {
   for (let seed = 0; seed < 20; seed++) {
     const engine = new MemoryEngine();
     await engine.write([put('a', 'first')], unsynced);
@@ -231,35 +235,35 @@ test('memory: what survives is applied in the order of the writes', async () => 
   }
 });
 
-test('memory: the death of the process alone keeps what was written, and of what was under way any part', async () => {
+test('memory: a process kill keeps completed writes, and may keep writes in flight', async () => {
   const found = new Set<string | undefined>();
   for (let seed = 0; seed < 20; seed++) {
-    const effects: (() => void)[] = [];
-    const engine = new MemoryEngine((_label, run) => effects.push(run));
+    const operations: (() => void)[] = [];
+    const engine = new MemoryEngine((_label, run) => operations.push(run));
     void engine.write([put('written', '1')], unsynced);
-    for (const effect of effects.splice(0)) effect();
+    for (const operation of operations.splice(0)) operation();
     void engine.write([put('under way', '1')], synced);
     const after = engine.kill(seededRandom(seed)).reopen((_label, run) => queueMicrotask(run));
     assert.equal(await text(after, 'written'), '1');
-    const underWay = await text(after, 'under way');
-    found.add(underWay);
-    // The next process has seen it, and acted on it.
-    assert.equal(await text(after.crash(seededRandom(seed)), 'under way'), underWay);
+    const inFlight = await text(after, 'under way');
+    found.add(inFlight);
+    // The restarted process may have acted on this value, so a later crash must not change it.
+    assert.equal(await text(after.crash(seededRandom(seed)), 'under way'), inFlight);
   }
   assert.deepEqual(found, new Set([undefined, '1']));
 });
 
-test('memory: what was asked before a crash never completes, but may have been done', async () => {
+test('memory: a write in flight at a crash never completes, but may have been applied', async () => {
   const found = new Set<string | undefined>();
   for (let seed = 0; seed < 20; seed++) {
-    const effects: (() => void)[] = [];
-    const engine = new MemoryEngine((_label, run) => effects.push(run));
+    const operations: (() => void)[] = [];
+    const engine = new MemoryEngine((_label, run) => operations.push(run));
     let completed = false;
     void engine.write([put('a', '1')], synced).then(() => {
       completed = true;
     });
     const after = engine.crash(seededRandom(seed), (_label, run) => queueMicrotask(run));
-    for (const effect of effects) effect();
+    for (const operation of operations) operation();
     await Promise.resolve();
     assert.equal(completed, false);
     found.add(await text(after, 'a'));

@@ -1,8 +1,9 @@
 /**
- * The places where a node's disk changes, by name: what a crash matrix must have crashed at.
+ * Names the points at which a node changes its disk. The crash matrix must crash at each of them.
  *
- * They are told from outside, by what is asked of `Files` and `Engine`: nothing in `src/` knows of them. A name stands for a step of
- * a protocol and not for a call: the same `sync` is that of a snapshot's mark, of a copy that purge makes, or of clients' entries.
+ * Failpoints are recognized from the calls to `Files` and `Engine`, so the code in `src/` does not know about
+ * them. A name identifies a protocol step, not a call: the same `sync` call may sync a snapshot record,
+ * entries rewritten by a purge, or clients' entries.
  */
 import { nodeAreaRange, parseNodeKey } from '../../src/slot/model/key-encoding.js';
 import { parseFrame } from '../../src/storage/binlog/record.js';
@@ -24,7 +25,10 @@ export const LOG_FAILPOINTS = [
   'segment removal sync',
 ] as const;
 
-/** A checkpoint; one that moves to the state that FLUSHALL began; what both leave to be cleared. */
+/**
+ * A checkpoint, a checkpoint that switches to the new state after FLUSHALL, and the garbage collection that
+ * follows them.
+ */
 export const ENGINE_FAILPOINTS = [
   'checkpoint',
   'state flip',
@@ -34,7 +38,10 @@ export const ENGINE_FAILPOINTS = [
   'reclaim rows',
 ] as const;
 
-/** In their order. The mark is the commit point, the pointer the switch. */
+/**
+ * In protocol order. The snapshot record ("mark") is the commit point, and the pointer switches the replica
+ * to the new state.
+ */
 export const SNAPSHOT_FAILPOINTS = [
   'snapshot reserve',
   'snapshot rows',
@@ -50,13 +57,16 @@ export type Failpoint = (typeof FAILPOINTS)[number];
 
 export type AppendPoint = Extract<Failpoint, `${string} append`>;
 
-/** undefined: not a segment of the binlog. */
+/** Returns the segment number, or undefined if the path is not a binlog segment. */
 export function segmentOfPath(path: string): number | undefined {
   const prefix = `${BINLOG_DIRECTORY}/`;
   return path.startsWith(prefix) ? parseSegmentName(path.slice(prefix.length)) : undefined;
 }
 
-/** What is about to be appended to a segment. A batch with a mark in it is the mark's. */
+/**
+ * Classifies bytes that are about to be appended to a segment. A batch that contains a snapshot record counts
+ * as the snapshot's failpoint.
+ */
 export function appendPointOf(segment: number, bytes: Buffer): AppendPoint {
   let point: AppendPoint | undefined;
   for (let at = 0; at < bytes.length; ) {
@@ -70,37 +80,41 @@ export function appendPointOf(segment: number, bytes: Buffer): AppendPoint {
 }
 
 /**
- * Tells the engine's batches apart. It remembers which states are garbage: their pages go like those of dead keys, and what comes in
- * by a snapshot is garbage until it is installed.
+ * Classifies engine batches by failpoint. It tracks which states are garbage, because deleting their pages
+ * looks like deleting those of a removed key, and because an incoming snapshot counts as garbage until it is
+ * installed.
  */
-export class BatchNames {
+export class BatchClassifier {
   private constructor(private readonly garbage: Set<number>) {}
 
-  static async of(engine: Engine): Promise<BatchNames> {
+  static async of(engine: Engine): Promise<BatchClassifier> {
     const rows = await readAllRows(engine, nodeAreaRange('garbage'));
-    return new BatchNames(new Set(rows.map(([key]) => parseNodeKey(key))));
+    return new BatchClassifier(new Set(rows.map(([key]) => parseNodeKey(key))));
   }
 
-  /** undefined: nothing that a matrix asks for, as when the state of a removed replica is given up. */
+  /**
+   * Returns the failpoint of a batch, or undefined if the crash matrix does not cover it (for example,
+   * discarding the state of a removed replica).
+   */
   nameOf(rows: EngineBatch): Failpoint | undefined {
     const batch = [...rows];
-    const facts = factsOf(batch);
-    const name = this.judge(batch, facts);
-    for (const id of facts.becomeGarbage) this.garbage.add(id);
-    for (const id of facts.noGarbage) this.garbage.delete(id);
+    const summary = summarizeBatch(batch);
+    const name = this.classify(batch, summary);
+    for (const id of summary.markedGarbage) this.garbage.add(id);
+    for (const id of summary.unmarkedGarbage) this.garbage.delete(id);
     return name;
   }
 
-  private judge(batch: readonly EngineWrite[], facts: BatchFacts): Failpoint | undefined {
-    const { pointers, metas, becomeGarbage, noGarbage, rows } = facts;
+  private classify(batch: readonly EngineWrite[], summary: BatchSummary): Failpoint | undefined {
+    const { pointers, metas, markedGarbage, unmarkedGarbage, rows } = summary;
     if (pointers > 0) {
       if (metas === 0) return 'snapshot pointer';
-      return becomeGarbage.length > 0 ? 'state flip' : 'checkpoint';
+      return markedGarbage.length > 0 ? 'state flip' : 'checkpoint';
     }
     const isGarbage = batch[0] !== undefined && this.garbage.has(batch[0].key.readUInt32BE());
     if (metas > 0) return isGarbage ? 'snapshot meta' : undefined;
-    if (becomeGarbage.length > 0) return facts.pointersGone > 0 ? undefined : 'snapshot reserve';
-    if (noGarbage.length > 0) return 'garbage marker';
+    if (markedGarbage.length > 0) return summary.deletedPointers > 0 ? undefined : 'snapshot reserve';
+    if (unmarkedGarbage.length > 0) return 'garbage marker';
     const first = batch[0];
     if (first === undefined || rows === 0) return undefined;
     if (first.kind === 'put') return isGarbage ? 'snapshot rows' : undefined;
@@ -109,39 +123,40 @@ export class BatchNames {
   }
 }
 
-interface BatchFacts {
+interface BatchSummary {
   pointers: number;
-  pointersGone: number;
+  deletedPointers: number;
   metas: number;
-  /** Of states. */
+  /** The number of rows that belong to states. */
   rows: number;
-  readonly becomeGarbage: number[];
-  readonly noGarbage: number[];
+  readonly markedGarbage: number[];
+  readonly unmarkedGarbage: number[];
 }
 
-function factsOf(batch: readonly EngineWrite[]): BatchFacts {
-  const facts: BatchFacts = {
+function summarizeBatch(batch: readonly EngineWrite[]): BatchSummary {
+  const summary: BatchSummary = {
     pointers: 0,
-    pointersGone: 0,
+    deletedPointers: 0,
     metas: 0,
     rows: 0,
-    becomeGarbage: [],
-    noGarbage: [],
+    markedGarbage: [],
+    unmarkedGarbage: [],
   };
   for (const { kind, key } of batch) {
     const area = areaOf(key);
-    if (area === 'pointer' && kind === 'put') facts.pointers++;
-    if (area === 'pointer' && kind === 'delete') facts.pointersGone++;
-    if (area === 'garbage') (kind === 'put' ? facts.becomeGarbage : facts.noGarbage).push(parseNodeKey(key));
-    if (area === 'meta' && kind === 'put') facts.metas++;
-    if (area === 'row' || area === 'reclaim') facts.rows++;
+    if (area === 'pointer' && kind === 'put') summary.pointers++;
+    if (area === 'pointer' && kind === 'delete') summary.deletedPointers++;
+    if (area === 'garbage')
+      (kind === 'put' ? summary.markedGarbage : summary.unmarkedGarbage).push(parseNodeKey(key));
+    if (area === 'meta' && kind === 'put') summary.metas++;
+    if (area === 'row' || area === 'reclaim') summary.rows++;
   }
-  return facts;
+  return summary;
 }
 
 type Area = 'pointer' | 'garbage' | 'counter' | 'meta' | 'reclaim' | 'row';
 
-/** docs/internals/key-layout.md, once more. */
+/** Returns the area of a key. This duplicates the layout in docs/internals/key-layout.md. */
 function areaOf(key: Buffer): Area {
   if (key.readUInt32BE() === 0) return (['pointer', 'garbage', 'counter'] as const)[key[4]!]!;
   const area = key.readUInt16BE(4);

@@ -1,4 +1,4 @@
-/** One exam for every Files: what callers may lean on, whichever is behind it. What a crash leaves is sim-files.test.ts'. */
+/** Contract tests that every `Files` implementation must pass. sim-files.test.ts covers crashes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Files } from '../../src/storage/files.js';
@@ -8,18 +8,18 @@ import { SimFiles } from '../sim/sim-files.js';
 
 type WithFiles = (run: (files: Files) => Promise<void>) => Promise<void>;
 
-const onDisk = (make: (root: string) => Files, run: (files: Files) => Promise<void>) =>
-  withDirectory((root) => run(make(root)));
+const onDisk = (createFiles: (root: string) => Files, run: (files: Files) => Promise<void>) =>
+  withDirectory((root) => run(createFiles(root)));
 
 const kinds: readonly (readonly [string, WithFiles])[] = [
   ['disk, durable writes', (run) => onDisk((root) => nodeFiles(root, { sync: 'onWrite' }), run)],
   ['disk, fdatasync', (run) => onDisk((root) => nodeFiles(root, { sync: 'onCall' }), run)],
-  ['disk, little zeros', (run) => onDisk((root) => nodeFiles(root, { zerosAheadBytes: 64 }), run)],
+  ['disk, small preallocation', (run) => onDisk((root) => nodeFiles(root, { zerosAheadBytes: 64 }), run)],
   ['simulated', (run) => run(new SimFiles())],
 ];
 
 for (const [name, withFiles] of kinds) {
-  test(`${name}: what is appended reads back, in ranges and whole`, () =>
+  test(`${name}: appended data can be read back, by range and as a whole file`, () =>
     withFiles(async (files) => {
       await files.createDirectory('log');
       const file = await files.create('log/a');
@@ -30,11 +30,15 @@ for (const [name, withFiles] of kinds) {
       assert.equal(file.lengthBytes, 11);
       assert.equal((await files.read('log/a', 4, 5)).toString(), 'o wor');
       await file.close();
-      assert.equal((await files.read('log/a', 6, 100)).toString(), 'world', 'short only at the end');
+      assert.equal(
+        (await files.read('log/a', 6, 100)).toString(),
+        'world',
+        'a read is short only at the end of the file',
+      );
       assert.equal((await files.readFile('log/a'))?.toString(), 'hello world');
     }));
 
-  test(`${name}: appends that are synced later, and those behind them, read back before and after the sync`, () =>
+  test(`${name}: appends with a deferred sync are readable before and after the sync`, () =>
     withFiles(async (files) => {
       const file = await files.create('a');
       await file.append([Buffer.from('one ')]);
@@ -48,7 +52,7 @@ for (const [name, withFiles] of kinds) {
       assert.equal((await files.readFile('a'))?.toString(), 'one two three four');
     }));
 
-  test(`${name}: many small appends among the zeros ahead lose nothing`, () =>
+  test(`${name}: many small appends into preallocated space lose no data`, () =>
     withFiles(async (files) => {
       const file = await files.create('a');
       const expected: Buffer[] = [];
@@ -60,10 +64,14 @@ for (const [name, withFiles] of kinds) {
       }
       assert.deepEqual(await files.read('a', 0, file.lengthBytes), Buffer.concat(expected));
       await file.close();
-      assert.deepEqual(await files.readFile('a'), Buffer.concat(expected), 'closing leaves no zeros');
+      assert.deepEqual(
+        await files.readFile('a'),
+        Buffer.concat(expected),
+        'closing removes the preallocated zeros',
+      );
     }));
 
-  test(`${name}: an existing file goes on at its end, and can be cut`, () =>
+  test(`${name}: an existing file opens at its end and can be truncated`, () =>
     withFiles(async (files) => {
       const first = await files.create('a');
       await first.append([Buffer.from('0123456789')]);
@@ -78,7 +86,7 @@ for (const [name, withFiles] of kinds) {
       assert.equal((await files.readFile('a'))?.toString(), '0123x');
     }));
 
-  test(`${name}: names are listed sorted, created once, gone when removed`, () =>
+  test(`${name}: files are listed in order, cannot be created twice, and can be removed`, () =>
     withFiles(async (files) => {
       await files.createDirectory('log');
       await files.createDirectory('log');
@@ -95,7 +103,7 @@ for (const [name, withFiles] of kinds) {
       await assert.rejects(files.remove('log/a'), { code: 'ENOENT' });
     }));
 
-  test(`${name}: a whole file is replaced, and a missing one is undefined`, () =>
+  test(`${name}: writeFileAtomic replaces a file, and readFile returns undefined for a missing one`, () =>
     withFiles(async (files) => {
       assert.equal(await files.readFile('topology'), undefined);
       await files.writeFileAtomic('topology', Buffer.from('one'));
@@ -104,6 +112,6 @@ for (const [name, withFiles] of kinds) {
       assert.deepEqual(await files.list('.'), ['topology'], 'no temporary file is left');
     }));
 
-  test(`${name}: free space is a number of bytes`, () =>
+  test(`${name}: freeBytes returns a positive number`, () =>
     withFiles(async (files) => assert.ok((await files.freeBytes()) > 0)));
 }

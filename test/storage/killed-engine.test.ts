@@ -1,6 +1,7 @@
 /**
- * An engine whose process is killed while LevelDB writes a table: it opens again as whole, with all that was synced. A table that no manifest
- * names yet once passed for damage, and a node alone would have refused to start.
+ * Tests that an engine recovers all synced data after its process is killed while LevelDB writes a table.
+ * Regression test: a partial table that no manifest listed yet was reported as corruption, which kept a
+ * single node from starting.
  */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
@@ -15,24 +16,24 @@ import { checkTableFile, filterTableFiles, listFileNames } from '../../src/stora
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { rowsOf } from './busy-engine.js';
 
-/** Lives that end with a table half written, and how many are tried for them. */
+/** The number of kills that must leave a partially written table, and the maximum number of attempts. */
 const HALF_WRITTEN = 2;
-const LIVES_MAX = 60;
+const KILLS_MAX = 60;
 
-test('an engine killed while a table is written opens with all that was synced', async (context) => {
+test('an engine killed while writing a table recovers all synced batches', async (context) => {
   const directory = temporaryDirectory(context);
   let next = 0;
   let halfWritten = 0;
-  for (let life = 0; halfWritten < HALF_WRITTEN; life++) {
-    assert.ok(life < LIVES_MAX, `${life} kills, and ${halfWritten} met a table half written`);
-    const last = await writeUntilKilled(directory, next, 3 + (life % 7));
-    if (await hasHalfTable(directory)) halfWritten++;
-    await holds(directory, next, last);
+  for (let kills = 0; halfWritten < HALF_WRITTEN; kills++) {
+    assert.ok(kills < KILLS_MAX, `only ${halfWritten} of ${kills} kills left a partially written table`);
+    const last = await writeUntilKilled(directory, next, 3 + (kills % 7));
+    if (await hasPartialTable(directory)) halfWritten++;
+    await assertBatchesStored(directory, next, last);
     next = last + 1;
   }
 });
 
-/** Kills it when it has named so many batches; answers the last that it named. */
+/** Kills the writer after it has reported this many batches, and returns the last batch that it reported. */
 async function writeUntilKilled(directory: string, first: number, batches: number): Promise<number> {
   const program = fileURLToPath(new URL('./busy-engine.js', import.meta.url));
   const child = spawn(process.execPath, [program, directory, `${first}`], {
@@ -45,11 +46,11 @@ async function writeUntilKilled(directory: string, first: number, batches: numbe
     if (last >= first + batches - 1) child.kill('SIGKILL');
   }
   const [code] = await ended;
-  assert.equal(code, null, 'it ends by the signal and not by itself');
+  assert.equal(code, null, 'the writer exits because of the signal');
   return last;
 }
 
-async function hasHalfTable(directory: string): Promise<boolean> {
+async function hasPartialTable(directory: string): Promise<boolean> {
   for (const name of filterTableFiles(await listFileNames(directory))) {
     try {
       await checkTableFile(join(directory, name));
@@ -61,7 +62,7 @@ async function hasHalfTable(directory: string): Promise<boolean> {
   return false;
 }
 
-async function holds(directory: string, first: number, last: number): Promise<void> {
+async function assertBatchesStored(directory: string, first: number, last: number): Promise<void> {
   const { engine } = await openEngineDirectory(directory);
   try {
     for (let batch = first; batch <= last; batch++) {

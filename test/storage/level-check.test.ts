@@ -1,6 +1,7 @@
 /**
- * LevelDB's folder, damaged in every way that a disk knows, one test a line: found before it opens, and named. The folder that they
- * begin with has two tables, a log of many batches and one of a few, as a process leaves it that was killed.
+ * Tests that each kind of corruption in a LevelDB directory is detected and named before the database opens.
+ * The tests start from the directory of a killed process, which has at least two tables and a write-ahead
+ * log.
  */
 import assert from 'node:assert/strict';
 import { cp, readFile, rm, truncate, unlink, writeFile } from 'node:fs/promises';
@@ -25,19 +26,20 @@ import {
 import { temporaryDirectory } from '../../testkit/directories.js';
 
 let root: string;
-let whole: string;
+let intactDirectory: string;
 let copies = 0;
 
 before(async () => {
   root = temporaryDirectory();
-  whole = join(root, 'whole');
+  intactDirectory = join(root, 'whole');
   const directory = join(root, 'running');
-  // A small memory table, so that tables come to be; copied while it runs, as a kill would leave it.
+  // Use a small memtable so that tables are written. Copy the directory while the engine is open, to simulate
+  // a kill.
   const engine = await openLevelEngine(directory, { writeBufferBytes: 64 * 1024 });
   for (let batch = 0; batch < 60; batch++) await engine.write(rows(batch, 40), { sync: true });
   for (let batch = 60; batch < 75; batch++) await engine.write(rows(batch, 4), { sync: true });
-  await settled(directory);
-  await cp(directory, whole, { recursive: true });
+  await waitForCompactions(directory);
+  await cp(directory, intactDirectory, { recursive: true });
   await engine.close();
 });
 
@@ -51,8 +53,8 @@ function rows(batch: number, count: number): EngineWrite[] {
   }));
 }
 
-/** LevelDB works on its tables in a thread of its own: until nothing changes any more. */
-async function settled(directory: string): Promise<void> {
+/** Waits until LevelDB's background thread stops changing the files. */
+async function waitForCompactions(directory: string): Promise<void> {
   for (let before = ''; ; ) {
     const now = (await listFileNames(directory)).join();
     if (now === before) return;
@@ -61,13 +63,13 @@ async function settled(directory: string): Promise<void> {
   }
 }
 
-async function copy(): Promise<string> {
+async function copyIntactDirectory(): Promise<string> {
   const directory = join(root, `copy-${++copies}`);
-  await cp(whole, directory, { recursive: true });
+  await cp(intactDirectory, directory, { recursive: true });
   return directory;
 }
 
-/** The last file of a kind: the log or the manifest in use, or a table. */
+/** Returns the last file of a kind: the current log, the current manifest or a table. */
 async function fileOf(directory: string, kind: RegExp): Promise<string> {
   const name = (await listFileNames(directory)).findLast((each) => kind.test(each));
   assert.ok(name !== undefined, `no ${kind}`);
@@ -79,7 +81,7 @@ async function change(file: string, edit: (bytes: Buffer) => Buffer | undefined)
   await writeFile(file, edit(bytes) ?? bytes);
 }
 
-async function assertFound(directory: string, message: RegExp): Promise<void> {
+async function assertCorrupt(directory: string, message: RegExp): Promise<void> {
   await assert.rejects(
     checkLevelDirectory(directory, { tables: true }),
     (reason) => isCorruption(reason) && message.test(reason.message),
@@ -91,14 +93,14 @@ const LOG = /\.log$/;
 const TABLE = /\.ldb$/;
 const MANIFEST = /^MANIFEST/;
 
-const flipAt = (share: number) => (bytes: Buffer) => {
-  bytes[Math.floor(bytes.length * share)]! ^= 0x10;
+const flipAt = (fraction: number) => (bytes: Buffer) => {
+  bytes[Math.floor(bytes.length * fraction)]! ^= 0x10;
   return undefined;
 };
 const zeroPage = (bytes: Buffer): Buffer => bytes.fill(0, 0, Math.min(4096, Math.floor(bytes.length / 2)));
 
-test('a whole folder is whole, opens, and holds all; as does one that does not exist yet', async () => {
-  const directory = await copy();
+test('an intact directory passes the check and opens with all data, and a missing directory passes too', async () => {
+  const directory = await copyIntactDirectory();
   await checkLevelDirectory(directory, { tables: true });
   assert.ok(filterTableFiles(await listFileNames(directory)).length >= 2);
   const { engine, unchecked } = await openEngineDirectory(directory);
@@ -110,8 +112,8 @@ test('a whole folder is whole, opens, and holds all; as does one that does not e
   await checkLevelDirectory(join(root, 'nowhere'), { tables: true });
 });
 
-test('what a crash left of a compaction is no damage: a table without its end that no manifest names', async () => {
-  const directory = await copy();
+test('a partial table that no manifest lists is not corruption', async () => {
+  const directory = await copyIntactDirectory();
   const table = await readFile(await fileOf(directory, TABLE));
   await writeFile(join(directory, '099999.ldb'), table.subarray(0, table.length / 2));
   const inUse = await checkLevelDirectory(directory, { tables: true });
@@ -127,47 +129,67 @@ const MATRIX: readonly (readonly [
   edit: (bytes: Buffer) => Buffer | undefined,
   message: RegExp,
 ])[] = [
-  ['a bit flipped in the log', LOG, flipAt(0.3), /\.log at offset \d+: a record is corrupt or missing/],
-  ['a zeroed page in the log', LOG, zeroPage, /\.log at offset 0: a record is corrupt or missing/],
   [
-    'a bit flipped at the start of a table',
+    'detects a flipped bit in the log',
+    LOG,
+    flipAt(0.3),
+    /\.log at offset \d+: a record is corrupt or missing/,
+  ],
+  ['detects a zeroed page in the log', LOG, zeroPage, /\.log at offset 0: a record is corrupt or missing/],
+  [
+    'detects a flipped bit at the start of a table',
     TABLE,
     flipAt(0.01),
     /\.ldb: checksum mismatch in the block at offset \d+/,
   ],
   [
-    'a bit flipped in the middle of a table',
+    'detects a flipped bit in the middle of a table',
     TABLE,
     flipAt(0.5),
     /\.ldb: checksum mismatch in the block at offset \d+/,
   ],
-  ['a bit flipped at the end of a table', TABLE, flipAt(0.9999), /\.ldb: table file has no valid footer/],
-  ['a zeroed page in a table', TABLE, zeroPage, /\.ldb: checksum mismatch in the block at offset \d+/],
   [
-    'a bit flipped in the manifest',
+    'detects a flipped bit at the end of a table',
+    TABLE,
+    flipAt(0.9999),
+    /\.ldb: table file has no valid footer/,
+  ],
+  [
+    'detects a zeroed page in a table',
+    TABLE,
+    zeroPage,
+    /\.ldb: checksum mismatch in the block at offset \d+/,
+  ],
+  [
+    'detects a flipped bit in the manifest',
     MANIFEST,
     flipAt(0.2),
     /MANIFEST-\d+ at offset \d+: a record is corrupt or missing/,
   ],
   [
-    'a zeroed page in the manifest',
+    'detects a zeroed page in the manifest',
     MANIFEST,
     zeroPage,
     /MANIFEST-\d+ (at offset \d+: a record is corrupt or missing|contains no records)/,
   ],
-  ['a bit flipped in CURRENT', /^CURRENT$/, flipAt(0.5), /CURRENT names no manifest|MANIFEST-\S+ is missing/],
+  [
+    'detects a flipped bit in CURRENT',
+    /^CURRENT$/,
+    flipAt(0.5),
+    /CURRENT names no manifest|MANIFEST-\S+ is missing/,
+  ],
 ];
 
 for (const [what, kind, edit, message] of MATRIX) {
   test(what, async () => {
-    const directory = await copy();
+    const directory = await copyIntactDirectory();
     await change(await fileOf(directory, kind), (bytes) => edit(bytes) ?? undefined);
-    await assertFound(directory, message);
+    await assertCorrupt(directory, message);
   });
 }
 
-test('any changed byte of a table is found, wherever it lies: in rows, their index or the filter', async () => {
-  const bytes = await readFile(await fileOf(whole, TABLE));
+test('detects a changed byte in the data, index or filter blocks of a table', async () => {
+  const bytes = await readFile(await fileOf(intactDirectory, TABLE));
   checkTable(bytes);
   for (let at = 0; at < bytes.length - FOOTER_BYTES; at += 29) {
     const changed = Buffer.from(bytes);
@@ -176,9 +198,9 @@ test('any changed byte of a table is found, wherever it lies: in rows, their ind
   }
 });
 
-const PIECE_HEADER_BYTES = 7;
+const FRAGMENT_HEADER_BYTES = 7;
 
-/** A log of one small record, one of several blocks, and a small one. */
+/** Creates a log with a small record, a record of several blocks, and another small record. */
 async function logWithLargeRecord(): Promise<{ readonly directory: string; readonly log: string }> {
   const running = join(root, `running-${++copies}`);
   const engine = await openLevelEngine(running);
@@ -194,11 +216,11 @@ async function logWithLargeRecord(): Promise<{ readonly directory: string; reado
   return { directory, log: await fileOf(directory, LOG) };
 }
 
-test('a write that a power cut has torn is no damage, whichever of its pages are there; with another one behind it, it is', async () => {
+test('a torn write is corruption only if another write follows it', async () => {
   const { directory, log } = await logWithLargeRecord();
   const bytes = await readFile(log);
   const torn = (page: number): Buffer => Buffer.from(bytes).fill(0, page * 4096, (page + 1) * 4096);
-  const endOfLarge = bytes.lastIndexOf(scanLevelLog(bytes).records.at(-1)!) - PIECE_HEADER_BYTES;
+  const endOfLarge = bytes.lastIndexOf(scanLevelLog(bytes).records.at(-1)!) - FRAGMENT_HEADER_BYTES;
   for (let page = 1; page < 40; page++) {
     await writeFile(log, torn(page));
     await assert.rejects(
@@ -214,28 +236,28 @@ test('a write that a power cut has torn is no damage, whichever of its pages are
   await engine.close();
 });
 
-test('a truncated table', async () => {
-  const directory = await copy();
+test('detects a truncated table', async () => {
+  const directory = await copyIntactDirectory();
   await truncate(await fileOf(directory, TABLE), 1000);
-  await assertFound(directory, /\.ldb has 1000 bytes, expected \d+/);
+  await assertCorrupt(directory, /\.ldb has 1000 bytes, expected \d+/);
 });
 
-test('a manifest that lost its last word', async () => {
-  const directory = await copy();
+test('detects a manifest whose last record is truncated', async () => {
+  const directory = await copyIntactDirectory();
   await change(await fileOf(directory, MANIFEST), (bytes) => bytes.subarray(0, bytes.length - 3));
-  await assertFound(directory, /is missing/);
+  await assertCorrupt(directory, /is missing/);
 });
 
-test('a truncated log is a torn one: the engine is what it was some batches ago, whole', async () => {
-  const directory = await copy();
+test('a truncated log is treated as torn, and the engine recovers an earlier consistent state', async () => {
+  const directory = await copyIntactDirectory();
   const log = await fileOf(directory, LOG);
   await change(log, (bytes) => bytes.subarray(0, Math.floor(bytes.length / 2)));
   const { engine } = await openEngineDirectory(directory);
-  const there: boolean[] = [];
+  const present: boolean[] = [];
   for (let batch = 0; batch < 75; batch++)
-    there.push((await engine.get(Buffer.from(`key ${batch} 3`))) !== undefined);
-  assert.ok(there.indexOf(false) > 0);
-  assert.equal(there.lastIndexOf(true), there.indexOf(false) - 1, 'a beginning, and nothing after it');
+    present.push((await engine.get(Buffer.from(`key ${batch} 3`))) !== undefined);
+  assert.ok(present.indexOf(false) > 0);
+  assert.equal(present.lastIndexOf(true), present.indexOf(false) - 1, 'a prefix of the batches survives');
   await engine.close();
 });
 
@@ -245,18 +267,18 @@ for (const [what, kind] of [
   ['the manifest', MANIFEST],
   ['CURRENT', /^CURRENT$/],
 ] as const) {
-  test(`${what} is missing`, async () => {
-    const directory = await copy();
+  test(`detects that ${what} is missing`, async () => {
+    const directory = await copyIntactDirectory();
     await unlink(await fileOf(directory, kind));
-    await assertFound(directory, /is missing/);
+    await assertCorrupt(directory, /is missing/);
   });
 }
 
-test('a log that is missing between two shows in the numbers of the writes', async () => {
-  const directory = await copy();
+test('detects a missing log from a break in the sequence numbers', async () => {
+  const directory = await copyIntactDirectory();
   const log = await fileOf(directory, LOG);
   const bytes = await readFile(log);
-  // A later log whose writes go on where these end, as if this one had gone to a table that the manifest does not know.
+  // Add a later log with the same writes, so that its sequence numbers do not continue those of the first.
   const later = join(directory, '999999.log');
   await writeFile(later, bytes);
   await assert.rejects(
@@ -265,11 +287,11 @@ test('a log that is missing between two shows in the numbers of the writes', asy
   );
 });
 
-test('any single changed bit of manifest and log is found, or is in the last record', async () => {
+test('any flipped bit in the manifest or log is detected, unless it is in the last record', async () => {
   for (const kind of [MANIFEST, LOG]) {
-    const file = await fileOf(whole, kind);
+    const file = await fileOf(intactDirectory, kind);
     const bytes = await readFile(file);
-    const directory = await copy();
+    const directory = await copyIntactDirectory();
     const target = await fileOf(directory, kind);
     const step = Math.max(1, Math.floor(bytes.length / 150));
     for (let at = 0; at < bytes.length; at += step) {
@@ -285,7 +307,7 @@ test('any single changed bit of manifest and log is found, or is in the last rec
   }
 });
 
-test('what is put aside is kept, the newest alone, and a fresh engine takes its place', async () => {
+test('only the newest quarantined engine is kept, and a new engine can be created in its place', async () => {
   const directory = join(root, 'home', 'engine');
   for (const round of [1, 2, 3]) {
     const engine = await openChecksumEngine(await openLevelEngine(directory));

@@ -1,4 +1,4 @@
-/** What LevelDB's engine does beyond the contract that all engines keep. */
+/** Tests behavior of the LevelDB engine beyond the common engine contract. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
@@ -6,17 +6,17 @@ import { openEngineDirectory } from '../../src/storage/engine/engine-directory.j
 import { MAPPED_BYTES_MAX, openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 
-test('an engine that has large tables writes nothing until they need not be mapped: the one thread makes what uses up the maps', async (t) => {
+test('an engine with large tables pauses writes until the onLargeTables callback completes', async (t) => {
   const directory = temporaryDirectory(t);
   let resolve = (): void => {};
   const promise = new Promise<void>((resolved) => {
     resolve = resolved;
   });
-  let told = 0;
+  let notifications = 0;
   const engine = await openLevelEngine(directory, {
     writeBufferBytes: 64 * 1024,
     onLargeTables: () => {
-      told++;
+      notifications++;
       return promise;
     },
   });
@@ -25,22 +25,22 @@ test('an engine that has large tables writes nothing until they need not be mapp
       sync: false,
     });
   let row = 0;
-  while (told === 0 && row < 2000) await write(row++);
-  assert.equal(told, 1);
+  while (notifications === 0 && row < 2000) await write(row++);
+  assert.equal(notifications, 1);
   let written = false;
   const writing = write(row).then(() => {
     written = true;
   });
-  assert.ok((await engine.get(Buffer.from('key 0'))) !== undefined, 'reads go on');
+  assert.ok((await engine.get(Buffer.from('key 0'))) !== undefined, 'reads continue');
   assert.equal(written, false);
   resolve();
   await writing;
   assert.ok((await engine.get(Buffer.from(`key ${row}`))) !== undefined);
-  assert.equal(told, 1);
+  assert.equal(notifications, 1);
   await engine.close();
 });
 
-test('of keys alone a step brings as many as it is asked for, however large their values', async (t) => {
+test('a keys-only iterator returns full steps, regardless of value size', async (t) => {
   const directory = temporaryDirectory(t);
   const engine = await openLevelEngine(directory);
   const keys = Array.from({ length: 300 }, (_, at) => Buffer.from(`key:${1000 + at}`));
@@ -56,11 +56,11 @@ test('of keys alone a step brings as many as it is asked for, however large thei
   await engine.close();
 });
 
-test('a folder with large tables is told of before it opens, and once', async (t) => {
+test('onLargeTables is called once per open, either while the tables grow or before opening', async (t) => {
   const directory = temporaryDirectory(t);
   const rowBytes = 1024 * 1024;
-  let told = 0;
-  const options = { writeBufferBytes: rowBytes, onLargeTables: async () => void told++ };
+  let notifications = 0;
+  const options = { writeBufferBytes: rowBytes, onLargeTables: async () => void notifications++ };
   const fill = async (): Promise<void> => {
     const { engine } = await openEngineDirectory(directory, options);
     for (let row = 0; row <= MAPPED_BYTES_MAX / rowBytes + 16; row++)
@@ -70,7 +70,7 @@ test('a folder with large tables is told of before it opens, and once', async (t
     await engine.close();
   };
   await fill();
-  assert.equal(told, 1, 'while it grew');
+  assert.equal(notifications, 1, 'called while the tables grew');
   await fill();
-  assert.equal(told, 2, 'when it was opened, and not while it was written to');
+  assert.equal(notifications, 2, 'called on open, and not again during writes');
 });

@@ -1,4 +1,7 @@
-/** A node in another container has the same volume: its engine is not to be looked at, let alone put aside. */
+/**
+ * Tests the check for LevelDB's lock. A node in another container may be using the same volume, and its
+ * engine must not be inspected or quarantined.
+ */
 import assert from 'node:assert/strict';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -7,7 +10,7 @@ import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import { isLevelLocked } from '../../src/storage/engine/level-lock.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 
-test('an engine that is open is held, one that was closed is not, and asking makes none', async (context) => {
+test('an engine is locked only while it is open, and the check has no side effects', async (context) => {
   const path = join(temporaryDirectory(context), 'engine');
   assert.equal(await isLevelLocked(path), false);
   const engine = await openLevelEngine(path);

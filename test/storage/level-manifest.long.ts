@@ -1,4 +1,4 @@
-/** A database opens, with little memory, although its MANIFEST has grown beyond 2 GiB. */
+/** Tests that a database with a MANIFEST of more than 2 GiB opens with little memory. */
 import assert from 'node:assert/strict';
 import { appendFile, truncate } from 'node:fs/promises';
 import { test } from 'node:test';
@@ -8,7 +8,7 @@ import { LOG_BLOCK_BYTES } from '../../src/storage/engine/level-format.js';
 import { readManifest } from '../../src/storage/engine/level-manifest.js';
 import { ByteWriter } from '../../src/util/bytes.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
-import { putRow, rowKey, SYNCED } from './level-folders.js';
+import { putRow, rowKey, SYNCED } from './level-helpers.js';
 
 const MIB = 1024 * 1024;
 const MANIFEST_BYTES = 2100 * MIB;

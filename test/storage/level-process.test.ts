@@ -1,6 +1,6 @@
 /**
- * What a node has LevelDB do and not do, seen from outside: each in a process of its own, since it is for good. Skipped where /proc
- * does not tell.
+ * Tests the process-wide LevelDB tuning: no memory-mapped tables, and a low-priority compaction thread. Both
+ * are irreversible, so each test uses its own process. The tests are skipped without /proc.
  */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
@@ -18,9 +18,9 @@ const STORAGE = pathToFileURL(join(packageRoot(), 'dist', 'src', 'storage')).hre
 const directory = temporaryDirectory();
 after(() => rm(directory, { recursive: true, force: true }));
 
-/** Runs `script` in a fresh process and answers what it printed. */
-async function tell(script: string): Promise<unknown> {
-  const whole = `
+/** Runs `script` in a new process, and returns its output parsed as JSON. */
+async function runScript(script: string): Promise<unknown> {
+  const source = `
     import { readdirSync, readFileSync } from 'node:fs';
     import { openLevelEngine } from '${STORAGE}/engine/level-engine.js';
     import { lowerCompaction, useUpMaps } from '${STORAGE}/engine/level-process.js';
@@ -40,54 +40,58 @@ async function tell(script: string): Promise<unknown> {
     }).length;
     ${script}
     process.exit();`;
-  const { code, stdout, stderr } = await run(process.execPath, ['--input-type=module', '-e', whole]);
+  const { code, stdout, stderr } = await run(process.execPath, ['--input-type=module', '-e', source]);
   assert.equal(code, 0, stderr);
   return JSON.parse(stdout);
 }
 
-test('LevelDB maps the tables that it opens', { skip }, async () => {
-  const tables = (await tell('console.log(await mappedTables());')) as number;
-  assert.ok(tables >= 3, `${tables} mapped: where it is none, the remedy may go too`);
+test('LevelDB memory-maps tables by default', { skip }, async () => {
+  const tables = (await runScript('console.log(await mappedTables());')) as number;
+  assert.ok(tables >= 3, `${tables} tables are mapped; if LevelDB maps none, the workaround can be removed`);
 });
 
 const UNMAPPED = 'await useUpMaps(aside); console.log(await mappedTables());';
 
-test('with the maps used up no table is mapped, the first time and the next', { skip }, async () => {
-  assert.equal(await tell(UNMAPPED), 0);
-  assert.equal(await tell(UNMAPPED), 0);
+test('no table is mapped once the mmap budget is exhausted, including after a restart', {
+  skip,
+}, async () => {
+  assert.equal(await runScript(UNMAPPED), 0);
+  assert.equal(await runScript(UNMAPPED), 0);
 });
 
-test('nothing stays in the folder, and what a process left there that died over it is no hindrance', {
+test('the scratch directory is removed, even if a crashed process left files in it', {
   skip,
 }, async () => {
   await mkdir(join(directory, 'aside'));
   await writeFile(join(directory, 'aside', 'CURRENT'), 'MANIFEST-000000\n');
-  assert.equal(await tell(UNMAPPED), 0);
+  assert.equal(await runScript(UNMAPPED), 0);
   assert.ok(!existsSync(join(directory, 'aside')));
 });
 
-test('one thread gives way to all others, and the maps are used up all the same', { skip }, async () => {
+test('only the compaction thread gets a lower priority, and the mmap budget can still be exhausted', {
+  skip,
+}, async () => {
   const both = `
     await lowerCompaction(aside);
     const tables = [loweredThreads()];
     await useUpMaps(aside);
     tables.push(await mappedTables(), loweredThreads());
     console.log(JSON.stringify(tables));`;
-  assert.deepEqual(await tell(both), [1, 0, 1]);
+  assert.deepEqual(await runScript(both), [1, 0, 1]);
 });
 
-test('the thread gives way at each start of six', { skip }, async () => {
+test('the compaction thread is found in each of six starts', { skip }, async () => {
   const lowered: unknown[] = [];
   for (let start = 0; start < 6; start++)
-    lowered.push(await tell('await lowerCompaction(aside); console.log(loweredThreads());'));
+    lowered.push(await runScript('await lowerCompaction(aside); console.log(loweredThreads());'));
   assert.deepEqual(lowered, Array(6).fill(1));
 });
 
-test('a folder that cannot be made is said, and the engine opens without it', { skip }, async () => {
+test('an unusable scratch directory causes an error, and the engine still opens', { skip }, async () => {
   await writeFile(join(directory, 'file'), '');
   const script = `
     const why = await lowerCompaction('${join(directory, 'file', 'aside')}').then(() => 'done', String);
     const again = await useUpMaps(aside).then(() => 'done', String);
     console.log(JSON.stringify([why === 'done', again, await mappedTables()]));`;
-  assert.deepEqual(await tell(script), [false, 'done', 0]);
+  assert.deepEqual(await runScript(script), [false, 'done', 0]);
 });

@@ -1,4 +1,7 @@
-/** The engine never returns an overwritten row: not because of google/leveldb#320, and not because a table is unreadable. */
+/**
+ * Tests that the engine never returns an overwritten row, either because of google/leveldb#320 or because a
+ * table is unreadable.
+ */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
@@ -12,11 +15,14 @@ import { readManifest, rewriteManifest, userKey } from '../../src/storage/engine
 import { findSuspectKeys } from '../../src/storage/engine/level-repair.js';
 import { readAllRows } from '../../src/storage/engine/rows.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
-import { type Database, databaseOf, EVERYTHING, putRow, rowKey, SYNCED } from './level-folders.js';
+import { type Database, databaseOf, EVERYTHING, putRow, rowKey, SYNCED } from './level-helpers.js';
 
 const ROWS = 8;
 const VERSIONS = 3;
-/** Seven of these fill a table. Seven is no multiple of VERSIONS, so a table ends between two versions of a key if all are kept. */
+/**
+ * Seven of these fill a table. Seven is no multiple of VERSIONS, so a table ends between two versions of a
+ * key if all are kept.
+ */
 const VALUE_BYTES = 320 * 1024;
 
 async function openRaw(path: string): Promise<Database> {
@@ -41,7 +47,10 @@ async function splitKeys(path: string): Promise<Buffer[]> {
   return suspects.filter(({ isSplit }) => isSplit).map(({ key }) => key);
 }
 
-/** Writes a database as earlier releases did, with an iterator open throughout, and returns a key that is split between two tables. */
+/**
+ * Writes a database as earlier releases did, with an iterator open throughout, and returns a key that is
+ * split between two tables.
+ */
 async function writeSplitDatabase(path: string): Promise<Buffer> {
   const database = await openRaw(path);
   const iterator = database.iterator();
@@ -139,7 +148,7 @@ test('a key that an earlier release left split stays correct when LevelDB separa
   const onRepaired = (rows: number): void => void repaired.push(rows);
   await (await openEngineDirectory(path, { onRepaired })).engine.close();
   await (await openEngineDirectory(path, { onRepaired })).engine.close();
-  assert.equal(repaired.length, 1, 'only the first start repairs');
+  assert.equal(repaired.length, 1, 'only the first startup repairs');
   await invert(path, key);
   assert.equal(await rawVersion(path, key), VERSIONS);
   assert.notDeepEqual(
@@ -149,7 +158,7 @@ test('a key that an earlier release left split stays correct when LevelDB separa
   );
 });
 
-test('a key that already reads stale is repaired at the start', async (t) => {
+test('a key that already reads stale is repaired at startup', async (t) => {
   const path = temporaryDirectory(t);
   const key = await writeSplitDatabase(path);
   await invert(path, key);

@@ -1,6 +1,6 @@
 /**
- * What a binlog should hold, as plainly as it can be said: the judge of the crash tests. It keeps the state after every single
- * record, because a crash may leave any prefix of what was appended.
+ * A simple model of the binlog's contents for the crash tests, and helpers that build records. The model has
+ * a state after every record, because a crash may leave any prefix of the appended records.
  */
 import assert from 'node:assert/strict';
 import type { BinlogEntry, BinlogOptions, BinlogRecord, ReplicaId } from '../../src/storage/binlog/binlog.js';
@@ -17,16 +17,16 @@ export const options: BinlogOptions = {
 export function open(
   files: Files,
   appliedIndexOf: (replica: ReplicaIdentity) => number = () => 0,
-  changed: Partial<BinlogOptions> = {},
+  overrides: Partial<BinlogOptions> = {},
 ): Promise<OpenedBinlog> {
-  return openBinlog(files, { ...options, ...changed }, appliedIndexOf);
+  return openBinlog(files, { ...options, ...overrides }, appliedIndexOf);
 }
 
 export function entry(index: number, term: number, text = `${index}@${term}`): BinlogEntry {
   return { index, term, kind: 'command', data: Buffer.from(text) };
 }
 
-export function run(first: number, last: number, term: number, text?: string): BinlogEntry[] {
+export function entryRange(first: number, last: number, term: number, text?: string): BinlogEntry[] {
   return Array.from({ length: last - first + 1 }, (_, i) => entry(first + i, term, text));
 }
 
@@ -42,11 +42,11 @@ export function hardState(replicaId: ReplicaId, term: number, votedFor = 0, comm
   return { kind: 'hardState', replicaId, term, votedFor, commit };
 }
 
-/** Immutable: each record makes a new one. */
+/** One replica in the model. It is immutable: each record produces a new object. */
 export interface ModelReplica {
   readonly descriptor: string;
   readonly tombstone: string | undefined;
-  readonly mark: string | undefined;
+  readonly snapshotMetadata: string | undefined;
   readonly term: number;
   readonly votedFor: number;
   readonly startIndex: number;
@@ -56,10 +56,10 @@ export interface ModelReplica {
 
 export type ModelState = ReadonlyMap<ReplicaId, ModelReplica>;
 
-const NEWBORN: ModelReplica = {
+const EMPTY_REPLICA: ModelReplica = {
   descriptor: '',
   tombstone: undefined,
-  mark: undefined,
+  snapshotMetadata: undefined,
   term: 0,
   votedFor: 0,
   startIndex: 0,
@@ -67,8 +67,8 @@ const NEWBORN: ModelReplica = {
   entries: [],
 };
 
-export function afterRecord(state: ModelState, record: BinlogRecord): ModelState {
-  const before = state.get(record.replicaId) ?? NEWBORN;
+export function applyRecord(state: ModelState, record: BinlogRecord): ModelState {
+  const before = state.get(record.replicaId) ?? EMPTY_REPLICA;
   return new Map(state).set(record.replicaId, { ...before, ...change(before, record) });
 }
 
@@ -87,15 +87,18 @@ function change(before: ModelReplica, record: BinlogRecord): Partial<ModelReplic
     case 'snapshot': {
       const matches = before.entries.some((each) => each.index === record.index && each.term === record.term);
       const entries = matches ? before.entries.filter(({ index }) => index > record.index) : [];
-      return { mark: record.metadata.toString(), startIndex: record.index, entries };
+      return { snapshotMetadata: record.metadata.toString(), startIndex: record.index, entries };
     }
     case 'tombstone':
-      return { ...NEWBORN, descriptor: before.descriptor, tombstone: record.tombstone.toString() };
+      return { ...EMPTY_REPLICA, descriptor: before.descriptor, tombstone: record.tombstone.toString() };
   }
 }
 
-/** undefined when what was recovered is exactly this state, as far as `needed` goes; else what differs. */
-export function difference(
+/**
+ * Describes how the recovered binlog differs from the state, or returns undefined if they match. Ignores
+ * entries up to the index that `needed` returns.
+ */
+export function describeDifference(
   opened: OpenedBinlog,
   state: ModelState,
   needed: (replicaId: ReplicaId) => number,
@@ -103,14 +106,15 @@ export function difference(
   const ids = [...new Set([...opened.replicas.keys(), ...state.keys()])].sort((a, b) => a - b);
   for (const id of ids) {
     const found = opened.replicas.get(id);
-    const wanted = state.get(id);
-    if (found === undefined || wanted === undefined) return `replica ${id} ${found ? 'invented' : 'lost'}`;
-    if (found.corruptionReason !== undefined) return `replica ${id} damaged: ${found.corruptionReason}`;
-    const from = Math.max(needed(id), wanted.startIndex);
+    const expected = state.get(id);
+    if (found === undefined || expected === undefined)
+      return `replica ${id} is ${found ? 'unexpected' : 'missing'}`;
+    if (found.corruptionReason !== undefined) return `replica ${id} is corrupt: ${found.corruptionReason}`;
+    const from = Math.max(needed(id), expected.startIndex);
     const left = {
       descriptor: found.descriptor.toString(),
       tombstone: found.tombstone?.toString(),
-      mark: found.snapshot?.metadata.toString(),
+      snapshotMetadata: found.snapshot?.metadata.toString(),
       term: found.hardState.term,
       votedFor: found.hardState.votedFor,
       ledTerms: found.ledTerms,
@@ -118,14 +122,14 @@ export function difference(
       entries: found.entries.filter(({ index }) => index > from).map(show),
     };
     const right = {
-      descriptor: wanted.descriptor,
-      tombstone: wanted.tombstone,
-      mark: wanted.mark,
-      term: wanted.term,
-      votedFor: wanted.votedFor,
-      ledTerms: wanted.ledTerms,
-      lastIndex: wanted.entries.at(-1)?.index ?? wanted.startIndex,
-      entries: wanted.entries.filter(({ index }) => index > from).map(show),
+      descriptor: expected.descriptor,
+      tombstone: expected.tombstone,
+      snapshotMetadata: expected.snapshotMetadata,
+      term: expected.term,
+      votedFor: expected.votedFor,
+      ledTerms: expected.ledTerms,
+      lastIndex: expected.entries.at(-1)?.index ?? expected.startIndex,
+      entries: expected.entries.filter(({ index }) => index > from).map(show),
     };
     try {
       assert.deepEqual(left, right);

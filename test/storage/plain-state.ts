@@ -1,8 +1,10 @@
 /**
- * The states of a group as plain text: what they should be after each entry of its log, and what an engine's rows say.
+ * Renders a group's state as plain text, both from a model (the expected state after each log entry) and from
+ * an engine's rows.
  *
- * The model runs the commands on whole records in memory, without pages, pool or checkpoint. The reading of rows knows the formats
- * and nothing else of the program: it goes from a record's roots down to every leaf, so a page that is missing shows.
+ * The model runs the commands on unpaged records in memory, without a buffer pool or checkpoints. The row
+ * reader depends only on the storage formats. It follows each record's roots to every leaf, so it detects
+ * missing pages.
  */
 import assert from 'node:assert/strict';
 import { seededRandom } from '../../src/runtime/random.js';
@@ -22,13 +24,13 @@ import { cellCount, decodePage, type LeafPage } from '../../src/slot/tree/page.j
 import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 
-/** One line a key, in the order of the keys. */
+/** One line per key, in key order. */
 export type PlainState = readonly string[];
 
 export class PlainModel {
   private readonly groups = new Map<number, { readonly slot: FakeSlot; readonly states: PlainState[] }>();
 
-  /** An entry that somebody applied; the first one counts. */
+  /** Records that a replica applied an entry. Only the first report of each index counts. */
   applied(groupId: number, entry: BinlogEntry): void {
     let group = this.groups.get(groupId);
     if (group === undefined) {
@@ -38,10 +40,10 @@ export class PlainModel {
     const { slot, states } = group;
     if (entry.index !== states.length) return;
     if (entry.kind === 'command') applyTo(slot, entry);
-    states.push(slot.contents().map(([name, record]) => lineOf(name, record, inlineParts)));
+    states.push(slot.contents().map(([name, record]) => formatRecord(name, record, inlineElements)));
   }
 
-  /** After the entries up to this one; undefined: nobody has applied as much. */
+  /** Returns the state after the entry at `index`, or undefined if no replica has applied it. */
   at(groupId: number, index: number): PlainState | undefined {
     return this.groups.get(groupId)?.states[index] ?? (index === 0 ? [] : undefined);
   }
@@ -74,7 +76,7 @@ export interface StoredRows {
 
 type Row = readonly [key: Buffer, value: Buffer];
 
-/** All rows of one state. */
+/** Decodes and checks all rows of one state. */
 export function readRows(stateId: number, rows: readonly Row[]): StoredRows {
   const byKey = new Map(rows.map(([key, value]) => [key.toString('hex'), value]));
   const lines: (readonly [name: string, line: string])[] = [];
@@ -84,20 +86,20 @@ export function readRows(stateId: number, rows: readonly Row[]): StoredRows {
   for (const [key, value] of rows) {
     const area = key.readUInt16BE(4);
     if (area === META_AREA) meta = decodeMeta(value);
-    if (area === EXPIRY_AREA) expiries.push(dueOf(parseExpiryKey(key)));
+    if (area === EXPIRY_AREA) expiries.push(formatExpiry(parseExpiryKey(key)));
     if (area >= PAGE_AREA) continue;
     const own = parseRecordKey(key).key;
     const name = own.toString('latin1');
     const record = decodeRecord(value);
     const parts = (body: Body): readonly string[][] =>
-      body.form === 'paged' ? pagedParts(stateId, byKey, body) : inlineParts(body);
+      body.form === 'paged' ? pagedElements(stateId, byKey, body) : inlineElements(body);
     const pageOfBytes = (generation: Generation, page: number): Buffer | undefined => {
       const row = byKey.get(pageKey(stateId, generation, page).toString('hex'));
       return row && stringAt((decodePage(row) as LeafPage).strings, 0);
     };
-    lines.push([name, lineOf(name, record, parts, pageOfBytes)]);
+    lines.push([name, formatRecord(name, record, parts, pageOfBytes)]);
     const dueMs = dueMsOf(record);
-    if (dueMs !== undefined) expected.push(dueOf({ key: own, expireAtMs: dueMs }));
+    if (dueMs !== undefined) expected.push(formatExpiry({ key: own, expireAtMs: dueMs }));
   }
   assert.ok(meta !== undefined, `state ${stateId} has no meta`);
   assert.equal(meta.keys, lines.length, `state ${stateId}: keys`);
@@ -105,22 +107,22 @@ export function readRows(stateId: number, rows: readonly Row[]): StoredRows {
   return { meta, state: lines.sort(([a], [b]) => (a < b ? -1 : 1)).map(([, line]) => line) };
 }
 
-/** docs/internals/key-layout.md. */
+/** See docs/internals/key-layout.md. */
 const PAGE_AREA = 0x4000;
 const EXPIRY_AREA = 0x8000;
 const META_AREA = 0xffff;
 
-function dueOf({ key, expireAtMs }: ReturnType<typeof parseExpiryKey>): string {
+function formatExpiry({ key, expireAtMs }: ReturnType<typeof parseExpiryKey>): string {
   return `${key.toString('latin1')} at ${expireAtMs}`;
 }
 
 type PageOfBytes = (generation: Generation, page: number) => Buffer | undefined;
 
-/** Where it isn't zeros. */
-function sparseText({ head, bytes }: BytesRecord, pageAt: PageOfBytes): string {
+/** Formats the non-zero bytes of a sparse value. */
+function formatSparse({ head, bytes }: BytesRecord, pageAt: PageOfBytes): string {
   const parts: string[] = [hexOf(head)];
-  const add = (start: number, piece: Buffer): void => {
-    piece.forEach((byte, at) => {
+  const add = (start: number, chunk: Buffer): void => {
+    chunk.forEach((byte, at) => {
       if (byte !== 0) parts.push(`${start + at}:${byte}`);
     });
   };
@@ -131,25 +133,25 @@ function sparseText({ head, bytes }: BytesRecord, pageAt: PageOfBytes): string {
   return parts.join(' ');
 }
 
-function lineOf(
+function formatRecord(
   name: string,
   record: KeyRecord,
-  partsOf: (body: Body) => readonly string[][],
+  elementsOf: (body: Body) => readonly string[][],
   pageAt: PageOfBytes = () => undefined,
 ): string {
   const head = `${JSON.stringify(name)} ${record.kind} ${record.expireAtMs ?? 'never'} `;
   if (record.kind === 'string') return head + record.value.toString('latin1');
-  if ('bytes' in record) return head + sparseText(record, pageAt);
+  if ('bytes' in record) return head + formatSparse(record, pageAt);
   return (
     head +
-    partsOf(record.body)
+    elementsOf(record.body)
       .map((part) => part.join(','))
       .join(' | ')
   );
 }
 
-/** The elements of each of the body's trees. */
-function inlineParts(body: Body): readonly string[][] {
+/** Returns the elements of each of the body's trees. */
+function inlineElements(body: Body): readonly string[][] {
   assert.ok(body.form !== 'paged', 'a model holds everything inline');
   if (body.form === 'items') return [body.list.items.map(hexOf)];
   const members = new InlineOrdered(body.members);
@@ -159,26 +161,26 @@ function inlineParts(body: Body): readonly string[][] {
   );
 }
 
-function pagedParts(
+function pagedElements(
   stateId: number,
   rows: ReadonlyMap<string, Buffer>,
   { generation, roots }: PagedBody,
 ): readonly string[][] {
-  const walk = (number: number): string[] => {
+  const collect = (number: number): string[] => {
     const bytes = rows.get(pageKey(stateId, generation, number).toString('hex'));
     assert.ok(
       bytes !== undefined,
       `state ${stateId}: page ${number} of generation ${generation.name} is missing`,
     );
     const page = decodePage(bytes);
-    if (page.kind === 'inner') return page.children.flatMap(walk);
+    if (page.kind === 'inner') return page.children.flatMap(collect);
     return Array.from({ length: cellCount(page) }, (_, row) => {
       const first = hex(stringAt(page.strings, row * page.width));
       return page.width === 1 ? first : `${first}=${hex(stringAt(page.strings, row * 2 + 1))}`;
     });
   };
   return roots.map(({ page, count }) => {
-    const elements = page === 0 ? [] : walk(page);
+    const elements = page === 0 ? [] : collect(page);
     assert.equal(elements.length, count, `state ${stateId}: elements of generation ${generation.name}`);
     return elements;
   });

@@ -1,3 +1,3 @@
-/** Ten thousand lives of a binlog, twenty on each disk, each cut short by a crash of every kind; against its model. */
+/** Checks the binlog against its model through 10,000 crashes of each kind, twenty per disk. */
 process.env.TALUS_PROPERTY_RUNS ??= '500';
 await import('./binlog-crash.test.js');

@@ -1,4 +1,4 @@
-/** A view returns the rows of one moment, whatever is written while it is read. */
+/** Tests that a read view returns the rows of one point in time, despite concurrent writes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
@@ -24,7 +24,7 @@ const put = (stateId: number, row: number, value: string | Buffer): EngineWrite 
   value: Buffer.from(value),
 });
 const remove = (stateId: number, row: number): EngineWrite => ({ kind: 'delete', key: keyOf(stateId, row) });
-const rest = (view: EngineIterator): Promise<string[]> =>
+const readRemaining = (view: EngineIterator): Promise<string[]> =>
   readNextRows(view, ROWS, (_key, value) => value.toString());
 
 function undoSpace(stateId = UNDO_ID, bytesMax = Number.POSITIVE_INFINITY): UndoSpace & { releases: number } {
@@ -49,7 +49,7 @@ function shuffledEngine(random: Random): MemoryEngine {
   return new MemoryEngine(schedule, undefined, random);
 }
 
-test('views of different moments return their own rows during random writes, also across a split', async () => {
+test('views opened at different times return their own rows during random writes and a split', async () => {
   for (let seed = 0; seed < 60; seed++) {
     const random = seededRandom(seed);
     const engine = new RangeMappedEngine(shuffledEngine(random));
@@ -106,7 +106,7 @@ test('a row is saved once, and only while the view has not read it', async () =>
   await view.next(1);
   for (const value of ['new', 'newer']) await writeAll(value);
   assert.equal(await savedRows(), 2);
-  assert.deepEqual(await rest(view), ['old', 'old']);
+  assert.deepEqual(await readRemaining(view), ['old', 'old']);
   await view.close();
   await view.close();
   assert.equal(undo.releases, 1);

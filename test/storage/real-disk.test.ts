@@ -1,6 +1,6 @@
 /**
- * The log and LevelDB on a real file system that is full: a small ext4 of the test's own. What the fakes say of ENOSPC is
- * what happens. Needs root; without it skipped.
+ * Tests the binlog and LevelDB on a real, full file system (a small ext4 image), to confirm that the fakes
+ * model ENOSPC correctly. The tests need root and are skipped without it.
  */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
@@ -8,7 +8,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Disk, reasonNoDisks } from '../../jepsen-style/disks.js';
+import { Disk, disksUnavailableReason } from '../../jepsen-style/disks.js';
 import { silentLog } from '../../src/runtime/env.js';
 import { systemEnv } from '../../src/runtime/system-env.js';
 import { DISK_FULL } from '../../src/storage/disk-space.js';
@@ -16,10 +16,10 @@ import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import { openReopeningEngine } from '../../src/storage/engine/reopening-engine.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
-import { putRow, rowKey, SYNCED } from './level-folders.js';
+import { putRow, rowKey, SYNCED } from './level-helpers.js';
 import { append, descriptor, entry, open } from './log-model.js';
 
-const skip = reasonNoDisks() ?? false;
+const skip = disksUnavailableReason() ?? false;
 const MIB = 1 << 20;
 const BALLAST = 'ballast';
 
@@ -27,7 +27,7 @@ async function onSmallDisk(mib: number, run: (directory: string) => Promise<void
   const root = temporaryDirectory();
   const disk = new Disk(join(root, 'image'), join(root, 'mount'));
   try {
-    disk.make(mib);
+    disk.create(mib);
     await run(disk.directory);
   } finally {
     disk.unmountNow();
@@ -35,7 +35,7 @@ async function onSmallDisk(mib: number, run: (directory: string) => Promise<void
   }
 }
 
-/** To the last block. */
+/** Fills the disk to its last block. */
 function fill(directory: string): void {
   for (const bytes of [MIB, 4096]) {
     try {
@@ -46,14 +46,15 @@ function fill(directory: string): void {
   }
 }
 
-// An async table's records take another road to the file (storage/node-files.ts), and find it as full.
+// Records of async tables use a different write path (storage/node-files.ts), which must handle a full disk
+// too.
 for (const [sync, unsynced] of [
   ['onWrite', false],
   ['onCall', false],
   ['onWrite', true],
 ] as const) {
-  const road = `${sync}${unsynced ? ', synced later' : ''}`;
-  test(`the log waits on a full ext4 and goes on when it is emptied: ${road}`, { skip }, () =>
+  const mode = `${sync}${unsynced ? ', synced later' : ''}`;
+  test(`the binlog waits on a full ext4 and resumes when space is freed: ${mode}`, { skip }, () =>
     onSmallDisk(24, async (directory) => {
       const files = nodeFiles(directory, { sync });
       const { binlog } = await open(files, undefined, { segmentBytes: 2 * MIB, binlogBytesMax: 64 * MIB });
@@ -61,21 +62,21 @@ for (const [sync, unsynced] of [
       const text = 'x'.repeat(50_000);
       let index = 0;
       let last = Promise.resolve();
-      const more = (): Promise<void> => {
+      const appendNext = (): Promise<void> => {
         const records = [append(1, [entry(++index, 1, text)])];
         if (!unsynced) return binlog.append(records);
-        // One by one, as only a small batch takes that road.
+        // Append one at a time, because only small batches use that path.
         last = last.then(() => binlog.appendUnsynced(records).written);
         return last;
       };
-      for (let i = 0; i < 20; i++) await more();
+      for (let i = 0; i < 20; i++) await appendNext();
       fill(directory);
-      // The zeros ahead are the log's own room: they take some batches more.
+      // The binlog's preallocated space holds a few more batches.
       const waiting: Promise<void>[] = [];
-      for (let i = 0; i < 60; i++) waiting.push(more());
+      for (let i = 0; i < 60; i++) waiting.push(appendNext());
       while (binlog.diskState !== DISK_FULL) await sleep(5);
       await binlog.sampleDiskState();
-      assert.equal(binlog.diskState, DISK_FULL, 'no room, no promise');
+      assert.equal(binlog.diskState, DISK_FULL, 'the disk state stays full');
       rmSync(join(directory, BALLAST));
       const all = Promise.all(waiting);
       let isDone = false;
@@ -86,7 +87,7 @@ for (const [sync, unsynced] of [
         await binlog.sampleDiskState();
         await sleep(5);
       }
-      await more();
+      await appendNext();
       await binlog.close();
       const { replicas, corruption } = await open(nodeFiles(directory, { sync }));
       assert.deepEqual(corruption, []);
@@ -96,7 +97,7 @@ for (const [sync, unsynced] of [
   );
 }
 
-test('LevelDB on a full ext4 answers reads, and takes what waited when it is emptied', { skip }, () =>
+test('LevelDB serves reads on a full ext4, and completes waiting writes when space is freed', { skip }, () =>
   onSmallDisk(64, async (directory) => {
     const files = nodeFiles(directory);
     const path = join(directory, 'engine');
@@ -119,8 +120,8 @@ test('LevelDB on a full ext4 answers reads, and takes what waited when it is emp
       }),
     );
     await sleep(500);
-    assert.ok(done < 90, 'what finds no room waits');
-    for (let i = 0; i < 50; i++) assert.deepEqual(await engine.get(key(i)), value(i), 'reads go on');
+    assert.ok(done < 90, 'writes that do not fit wait');
+    for (let i = 0; i < 50; i++) assert.deepEqual(await engine.get(key(i)), value(i), 'reads continue');
     rmSync(join(directory, BALLAST));
     await Promise.all(waiting);
     await engine.close();

@@ -1,4 +1,6 @@
-/** What a power cut leaves of the simulated disk: never less than what was synced, never more than what was written. */
+/**
+ * Tests the simulated disk. After a power loss it must keep all synced data, and no more than was written.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
@@ -16,14 +18,14 @@ test('synced bytes and synced names survive every crash', async () => {
       await files.syncDirectory('log');
       await file.append([Buffer.alloc(2000, 7)]);
       files.crash(seededRandom(seed), mode);
-      const left = await files.incarnation().readFile('log/a');
-      assert.equal(left?.subarray(0, 7).toString(), 'durable');
-      if (mode === 'drop') assert.equal(left?.length, 7);
+      const recovered = await files.incarnation().readFile('log/a');
+      assert.equal(recovered?.subarray(0, 7).toString(), 'durable');
+      if (mode === 'drop') assert.equal(recovered?.length, 7);
     }
   }
 });
 
-test('an unsynced name may vanish with all its synced bytes', async () => {
+test('a file whose directory is not synced may vanish, even if its data is synced', async () => {
   const files = new SimFiles();
   const file = await files.create('log/a');
   await file.append([Buffer.from('synced')]);
@@ -41,7 +43,7 @@ test('an unsynced removal is undone', async () => {
   assert.deepEqual(await files.incarnation().list('log'), ['a']);
 });
 
-test('torn tails come in all lengths, garbled and with zeros', async () => {
+test('torn tails vary in length and may contain garbage or zeros', async () => {
   const lengths = new Set<number>();
   let garbled = 0;
   for (let seed = 0; seed < 100; seed++) {
@@ -50,35 +52,35 @@ test('torn tails come in all lengths, garbled and with zeros', async () => {
     await files.syncDirectory('.');
     await file.append([Buffer.alloc(1000, 7)]);
     files.crash(seededRandom(seed), 'torn');
-    const left = (await files.incarnation().readFile('a'))!;
-    lengths.add(left.length);
-    if (left.some((byte) => byte !== 7 && byte !== 0)) garbled += 1;
+    const recovered = (await files.incarnation().readFile('a'))!;
+    lengths.add(recovered.length);
+    if (recovered.some((byte) => byte !== 7 && byte !== 0)) garbled += 1;
   }
   assert.ok(lengths.size > 50);
   assert.ok(garbled > 10 && garbled < 90);
 });
 
-test('whole files are old or new after a crash at any effect, never mixed or missing', async () => {
+test('an atomically written file is old or new after a crash at any disk operation', async () => {
   for (let crashAt = 1; crashAt <= 4; crashAt++) {
     for (let seed = 0; seed < 10; seed++) {
       const first = new SimFiles();
       await first.writeFileAtomic('topology', Buffer.from('old'));
-      let effects = 0;
+      let operations = 0;
       const files = first.incarnation((_label, run) => {
-        if (++effects === crashAt) files.crash(seededRandom(seed), 'torn');
+        if (++operations === crashAt) files.crash(seededRandom(seed), 'torn');
         else queueMicrotask(run);
       });
       void files.writeFileAtomic('topology', Buffer.from('new'));
       await new Promise((resolve) => setImmediate(resolve));
-      const left = (
+      const recovered = (
         await files.incarnation((_label, run) => queueMicrotask(run)).readFile('topology')
       )?.toString();
-      assert.ok(left === 'old' || left === 'new', left);
+      assert.ok(recovered === 'old' || recovered === 'new', recovered);
     }
   }
 });
 
-test('what a dead incarnation asked for never completes', async () => {
+test('an operation in flight at a crash never completes', async () => {
   const files = new SimFiles();
   const file = await files.create('a');
   let completed = false;
@@ -90,7 +92,7 @@ test('what a dead incarnation asked for never completes', async () => {
   assert.equal(completed, false);
 });
 
-test('a full disk refuses appends and says so beforehand', async () => {
+test('a full disk reports its free space and rejects appends', async () => {
   const files = new SimFiles();
   files.capacityBytes = 100;
   const file = await files.create('a');

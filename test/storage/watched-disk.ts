@@ -1,21 +1,22 @@
 /**
- * Files and an engine that tell of each failpoint (failpoints.ts) as it is passed, and otherwise do what the ones within do.
+ * Wraps `Files` and `Engine` so that they report each failpoint (see failpoints.ts) to a listener.
  *
- * Three moments each: before anything is done; while it is under way, so that nobody can say whether it is done; after it is done and
- * before anybody has heard of it. A listener may end the process, or the world, at any of them.
+ * Each failpoint is reported three times: before the operation starts, while it is in flight and its outcome
+ * is unknown, and after it completes but before the caller learns of that. The listener may crash the process
+ * or the cluster at any of these moments.
  */
 import { BOUNDS_FILE } from '../../src/storage/binlog/bounds.js';
 import { BINLOG_DIRECTORY } from '../../src/storage/binlog/segment.js';
 import type { Engine, EngineBatch } from '../../src/storage/engine/engine.js';
 import type { AppendFile, Files } from '../../src/storage/files.js';
-import { appendPointOf, BatchNames, type Failpoint, segmentOfPath } from './failpoints.js';
+import { appendPointOf, BatchClassifier, type Failpoint, segmentOfPath } from './failpoints.js';
 
 export const MOMENTS = ['before', 'during', 'after'] as const;
 export type Moment = (typeof MOMENTS)[number];
 
 export type Listener = (point: Failpoint, moment: Moment) => void;
 
-async function told<Value>(
+async function withFailpoint<Value>(
   listen: Listener,
   point: Failpoint | undefined,
   work: () => Promise<Value>,
@@ -30,7 +31,7 @@ async function told<Value>(
 }
 
 export function watchedFiles(files: Files, listen: Listener): Files {
-  /** Names that changed and are not synced, oldest first. */
+  /** Directory changes that are not synced yet, oldest first. */
   const changed: Failpoint[] = [];
   const wrap = (path: string, file: AppendFile): AppendFile => {
     const segment = segmentOfPath(path);
@@ -41,7 +42,9 @@ export function watchedFiles(files: Files, listen: Listener): Files {
     list: (directory) => files.list(directory),
     create: async (path) => {
       const isSegment = segmentOfPath(path) !== undefined;
-      const file = await told(listen, isSegment ? 'segment create' : undefined, () => files.create(path));
+      const file = await withFailpoint(listen, isSegment ? 'segment create' : undefined, () =>
+        files.create(path),
+      );
       if (isSegment) changed.push('segment name sync');
       return wrap(path, file);
     },
@@ -49,22 +52,24 @@ export function watchedFiles(files: Files, listen: Listener): Files {
     read: (path, offset, length) => files.read(path, offset, length),
     readFile: (path) => files.readFile(path),
     writeFileAtomic: (path, bytes) =>
-      told(listen, path === BOUNDS_FILE ? 'bounds' : undefined, () => files.writeFileAtomic(path, bytes)),
+      withFailpoint(listen, path === BOUNDS_FILE ? 'bounds' : undefined, () =>
+        files.writeFileAtomic(path, bytes),
+      ),
     remove: async (path) => {
       const isSegment = segmentOfPath(path) !== undefined;
-      await told(listen, isSegment ? 'segment remove' : undefined, () => files.remove(path));
+      await withFailpoint(listen, isSegment ? 'segment remove' : undefined, () => files.remove(path));
       if (isSegment) changed.push('segment removal sync');
     },
     syncDirectory: (directory) => {
       const point = directory === BINLOG_DIRECTORY ? changed.shift() : undefined;
-      return told(listen, point, () => files.syncDirectory(directory));
+      return withFailpoint(listen, point, () => files.syncDirectory(directory));
     },
     freeBytes: () => files.freeBytes(),
   };
 }
 
 class WatchedFile implements AppendFile {
-  /** Of what was appended last; nothing after opening. */
+  /** The failpoint for syncing the last append. It is undefined until the first append. */
   private syncPoint: Failpoint | undefined;
 
   constructor(
@@ -80,11 +85,11 @@ class WatchedFile implements AppendFile {
   append(chunks: readonly Uint8Array[]): Promise<void> {
     const point = appendPointOf(this.segment, Buffer.concat(chunks));
     this.syncPoint = point.replace(/append$/, 'sync') as Failpoint;
-    return told(this.listen, point, () => this.file.append(chunks));
+    return withFailpoint(this.listen, point, () => this.file.append(chunks));
   }
 
   sync(): Promise<void> {
-    return told(this.listen, this.syncPoint, () => this.file.sync());
+    return withFailpoint(this.listen, this.syncPoint, () => this.file.sync());
   }
 
   truncate(lengthBytes: number): Promise<void> {
@@ -97,9 +102,9 @@ class WatchedFile implements AppendFile {
 }
 
 export async function watchedEngine(engine: Engine, listen: Listener): Promise<Engine> {
-  const names = await BatchNames.of(engine);
+  const names = await BatchClassifier.of(engine);
   const write = (batch: EngineBatch, options: { readonly sync: boolean }): Promise<void> =>
-    told(listen, names.nameOf(batch), () => engine.write(batch, options));
+    withFailpoint(listen, names.nameOf(batch), () => engine.write(batch, options));
   return {
     get: (key) => engine.get(key),
     getMany: (keys) => engine.getMany(keys),

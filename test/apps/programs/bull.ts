@@ -1,10 +1,10 @@
-/** Bull with its defaults: `add` adds jobs, `work` does them. */
+/** Bull with default options. `add` adds jobs and `work` processes them. */
 import { appendFileSync } from 'node:fs';
 import Queue from 'bull';
 
 const { REDIS_URL, JOBS, DONE } = process.env as Readonly<Record<string, string>>;
 const queue = new Queue<{ readonly number: number }>('letters', REDIS_URL!);
-// A broken connection is told of, and mended by the library itself.
+// The library reports a broken connection and reconnects automatically.
 queue.on('error', (error) => console.error(error));
 
 async function add(number: number): Promise<void> {

@@ -1,6 +1,6 @@
 /**
- * express-session with connect-redis: two web servers, each at a node of its own. Who logs in at one is known at the other, and still is at
- * the end.
+ * express-session with connect-redis: two web servers, each connected to a different node. A user who logs in
+ * at one must be known at the other, immediately and at the end.
  */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
@@ -11,7 +11,10 @@ import { createClient } from 'redis-6';
 type Next = (error?: unknown) => void;
 type Sessions = (request: IncomingMessage, response: ServerResponse, next: Next) => void;
 
-/** What is used of both; one has no types, and the other's don't resolve without them. */
+/**
+ * The parts of both libraries that this program uses. One has no type declarations, and the other's depend on
+ * them.
+ */
 interface Libraries {
   readonly session: (options: {
     readonly store: object;
@@ -28,7 +31,7 @@ const { RedisStore } = require('connect-redis') as Libraries;
 
 const { REDIS_URL, OTHER_URL, ROUNDS } = process.env as Readonly<Record<string, string>>;
 
-/** `GET /ann` logs Ann in, `GET /` says who is logged in. */
+/** `GET /ann` logs Ann in, and `GET /` returns the logged-in user. */
 async function serve(url: string): Promise<string> {
   const client = createClient({ url });
   client.on('error', (error) => console.error(error));
@@ -48,7 +51,7 @@ async function serve(url: string): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-/** A session that could not be saved is told of when its response has begun. */
+/** A failure to save the session may be reported after the response has started. */
 function fail(response: ServerResponse, error: unknown): void {
   console.error(error);
   if (!response.headersSent) response.statusCode = 500;

@@ -1,11 +1,11 @@
-/** Resque for Node with its defaults: `add` adds jobs, `work` does them. */
+/** Resque for Node with default options. `add` adds jobs and `work` processes them. */
 import { appendFileSync } from 'node:fs';
 import { Queue, Worker } from 'node-resque';
 
 const { REDIS_URL, JOBS, DONE } = process.env as Readonly<Record<string, string>>;
 const { hostname, port } = new URL(REDIS_URL!);
 const connection = { pkg: 'ioredis', host: hostname, port: Number(port), database: 0 };
-const told = (error: unknown): void => console.error(error);
+const logError = (error: unknown): void => console.error(error);
 
 async function add(queue: Queue, number: number): Promise<void> {
   try {
@@ -19,7 +19,7 @@ async function add(queue: Queue, number: number): Promise<void> {
 
 if (process.argv[2] === 'add') {
   const queue = new Queue({ connection });
-  queue.on('error', told);
+  queue.on('error', logError);
   await queue.connect();
   for (let number = 0; number < Number(JOBS); number++) await add(queue, number);
   await queue.end();
@@ -29,7 +29,7 @@ if (process.argv[2] === 'add') {
     return Promise.resolve(number * 2);
   };
   const worker = new Worker({ connection, queues: ['letters'] }, { double: { perform } });
-  worker.on('error', told);
+  worker.on('error', logError);
   await worker.connect();
   void worker.start();
   process.on('SIGTERM', () => void worker.end().then(() => process.exit()));

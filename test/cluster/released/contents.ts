@@ -1,6 +1,7 @@
 /**
- * What the small data directories of released versions contain. `generate.ts` writes it with the released program, and `formats.test.ts` reads it
- * back with the current one. Never change an existing step: the archives are not generated again.
+ * The contents of the small data directories of released versions. `generate.ts` writes them with the
+ * released program, and `formats.test.ts` reads them back with the current one. Never change an existing
+ * step, because the archives are not regenerated.
  */
 import { join } from 'node:path';
 import { packageRoot } from '../../../src/rpc/grpc/package-root.js';
@@ -20,10 +21,13 @@ interface Step {
 
 const YEAR_2100 = 4102444800;
 /** Enough elements to move a collection from its key's record into pages. */
-const many = (words: (at: number) => string): string =>
-  Array.from({ length: 200 }, (_, at) => words(at)).join(' ');
+const many = (element: (at: number) => string): string =>
+  Array.from({ length: 200 }, (_, at) => element(at)).join(' ');
 
-/** The keys begin with `p`, so that the same data can be stored in the engine and, under another prefix, only in the log. */
+/**
+ * The keys begin with `p`, so that the same data can be stored in the engine and, under another prefix, only
+ * in the log.
+ */
 function steps(p: string): readonly Step[] {
   const step = (since: Release, writes: readonly string[], ...reads: readonly string[]): Step => ({
     since,
@@ -118,7 +122,7 @@ export async function writeContents(client: RespClient, release: Release, part: 
   for (const command of commands(release, part, 'writes')) await call(client, command);
 }
 
-/** Each read with its reply. */
+/** Runs every read command and returns each with its reply. */
 export async function readContents(client: RespClient, release: Release): Promise<readonly unknown[]> {
   const replies: unknown[] = [];
   for (const command of [

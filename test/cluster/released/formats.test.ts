@@ -1,4 +1,7 @@
-/** The data directory of each released format opens on new ports, and returns what the released version returned. */
+/**
+ * The data directory of each released format opens on new ports, and returns what the released version
+ * returned.
+ */
 import assert from 'node:assert/strict';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';

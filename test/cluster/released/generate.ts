@@ -1,7 +1,9 @@
 /**
- * Generates the small data directory of a released version, with that version's program: `node dist/test/cluster/released/generate.js COMMIT`.
+ * Generates the small data directory of a released version, with that version's program: `node
+ * dist/test/cluster/released/generate.js COMMIT`.
  *
- * Half of the data is written before a clean stop, so it is in the engine. The other half is written before a SIGKILL, so it is only in the log.
+ * Half of the data is written before a clean stop, so it is in the engine. The other half is written before a
+ * SIGKILL, so it is only in the log.
  */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';

@@ -1,5 +1,6 @@
 /**
- * Equal replicas, byte for byte: what each node's engine holds of a group after a checkpoint, compared; and nothing else in it.
+ * Checks that all replicas of a group are byte-for-byte identical after a checkpoint, and that the engines
+ * hold no other rows.
  */
 import type { NodeSlot } from '../../../src/node/node-slot.js';
 import { RangeMappedEngine } from '../../../src/slot/engine/range-mapped-engine.js';
@@ -7,35 +8,35 @@ import { metaKey, nodeAreaRange, parseNodeKey, stateRange } from '../../../src/s
 import { withChecksums } from '../../../src/storage/engine/checksum-engine.js';
 import type { Engine, EngineRange } from '../../../src/storage/engine/engine.js';
 import { readAllRows } from '../../../src/storage/engine/rows.js';
+import type { SimCluster } from '../sim-cluster.js';
 import type { SimMachine } from '../sim-machine.js';
-import type { World } from '../world.js';
 
 const STATE_ID_BYTES = 4;
 const GARBAGE_ROUNDS_MAX = 100;
 const SHOWN_DIGITS = 80;
 const SETTLE_US = 10_000_000;
 
-/** Checkpoints everything, then compares. Resolves with the rows of each group, by hex key. */
+/** Checkpoints all replicas and compares them. Resolves with the rows of each group, by hex-encoded key. */
 export async function compareReplicas(
-  world: World,
+  sim: SimCluster,
 ): Promise<ReadonlyMap<number, ReadonlyMap<string, string>>> {
-  for (const machine of world.machines) await settle(world, checkpointAll(machine), 'a checkpoint');
+  for (const machine of sim.machines) await settle(sim, checkpointAll(machine), 'a checkpoint');
   const groups = new Map<number, ReadonlyMap<string, string>>();
-  for (const machine of world.machines) {
+  for (const machine of sim.machines) {
     for (const slot of machine.node!.replicas.all) {
-      const rows = await settle(world, rowsOf(machine.engine, slot), 'a dump');
+      const rows = await settle(sim, rowsOf(machine.engine, slot), 'a dump');
       const { groupId } = slot.descriptor;
-      world.counted('pages compared', [...rows.keys()].filter(isPage).length);
+      sim.counted('pages compared', [...rows.keys()].filter(isPage).length);
       const before = groups.get(groupId);
       if (before === undefined) groups.set(groupId, rows);
-      else mustEqual(groupId, before, rows, machine.number);
+      else assertEqualRows(groupId, before, rows, machine.number);
     }
-    await settle(world, nothingElse(machine), 'a dump');
+    await settle(sim, assertNoOrphanRows(machine), 'a dump');
   }
   return groups;
 }
 
-/** By the first digits of its area (docs/internals/key-layout.md). */
+/** Recognizes a page row by the first digits of its key (docs/internals/key-layout.md). */
 function isPage(hexKey: string): boolean {
   return hexKey >= '4000' && hexKey < '8000';
 }
@@ -43,29 +44,29 @@ function isPage(hexKey: string): boolean {
 async function checkpointAll(machine: SimMachine): Promise<void> {
   const { checkpointer } = machine.node!;
   await checkpointer.runRound();
-  // What was frozen before this call may be older than what is asked for.
+  // A checkpoint that was already frozen before this call may not include the latest changes.
   for (let round = 0; round < GARBAGE_ROUNDS_MAX; round++) {
     await checkpointer.runRound();
     const garbage = await read(machine.engine, nodeAreaRange('garbage'));
     const reclaiming = [...machine.node!.replicas.all].some(({ state }) => state.pages.mayHaveGarbage);
     if (garbage.length === 0 && !reclaiming) return;
   }
-  throw new Error(`machine ${machine.number}: garbage is never cleared`);
+  throw new Error(`machine ${machine.number}: garbage collection did not finish`);
 }
 
 async function rowsOf(engine: Engine, slot: NodeSlot): Promise<Map<string, string>> {
   const { stateId } = slot.state;
   const rows = new Map<string, string>();
   for (const [key, value] of await read(engine, stateRange(stateId))) {
-    // The meta also says how far this replica got and when: its own affair.
+    // The metadata row records the replica's own progress, so it may differ between replicas.
     if (!key.equals(metaKey(stateId)))
       rows.set(key.subarray(STATE_ID_BYTES).toString('hex'), value.toString('hex'));
   }
   return rows;
 }
 
-/** Each row is a living state's, and a single one's, under whichever id it lies. */
-async function nothingElse(machine: SimMachine): Promise<void> {
+/** Checks that every row belongs to exactly one live state, whichever state ID it is stored under. */
+async function assertNoOrphanRows(machine: SimMachine): Promise<void> {
   const { engine } = machine;
   const pointers = await read(engine, nodeAreaRange('state'));
   const states = pointers.map(([, value]) => value.readUInt32BE());
@@ -81,7 +82,7 @@ async function nothingElse(machine: SimMachine): Promise<void> {
   }
   for (const [key] of await read(engine, nodeAreaRange('parts')))
     if (!states.includes(parseNodeKey(key)))
-      throw new Error(`machine ${machine.number}: parts of state ${parseNodeKey(key)}, which nobody has`);
+      throw new Error(`machine ${machine.number}: range mapping of unknown state ${parseNodeKey(key)}`);
   const replicas = new Set([...machine.node!.replicas.all].map((slot) => slot.replicaId));
   for (const [key] of pointers) {
     if (!replicas.has(parseNodeKey(key))) throw new Error(`machine ${machine.number}: a state of no replica`);
@@ -92,7 +93,7 @@ async function read(engine: Engine, range: EngineRange): Promise<(readonly [Buff
   return readAllRows(await RangeMappedEngine.open(withChecksums(engine)), range);
 }
 
-function mustEqual(
+function assertEqualRows(
   groupId: number,
   a: ReadonlyMap<string, string>,
   b: ReadonlyMap<string, string>,
@@ -101,11 +102,11 @@ function mustEqual(
   for (const key of new Set([...a.keys(), ...b.keys()])) {
     if (a.get(key) === b.get(key)) continue;
     const text = JSON.stringify(Buffer.from(key, 'hex').toString('latin1'));
-    const [there, here] = [a.get(key)?.slice(0, SHOWN_DIGITS), b.get(key)?.slice(0, SHOWN_DIGITS)];
-    throw new Error(`group ${groupId}: ${text} is ${there} elsewhere, ${here} on machine ${machine}`);
+    const [expected, actual] = [a.get(key)?.slice(0, SHOWN_DIGITS), b.get(key)?.slice(0, SHOWN_DIGITS)];
+    throw new Error(`group ${groupId}: ${text} is ${expected} elsewhere, ${actual} on machine ${machine}`);
   }
 }
 
-function settle<T>(world: World, promise: Promise<T>, what: string): Promise<T> {
-  return world.scheduler.settle(promise, SETTLE_US, what);
+function settle<T>(sim: SimCluster, promise: Promise<T>, what: string): Promise<T> {
+  return sim.scheduler.settle(promise, SETTLE_US, what);
 }

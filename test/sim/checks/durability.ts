@@ -1,9 +1,10 @@
 /**
- * Save, then send, then say: nothing leaves a machine that its disk would deny if the power were cut at this moment.
- *
- * - At the moment when an entry is first known committed, a quorum of the group's voters hold it on disk, whatever is in memory.
- * - A vote, a candidacy and an acknowledgement are on disk when they leave.
- * - What a replica opens with after a crash is no less than its disk held: term, vote, commit; and the engine's applied index.
+ * Checks that nodes persist before they send: no message may promise anything that a power failure at that
+ * moment would undo.
+ * - When an entry is first known to be committed, a quorum of voters has it on disk.
+ * - A vote, a candidacy or an acknowledgment is on disk before its message is sent.
+ * - After a crash, a replica recovers at least the term, vote, commit index and applied index that were on
+ *   its disk.
  */
 import type { NodeSlot } from '../../../src/node/node-slot.js';
 import type { Configuration, MemberId, Message } from '../../../src/raft/message.js';
@@ -12,7 +13,7 @@ import { nodeIdOf } from '../../../src/slot/model/replica-descriptor.js';
 import type { SimFiles } from '../sim-files.js';
 import type { DurableImage, DurableLog } from './durable-image.js';
 import { durableIndex, raftState } from './peek.js';
-import type { Tell } from './tell.js';
+import type { Reporter } from './reporter.js';
 
 /** A machine's disk. */
 export interface Disk {
@@ -24,11 +25,11 @@ export interface Disk {
 export class Durability {
   /** The engine's applied index, by `memberId/groupId`. */
   private readonly checkpoints = new Map<string, number>();
-  /** As they were after the event before. */
+  /** Each replica's configuration after the previous event. */
   private readonly configurations = new WeakMap<NodeSlot, Configuration>();
 
   constructor(
-    private readonly tell: Tell,
+    private readonly reporter: Reporter,
     private readonly disks: () => readonly Disk[],
   ) {}
 
@@ -36,28 +37,29 @@ export class Durability {
     const { groupId } = slot.descriptor;
     const { configuration } = raftState(slot);
     const holds = (member: MemberId): boolean => this.logOf(member, groupId)?.holds(index, term) === true;
-    // One event may commit first and then append the next configuration, which is in force from there on.
+    // One event may first commit an entry and then append the next configuration, so accept a quorum of
+    // either.
     const before = this.configurations.get(slot) ?? configuration;
     if ([before, configuration].some((each) => quorumVote(each, holds) === 'won')) return;
     const where = configuration.voters.filter(holds).map(nodeIdOf).join(', ');
-    this.tell.fail(
-      `group ${groupId}: entry ${index} of term ${term} is committed, on disk only at [${where}]`,
+    this.reporter.fail(
+      `group ${groupId}: entry ${index} of term ${term} is committed, but on disk only at [${where}]`,
     );
   }
 
-  said(groupId: number, message: Message): void {
+  messageSent(groupId: number, message: Message): void {
     switch (message.kind) {
       case 'vote':
-        return this.mustHaveVoted(groupId, message, message.from);
+        return this.checkVoteIsDurable(groupId, message, message.from);
       case 'voteReply':
-        return message.granted ? this.mustHaveVoted(groupId, message, message.to) : undefined;
+        return message.granted ? this.checkVoteIsDurable(groupId, message, message.to) : undefined;
       case 'appendReply':
-        return message.rejected ? undefined : this.mustHold(groupId, message);
+        return message.rejected ? undefined : this.checkAckIsDurable(groupId, message);
       default:
     }
   }
 
-  /** A new life of a replica. */
+  /** Checks the state that a replica recovered at startup. */
   opened(slot: NodeSlot): void {
     const { memberId, groupId } = slot.descriptor;
     const log = this.logOf(memberId, groupId);
@@ -75,31 +77,31 @@ export class Durability {
       this.fail(
         groupId,
         memberId,
-        `opened with term ${term}, vote ${votedFor}, commit ${own.commitIndex}; its disk says ${JSON.stringify(hardState)}`,
+        `opened with term ${term}, vote ${votedFor}, commit ${own.commitIndex}, but its disk has ${JSON.stringify(hardState)}`,
       );
   }
 
-  look(slot: NodeSlot): void {
+  observe(slot: NodeSlot): void {
     const { memberId, groupId } = slot.descriptor;
     this.checkpoints.set(`${memberId}/${groupId}`, durableIndex(slot));
     this.configurations.set(slot, raftState(slot).configuration);
   }
 
-  /** A checkpoint holds nothing that may yet be cut. */
-  engineHolds(slot: NodeSlot, committedTo: number): void {
+  /** Checks that a checkpoint contains only committed entries. */
+  checkCheckpoint(slot: NodeSlot, committedTo: number): void {
     const { memberId, groupId } = slot.descriptor;
     const index = durableIndex(slot);
     if (index > committedTo)
-      this.fail(groupId, memberId, `its engine holds ${index}, committed is ${committedTo}`);
+      this.fail(groupId, memberId, `its engine holds ${index}, but the commit index is ${committedTo}`);
   }
 
-  private mustHaveVoted(groupId: number, { from, term }: Message, candidate: MemberId): void {
+  private checkVoteIsDurable(groupId: number, { from, term }: Message, candidate: MemberId): void {
     const { hardState } = this.logOf(from, groupId) ?? { hardState: { term: 0, votedFor: 0 } };
     if (hardState.term > term || (hardState.term === term && hardState.votedFor === candidate)) return;
-    this.fail(groupId, from, `votes in term ${term}; its disk says ${JSON.stringify(hardState)}`);
+    this.fail(groupId, from, `votes in term ${term}, but its disk has ${JSON.stringify(hardState)}`);
   }
 
-  private mustHold(groupId: number, { from, term, index }: Message & { kind: 'appendReply' }): void {
+  private checkAckIsDurable(groupId: number, { from, term, index }: Message & { kind: 'appendReply' }): void {
     const log = this.logOf(from, groupId);
     if (log === undefined || log.hardState.term < term)
       this.fail(groupId, from, `acknowledges in term ${term}, which is not on its disk`);
@@ -113,6 +115,6 @@ export class Durability {
   }
 
   private fail(groupId: number, member: MemberId, reason: string): void {
-    this.tell.fail(`group ${groupId}, node ${nodeIdOf(member)}: ${reason}`);
+    this.reporter.fail(`group ${groupId}, node ${nodeIdOf(member)}: ${reason}`);
   }
 }

@@ -1,8 +1,10 @@
 /**
- * What a machine's disk would show of each replica's log if its power were cut now: the binlog's durable bytes, read as they come.
+ * Reconstructs each replica's log as it would be after a power failure right now, by incrementally reading
+ * the synced bytes of the binlog.
  *
- * Independent of the recovery under test but for the frame itself: a frame replaces what it starts at or before, a copied one fills
- * holes, a mark or a log start covers what is before it. Reading goes on where it ended; after a crash it begins anew.
+ * It shares only the frame parser with the recovery code under test. An entries frame replaces the log from
+ * its first index on, a copied frame only fills gaps, and a snapshot or log start record covers all earlier
+ * entries. After a crash, the binlog is read again from the start.
  */
 import { decodeDescriptor } from '../../../src/slot/model/replica-descriptor.js';
 import { decodeRecord, parseFrame, type StoredRecord } from '../../../src/storage/binlog/record.js';
@@ -18,22 +20,22 @@ export class DurableLog {
   groupId = 0;
   memberId = 0;
   hardState = { term: 0, votedFor: 0, commit: 0 };
-  dead = false;
-  /** All up to here is held by something else: a snapshot, or the engine. */
+  isRemoved = false;
+  /** Entries up to this index are covered by a snapshot or by the engine. */
   private coveredTo = 0;
   /** Terms by index. */
   private readonly terms: (number | undefined)[] = [];
 
   holds(index: number, term: number): boolean {
-    return !this.dead && (index <= this.coveredTo || this.terms[index] === term);
+    return !this.isRemoved && (index <= this.coveredTo || this.terms[index] === term);
   }
 
-  /** Some entry, whatever its term. */
+  /** Returns true if the log has an entry of any term at this index. */
   reaches(index: number): boolean {
-    return !this.dead && (index <= this.coveredTo || this.terms[index] !== undefined);
+    return !this.isRemoved && (index <= this.coveredTo || this.terms[index] !== undefined);
   }
 
-  take(record: StoredRecord): void {
+  applyRecord(record: StoredRecord): void {
     switch (record.kind) {
       case 'birth':
         ({ groupId: this.groupId, memberId: this.memberId } = decodeDescriptor(record.descriptor));
@@ -53,7 +55,7 @@ export class DurableLog {
         this.coveredTo = Math.max(this.coveredTo, record.index);
         return;
       case 'tombstone':
-        this.dead = true;
+        this.isRemoved = true;
     }
   }
 }
@@ -64,14 +66,14 @@ export class DurableImage {
   private readonly readTo = new Map<number, number>();
   private crashes = 0;
 
-  /** `entriesCopied`: purge carried some forward. */
+  /** `entriesCopied` is called for each frame of entries that purge copied forward. */
   constructor(private readonly entriesCopied: () => void = () => {}) {}
 
-  /** Of a member of a group, if it lives here. */
+  /** Returns the log of a group member, or undefined if this disk does not have it. */
   logOf(files: SimFiles, groupId: number, memberId: number): DurableLog | undefined {
     this.refresh(files);
     for (const log of this.logs.values())
-      if (log.groupId === groupId && log.memberId === memberId && !log.dead) return log;
+      if (log.groupId === groupId && log.memberId === memberId && !log.isRemoved) return log;
     return undefined;
   }
 
@@ -94,7 +96,7 @@ export class DurableImage {
       const frame = parseFrame(bytes, at, segment);
       if (frame.kind !== 'good') break;
       if (frame.copied && frame.recordKind === 'entries') this.entriesCopied();
-      this.logFor(frame.replicaId).take(decodeRecord(frame));
+      this.logFor(frame.replicaId).applyRecord(decodeRecord(frame));
       at = frame.endOffset;
     }
     this.readTo.set(segment, at);
@@ -110,7 +112,7 @@ export class DurableImage {
   }
 }
 
-/** Oldest first. */
+/** Returns the synced bytes of each segment, oldest first. */
 function segmentsOf(files: SimFiles): (readonly [number, Buffer])[] {
   const prefix = `${BINLOG_DIRECTORY}/`;
   const segments: (readonly [number, Buffer])[] = [];

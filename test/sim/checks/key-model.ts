@@ -1,8 +1,10 @@
 /**
- * One key, or a counter within one, as a sequential object, for the linearizability search of jepsen-style/checkers.
+ * Sequential specification of one key, or of a counter within a key, for the linearizability checker in
+ * `jepsen-style/checkers`.
  *
- * A result that is `undefined` is unknown: then the action does what it does. `vanish` is the server's own act: the one value with an
- * expiry may go once, by itself, at any time after its action begins; it is never completed, so it is never owed.
+ * An `undefined` result is unknown and matches any state. The action `vanish` models expiry: the server may
+ * delete the given value once, at any time after the action starts. That action never completes, so the
+ * checker treats it as optional.
  */
 import type { Model, State } from '../../../jepsen-style/checkers/models.js';
 

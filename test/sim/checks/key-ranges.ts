@@ -1,7 +1,8 @@
 /**
  * No slot logs, locks or reads a key outside its range.
  *
- * The ranges are tracked here independently of the nodes: they start as the table was created, and change with the splits and merges in the logs.
+ * The ranges are tracked here independently of the nodes: they start as the table was created, and change
+ * with the splits and merges in the logs.
  */
 import type { Topology } from '../../../src/cluster/topology.js';
 import { lookupCommand } from '../../../src/commands/core/command-table.js';
@@ -16,16 +17,16 @@ import {
 } from '../../../src/slot/model/position.js';
 import { keysOfBody, type RequestBody } from '../../../src/slot/model/request-body.js';
 import { intervalOf } from '../../../src/slot/model/table-layout.js';
-import type { Tell } from './tell.js';
+import type { Reporter } from './reporter.js';
 
 export class KeyRanges {
   private readonly ranges = new Map<number, Interval>();
   /** Every topology that PM has published, oldest first. */
   readonly history: Topology[] = [];
 
-  constructor(private readonly tell: Tell) {}
+  constructor(private readonly reporter: Reporter) {}
 
-  look(topology: Topology | undefined): void {
+  observe(topology: Topology | undefined): void {
     if (topology === undefined || topology.epoch === this.history.at(-1)?.epoch) return;
     this.history.push(topology);
     for (const table of topology.tables) {
@@ -37,32 +38,35 @@ export class KeyRanges {
 
   /** Called once for each entry, when a replica applies it first. */
   applied(groupId: number, { bodies }: CommandEntry): void {
-    for (const group of bodies) {
-      this.check(groupId, this.ranges.get(groupId), keysOfBody(group, stateMachine), 'logged');
-      if (group.kind === 'step') this.follow(groupId, group.command);
+    for (const body of bodies) {
+      this.check(groupId, this.ranges.get(groupId), keysOfBody(body, stateMachine), 'logged');
+      if (body.kind === 'step') this.applyRangeChange(groupId, body.command);
     }
   }
 
-  /** Called when a replica runs a read. A follower may lag behind a split, so reads are checked against the range that it has applied. */
-  read(groupId: number, range: Interval, group: RequestBody): void {
+  /**
+   * Called when a replica runs a read. A follower may lag behind a split, so reads are checked against the
+   * range that it has applied.
+   */
+  read(groupId: number, range: Interval, body: RequestBody): void {
     // A waiting BLMOVE reads only its source.
-    const argv = group.kind === 'pipelined' ? group.commands[0] : undefined;
+    const argv = body.kind === 'pipelined' ? body.commands[0] : undefined;
     const awaited = argv && lookupCommand(argv)?.blocking?.keys?.(argv);
-    this.check(groupId, range, awaited ?? keysOfBody(group, stateMachine), 'read');
+    this.check(groupId, range, awaited ?? keysOfBody(body, stateMachine), 'read');
   }
 
-  private check(groupId: number, range: Interval | undefined, keys: readonly Buffer[], did: string): void {
+  private check(groupId: number, range: Interval | undefined, keys: readonly Buffer[], verb: string): void {
     const foreign = range && keys.find((key) => !containsKey(range, key));
     if (foreign !== undefined)
-      this.tell.fail(
-        `group ${groupId} ${did} key ${foreign}, which is outside its range ${formatInterval(range!)}`,
+      this.reporter.fail(
+        `group ${groupId} ${verb} key ${foreign}, which is outside its range ${formatInterval(range!)}`,
       );
   }
 
-  private follow(groupId: number, step: InternalCommand): void {
+  private applyRangeChange(groupId: number, step: InternalCommand): void {
     const range = this.ranges.get(groupId);
     if (step.kind === 'initialRange' && !isSameInterval(step.interval, range))
-      this.tell.fail(
+      this.reporter.fail(
         `group ${groupId} logged the initial range ${formatInterval(step.interval)}, which is not its own`,
       );
     if (step.kind === 'split') this.ranges.set(step.newSlot.groupId, step.newSlot.interval);

@@ -1,56 +1,59 @@
 /**
- * The clients' writes and the log, held against each other by the unique words that writes carry.
+ * Cross-checks the clients' writes against the Raft logs, using the unique value in each write.
  *
- * An acknowledged write is in the log, committed and applied, when its answer reaches the client. A write is in the log once at most:
- * nothing is tried again that may have been logged. One that was refused is never in it.
+ * An acknowledged write must be committed and applied by the time its reply reaches the client. No write may
+ * be logged twice, because a write that may have been logged is never retried. A rejected write must never be
+ * logged.
  */
 import type { CommandEntry } from '../../../src/slot/model/log-entry.js';
 import { bodyToCommands } from '../../../src/slot/model/request-body-codec.js';
-import type { Fate } from '../history.js';
-import type { Tell } from './tell.js';
+import type { Outcome } from '../history.js';
+import type { Reporter } from './reporter.js';
 
-/** As `Workload` makes them: session, dot or dash, number; padding and a semicolon may follow. */
-const WORD = /^c\d+s\d+[.-]\d+/;
+/** Matches the values that `Workload` generates: a session name, a dot or dash, and a number. */
+const UNIQUE_VALUE = /^c\d+s\d+[.-]\d+/;
 
 export class Ledger {
   private readonly logged = new Set<string>();
   private readonly rejected = new Set<string>();
 
-  constructor(private readonly tell: Tell) {}
+  constructor(private readonly reporter: Reporter) {}
 
-  /** An entry was applied for the first time anywhere. */
+  /** Called when the first replica applies an entry. */
   applied(entry: CommandEntry): void {
-    for (const group of entry.bodies) {
-      for (const argv of bodyToCommands(group)) for (const word of wordsOf(argv.map(latin1))) this.take(word);
+    for (const body of entry.bodies) {
+      for (const argv of bodyToCommands(body))
+        for (const value of uniqueValuesOf(argv.map(latin1))) this.recordLogged(value);
     }
   }
 
-  /** A client heard of its command. */
-  settled(argv: readonly string[], fate: Fate): void {
-    if (fate === 'unknown') return;
-    for (const word of wordsOf(argv)) {
-      const logged = this.logged.has(word);
-      if (fate === 'refused') this.rejected.add(word);
-      if (fate === 'refused' && logged) this.tell.fail(`${word} was refused, and is in the log`);
-      if (fate === 'done' && !logged) this.tell.fail(`${word} was acknowledged, and is not in the log`);
+  /** Called when a client learns the outcome of a command. */
+  settled(argv: readonly string[], outcome: Outcome): void {
+    if (outcome === 'unknown') return;
+    for (const value of uniqueValuesOf(argv)) {
+      const logged = this.logged.has(value);
+      if (outcome === 'refused') this.rejected.add(value);
+      if (outcome === 'refused' && logged) this.reporter.fail(`${value} was rejected, but is in the log`);
+      if (outcome === 'done' && !logged)
+        this.reporter.fail(`${value} was acknowledged, but is not in the log`);
     }
   }
 
-  private take(word: string): void {
-    if (this.logged.has(word)) this.tell.fail(`${word} is in the log twice`);
-    if (this.rejected.has(word)) this.tell.fail(`${word} was refused, and got into the log`);
-    this.logged.add(word);
+  private recordLogged(value: string): void {
+    if (this.logged.has(value)) this.reporter.fail(`${value} is in the log twice`);
+    if (this.rejected.has(value)) this.reporter.fail(`${value} was rejected, but was logged later`);
+    this.logged.add(value);
   }
 }
 
-/** Of a write's values, not its keys. */
-function wordsOf(argv: readonly string[]): ReadonlySet<string> {
-  const words = new Set<string>();
+/** Returns the unique values that start any of a command's arguments. */
+function uniqueValuesOf(argv: readonly string[]): ReadonlySet<string> {
+  const values = new Set<string>();
   for (const argument of argv.slice(1)) {
-    const word = WORD.exec(argument)?.[0];
-    if (word !== undefined) words.add(word);
+    const value = UNIQUE_VALUE.exec(argument)?.[0];
+    if (value !== undefined) values.add(value);
   }
-  return words;
+  return values;
 }
 
 function latin1(bytes: Buffer): string {

@@ -1,26 +1,27 @@
 /**
- * A member's id is given once: what its node held under it is gone when it is no longer wished, and whoever comes back is another.
+ * Checks that member IDs are never reused. A removed member's data is deleted, so a node that rejoins a group
+ * must get a new ID.
  */
 
 import type { Topology } from '../../../src/cluster/topology.js';
 import { desiredMemberIds } from '../../../src/node/topology/members.js';
 import type { MemberId } from '../../../src/raft/message.js';
 import { nodeIdOf } from '../../../src/slot/model/replica-descriptor.js';
-import type { Tell } from './tell.js';
+import type { Reporter } from './reporter.js';
 
-interface Given {
+interface MemberIds {
   desired: ReadonlySet<MemberId>;
-  readonly gone: Set<MemberId>;
+  readonly removed: Set<MemberId>;
 }
 
 export class Members {
-  private readonly groups = new Map<number, Given>();
+  private readonly groups = new Map<number, MemberIds>();
   private epoch = 0;
 
-  constructor(private readonly tell: Tell) {}
+  constructor(private readonly reporter: Reporter) {}
 
-  /** What PM wishes for now; an older one is known. */
-  look(topology: Topology | undefined): void {
+  /** Records the desired members in PM's topology. Ignores epochs that were already seen. */
+  observe(topology: Topology | undefined): void {
     if (topology === undefined || topology.epoch <= this.epoch) return;
     this.epoch = topology.epoch;
     for (const { groups } of topology.tables) {
@@ -29,13 +30,13 @@ export class Members {
   }
 
   desired(groupId: number, desired: ReadonlySet<MemberId>): void {
-    const given = this.groups.get(groupId) ?? { desired, gone: new Set() };
-    this.groups.set(groupId, given);
-    for (const member of given.desired) if (!desired.has(member)) given.gone.add(member);
+    const ids = this.groups.get(groupId) ?? { desired, removed: new Set() };
+    this.groups.set(groupId, ids);
+    for (const member of ids.desired) if (!desired.has(member)) ids.removed.add(member);
     for (const member of desired) {
-      if (given.gone.has(member))
-        this.tell.fail(`group ${groupId}: a member of node ${nodeIdOf(member)} is wished again as ${member}`);
+      if (ids.removed.has(member))
+        this.reporter.fail(`group ${groupId}: member ID ${member} of node ${nodeIdOf(member)} was reused`);
     }
-    given.desired = desired;
+    ids.desired = desired;
   }
 }

@@ -1,7 +1,6 @@
 /**
- * What the oracles look at inside of a replica, all in one place: where a field moves, the compiler says so here.
- *
- * Read only. The code under test never knows that it is looked at.
+ * Read-only accessors for the private state of a replica that the checkers need. Keeping them in one file
+ * means that a refactoring only breaks this file.
  */
 import type { NodeSlot } from '../../../src/node/node-slot.js';
 import type { Leader } from '../../../src/raft/leader.js';
@@ -16,7 +15,7 @@ export function leaderRole({ raft }: NodeSlot): Leader | undefined {
   return role.kind === 'leader' ? role : undefined;
 }
 
-/** Up to where the replica has said that its engine holds its state, synced. */
+/** Returns the last index that the replica considers synced to its engine. */
 export function durableIndex(slot: NodeSlot): number {
   return slot['durableIndex'];
 }
@@ -34,17 +33,22 @@ export function queuedEntries(slot: NodeSlot): number {
   return slot['applier']['committed'].length + slot['applier']['written'].length;
 }
 
-/** Committed and applied; in a quorum group all that is applied is. */
+/**
+ * Returns the last index that is both committed and applied. In a quorum group, this is the applied index.
+ */
 export function settledIndex(slot: NodeSlot): number {
   return slot.descriptor.isAsync ? raftState(slot).log.appliedIndex : slot.appliedPosition.index;
 }
 
-/** It got what came before from others: where nobody was there before it, a split made the group, with a log that begins there. */
-export function mayBeBornLate({ descriptor: { voters } }: NodeSlot): boolean {
+/**
+ * Returns true if the replica was created without initial voters. If it is the first replica of its group, a
+ * split created the group, and its log starts at the split.
+ */
+export function mayStartAfterSplit({ descriptor: { voters } }: NodeSlot): boolean {
   return voters.length === 0;
 }
 
-/** The replica's own time. */
+/** Returns the replica's own clock reading. */
 export function clockMs(slot: NodeSlot): number {
   return slot['now']();
 }

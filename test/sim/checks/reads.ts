@@ -1,48 +1,51 @@
 /**
- * Reads, judged when their index is known and not only by what clients make of them: the index is no lower than what was committed
- * anywhere when the question was asked. Holds for rounds, for leases and for groups of one alike.
+ * Checks each read index directly, without relying on a client to notice a stale read. The index must be at
+ * least the highest index that was committed on any replica when the read was requested. This applies to
+ * ReadIndex rounds, lease reads and single-voter groups.
  */
 import type { NodeSlot } from '../../../src/node/node-slot.js';
-import type { Tell } from './tell.js';
+import type { Reporter } from './reporter.js';
 
 export class Reads {
   private readonly groups = new WeakMap<object, number>();
-  /** By the requests that ask: what was committed then, by context. */
-  private readonly floors = new WeakMap<object, Map<number, number>>();
+  /** For each request tracker, the commit index at the time of each read, by read context. */
+  private readonly minIndexes = new WeakMap<object, Map<number, number>>();
 
   constructor(
-    private readonly tell: Tell,
+    private readonly reporter: Reporter,
     private readonly committedTo: (groupId: number) => number,
   ) {}
 
-  look({ requests, descriptor: { groupId } }: NodeSlot): void {
+  observe({ requests, descriptor: { groupId } }: NodeSlot): void {
     this.groups.set(requests, groupId);
   }
 
-  asked(requests: object, context: number): void {
+  requested(requests: object, context: number): void {
     const groupId = this.groups.get(requests);
     if (groupId === undefined) return;
-    let floors = this.floors.get(requests);
-    if (floors === undefined) {
-      floors = new Map();
-      this.floors.set(requests, floors);
+    let minIndexes = this.minIndexes.get(requests);
+    if (minIndexes === undefined) {
+      minIndexes = new Map();
+      this.minIndexes.set(requests, minIndexes);
     }
-    floors.set(context, this.committedTo(groupId));
+    minIndexes.set(context, this.committedTo(groupId));
   }
 
-  /** Its index is that of the state. */
-  repliedAtOnce({ appliedPosition: { index }, descriptor: { groupId } }: NodeSlot): void {
-    const floor = this.committedTo(groupId);
-    if (index < floor)
-      this.tell.fail(`group ${groupId}: a read at ${index} was asked when ${floor} was committed`);
+  /** Checks a read that was served immediately, at the replica's applied index. */
+  servedImmediately({ appliedPosition: { index }, descriptor: { groupId } }: NodeSlot): void {
+    const minIndex = this.committedTo(groupId);
+    if (index < minIndex)
+      this.reporter.fail(
+        `group ${groupId}: a read at ${index} was requested when ${minIndex} was already committed`,
+      );
   }
 
-  known(requests: object, context: number, index: number): void {
-    const floor = this.floors.get(requests)?.get(context);
-    this.floors.get(requests)?.delete(context);
-    if (floor !== undefined && index < floor)
-      this.tell.fail(
-        `group ${this.groups.get(requests)}: a read at ${index} was asked when ${floor} was committed`,
+  indexKnown(requests: object, context: number, index: number): void {
+    const minIndex = this.minIndexes.get(requests)?.get(context);
+    this.minIndexes.get(requests)?.delete(context);
+    if (minIndex !== undefined && index < minIndex)
+      this.reporter.fail(
+        `group ${this.groups.get(requests)}: a read at ${index} was requested when ${minIndex} was already committed`,
       );
   }
 }

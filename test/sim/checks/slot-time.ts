@@ -1,38 +1,45 @@
 /**
- * Slot time keeps to true time: whoever leads and whoever was away, an entry is stamped with what the wall clocks allow, or a
- * moment less. All wall clocks are off by so much at most, and slot time is drawn towards them or steps to one of them.
+ * Checks that slot time stays close to true time. Every wall clock has a bounded error, and slot time slews
+ * or steps toward the wall clocks. An entry's timestamp must therefore be within that error, plus an
+ * allowance for lag, whichever replica leads.
  */
 import type { NodeSlot } from '../../../src/node/node-slot.js';
 import { decodeEntry } from '../../../src/slot/model/log-entry.js';
 import { raftState } from './peek.js';
-import type { Tell } from './tell.js';
+import type { Reporter } from './reporter.js';
 
-/** Wall clocks as they should be, and how far those of the machines may be from it. */
+/** The true time, and limits on how far the machines' clocks may deviate from it. */
 export interface TrueTime {
   nowMs(): number;
   readonly offMsMax: number;
-  /** How much a monotonic clock may have gained or lost so far: who was told nothing since goes by it alone. */
+  /**
+   * Maximum drift of a monotonic clock so far. A replica that receives no messages relies on that clock
+   * alone.
+   */
   driftMs(): number;
-  /** How old a message may be that tells what time it is. */
+  /** Maximum age of a message that carries a timestamp. */
   readonly messageMsMax: number;
-  /** For how long machines have slept so far without counting it, all together: a leader that does may be as late, and so are those who follow it. */
-  sleptMs(): number;
+  /**
+   * Total time for which machines were suspended without their monotonic clocks advancing. A leader and its
+   * followers may lag by that much.
+   */
+  suspendedMs(): number;
 }
 
-/** What a member may lag behind that was away, beside the age of what it was told. */
+/** Allowed lag of a member that was down, in addition to the age of the messages that it received. */
 const LATE_MS_MAX = 2000;
 
 export class SlotTime {
-  /** The newest entry of each replica that was looked at. */
+  /** The last index that was checked on each replica. */
   private readonly seen = new WeakMap<NodeSlot, number>();
 
   constructor(
-    private readonly tell: Tell,
+    private readonly reporter: Reporter,
     private readonly trueTime: TrueTime,
   ) {}
 
-  /** An entry is in its leader's log right after it was stamped. */
-  look(slot: NodeSlot): void {
+  /** Checks a leader's newest entry, which was timestamped in the event that just ran. */
+  observe(slot: NodeSlot): void {
     const { log, term } = raftState(slot);
     const { lastIndex } = log;
     if (lastIndex === this.seen.get(slot)) return;
@@ -42,9 +49,9 @@ export class SlotTime {
     const { trueTime } = this;
     const aheadMs = decodeEntry(entry.data).timeMs - trueTime.nowMs();
     const offMsMax = trueTime.offMsMax + trueTime.driftMs();
-    const lateMsMax = LATE_MS_MAX + trueTime.messageMsMax + trueTime.sleptMs();
+    const lateMsMax = LATE_MS_MAX + trueTime.messageMsMax + trueTime.suspendedMs();
     if (aheadMs <= offMsMax && -aheadMs <= offMsMax + lateMsMax) return;
     const { groupId } = slot.descriptor;
-    this.tell.fail(`group ${groupId}: entry ${lastIndex} is stamped ${aheadMs.toFixed(0)} ms off`);
+    this.reporter.fail(`group ${groupId}: entry ${lastIndex} is stamped ${aheadMs.toFixed(0)} ms off`);
   }
 }

@@ -1,113 +1,121 @@
-/** What befalls a large cluster, in the order in which it makes sense. Each ends when the cluster has come to rest again. */
+/**
+ * The events that the large-cluster simulation measures, in the order in which they should run. Each ends
+ * when the cluster is idle again.
+ */
 import assert from 'node:assert/strict';
 import { seededRandom } from '../../../src/runtime/random.js';
-import type { Fate } from '../history.js';
-import { type Next, SimClient } from '../sim-clients.js';
+import type { Outcome } from '../history.js';
+import { type NextAction, SimClient } from '../sim-client.js';
 import type { SimMachine } from '../sim-machine.js';
-import type { LargeWorld } from './large-world.js';
+import type { LargeCluster } from './large-cluster.js';
 
 export interface LargeEvent {
-  /** What it does to this world, in words. Resolves when it is over. */
-  run(world: LargeWorld): Promise<string>;
+  /** Runs the event, and resolves with its description. */
+  run(sim: LargeCluster): Promise<string>;
 }
 
-const REST_MS = 30_000;
+const IDLE_MS = 30_000;
 const RESIGN_MS = 2000;
 const RESTARTS = 10;
-/** Of the nodes that there are, so many are added. */
+/** Number of nodes to add, as a fraction of the existing nodes. */
 const ADDED_SHARE = 0.2;
-/** Of the slots that there are, a new table gets so many. */
+/** Number of slots of the new table, as a fraction of the existing slots. */
 const SPLIT_SHARE = 0.1;
 const CLIENTS = 10;
 const THINK_US_MAX = 1_000_000;
 
 export const EVENTS: Readonly<Record<string, LargeEvent>> = {
   start: {
-    async run(world) {
-      world.placement.start();
-      for (const machine of world.machines) machine.boot();
-      await world.settle();
-      return `${world.machines.length} empty nodes start`;
+    async run(sim) {
+      sim.placement.start();
+      for (const machine of sim.machines) machine.boot();
+      await sim.settle();
+      return `${sim.machines.length} empty nodes start`;
     },
   },
   rest: {
-    async run(world) {
-      await world.pass(REST_MS);
-      return 'nothing happens';
+    async run(sim) {
+      await sim.advance(IDLE_MS);
+      return 'idle';
     },
   },
   rack: {
-    async run(world) {
-      const lost = rackOne(world);
-      for (const machine of lost) world.end(machine, 'drop');
-      await world.settle();
-      return `a rack of ${lost.length} nodes loses its power`;
+    async run(sim) {
+      const lost = rackOne(sim);
+      for (const machine of lost) sim.end(machine, 'drop');
+      await sim.settle();
+      return `a rack of ${lost.length} nodes loses power`;
     },
   },
   back: {
-    async run(world) {
-      const lost = world.machines.filter(({ life }) => life === undefined);
+    async run(sim) {
+      const lost = sim.machines.filter(({ proc }) => proc === undefined);
       for (const machine of lost) machine.boot();
-      await world.settle();
+      await sim.settle();
       return `${lost.length} nodes are back`;
     },
   },
   rolling: {
-    async run(world) {
-      const some = world.machines.slice(0, RESTARTS);
-      for (const machine of some) await restart(world, machine);
-      await world.settle();
+    async run(sim) {
+      const some = sim.machines.slice(0, RESTARTS);
+      for (const machine of some) await restart(sim, machine);
+      await sim.settle();
       return `${some.length} nodes restart, one after the other`;
     },
   },
   grow: {
-    async run(world) {
-      const count = Math.ceil(world.machines.length * ADDED_SHARE);
-      const added = Array.from({ length: count }, () => world.addMachine());
+    async run(sim) {
+      const count = Math.ceil(sim.machines.length * ADDED_SHARE);
+      const added = Array.from({ length: count }, () => sim.addMachine());
       for (const machine of added) machine.boot();
-      await world.wait('new nodes', () => added.every(({ node }) => node?.placementUp === true));
-      const before = world.newcomers;
-      const { moves } = await world.reply(world.manager.operations.rebalance(false));
-      await world.settle();
-      assert.equal(world.newcomers - before, moves.length, 'other copies have moved than were planned');
-      return `${count} nodes are added, ${moves.length.toLocaleString('en')} copies move there`;
+      await sim.wait('new nodes', () => added.every(({ node }) => node?.placementUp === true));
+      const before = sim.membersAdded;
+      const { moves } = await sim.reply(sim.manager.operations.rebalance(false));
+      await sim.settle();
+      assert.equal(
+        sim.membersAdded - before,
+        moves.length,
+        'the number of moved replicas differs from the plan',
+      );
+      return `${count} nodes are added, ${moves.length.toLocaleString('en')} replicas move to them`;
     },
   },
-  split: { run: (world) => splitNewTable(world, 'growing', Math.ceil(world.topologySlots * SPLIT_SHARE)) },
+  split: { run: (sim) => splitNewTable(sim, 'growing', Math.ceil(sim.topologySlots * SPLIT_SHARE)) },
 };
 
-export async function splitNewTable(world: LargeWorld, name: string, slots: number): Promise<string> {
-  const { manager } = world;
-  await world.reply(manager.createTable({ name, slots: 1, replicas: 3, mode: 'quorum' }));
-  await world.wait('the new table', () => world.isLed && world.isKnown);
-  const clients = load(world, name);
-  await world.reply(manager.operations.setSlots(name, slots));
-  await world.wait('the slots', () => !world.isChanging);
+export async function splitNewTable(sim: LargeCluster, name: string, slots: number): Promise<string> {
+  const { manager } = sim;
+  await sim.reply(manager.createTable({ name, slots: 1, replicas: 3, mode: 'quorum' }));
+  await sim.wait('the new table', () => sim.allHaveLeaders && sim.isTopologyCurrent);
+  const clients = load(sim, name);
+  await sim.reply(manager.operations.setSlots(name, slots));
+  await sim.wait('the slots', () => !sim.isChanging);
   for (const client of clients) client.stop();
-  await world.settle();
+  await sim.settle();
   return `a table is split from 1 slot to ${slots.toLocaleString('en')} under load`;
 }
 
-function rackOne(world: LargeWorld): readonly SimMachine[] {
-  return world.machines.filter((machine) => world.rackOf(machine) === 1);
+function rackOne(sim: LargeCluster): readonly SimMachine[] {
+  return sim.machines.filter((machine) => sim.rackOf(machine) === 1);
 }
 
-/** As an operator does it: the next one when this one is ready again. */
-async function restart(world: LargeWorld, machine: SimMachine): Promise<void> {
+/** Restarts a node gracefully and waits until it is ready, as in a rolling restart. */
+async function restart(sim: LargeCluster, machine: SimMachine): Promise<void> {
   const { node } = machine;
-  await world.reply(node!.transferLeaderships(RESIGN_MS).then(() => node!.close()));
-  world.end(machine, 'kill');
+  await sim.reply(node!.transferLeaderships(RESIGN_MS).then(() => node!.close()));
+  sim.end(machine, 'kill');
   machine.boot();
-  await world.wait('a restarted node', () => machine.node?.readiness.waitReason() === '' && world.isLed);
+  await sim.wait('a restarted node', () => machine.node?.readiness.waitReason() === '' && sim.allHaveLeaders);
 }
 
-function load(world: LargeWorld, table: string): readonly SimClient[] {
+function load(sim: LargeCluster, table: string): readonly SimClient[] {
   const clients = Array.from({ length: CLIENTS }, (_, at) => {
     const rng = seededRandom(at, 0x10ad);
-    const settle = (fate: Fate): void => assert.equal(fate, 'done', 'a write failed while slots were split');
-    const next = (): Next => ({ argv: ['SET', `key${rng.below(100_000)}`, 'value'], settle });
+    const settle = (outcome: Outcome): void =>
+      assert.equal(outcome, 'done', 'a write failed while slots were split');
+    const next = (): NextAction => ({ argv: ['SET', `key${rng.below(100_000)}`, 'value'], settle });
     const settings = { pipeline: 2, thinkUsMax: THINK_US_MAX, table };
-    return new SimClient(at + 1, 1 + (at % world.machines.length), world, rng, settings, next);
+    return new SimClient(at + 1, 1 + (at % sim.machines.length), sim, rng, settings, next);
   });
   for (const client of clients) client.start();
   return clients;

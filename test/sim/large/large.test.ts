@@ -1,51 +1,59 @@
 /**
- * Events of the large simulation, small, each in two sizes and compared function by function.
+ * Scalability tests: runs events of the large-cluster simulation at two small sizes, and compares the step
+ * counts of each function.
  *
- * With twice the nodes and eight times the slots a node has four times as many: it may send four times as much then, and no function may take steps by the
- * square of slots or nodes. And changes of the topology may cost a node no more where there are thousands of other slots.
+ * With twice the nodes and eight times the slots, each node has four times as many slots and may send four
+ * times as many messages. No function may be quadratic in slots or nodes. The cost of a topology change on a
+ * node must not depend on the number of unrelated slots.
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { type MoveNode, planMoves } from '../../../src/pm/operations/move-plan.js';
-import type { Steps } from '../../growth/steps.js';
+import type { Steps } from '../../complexity/steps.js';
 import { EVENTS, type LargeEvent, splitNewTable } from './events.js';
-import type { LargeShape } from './large-world.js';
+import type { LargeShape } from './large-cluster.js';
 import { largeCounter, type Measured, measure } from './measure.js';
 
 const SMALL: LargeShape = { nodes: 4, slots: 16 };
 const LARGE: LargeShape = { nodes: 8, slots: 128 };
-/** How many times as many of them a node has. */
-const SLOTS_A_NODE = 4;
-/** Where a few messages more or less are no news. */
+/** Factor by which the number of slots per node grows. */
+const SLOTS_PER_NODE_FACTOR = 4;
+/** Tolerance for small variations in the number of messages. */
 const SLACK = 1.5;
-/** Each node and the manager know all slots, of which there are eight times as many; their square is 64, slots times nodes 16. */
-const STEEPER = 12;
-/** So many steps of a node, or of the manager, are as good as none. */
+/**
+ * Each node and PM know all slots, so linear growth is a factor of 8. Slots times nodes would be 16, and
+ * quadratic growth 64.
+ */
+const GROWTH_FACTOR_MAX = 12;
+/** Step counts below this are negligible. */
 const STEPS_MIN = 5000;
 
 const SLOTS_ELSEWHERE = 2000;
-/** Of a table that is split: that takes about as many changes of the topology. */
+/** Final slot count of the table that is split. The splits take about as many topology changes. */
 const SPLIT_SLOTS = 12;
 
-/** The manager looks at all slots once a second, also by functions that it shares with nodes. These folders are the nodes' own. */
+/**
+ * Directories that only nodes use. PM scans all slots once per second, partly with functions that it shares
+ * with nodes.
+ */
 const NODES_CODE = /^(node|slot|raft|rpc|storage)\//;
 
 const counter = largeCounter();
 before(() => counter.start());
 after(() => counter.stop());
 
-test('what a node and the manager do grows with their slots, not with the square', async () => {
+test('the work of nodes and PM grows linearly with the number of slots', async () => {
   const events = [EVENTS['rack']!];
   const few = await measured(SMALL, events);
   const many = await measured(LARGE, events);
   for (const [at, one] of few.entries()) compare(one, many[at]!);
 });
 
-test('slots that stay as they are add nothing to what a change of the topology costs a node', async () => {
+test('unrelated slots do not increase the cost of a topology change on a node', async () => {
   const shape = { nodes: 3, slots: 3 };
-  const split = (name: string): LargeEvent => ({ run: (world) => splitNewTable(world, name, SPLIT_SLOTS) });
+  const split = (name: string): LargeEvent => ({ run: (sim) => splitNewTable(sim, name, SPLIT_SLOTS) });
   const more: LargeEvent = {
-    run: (world) => world.addSlotsElsewhere(SLOTS_ELSEWHERE).then(() => 'more slots'),
+    run: (sim) => sim.addSlotsElsewhere(SLOTS_ELSEWHERE).then(() => 'more slots'),
   };
   const [, few, , many] = (await measured(shape, [split('first'), more, split('second')])) as [
     Measured,
@@ -58,8 +66,9 @@ test('slots that stay as they are add nothing to what a change of the topology c
     ['the manager sends', few.manager.bytes, many.manager.bytes],
     ['the manager saves', few.manager.savedBytes, many.manager.savedBytes],
   ] as const)
-    assert.ok(other <= one * SLACK, `${what} ${one} bytes, and ${other} beside more slots`);
-  // The first table's slots are still there, so a node has twice as many of its own. One look at all slots is no fault.
+    assert.ok(other <= one * SLACK, `${what} ${one} bytes, but ${other} with more slots`);
+  // The first table's slots still exist, so each node has twice as many. A single pass over all slots is
+  // acceptable.
   const known = stepsOf(few, shape);
   const steep = [...stepsOf(many, shape)].filter(
     ([name, steps]) => NODES_CODE.test(name) && steps > 3 * (known.get(name) ?? 0) + 3 * SLOTS_ELSEWHERE,
@@ -67,7 +76,7 @@ test('slots that stay as they are add nothing to what a change of the topology c
   assert.deepEqual(steep, []);
 });
 
-test('to plan a rebalance takes steps by the copies that move, not by their square', () => {
+test('planning a rebalance is linear in the number of moved replicas', () => {
   const planned = (slots: number): number => {
     const nodes = Array.from({ length: 6 }, (_, at): MoveNode => {
       return { nodeId: at + 1, role: 'accepting', host: `host-${at}`, zone: `zone-${at % 3}` };
@@ -82,7 +91,7 @@ test('to plan a rebalance takes steps by the copies that move, not by their squa
     return [...counter.take().values()].reduce((sum, steps) => sum + steps, 0);
   };
   const [few, many] = [planned(250), planned(2000)];
-  assert.ok(many <= few * STEEPER, `${few} steps, then ${many}`);
+  assert.ok(many <= few * GROWTH_FACTOR_MAX, `${few} steps, then ${many}`);
 });
 
 async function measured(shape: LargeShape, events: readonly LargeEvent[]): Promise<readonly Measured[]> {
@@ -94,16 +103,16 @@ async function measured(shape: LargeShape, events: readonly LargeEvent[]): Promi
 function compare(few: Measured, many: Measured): void {
   const messages = ({ node, heartbeats }: Measured): number => node.messages - heartbeats;
   const message = `${many.what}: a node sends ${messages(few)} messages, and ${messages(many)} with more slots`;
-  assert.ok(messages(many) <= messages(few) * SLOTS_A_NODE * SLACK, message);
+  assert.ok(messages(many) <= messages(few) * SLOTS_PER_NODE_FACTOR * SLACK, message);
   const known = stepsOf(few, SMALL);
   const steep = [...stepsOf(many, LARGE)]
     .map(([name, steps]) => ({ name, steps, factor: steps / Math.max(known.get(name) ?? 0, STEPS_MIN) }))
-    .filter(({ factor }) => factor > STEEPER)
+    .filter(({ factor }) => factor > GROWTH_FACTOR_MAX)
     .map(({ name, steps }) => `${many.what}: ${name} takes ${known.get(name) ?? 0} steps, then ${steps}`);
   assert.deepEqual(steep, []);
 }
 
-/** Of one node, or of the manager. */
+/** Returns the steps per node, or PM's steps for PM's functions. */
 function stepsOf({ functions }: Measured, { nodes }: LargeShape): Steps {
   return new Map(functions.map(([name, steps]) => [name, name.startsWith('pm/') ? steps : steps / nodes]));
 }

@@ -1,12 +1,14 @@
 /**
- * `npm run sim:large -- [--nodes 100] [--slots 10000] [--only start,rack] [--functions 20] [--processor]`: what events cost each node and the manager of a
- * large cluster, counted (docs/internals/simulator.md).
+ * Entry point of `npm run sim:large -- [--nodes 100] [--slots 10000] [--only start,rack] [--functions 20]
+ * [--processor]`. Prints the cost of each event for a node and for PM in a large cluster
+ * (docs/internals/simulator.md).
  *
- * With `--functions` also which functions of the program took the most steps; with `--processor` instead of all that the processor time at rest.
+ * `--functions` also lists the functions with the most steps. `--processor` measures the idle CPU usage
+ * instead.
  */
 import { parseArgs } from 'node:util';
 import { EVENTS } from './events.js';
-import { type Cost, largeCounter, type Measured, measure, measureRest } from './measure.js';
+import { type Cost, largeCounter, type Measured, measure, measureIdleCpu } from './measure.js';
 
 const { values } = parseArgs({
   options: {
@@ -19,10 +21,10 @@ const { values } = parseArgs({
   },
 });
 
-function number(name: 'nodes' | 'slots' | 'functions', least: number, most: number): number {
+function number(name: 'nodes' | 'slots' | 'functions', min: number, max: number): number {
   const value = Number(values[name]);
-  if (!Number.isInteger(value) || value < least || value > most)
-    throw new Error(`--${name}: ${JSON.stringify(values[name])} is not valid, expected ${least} to ${most}`);
+  if (!Number.isInteger(value) || value < min || value > max)
+    throw new Error(`--${name}: ${JSON.stringify(values[name])} is not valid, expected ${min} to ${max}`);
   return value;
 }
 
@@ -48,14 +50,12 @@ async function main(): Promise<void> {
   const unknown = names.find((name) => !(name in EVENTS));
   if (unknown !== undefined)
     throw new Error(
-      `--only: there is no event ${JSON.stringify(unknown)}, but ${Object.keys(EVENTS).join(', ')}`,
+      `--only: unknown event ${JSON.stringify(unknown)}, expected one of ${Object.keys(EVENTS).join(', ')}`,
     );
   if (values.processor) {
-    const { manager, nodes } = await measureRest(shape);
+    const { manager, nodes } = await measureIdleCpu(shape);
     const each = (100 * nodes) / shape.nodes;
-    console.log(
-      `at rest the manager takes ${(100 * manager).toFixed(1)}% of a core, a node ${each.toFixed(2)}%`,
-    );
+    console.log(`idle CPU usage: PM ${(100 * manager).toFixed(1)}% of a core, each node ${each.toFixed(2)}%`);
     return;
   }
   const heads = [
@@ -65,11 +65,11 @@ async function main(): Promise<void> {
     ...COLUMNS.map((one) => `manager: ${one}`),
   ];
   console.log(`| ${heads.join(' | ')} |\n|${heads.map((_, at) => (at === 0 ? '---|' : '--:|')).join('')}`);
-  const say = values.log ? (line: string) => console.error(line) : undefined;
+  const logLine = values.log ? (line: string) => console.error(line) : undefined;
   const events = names.map((name) => EVENTS[name]!);
   const counter = largeCounter();
   counter.start();
-  for await (const measured of measure({ ...shape, events, say }, counter)) {
+  for await (const measured of measure({ ...shape, events, logLine }, counter)) {
     console.log(row(measured));
     for (const [name, steps] of measured.functions.slice(0, functions))
       console.log(`    ${Math.round(steps).toLocaleString('en').padStart(15)} ${name}`);
@@ -77,7 +77,7 @@ async function main(): Promise<void> {
   counter.stop();
   const { userCPUTime, systemCPUTime, maxRSS } = process.resourceUsage();
   const seconds = Math.round((userCPUTime + systemCPUTime) / 1e6);
-  console.log(`\n${seconds} s of processor time, ${Math.round(maxRSS / 1000)} MB of memory`);
+  console.log(`\n${seconds} s of CPU time, ${Math.round(maxRSS / 1000)} MB of memory`);
 }
 
 await main().catch((reason: Error) => {

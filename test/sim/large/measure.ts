@@ -1,63 +1,69 @@
-/** Lets events befall a large cluster, and counts what each costs a node and the manager. */
-import { StepCounter } from '../../growth/steps.js';
+/** Runs events on a large simulated cluster, and measures their cost for the nodes and for PM. */
+import { StepCounter } from '../../complexity/steps.js';
 import type { Owner } from '../scheduler.js';
 import { EVENTS, type LargeEvent } from './events.js';
-import { type LargeShape, LargeWorld } from './large-world.js';
+import { LargeCluster, type LargeShape } from './large-cluster.js';
 
-/** Of each node, on the average, or of the manager. */
+/** The average cost per node, or the cost for PM. */
 export interface Cost {
   readonly messages: number;
   readonly bytes: number;
   /** Written to files. */
   readonly savedBytes: number;
-  /** The manager's are those of `src/pm/`; the rest is the nodes'. */
+  /** Steps in `src/pm/` are attributed to PM, and all others to the nodes. */
   readonly steps: number;
 }
 
 export interface Measured {
   readonly what: string;
-  /** Of virtual time. */
+  /** Duration in virtual time. */
   readonly seconds: number;
   readonly node: Cost;
   readonly manager: Cost;
-  /** Messages of a node that only say that it lives. */
+  /** Number of heartbeats per node. */
   readonly heartbeats: number;
-  /** Steps by function, the most first. */
+  /** Steps by function, in descending order. */
   readonly functions: readonly (readonly [name: string, steps: number])[];
 }
 
 export interface MeasureOptions extends LargeShape {
-  /** A start comes before them in any case. */
+  /** The `start` event always runs first. */
   readonly events: readonly LargeEvent[];
-  readonly say?: ((line: string) => void) | undefined;
+  readonly logLine?: ((line: string) => void) | undefined;
 }
 
-/** What V8 counts: to weigh each copy, too, would take longer than the events. */
+/**
+ * Returns a counter that uses only V8's block counts. Also counting copied elements would take longer than
+ * the events.
+ */
 export function largeCounter(): StepCounter {
   return new StepCounter(undefined, false);
 }
 
-/** `counter` has been started: once for all that is compared, for V8 counts less of what it has optimized before. */
+/**
+ * Runs the events and yields their costs. Start `counter` once for all runs that are compared, because V8
+ * undercounts code that it optimized earlier.
+ */
 export async function* measure(options: MeasureOptions, counter: StepCounter): AsyncGenerator<Measured> {
-  const world = new LargeWorld(options, options.say);
+  const sim = new LargeCluster(options, options.logLine);
   try {
     for (const event of new Set([EVENTS['start']!, ...options.events])) {
-      world.traffic.take();
+      sim.traffic.take();
       counter.take();
-      const { nowMs } = world.scheduler;
-      const what = await event.run(world);
-      const seconds = (world.scheduler.nowMs - nowMs) / 1000;
-      yield { what, seconds, ...costsOf(world, counter) };
+      const { nowMs } = sim.scheduler;
+      const what = await event.run(sim);
+      const seconds = (sim.scheduler.nowMs - nowMs) / 1000;
+      yield { what, seconds, ...costsOf(sim, counter) };
     }
   } finally {
-    world.stop();
+    sim.stop();
   }
 }
 
-function costsOf(world: LargeWorld, counter: StepCounter): Omit<Measured, 'what' | 'seconds'> {
+function costsOf(sim: LargeCluster, counter: StepCounter): Omit<Measured, 'what' | 'seconds'> {
   const functions = [...counter.take()].sort(([, one], [, other]) => other - one);
-  const { nodes, manager, heartbeats } = world.traffic.take();
-  const count = world.machines.length;
+  const { nodes, manager, heartbeats } = sim.traffic.take();
+  const count = sim.machines.length;
   const stepsOf = (isCounted: (name: string) => boolean): number =>
     functions.reduce((sum, [name, steps]) => (isCounted(name) ? sum + steps : sum), 0);
   const average = (key: 'messages' | 'bytes' | 'savedBytes'): number =>
@@ -76,26 +82,26 @@ function costsOf(world: LargeWorld, counter: StepCounter): Omit<Measured, 'what'
   };
 }
 
-/** Shares of a core that the manager and all nodes together take while nothing happens, of real processor time for virtual time. */
-export async function measureRest(
+/** Measures the idle CPU usage of PM and of all nodes together, as real CPU time per unit of virtual time. */
+export async function measureIdleCpu(
   shape: LargeShape,
   ms = 30_000,
 ): Promise<{ readonly manager: number; readonly nodes: number }> {
-  const world = new LargeWorld(shape);
-  await EVENTS['start']!.run(world);
+  const sim = new LargeCluster(shape);
+  await EVENTS['start']!.run(sim);
   const usedUs = { manager: 0, nodes: 0 };
-  let beforeUs = processorUs();
-  world.scheduler.afterEvent = (owner: Owner | undefined) => {
-    const nowUs = processorUs();
-    usedUs[world.isManagers(owner) ? 'manager' : 'nodes'] += nowUs - beforeUs;
+  let beforeUs = cpuUs();
+  sim.scheduler.afterEvent = (owner: Owner | undefined) => {
+    const nowUs = cpuUs();
+    usedUs[sim.isManagers(owner) ? 'manager' : 'nodes'] += nowUs - beforeUs;
     beforeUs = nowUs;
   };
-  await world.pass(ms);
-  world.stop();
+  await sim.advance(ms);
+  sim.stop();
   return { manager: usedUs.manager / 1000 / ms, nodes: usedUs.nodes / 1000 / ms };
 }
 
-function processorUs(): number {
+function cpuUs(): number {
   const { user, system } = process.cpuUsage();
   return user + system;
 }

@@ -1,8 +1,8 @@
-/** What nodes and the manager send and save, counted where it leaves them. */
+/** Counts the messages and bytes that nodes and PM send and write to disk. */
 import type { NodeId, StreamKind } from '../../../src/rpc/transport/transport.js';
 import type { AppendFile, Files } from '../../../src/storage/files.js';
 
-/** Of one node, or of the manager. */
+/** Totals for one node, or for PM. */
 export interface Amounts {
   messages: number;
   bytes: number;
@@ -10,30 +10,36 @@ export interface Amounts {
   savedBytes: number;
 }
 
-/** The first byte of a heartbeat (src/rpc/codec/heartbeat-codec.ts). To call its decoder here would count as steps of the node. */
+/**
+ * The first byte of a heartbeat (src/rpc/codec/heartbeat-codec.ts). Calling the decoder here would count as
+ * steps of the node.
+ */
 const HEARTBEAT = 0;
-/** The first byte of the messages that compare clocks (src/rpc/codec/clock-codec.ts). Like heartbeats, they don't depend on slots. */
+/**
+ * The first byte of the messages that compare clocks (src/rpc/codec/clock-codec.ts). Like heartbeats, they
+ * don't depend on slots.
+ */
 const CLOCK = 0x50;
 
-const nothing = (): Amounts => ({ messages: 0, bytes: 0, savedBytes: 0 });
+const zeroAmounts = (): Amounts => ({ messages: 0, bytes: 0, savedBytes: 0 });
 
 export class Traffic {
   nodes = new Map<NodeId, Amounts>();
-  manager = nothing();
-  /** Of the nodes' messages, those that only say that a node lives. */
+  manager = zeroAmounts();
+  /** Number of node messages that are heartbeats or clock messages. */
   heartbeats = 0;
 
-  /** All that was counted since the last time. */
+  /** Returns the counts and resets them. */
   take(): Pick<Traffic, 'nodes' | 'manager' | 'heartbeats'> {
     const { nodes, manager, heartbeats } = this;
     this.nodes = new Map();
-    this.manager = nothing();
+    this.manager = zeroAmounts();
     this.heartbeats = 0;
     return { nodes, manager, heartbeats };
   }
 
-  sent(from: NodeId, _to: NodeId, lane: StreamKind, message: Buffer): void {
-    if (lane === 'control' && (message[0] === HEARTBEAT || message[0] === CLOCK)) this.heartbeats++;
+  sent(from: NodeId, _to: NodeId, stream: StreamKind, message: Buffer): void {
+    if (stream === 'control' && (message[0] === HEARTBEAT || message[0] === CLOCK)) this.heartbeats++;
     add(this.of(from), message.length);
   }
 
@@ -48,7 +54,7 @@ export class Traffic {
   private of(nodeId: NodeId): Amounts {
     let amounts = this.nodes.get(nodeId);
     if (amounts === undefined) {
-      amounts = nothing();
+      amounts = zeroAmounts();
       this.nodes.set(nodeId, amounts);
     }
     return amounts;
@@ -60,7 +66,7 @@ function add(amounts: Amounts, bytes: number): void {
   amounts.bytes += bytes;
 }
 
-/** Files that tell how much is written to them. */
+/** A `Files` wrapper that reports the number of bytes written. */
 export class CountedFiles implements Files {
   constructor(
     private readonly files: Files,

@@ -1,0 +1,132 @@
+/**
+ * Tests the dashboard in a browser against a small cluster: the first screen, safe display of arbitrary keys,
+ * and confirmation of changes.
+ */
+import assert from 'node:assert/strict';
+import { createServer } from 'node:http';
+import { after, before, test } from 'node:test';
+import type { Browser } from 'playwright-core';
+import { packageVersion } from '../../src/rpc/grpc/package-root.js';
+import { portOf } from '../../testkit/ports.js';
+import { TalusCluster } from '../../testkit/talus-cluster.js';
+import { missingBrowser, openDashboard, PHONE, startBrowser } from './browser.js';
+import { BYTES_KEY, DISPLAYED, SCRIPT_KEY, writeUnsafeKeys } from './unsafe-keys.js';
+
+const PHONE_WIDTH = PHONE.viewport!.width;
+const skip = missingBrowser() ?? false;
+const pageErrors: string[] = [];
+let cluster: TalusCluster;
+let browser: Browser;
+let url = '';
+
+before(async () => {
+  if (skip !== false) return;
+  cluster = await TalusCluster.start({ args: ['--slots', '4'] });
+  browser = await startBrowser();
+  url = /board +(\S+)/.exec(cluster.output)?.[1] ?? '';
+});
+
+after(async () => {
+  await browser?.close();
+  await cluster?.stop();
+});
+
+test('the first screen shows a healthy cluster and the current commands', { skip }, async () => {
+  const page = await openDashboard(browser, url, pageErrors);
+  await page.getByRole('heading', { name: 'Cluster is healthy' }).waitFor();
+  await page.getByText('3 nodes, 4 slots').waitFor();
+  await page.getByText(`version ${packageVersion()}`).first().waitFor();
+  const client = await cluster.connect();
+  const loadTimer = setInterval(() => void client.call('SET', 'greeting', 'hello'), 20);
+  await page.getByRole('region', { name: 'Current activity' }).getByText('SET').waitFor();
+  clearInterval(loadTimer);
+  client.close();
+  await page.close();
+});
+
+test('no value or button is clipped on a phone', { skip }, async () => {
+  for (const view of ['overview', 'slots', 'commands', 'operations']) {
+    const page = await openDashboard(browser, `${url}#${view}`, pageErrors, PHONE);
+    await page.locator('tbody tr').first().waitFor();
+    const parts = page.locator('td, th, button');
+    const clipped = await parts.evaluateAll(
+      (all, width) =>
+        all
+          .filter((element) => element.getBoundingClientRect().right > width)
+          .map((element) => element.textContent),
+      PHONE_WIDTH,
+    );
+    assert.deepEqual(clipped, [], view);
+    await page.close();
+  }
+});
+
+test('keys and values are displayed as text, whatever they contain', { skip }, async () => {
+  await writeUnsafeKeys(cluster.respPort(1));
+  const page = await openDashboard(browser, `${url}#data`, pageErrors);
+  await page.getByRole('button', { name: 'Show keys' }).click();
+  const value = page.getByRole('region', { name: 'Value' });
+  await page.getByRole('list', { name: 'Keys' }).getByText(SCRIPT_KEY).click();
+  await value.getByText(DISPLAYED.value).waitFor();
+  await page.getByRole('list', { name: 'Keys' }).getByText(BYTES_KEY).click();
+  await value.getByText(DISPLAYED.bytes).waitFor();
+  assert.ok((await value.innerText()).includes(DISPLAYED.lastBytes));
+  await page.getByRole('list', { name: 'Keys' }).getByText('profile').click();
+  await value.getByText('Zoë \\u{202e}gnp.exe').waitFor();
+  assert.equal(await page.title(), 'Talus Dashboard');
+  await page.close();
+});
+
+test('a button asks for confirmation and then does the same as the command line', {
+  skip,
+}, async () => {
+  const page = await openDashboard(browser, `${url}#operations`, pageErrors);
+  const tables = page.getByRole('region', { name: 'Tables' });
+  await tables.getByRole('button', { name: 'Create table…' }).click();
+  await page.getByLabel('Name').fill('orders');
+  await page.getByLabel('Slots').fill('2');
+  await page.getByText('talus table create orders --slots 2').waitFor();
+  await page.getByRole('button', { name: 'Create', exact: true }).click();
+  const row = tables.getByRole('row', { name: 'orders' });
+  await row.getByRole('button', { name: 'Drop…' }).click();
+  const drop = page.getByRole('button', { name: 'Drop orders' });
+  assert.ok(await drop.isDisabled(), 'its name has to be typed first');
+  await page.getByRole('button', { name: 'Close' }).click();
+  await row.getByRole('button', { name: 'Drop…' }).click();
+  await page.getByLabel('Type orders to confirm').fill('orders');
+  await drop.click();
+  await row.waitFor({ state: 'detached' });
+  await page.close();
+});
+
+test("another site's page can neither read from the dashboard nor make changes", { skip }, async () => {
+  const site = createServer((_request, response) => response.end('<title>elsewhere</title>')).listen(
+    0,
+    '127.0.0.1',
+  );
+  const page = await browser.newPage();
+  await page.goto(`http://127.0.0.1:${portOf(site)}/`);
+  const outcomes = await page.evaluate(async (dashboardUrl) => {
+    const outcome = (request: Promise<Response>): Promise<string> =>
+      request.then(
+        ({ type }) => type,
+        () => 'refused',
+      );
+    const body = JSON.stringify({ name: 'stolen' });
+    return [
+      await outcome(fetch(`${dashboardUrl}api/overview`)),
+      await outcome(fetch(`${dashboardUrl}api/do/CreateTable`, { method: 'POST', body })),
+      await outcome(fetch(`${dashboardUrl}api/do/CreateTable`, { method: 'POST', body, mode: 'no-cors' })),
+    ];
+  }, url);
+  // The last request is sent although the page cannot read the response, so PM itself must reject it.
+  assert.deepEqual(outcomes.slice(0, 2), ['refused', 'refused']);
+  const overview = (await (await fetch(`${url}api/overview`)).json()) as { tables: { name: string }[] };
+  assert.ok(!overview.tables.some(({ name }) => name === 'stolen'));
+  await page.close();
+  site.close();
+});
+
+test('no view caused a script error or a security policy violation', { skip }, () => {
+  assert.deepEqual(pageErrors, []);
+});

@@ -1,0 +1,45 @@
+/** Tests the memory limits that a node derives from the size of its buffer pool. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { logMemoryBytesLimit } from '../../src/node/config/config.js';
+import { heapShortfallBytes, openTablesMax, writeBufferBytes } from '../../src/node/config/memory-limits.js';
+import { run } from '../../testkit/child.js';
+
+const MIB = 1024 * 1024;
+const TABLE_MEMORY_MIB = 0.125;
+
+test('open LevelDB tables get a quarter of the pool size, within limits', () => {
+  assert.equal(openTablesMax(256 * MIB) * TABLE_MEMORY_MIB, 64);
+  assert.equal(openTablesMax(1024 * MIB) * TABLE_MEMORY_MIB, 256);
+  assert.equal(openTablesMax(16 * MIB), 64, 'LevelDB needs a minimum number of open tables');
+  assert.equal(openTablesMax(1024 * 1024 * MIB), 8192);
+});
+
+test('the memtable size follows the pool size, within limits', () => {
+  assert.equal(writeBufferBytes(16 * MIB), 16 * MIB, 'even a small pool gets the minimum memtable');
+  assert.equal(writeBufferBytes(256 * MIB), 48 * MIB);
+  assert.equal(writeBufferBytes(1024 * MIB), 48 * MIB);
+});
+
+test('the Raft entry cache gets a 64th of the pool size, within limits', () => {
+  const limitFor = (poolMib: number, logMib = 16): number =>
+    logMemoryBytesLimit({ poolBytes: poolMib * MIB, logMemoryBytesMax: logMib * MIB });
+  assert.equal(limitFor(1024), 16 * MIB);
+  assert.equal(limitFor(512), 8 * MIB);
+  assert.equal(limitFor(16), 4 * MIB);
+  assert.equal(limitFor(16, 1), 1 * MIB, 'a smaller configured limit takes precedence');
+});
+
+test('reports the shortfall if the heap is too small for the pool', () => {
+  const usual = { poolBytes: 1024 * MIB, dirtyBytesMax: 256 * MIB };
+  assert.equal(heapShortfallBytes(usual, 4144 * MIB), 0);
+  assert.equal(heapShortfallBytes(usual, 1024 * MIB), 768 * MIB);
+  assert.equal(heapShortfallBytes({ ...usual, poolBytes: 8192 * MIB }, 4144 * MIB), 4816 * MIB);
+  assert.equal(heapShortfallBytes({ poolBytes: 256 * MIB, dirtyBytesMax: 256 * MIB }, 512 * MIB), 384 * MIB);
+});
+
+test('this V8 version supports the flags that limit heap growth', async () => {
+  const { stdout } = await run(process.execPath, ['--v8-options']);
+  assert.match(stdout, /^ +--heap-growing-percent /m);
+  assert.match(stdout, /^ +--allocation-site-pretenuring /m);
+});

@@ -1,0 +1,106 @@
+/**
+ * Tests that scripts and functions behave as on a single server, although each slot runs them independently.
+ */
+import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
+import { test } from 'node:test';
+import { SELF } from './router-harness.js';
+import { SessionHarness, table } from './session-harness.js';
+
+const SCRIPT = `return(redis.call('incr',KEYS[1]))`;
+const DIGEST = createHash('sha1').update(SCRIPT).digest('hex');
+const KEYS = ['a', 'b', 'c', 'd', 'e', 'f'];
+const TABLE = table(0, 'default', 16);
+
+test('a script that was sent once can be called by its digest in any slot', async () => {
+  const client = new SessionHarness(TABLE).connect();
+  assert.match(await client.send(`EVALSHA ${DIGEST} 1 a`), /^-NOSCRIPT/);
+  assert.equal(await client.send(`SCRIPT EXISTS ${DIGEST}`), '*1|:0');
+  assert.equal(await client.send(`EVAL "${SCRIPT}" 1 a`), ':1');
+  assert.equal(await client.send(`SCRIPT EXISTS ${DIGEST} ${'0'.repeat(40)}`), '*2|:1|:0');
+  for (const key of KEYS) await client.send(`EVALSHA ${DIGEST.toUpperCase()} 1 ${key}`);
+  assert.equal(await client.send('MGET a b f'), '*3|$1|2|$1|1|$1|1');
+});
+
+test('a script that was called by its digest is available from all nodes', async () => {
+  const harness = new SessionHarness(TABLE);
+  await harness.connect().send(`EVAL "${SCRIPT}" 1 a`, `EVALSHA ${DIGEST} 1 a`);
+  // Another node with the same slots, which has never seen the script's text.
+  const otherNode = new SessionHarness(TABLE);
+  for (const [groupId, slot] of harness.slots) otherNode.slots.set(groupId, slot);
+  assert.equal(await otherNode.connect().send(`EVALSHA ${DIGEST} 1 f`), ':1');
+});
+
+test('SCRIPT LOAD and SCRIPT FLUSH apply to all slots', async () => {
+  const client = new SessionHarness(TABLE).connect();
+  assert.equal(await client.send(`SCRIPT LOAD "${SCRIPT}"`), `$40|${DIGEST}`);
+  for (const key of KEYS) assert.equal(await client.send(`EVALSHA ${DIGEST} 1 ${key}`), ':1');
+  assert.equal(await client.send('SCRIPT FLUSH'), '+OK');
+  for (const key of KEYS) assert.match(await client.send(`EVALSHA ${DIGEST} 1 ${key}`), /^-NOSCRIPT/);
+  // After a flush, EVAL makes the script available to EVALSHA again.
+  assert.equal(await client.send(`EVAL "${SCRIPT}" 1 a`, `EVALSHA ${DIGEST} 1 b`), ':2|:2');
+});
+
+test('SCRIPT LOAD is retried after a leader failure', async () => {
+  const harness = new SessionHarness(TABLE);
+  const { routing } = harness;
+  const serve = routing.onLocal;
+  routing.onLocal = (call) => {
+    routing.onLocal = serve;
+    queueMicrotask(() => {
+      call.request.done({ kind: 'unknown' });
+      routing.setLeader(SELF, 2, call.groupId);
+    });
+  };
+  const client = harness.connect();
+  assert.equal(await client.send(`SCRIPT LOAD "${SCRIPT}"`), `$40|${DIGEST}`);
+  for (const key of KEYS) assert.equal(await client.send(`EVALSHA ${DIGEST} 1 ${key}`), ':1');
+});
+
+test('scripts can run in a transaction', async () => {
+  const client = new SessionHarness(TABLE).connect();
+  await client.send(`EVAL "${SCRIPT}" 1 a`);
+  const reply = await client.send('MULTI', 'SET a 5', `EVALSHA ${DIGEST} 1 a`, 'EXEC');
+  assert.equal(reply, '+OK|+QUEUED|+QUEUED|*2|+OK|:6');
+});
+
+test('a script with the no-writes flag runs as a read', async () => {
+  const harness = new SessionHarness(TABLE);
+  const client = harness.connect();
+  for (const [head, kind] of [
+    ['#!lua flags=no-writes\\n', 'read'],
+    ['#!lua\\n', 'write'],
+  ] as const) {
+    assert.equal(await client.send(`EVAL "${head}return redis.call('get', KEYS[1])" 1 a`), '$-1');
+    assert.equal(harness.routing.local.at(-1)!.request.kind, kind);
+  }
+});
+
+const LIBRARY = `#!lua name=lib\\nredis.register_function('f',function(keys) return redis.call('incr',keys[1]) end)`;
+
+test('a library is available in all slots when FUNCTION LOAD returns', async () => {
+  const client = new SessionHarness(TABLE).connect();
+  const calls = KEYS.map((key) => `FCALL f 1 ${key}`);
+  assert.equal(
+    await client.send(`FUNCTION LOAD "${LIBRARY}"`, ...calls),
+    `$3|lib${'|:1'.repeat(KEYS.length)}`,
+  );
+  assert.match(await client.send(`FUNCTION LOAD "${LIBRARY}"`), /^-ERR Library 'lib' already exists/);
+  assert.equal(
+    await client.send('FUNCTION DELETE lib', ...calls),
+    `+OK${'|-ERR Function not found'.repeat(KEYS.length)}`,
+  );
+});
+
+test('a slot that lacks a library receives it on first use', async () => {
+  const harness = new SessionHarness(TABLE);
+  await harness.connect().send(`FUNCTION LOAD "${LIBRARY}"`);
+  const otherNode = new SessionHarness(TABLE);
+  // Only the first slot has the library, as if the node that loaded it had failed before it reached the
+  // others.
+  const first = TABLE.groups[0]!.groupId;
+  otherNode.slots.set(first, harness.slots.get(first)!);
+  const client = otherNode.connect();
+  for (const key of KEYS) assert.equal(await client.send(`FCALL f 1 ${key}`), ':1');
+  assert.equal(await client.send('FCALL nosuch 1 a'), '-ERR Function not found');
+});

@@ -1,0 +1,48 @@
+/**
+ * Tests reply batching. With many active clients, replies are sent at the end of the loop iteration. With
+ * few, they are sent immediately.
+ */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { type BatchedClient, ReplyBatcher } from '../../src/resp/reply-batcher.js';
+
+/** `replyToAll` replies to each client once, and returns how many replies were sent immediately. */
+function createHarness(clients: number): {
+  replyToAll: () => number;
+  endIteration: () => void;
+  sent: number[];
+} {
+  const deferred: (() => void)[] = [];
+  const sent: number[] = new Array(clients).fill(0);
+  const batcher = new ReplyBatcher((run) => void deferred.push(run));
+  const batchedClients = sent.map((_, id): BatchedClient => ({ round: 0, send: () => void sent[id]!++ }));
+  const all = (): number => sent.reduce((sum, one) => sum + one, 0);
+  const replyToAll = (): number => {
+    const before = all();
+    for (const client of batchedClients) batcher.send(client);
+    return all() - before;
+  };
+  const endIteration = (): void => {
+    for (const run of deferred.splice(0)) run();
+  };
+  return { replyToAll, endIteration, sent };
+}
+
+test('replies to fifty clients are batched, and each is sent once', () => {
+  const { replyToAll, endIteration, sent } = createHarness(50);
+  for (let iteration = 0; iteration < 4; iteration++) {
+    replyToAll();
+    endIteration();
+  }
+  assert.equal(replyToAll(), 0, 'no reply is sent before the end of the iteration');
+  endIteration();
+  assert.deepEqual(new Set(sent), new Set([5]));
+});
+
+test('replies to three clients are always sent immediately', () => {
+  const { replyToAll, endIteration } = createHarness(3);
+  for (let iteration = 0; iteration < 100; iteration++) {
+    assert.equal(replyToAll(), 3);
+    endIteration();
+  }
+});

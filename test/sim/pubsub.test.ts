@@ -1,0 +1,114 @@
+/**
+ * Pub/Sub in simulated clusters. Without faults, every message is delivered in order. After broken
+ * connections and node crashes, messages stay in order and delivery soon resumes.
+ */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Reply } from '../../src/resp/reply.js';
+import type { ClientConnection } from './client-connection.js';
+import { generateScenario } from './scenario.js';
+import type { SimCluster } from './sim-cluster.js';
+import { runSimulation } from './simulate.js';
+import { encodeCommand } from './workload.js';
+
+const SEEDS = 10;
+const WAIT_MS = 20_000;
+
+class Client {
+  readonly replies: Reply[] = [];
+  /** Payloads of messages. */
+  readonly received: number[] = [];
+  private readonly connection: ClientConnection;
+
+  constructor(sim: SimCluster, machine: number) {
+    const connection = sim.connect(machine, { reply: (reply) => this.take(reply), closed: () => {} });
+    assert.ok(connection !== undefined, `machine ${machine} does not accept connections`);
+    this.connection = connection;
+  }
+
+  send(...argv: readonly string[]): void {
+    this.connection.send(encodeCommand(argv));
+  }
+
+  private take(reply: Reply): void {
+    const [kindName, , payload] = reply.kind === 'array' ? reply.items.map(textOf) : [];
+    if (kindName !== 'message') this.replies.push(reply);
+    else if (payload !== 'ready?') this.received.push(Number(payload));
+  }
+}
+
+function textOf(reply: Reply): string {
+  return reply.kind === 'bulk' ? reply.bytes.toString() : '';
+}
+
+async function subscribeOn(sim: SimCluster, machine: number): Promise<Client> {
+  const client = new Client(sim, machine);
+  client.send('SUBSCRIBE', 'c');
+  await sim.wait('a subscription', WAIT_MS, () => client.replies.length === 1);
+  return client;
+}
+
+/** Returns the number of receivers of each message. */
+async function publish(
+  sim: SimCluster,
+  publisher: Client,
+  from: number,
+  count: number,
+): Promise<readonly number[]> {
+  const before = publisher.replies.length;
+  for (let number = from; number < from + count; number++) publisher.send('PUBLISH', 'c', `${number}`);
+  await sim.wait('replies to PUBLISH', WAIT_MS, () => publisher.replies.length === before + count);
+  return publisher.replies
+    .slice(before)
+    .map((reply) => (reply.kind === 'integer' ? Number(reply.value) : Number.NaN));
+}
+
+const isRising = (numbers: readonly number[]): boolean =>
+  numbers.every((number, at) => at === 0 || number > numbers[at - 1]!);
+
+test('messages are delivered in order across nodes, before and after faults', async () => {
+  for (let seed = 1; seed <= SEEDS; seed++) {
+    const settings = generateScenario(seed, 'short');
+    if (settings.machines > 1) await runSimulation({ seed, scenario: settings }, scenario);
+  }
+});
+
+async function scenario(sim: SimCluster): Promise<number> {
+  await sim.start();
+  const all = sim.machines.map(({ number }) => number);
+  const subscribers = await Promise.all(all.map((machine) => subscribeOn(sim, machine)));
+  const publisher = new Client(sim, 1);
+  // Nodes that are not connected yet do not know each other's subscribers.
+  await sim.wait('all subscribers to be known', WAIT_MS, () => {
+    publisher.send('PUBLISH', 'c', 'ready?');
+    return publisher.replies.some((reply) => reply.kind === 'integer' && Number(reply.value) === all.length);
+  });
+  const replyCount = publisher.replies.length;
+  publisher.send('PING');
+  await sim.wait('the reply to PING', WAIT_MS, () =>
+    publisher.replies.slice(replyCount).some(({ kind }) => kind === 'simple'),
+  );
+  const receiverCounts = await publish(sim, publisher, 0, 50);
+  assert.deepEqual(new Set(receiverCounts), new Set([all.length]));
+  const numbers = Array.from({ length: 50 }, (_, at) => at);
+  const isComplete = (): boolean => subscribers.every(({ received }) => received.length === numbers.length);
+  await sim.wait('every message', WAIT_MS, isComplete);
+  for (const { received } of subscribers) assert.deepEqual(received, numbers);
+  for (const machine of all.slice(1)) sim.network.reset(sim.machines[machine - 1]!.nodeId, 1);
+  await publish(sim, publisher, 100, 20);
+  const last = sim.machines.at(-1)!;
+  sim.stopMachine(last, 'kill');
+  await publish(sim, publisher, 200, 20);
+  last.boot();
+  await sim.wait('the node to be back', WAIT_MS, () => last.isUp && sim.allHaveLeaders());
+  const again = await subscribeOn(sim, last.number);
+  let number = 1000;
+  await sim.wait('all subscribers to receive messages again', WAIT_MS, () => {
+    publisher.send('PUBLISH', 'c', `${++number}`);
+    return (
+      again.received.length > 3 && subscribers.slice(0, -1).every(({ received }) => received.at(-1)! > 1000)
+    );
+  });
+  for (const { received } of subscribers) assert.ok(isRising(received), received.join());
+  return 0;
+}

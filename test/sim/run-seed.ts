@@ -1,0 +1,7 @@
+/** Runs one seed, with the kind of scenario that the options select. */
+import { simulateAutoSplit } from './auto-split-scenario.js';
+import { type RunOptions, type RunResult, simulate } from './simulate.js';
+
+export function runSeed(seed: number, options: RunOptions = {}): Promise<RunResult> {
+  return options.isGrowing ? simulateAutoSplit(seed, options) : simulate(seed, options);
+}
