@@ -55,9 +55,9 @@ const NEGLIGIBLE_STEPS_PER_ELEMENT = 20;
  * clients, and is shifted in one operation. The memory engine is only used by the simulator.
  */
 const EXEMPT = [
-  'slot/state/names-block.js',
-  'slot/blocked/line.js',
-  'resp/encoder.js replyBytes',
+  'slot/state/scan/scan-index-block.js',
+  'slot/blocked/wait-queue.js',
+  'resp/encoder.js estimateReplyBytes',
   'resp/encoder.js sumBytes',
   'storage/engine/memory-engine.js',
 ];

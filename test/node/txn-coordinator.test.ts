@@ -183,11 +183,11 @@ test('conflicting transactions queue at the coordinator, and then run as one bat
 });
 
 test('an orphan lock is released if its coordinator slot is being merged away', async () => {
-  const replica = (groupId: number, unitsHere: readonly string[], isLeaving: boolean): unknown => ({
-    ...{ isLeader: true, raft: { term: 1 }, appliedTo: { term: 1 }, descriptor: { groupId } },
+  const replica = (groupId: number, lockHolders: readonly string[], isMergingAway: boolean): unknown => ({
+    ...{ isLeader: true, raft: { term: 1 }, appliedPosition: { term: 1 }, descriptor: { groupId } },
     state: {
-      ...{ own: { isLeaving }, internal: { namesFrom: () => [], get: () => undefined } },
-      locks: { unitsHere, hasUnit: (unit: string) => unitsHere.includes(unit) },
+      ...{ own: { isMergingAway }, internal: { namesWithPrefix: () => [], get: () => undefined } },
+      locks: { lockHolders, hasLockHolder: (unit: string) => lockHolders.includes(unit) },
     },
   });
   const slots = [replica(1, ['2.1.x.1'], false), replica(2, [], true)];

@@ -22,8 +22,7 @@ class Loop {
     const log = {
       ...env.log,
       warn: (message: string) => void this.warnings.push(message),
-      error: (_message: string, fields?: object) =>
-        void this.errors.push((fields as { reason: string }).reason),
+      error: (_message: string, fields?: object) => void this.errors.push((fields as { why: string }).why),
     };
     const state = emptyState('cluster');
     const commit = async (decide: (state: State) => unknown): Promise<State> => {

@@ -146,22 +146,15 @@ async function shrinkAndPrint(seed: number, options: ShrinkOptions, seconds: num
 }
 
 async function runSeeds(options: Options): Promise<number> {
-  const {
-    first,
-    count,
-    workers,
-    twiceEvery,
-    by,
-    isCarried,
-    isGrowing,
-    form = 'long',
-    shrinkSeconds,
-  } = options;
+  const { first, count, workers, twiceEvery, form = 'long', shrinkSeconds } = options;
+  const { by, isCarried, isGrowing, changesMembers, misroutes } = options;
   const runOptions = {
     form,
     ...(by && { by }),
     ...(isCarried && { isCarried }),
     ...(isGrowing && { isGrowing }),
+    ...(changesMembers && { changesMembers }),
+    ...(misroutes && { misroutes }),
   };
   const totals = new Totals(isGrowing ? AUTO_SPLIT_MINIMUMS : coverageMinimums(form));
   const failed: number[] = [];

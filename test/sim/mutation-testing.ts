@@ -94,12 +94,12 @@ type ScenarioKind = 'carried' | 'disks' | 'members' | 'routing' | 'long';
 /** Selects the kind of scenario by the files that a mutant changes. All other mutants use the long form. */
 const SCENARIO_KINDS: readonly (readonly [paths: RegExp, kind: ScenarioKind])[] = [
   [
-    /^src\/(pm\/stores\/slot|node\/replicas\/manager-replica|commands\/metadata-step|cluster\/metadata-slot)\.ts$/,
+    /^src\/(pm\/stores\/slot|node\/replicas\/manager-replica|commands\/core\/metadata-txn|cluster\/metadata-slot)\.ts$/,
     'carried',
   ],
-  [/^src\/pm\/copies\//, 'disks'],
+  [/^src\/pm\/replicas\//, 'disks'],
   [/^src\/pm\/tables\.ts$/, 'members'],
-  [/^src\/(slot\/requests\/range-check|node\/world\/routing-topology)\.ts$/, 'routing'],
+  [/^src\/(slot\/requests\/range-check|node\/topology\/routing-topology)\.ts$/, 'routing'],
 ];
 
 export function scenarioKindFor({ edits }: Mutant): ScenarioKind {

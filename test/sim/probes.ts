@@ -66,19 +66,19 @@ function cover(path: RarePath, when = true): void {
   if (when) listener?.cover(path);
 }
 
-around(Raft.prototype, 'hasPromised', (_raft, _args, call) => {
+around(Raft.prototype, 'isVoteBlockedByLease', (_raft, _args, call) => {
   const promised = call();
   cover('vote rejected because of a promise', promised === true);
   return promised;
 });
 
-around(Progress.prototype, 'windowFull', (_progress, _args, call) => {
+around(Progress.prototype, 'isWindowFull', (_progress, _args, call) => {
   const full = call();
   cover('window full', full === true);
   return full;
 });
 
-around(Progress.prototype, 'probe', (progress: Progress, _args, call) => {
+around(Progress.prototype, 'becomeProbe', (progress: Progress, _args, call) => {
   cover('probe after loss', progress.state === 'replicate');
   return call();
 });
@@ -92,32 +92,32 @@ around(Leader.prototype, 'propose', (_leader, _args, call) => {
   return result;
 });
 
-around(Leader.prototype, 'leaseHolds', (leader: Leader, _args, call) => {
+around(Leader.prototype, 'hasValidLease', (leader: Leader, _args, call) => {
   const holds = call();
   const rejected = holds === false && leader['hasCommittedInTerm'] && !leader.transfer.leaseRevoked;
   cover('lease invalid after a pause', rejected && listener!.wasRecentlyPaused());
   return holds;
 });
 
-around(ReadRounds.prototype, 'answerLeased', (rounds: ReadRounds, _args, call) => {
+around(ReadRounds.prototype, 'releaseByLease', (rounds: ReadRounds, _args, call) => {
   const before = rounds['queued'].length;
   call();
   cover('read served by lease', rounds['queued'].length < before);
 });
 
-around(Leader.prototype, 'handOverWhenRemoved', (leader: Leader, _args, call) => {
+around(Leader.prototype, 'maybeTransferAfterRemoval', (leader: Leader, _args, call) => {
   const before = leader.transfer.inProgress;
   call();
   cover('removed leader transfers leadership', !before && leader.transfer.inProgress);
 });
 
-around(Quiescence.prototype, 'fallAsleepWhenAllDo', (quiescence: Quiescence, _args, call) => {
+around(Quiescence.prototype, 'maybeQuiesce', (quiescence: Quiescence, _args, call) => {
   const before = quiescence.quiesced;
   call();
   cover('group quiesced', !before && quiescence.quiesced);
 });
 
-around(Quiescence.prototype, 'use', (quiescence: Quiescence, _args, call) => {
+around(Quiescence.prototype, 'recordActivity', (quiescence: Quiescence, _args, call) => {
   cover('quiesced leader woken', quiescence.quiesced);
   return call();
 });
@@ -129,13 +129,13 @@ around(Raft.prototype, 'suspectLeader', (raft: Raft, [leader], call) => {
   cover('quiesced follower woken by node failure', quiesced && !raft.status.quiesced);
 });
 
-around(Raft.prototype, 'wokenBy', (_raft, _args, call) => {
+around(Raft.prototype, 'handleVoteWhileQuiesced', (_raft, _args, call) => {
   const only = call();
   cover('quiesced follower received pre-vote', only === true);
   return only;
 });
 
-around(ReadRounds.prototype, 'refuseAll', (rounds: ReadRounds, _args, call) => {
+around(ReadRounds.prototype, 'rejectAll', (rounds: ReadRounds, _args, call) => {
   cover('read index round rejected', rounds['rounds'].length > 0);
   return call();
 });
@@ -151,7 +151,7 @@ around(Slot.prototype, 'loadEntries', (_slot, _args, call) => {
   return call();
 });
 
-around(EarlyApply.prototype, 'goBackTo', (_ahead, _args, call) => {
+around(EarlyApply.prototype, 'restoreCheckpoint', (_ahead, _args, call) => {
   cover('async replica rolled back');
   return call();
 });
@@ -162,13 +162,13 @@ around(Freezer.prototype, 'freeze', (freezer: Freezer, _args, call) => {
   return ready;
 });
 
-around(EntryExecution.prototype, 'go', (_run, _args, call) => {
+around(EntryExecution.prototype, 'resume', (_run, _args, call) => {
   const needs = call();
   cover('page fault in an entry', needs !== undefined);
   return needs;
 });
 
-around(Admission.prototype, 'passedLocks', (_admission, [args], call) => {
+around(Admission.prototype, 'onLocksCleared', (_admission, [args], call) => {
   const pending = args as PendingRequest<unknown>;
   cover('read served by a follower', pending.request.allowFollowerRead);
   call();
@@ -184,7 +184,7 @@ around(Forwarder.prototype, 'send', (_forwarder, args, call) => {
   return call();
 });
 
-around(Admission.prototype, 'readNow', (admission, _args, call) => {
+around(Admission.prototype, 'tryReadNow', (admission, _args, call) => {
   const replies = call();
   // The read uses the applied index, so it is requested and served at the same moment.
   if (replies !== undefined) listener!.readServedImmediately(admission['slot'] as NodeSlot);
@@ -192,22 +192,22 @@ around(Admission.prototype, 'readNow', (admission, _args, call) => {
   return replies;
 });
 
-around(RequestTracker.prototype, 'askFor', (requests: object, [context], call) => {
+around(RequestTracker.prototype, 'startReadIndexRound', (requests: object, [context], call) => {
   listener!.readRequested(requests, context as number);
   return call();
 });
 
-around(RequestTracker.prototype, 'readIndexKnown', (requests: object, [context, index], call) => {
+around(RequestTracker.prototype, 'onReadIndex', (requests: object, [context, index], call) => {
   listener!.readIndexKnown(requests, context as number, index as number);
   return call();
 });
 
-around(Reads.prototype, 'repliesTo', (reads, [body], call) => {
+around(Reads.prototype, 'execute', (reads, [body], call) => {
   listener!.readExecuted(reads['slot'] as NodeSlot, body as RequestBody);
   return call();
 });
 
-around(ConsistencyChecker.prototype, 'conclude', (_self, _args, call) => {
+around(ConsistencyChecker.prototype, 'concludeStep', (_self, _args, call) => {
   cover('replica digests compared');
   return call();
 });

@@ -399,10 +399,11 @@ export class SimCluster {
     const line = (level: string) => (message: string, fields?: object) => {
       const [path, isFault] = SIGNIFICANT_LOG_MESSAGES[message] ?? [];
       if (path !== undefined) this.cover(path);
-      if (message === 'slots changed') this.counted(`slots ${(fields as { kind: string }).kind}`);
+      if (message === 'slot split or merge completed')
+        this.counted(`slots ${(fields as { kind: string }).kind}`);
       // A member that was down while its slot absorbed another one needs a snapshot. That is expected.
-      const isBehind = String((fields as { corrupt?: string } | undefined)?.corrupt).startsWith(
-        'it takes in',
+      const isBehind = String((fields as { damaged?: string } | undefined)?.damaged).startsWith(
+        'cannot merge Raft group',
       );
       if (isBehind) this.counted('member behind a merge');
       if (isFault && !isBehind && this.options.expectedFaults?.test(message) !== true)
@@ -416,7 +417,7 @@ export class SimCluster {
 }
 
 /** Log messages that indicate a rare path, or a failure that must never occur in a simulation. */
-const SIGNIFICANT_LOG_MESSAGES: Readonly<
+export const SIGNIFICANT_LOG_MESSAGES: Readonly<
   Record<string, readonly [path: RarePath | undefined, isFault?: boolean]>
 > = {
   'planner failed and was disabled': [undefined, true],

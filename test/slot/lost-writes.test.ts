@@ -50,7 +50,7 @@ test('counts commands and distinct keys, only for terms that this replica led', 
   lostWrites.resolve({ index: 4, term: 3 }, logOf());
   assert.deepEqual(counts, []);
   lostWrites.resolve({ index: 5, term: 4 }, logOf(entry(5, 4)));
-  assert.deepEqual(counts, [{ writes: 3, keys: 2, doubtfulWrites: 0 }]);
+  assert.deepEqual(counts, [{ writes: 3, keys: 2, uncertainWrites: 0 }]);
   lostWrites.resolve({ index: 9, term: 4 }, logOf());
   assert.equal(counts.length, 1);
 });
