@@ -67,11 +67,11 @@ function reference(): string {
   const ofPm = settingsOf(pmConfigSchema);
   const own = ofNode.filter((one) => !isManaging(one));
   return [
-    `## Settings of a node\n\n${tableOf(own.filter(({ name }) => !TUNED.has(name)))}`,
-    '## What the placement manager does\n\nSettings of a PM, and of nodes that carry the manager.\n\n' +
+    `## Node settings\n\n${tableOf(own.filter(({ name }) => !TUNED.has(name)))}`,
+    '## Placement settings\n\nThese settings apply to a standalone PM and to nodes that run the built-in PM.\n\n' +
       tableOf(ofPm.filter(isManaging).map((one) => withBothDefaults(one, ofNode))),
-    `## Settings of a PM\n\n${tableOf(ofPm.filter((one) => !isManaging(one)))}`,
-    '## Settings that nobody has to touch\n\nThey fit the machine as they are, or follow from others.\n\n' +
+    `## Standalone PM settings\n\n${tableOf(ofPm.filter((one) => !isManaging(one)))}`,
+    '## Advanced node settings\n\nYou rarely need to change these settings. Their defaults suit most machines.\n\n' +
       tableOf(own.filter(({ name }) => TUNED.has(name))),
     `## Metrics\n\n${metrics([node, pm])}`,
   ].join('\n');
@@ -81,7 +81,7 @@ function withBothDefaults(ofPm: Setting, ofNodes: readonly Setting[]): Setting {
   const inNode = ofNodes.find(({ name }) => name === ofPm.name)!;
   return inNode.default === ofPm.default
     ? ofPm
-    : { ...ofPm, default: `${ofPm.default}, in nodes ${inNode.default}` };
+    : { ...ofPm, default: `${ofPm.default} (built-in PM: ${inNode.default})` };
 }
 
 function settingsOf(schema: z.ZodObject): readonly Setting[] {
@@ -91,14 +91,16 @@ function settingsOf(schema: z.ZodObject): readonly Setting[] {
     // A secret is set by its file, which has no text of its own.
     if (facts.description === undefined) return [];
     const name = facts.secret ? `${toKebabCase(key)}-file` : toKebabCase(key);
-    const text = `${facts.secret ? 'file that holds: ' : ''}${facts.description}`;
+    const text = facts.secret
+      ? `File that contains the ${facts.description.replace(/^the /, '')}`
+      : facts.description;
     return [{ name, default: shown(facts.default), text: text.replace(/[|<]/g, '\\$&') }];
   });
 }
 
 function tableOf(settings: readonly Setting[]): string {
   const rows = settings.map((one) => `| \`${one.name}\` | ${one.default} | ${one.text} |\n`);
-  return `| setting | default | what it is |\n|---|---|---|\n${rows.join('')}`;
+  return `| Setting | Default | Description |\n|---|---|---|\n${rows.join('')}`;
 }
 
 function shown(value: unknown): string {
@@ -113,7 +115,7 @@ function metrics(registries: readonly Registry[]): string {
     .flatMap((registry) => registry.getMetricsAsArray() as unknown as { name: string; help: string }[])
     .filter(({ name }) => name.startsWith('talus_'))
     .map(({ name, help }) => `| \`${name}\` | ${help} |\n`);
-  return `| metric | what it counts |\n|---|---|\n${rows.join('')}`;
+  return `| Metric | Description |\n|---|---|\n${rows.join('')}`;
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url) && process.argv.includes('--write')) {

@@ -27,7 +27,7 @@ const GROUPS: readonly (readonly [CommandSpec['group'], string])[] = [
   ['generic', 'Keys'],
   ['transactions', 'Transactions'],
   ['scripting', 'Scripts and functions'],
-  ['pubsub', 'Channels'],
+  ['pubsub', 'Pub/Sub'],
   ['server', 'Server'],
   ['connection', 'Connection'],
   ['cluster', 'Cluster'],
@@ -35,19 +35,22 @@ const GROUPS: readonly (readonly [CommandSpec['group'], string])[] = [
 
 const HEAD = `# Commands
 
-Behaviour, replies (RESP2 and RESP3) and error texts are those of Redis 7.4 unless this page says otherwise; \`test/conformance/\` compares them with a real Redis.
-\`COMMAND DOCS\` tells what each command does, \`COMMAND INFO\` its arity, flags and keys.
+Talus has the same command behavior, replies (RESP2 and RESP3) and error messages as Redis 7.4, except as
+described on this page. The tests in \`test/conformance/\` compare it with a real Redis server. Use
+\`COMMAND DOCS\` for a description of a command, and \`COMMAND INFO\` for its arity, flags and keys.
 
 `;
 
 const LIST_HEAD = `## All commands
 
-A command is atomic over any keys. Keys in several slots cost more ([units](units.md)), and get \`CROSSSLOT\` on the cluster port. The
-exceptions are marked:
+Commands are atomic even if their keys are in different slots. Such calls use
+[two-phase commit](../internals/transactions.md), which is slower, and return \`CROSSSLOT\` on the cluster port.
+The exceptions are marked in the list:
 
-- **parts**: each slot gets its own keys, and the replies are merged. Atomic for the keys of one slot, and as a whole inside \`MULTI\`.
-- **all**: every slot of the table is asked, each at its own moment.
-- **walk**: goes from slot to slot by its cursor.
+- **per slot**: The command is split by slot, and the replies are merged. It is atomic within each slot, and
+  fully atomic inside \`MULTI\`.
+- **all slots**: The command is sent to every slot of the table, and each slot executes it independently.
+- **cursor**: The command visits one slot after another.
 
 `;
 
@@ -55,103 +58,129 @@ const DIFFERENCES = `## What differs from Redis
 
 ### Databases and transactions
 
-- **Databases** 0 to 15 are tables, each made when it is first selected; that needs the placement manager. \`SELECT\` also takes a table's name, and
-  \`AUTH <table> <password>\` opens and selects one. \`FLUSHALL\` empties all numbered databases, or in a named table only that table. \`SWAPDB\`
-  is refused.
-- **After a failed SELECT** the connection has no database until one succeeds. Redis stays in the one before.
-- **MULTI** ... **EXEC** takes any keys, after \`SELECT\` also those of several databases. A failed \`SELECT\` aborts it. After \`WATCH\`, \`EXEC\`
-  also answers null if the slot's leader has changed.
-- **Scripts and functions** have a [page of their own](scripts.md).
-- **[Blocking commands](consistency.md#clients-that-wait)** take keys of any slots. \`XREAD BLOCK\` on streams in several slots answers with
-  the first slot that has entries.
+- **Databases** 0 to 15 are tables. Each is created when it is first selected, which requires the placement
+  manager to be available. \`SELECT\` also accepts a table name, and \`AUTH <table> <password>\` authenticates
+  for a table and selects it.
+- **\`FLUSHALL\`** empties all numbered databases. If a named table is selected, it empties only that table.
+- **\`SWAPDB\`** is not supported.
+- **A failed \`SELECT\`** leaves the connection without a database until a later \`SELECT\` succeeds. Redis keeps
+  the previous database selected.
+- **Transactions** can use any keys, and can span databases with \`SELECT\`. A failed \`SELECT\` aborts the
+  transaction. After \`WATCH\`, \`EXEC\` also returns null if the slot's leader has changed.
+- **Scripts and functions** are described on [a separate page](scripts.md).
+- **[Blocking commands](guarantees.md#blocking-commands)** accept keys in different slots. If the streams of
+  an \`XREAD BLOCK\` are in different slots, it returns the entries of the first slot that has any.
 
 ### Values
 
-- **A string** holds at most 64 MiB, so \`SETBIT\`, \`GETBIT\` and \`BITFIELD\` take offsets up to 2^29.
-- **Expiry** reaches to 2^53 - 1 ms since the epoch; Redis goes to 2^63 - 1. A time in the past deletes the key at once, also in
-  \`SET ... EXAT\`. A hash field expires before 2^46 ms, as in Redis; \`DUMP\`, exports and imports cap a later time, which Valkey and
-  earlier versions of Talus accept.
-- **Order**: fields and members come in the order of their hashes, not of insertion. \`GEOSEARCH\` without \`ASC\` or \`DESC\` has an order of its
-  own.
-- **SCAN** and its relatives have [cursors that survive failovers](consistency.md#scans). \`COUNT\` is capped at 10,000. A collection of up to
-  128 elements comes in one step.
-- **Numbers**: a score of minus zero is stored as zero. \`INCRBYFLOAT\` gives the digits of Redis on x86-64 on every machine.
-- **Distances** that \`STOREDIST\` stores are the same on every machine. About 2 in 1,000 differ from those of Redis in the last digit.
-- **Random picks** with a negative count are at most 1,000,000 in one reply.
-- **SORT**: \`ALPHA\` compares bytes. On the cluster port the patterns of \`BY\` and \`GET\` need the sorted key's hash tag before their star
-  (\`{user}:*->name\`).
-- **PFCOUNT** doesn't store its count in the value. Otherwise HyperLogLogs have Redis' bytes.
-- **Streams**: trimming with \`~\` removes whole hundreds of entries. \`XREADGROUP\` has no \`CLAIM\`: use \`XAUTOCLAIM\`. \`XINFO STREAM\` shows
-  \`nacked-count\` and the limits and counts of idempotent messages only for a stream that uses them, and no \`iids-added\` or \`iids-duplicates\`.
-  \`DUMP\` and exports omit idempotent IDs, and give entries released by \`XNACK\` to a consumer without a name.
-- **Nothing is evicted.** \`UNLINK\` is \`DEL\`, \`TOUCH\` only counts, and \`CLIENT NO-EVICT\` and \`NO-TOUCH\` have no effect.
-- **OBJECT ENCODING** and **MEMORY USAGE** answer about what Redis would with its defaults. \`IDLETIME\` is 0 and \`REFCOUNT\` 1.
-- **DUMP** gives what Redis reads from version 5 on; for a stream from 7.0 on, for a hash with expiring fields from 7.4 on. **RESTORE**
-  takes what any Redis or Valkey wrote, up to 128 MiB in memory, except values of modules that Talus lacks. It ignores \`IDLETIME\` and
-  \`FREQ\`.
+- **Strings** are limited to 64 MiB, so bit offsets in \`SETBIT\`, \`GETBIT\` and \`BITFIELD\` are limited to 2^29.
+- **Expiry times** can be at most 2^53 - 1 ms after the Unix epoch, compared with 2^63 - 1 in Redis. A time in
+  the past deletes the key immediately, even in \`SET ... EXAT\`. Hash fields must expire before 2^46 ms, as in
+  Redis. Valkey and earlier Talus releases accept later times, which \`DUMP\`, exports and imports cap.
+- **Fields and members** are returned in hash order, not in insertion order. Without \`ASC\` or \`DESC\`,
+  \`GEOSEARCH\` may order its results differently from Redis.
+- **\`SCAN\`** and related commands have [cursors that survive failovers](guarantees.md#scans). \`COUNT\` is capped
+  at 10,000. A collection with up to 128 elements is returned in a single call.
+- **Floating-point results** are the same on every platform. \`INCRBYFLOAT\` matches Redis on x86-64. About 0.2%
+  of the distances that \`STOREDIST\` stores differ from Redis in the last digit. A score of negative zero is
+  stored as zero.
+- **\`SRANDMEMBER\`** and related commands return at most 1,000,000 elements for a negative count.
+- **\`SORT ... ALPHA\`** compares bytes and ignores the locale. On the cluster port, \`BY\` and \`GET\` patterns must
+  contain the sorted key's hash tag before the \`*\`, as in \`{user}:*->name\`.
+- **\`PFCOUNT\`** does not cache the cardinality in the value. Otherwise HyperLogLogs have the same encoding as in
+  Redis.
+- **Stream trimming** with \`~\` removes entries in multiples of 100. \`XREADGROUP\` has no \`CLAIM\` option; use
+  \`XAUTOCLAIM\` instead.
+- **\`XINFO STREAM\`** shows \`nacked-count\` and the idempotency fields only for streams that use those features,
+  and never shows \`iids-added\` or \`iids-duplicates\`. \`DUMP\` and exports omit idempotent IDs, and assign
+  entries released by \`XNACK\` to a consumer with an empty name.
+- **Keys are never evicted.** \`UNLINK\` is the same as \`DEL\`, and \`TOUCH\` only counts the keys that exist.
+  \`CLIENT NO-EVICT\` and \`CLIENT NO-TOUCH\` have no effect.
+- **\`OBJECT ENCODING\`** and **\`MEMORY USAGE\`** approximate what Redis would report with its default settings.
+  \`OBJECT IDLETIME\` is always 0, and \`OBJECT REFCOUNT\` is always 1.
+- **\`DUMP\`** payloads can be restored by Redis 5 or later. Streams need Redis 7.0, and hashes with expiring
+  fields need Redis 7.4.
+- **\`RESTORE\`** accepts payloads from any version of Redis or Valkey, up to a decoded size of 128 MiB. It
+  rejects module types that Talus does not implement, and ignores \`IDLETIME\` and \`FREQ\`.
 
 ### Newer commands and modules
 
-- **From Redis 8 and Valkey 9** come \`SET ... IFEQ|IFNE|IFDEQ|IFDNE\`, \`DELIFEQ\`, \`DELEX\`, \`DIGEST\`, \`MSETEX\`, \`INCREX\`, \`XDELEX\`, \`XACKDEL\`,
-  \`XNACK\`, \`XADD ... IDMP|IDMPAUTO\`, \`XCFGSET\`, trimming with \`KEEPREF|DELREF|ACKED\`, \`BITOP DIFF|DIFF1|ANDOR|ONE\`, \`AGGREGATE COUNT\`,
-  \`GEOSEARCH ... BYPOLYGON\`, \`HOTKEYS\`, \`CLUSTER SLOT-STATS\`, \`HGETEX\`, \`HSETEX\` and \`HGETDEL\`. The bounds of \`INCREX\` must be finite.
-- **Search** (\`FT.*\`) and **time series** (\`TS.*\`) are missing. So redis-om saves, fetches, updates and deletes objects, but its \`search\`,
-  \`find\` and index migrations get \`unknown command\`.
-- **Version and modules**: Talus reports Redis 7.4.1. \`MODULE LIST\`, \`HELLO\` and \`INFO modules\` list \`ReJSON\` and \`bf\`, whose commands are
-  built in. No module can be loaded.
-- **Filters and sketches** have the bits of Redis 8. A filter takes at most 2 GiB, a sketch or a top-k list 64 MiB, and a t-digest's
-  compression is at most 16,384. \`DUMP\` gives filters of up to 128 MiB; \`SCANDUMP\` and \`LOADCHUNK\` copy any. Settings such as
-  \`bf-error-rate\` are fixed at Redis' defaults. Reading a t-digest doesn't merge its buffer, so later estimates may differ in their last
-  digits.
-- **JSON documents** have the paths of Redis 8.10, nested at most 64 deep, with the patterns of RE2 (\`=~\`). Members keep their order, also
-  after a deletion. A document has at most 512 MB, a string in it 64 MiB. Beyond 127 levels \`JSON.SET\`, \`MSET\` and \`MERGE\` answer null, and
-  other commands an error. \`JSON.STRLEN\` counts bytes. \`JSON.ARRPOP ... FORMAT\` also works in RESP2. \`JSON.SET ... FPHA\` rounds arrays that
-  hold only fractions, but not what is appended later.
+- **These additions from Redis 8 and Valkey 9 are supported:** \`SET ... IFEQ|IFNE|IFDEQ|IFDNE\`, \`DELIFEQ\`,
+  \`DELEX\`, \`DIGEST\`, \`MSETEX\`, \`INCREX\`, \`XDELEX\`, \`XACKDEL\`, \`XNACK\`, \`XADD ... IDMP|IDMPAUTO\`, \`XCFGSET\`,
+  trimming with \`KEEPREF|DELREF|ACKED\`, \`BITOP DIFF|DIFF1|ANDOR|ONE\`, \`AGGREGATE COUNT\`,
+  \`GEOSEARCH ... BYPOLYGON\`, \`HOTKEYS\`, \`CLUSTER SLOT-STATS\`, \`HGETEX\`, \`HSETEX\` and \`HGETDEL\`. The bounds of
+  \`INCREX\` must be finite.
+- **Search** (\`FT.*\`) and **time series** (\`TS.*\`) are not supported. For example, redis-om can save, fetch,
+  update and delete objects, but its searches and index migrations fail with \`unknown command\`.
+- **Modules cannot be loaded.** Talus reports its version as Redis 7.4.1. \`MODULE LIST\`, \`HELLO\` and
+  \`INFO modules\` list \`ReJSON\` and \`bf\`, because their commands are built in.
+- **Probabilistic types** are bit-compatible with Redis 8. A filter is limited to 2 GiB, a count-min sketch or
+  top-k list to 64 MiB, and the compression of a t-digest to 16,384. \`DUMP\` supports filters of up to 128 MiB;
+  use \`SCANDUMP\` and \`LOADCHUNK\` for larger ones. Settings such as \`bf-error-rate\` are fixed at Redis'
+  defaults. Reading a t-digest does not merge its buffer, so later estimates may differ in the last digits.
+- **JSON paths** follow Redis 8.10, and can be nested 64 levels deep. The \`=~\` operator uses RE2 syntax.
+- **JSON documents** are limited to 512 MB, and strings within them to 64 MiB. If a document would be nested
+  more than 127 levels deep, \`JSON.SET\`, \`JSON.MSET\` and \`JSON.MERGE\` return null, and other commands return
+  an error. Object members keep their order after a deletion.
+- **\`JSON.STRLEN\`** counts bytes, and \`JSON.ARRPOP ... FORMAT\` also works in RESP2. \`JSON.SET ... FPHA\` rounds
+  arrays that contain only floating-point numbers, but not values that are appended later.
 
-### Messages
+### Pub/Sub and client-side caching
 
-- **Channels** belong to [the whole cluster](consistency.md#messages), sharded ones too: no client is redirected, and one \`SSUBSCRIBE\` may
-  name several hash slots. \`PUBLISH\` and \`PUBSUB\` count the clients of all nodes. In a script \`PUBLISH\` answers 0.
-- **Keyspace notifications**: \`CONFIG SET notify-keyspace-events\` on one node sets them for the whole cluster, until its last node stops.
-  Events are those of Redis 8, but there are none for misses. Filters and sketches, which have no events in Redis, send the command's
-  name. Events name a named table by its id.
-- **CLIENT TRACKING** works through any node; \`REDIRECT\` names a connection of the same node. A script counts as reading all its keys. Keys
-  that one command or transaction reads over several hash slots are invalidated at once.
+- **Channels** are [cluster-wide](guarantees.md#pubsub), including sharded channels. Clients are never
+  redirected, and one \`SSUBSCRIBE\` can name channels in different hash slots. \`PUBLISH\` and \`PUBSUB\` count the
+  clients of all nodes. In a script, \`PUBLISH\` returns 0.
+- **Keyspace notifications** are enabled for the whole cluster by \`CONFIG SET notify-keyspace-events\` on any
+  node. The setting lasts until all nodes have stopped. The events match Redis 8, except that there are no
+  key-miss events. Probabilistic types, which have no events in Redis, use the command name as the event. A
+  named table appears in channel names by its ID.
+- **\`CLIENT TRACKING\`** works on any node, but \`REDIRECT\` must name a connection on the same node. A script is
+  treated as reading all its declared keys. If one command or transaction reads keys in several hash slots,
+  those keys are invalidated immediately.
 
 ### Administration
 
-- **CLIENT LIST**, **KILL**, **PAUSE**, **SLOWLOG**, **LATENCY** and **CONFIG** concern only the connected node. A client that has only a
-  single table's password can list and kill its own user's connections, and can't use the rest. \`CLIENT PAUSE\` doesn't stop expiry.
-  \`CLIENT UNBLOCK\` reaches only the clients of the connected node.
-- **SLOWLOG** measures from request to answer, forwarding included. A transaction is one entry.
-- **CONFIG SET** changes the [settings that say so](settings.md#settings-of-a-node), \`latency-tracking\` and
-  \`latency-tracking-info-percentiles\`, until the node stops. Other settings accept only their current value. \`CONFIG REWRITE\` is refused,
-  and \`CONFIG RESETSTAT\` leaves metrics alone.
-- **ACL** users belong to the cluster: a change is on all nodes when it is answered, and survives restarts, so \`ACL SAVE\` and \`LOAD\` are
-  refused. Owners of tables are not ACL users, except \`default\`. That user has the password of table \`default\`, and can be limited while
-  another user may run \`ACL SETUSER\`. Valkey's rules \`db=0,1\` (also with names of tables), \`alldbs\` and \`resetdbs\` work. \`EXEC\` does nothing
-  if a queued command has been forbidden since. A denied call in a script is the script's error, and not in \`ACL LOG\`.
-- **INFO**: \`Keyspace\` lists the numbered databases that the connection may select. In a named table it lists only that table, under its
-  id. The section \`Tables\` lists the named tables. Both describe whole tables, or on the cluster port the slots that the node leads.
-  \`expires\`, \`avg_ttl\` and \`subexpiry\` are estimates.
-  \`keyspace_hits\`, \`keyspace_misses\` and \`expired_keys\` count the slots that the node leads.
-- **HOTKEYS** also covers the slots that the node leads, so start it on each node. It counts bytes as in RESP2. Calls of scripts show in
-  **MONITOR** and \`Commandstats\` of their slot's leader.
-- **SYNC** serves \`redis-cli --rdb\`, and refuses replicas. For the other direction there is [talus import](operations.md#data-in-and-out).
-- **DEBUG** has the subcommands for data and tests (\`DEBUG HELP\`), and needs \`enable-debug-command\`. \`DIGEST\` and \`DIGEST-VALUE\` answer as
-  Redis does for the same data; \`DIGEST\` covers the selected database.
-- **While a node opens its data**, commands on keys get \`LOADING\`.
+- **\`CLIENT LIST\`, \`KILL\`, \`PAUSE\` and \`UNBLOCK\`**, as well as **\`SLOWLOG\`, \`LATENCY\` and \`CONFIG\`**, apply only
+  to the connected node. A client that has authenticated for a single table can list and kill its own user's
+  connections, but cannot use the other administrative commands. \`CLIENT PAUSE\` does not pause key expiry.
+- **\`SLOWLOG\`** measures the time from request to reply, including forwarding to the leader. A transaction is
+  logged as one entry.
+- **\`CONFIG SET\`** can change \`latency-tracking\`, \`latency-tracking-info-percentiles\`, and the
+  [settings that are marked as changeable](settings.md#node-settings). Changes last until the node stops. Other
+  settings accept only their current value. \`CONFIG REWRITE\` is not supported, and \`CONFIG RESETSTAT\` does not
+  reset Prometheus metrics.
+- **ACL users** are cluster-wide and persistent. A change has reached all nodes when the command returns, so
+  \`ACL SAVE\` and \`ACL LOAD\` are unnecessary and return an error. Valkey's rules \`db=0,1\`, \`alldbs\` and
+  \`resetdbs\` are supported, and \`db=\` also accepts table names.
+- **Table logins** are not ACL users, except for \`default\`. That user has the password of the table \`default\`,
+  and can be restricted only while another user is allowed to run \`ACL SETUSER\`.
+- **ACL denials** abort \`EXEC\` if the user has lost the permission for a queued command. A denied call in a
+  script raises a script error, and does not appear in \`ACL LOG\`.
+- **\`INFO keyspace\`** lists the numbered databases that the connection may select. If a named table is selected,
+  it lists only that table, by its ID. \`INFO tables\` lists the named tables. Both sections describe entire
+  tables, except on the cluster port, where they cover the slots that the node leads. \`expires\`, \`avg_ttl\` and
+  \`subexpiry\` are estimates.
+- **\`keyspace_hits\`, \`keyspace_misses\`, \`expired_keys\` and \`HOTKEYS\`** cover only the slots that the node leads,
+  so start \`HOTKEYS\` on every node. It measures network bytes as RESP2. The commands that a script calls appear
+  in \`MONITOR\` and \`INFO commandstats\` on the slot's leader.
+- **\`SYNC\`** supports \`redis-cli --rdb\`, but not Redis replicas. To copy data from Redis into Talus, use
+  [\`talus import\`](../guides/migrating-from-redis.md).
+- **\`DEBUG\`** requires \`enable-debug-command\`, and supports the subcommands that \`DEBUG HELP\` lists. \`DIGEST\` and
+  \`DIGEST-VALUE\` return the same digests as Redis for the same data. \`DIGEST\` covers only the selected database.
+- **While a node is starting**, commands that access keys return \`LOADING\`.
 
 ### Cluster
 
-- **CLUSTER** belongs to the cluster port. If one node leads all of a table, the others appear as its replicas. Otherwise every node appears
-  as a master of the ranges that it leads. The plain port acts as one Redis without cluster, but answers \`CLUSTER SLOTS\`, so that a cluster
-  client can start there.
-- **CLUSTER SLOT-STATS** counts the keys at each call, which takes longer with more keys. \`cpu-usec\`, \`network-bytes-in\` and
-  \`network-bytes-out\` need \`cluster-slot-stats-enabled\`, and include forwarded commands.
-- **READONLY** works on either port, and its reads are [linearizable](consistency.md#reads).
+- **\`CLUSTER\`** commands are available on the cluster port. If one node leads all slots of a table, the other
+  nodes appear as its replicas. Otherwise each node appears as the master of the hash slots that it leads. The
+  standalone port behaves like a Redis server without cluster mode, but supports \`CLUSTER SLOTS\` so that
+  cluster clients can use it as a seed address.
+- **\`CLUSTER SLOT-STATS\`** counts the keys on every call, so it takes longer on large tables. \`cpu-usec\`,
+  \`network-bytes-in\` and \`network-bytes-out\` require \`cluster-slot-stats-enabled\`, and include forwarded
+  commands.
+- **\`READONLY\`** works on both ports, and follower reads are [linearizable](guarantees.md#reads).
 
-Which of Redis' own tests pass, and why the others don't, is on [their page](redis-suite.md).
+[Redis test suite results](redis-suite.md) lists which of Redis' own tests pass, and why the others fail.
 `;
 
 export function renderPage(): string {
@@ -177,11 +206,11 @@ function nameOf(row: CommandSpec): string {
 function wayOver({ policy, group }: CommandSpec): string | undefined {
   switch (policy?.request) {
     case 'multi_shard':
-      return 'parts';
+      return 'per slot';
     case 'all_shards':
-      return 'all';
+      return 'all slots';
     case 'special':
-      return group === 'scripting' ? 'all' : 'walk';
+      return group === 'scripting' ? 'all slots' : 'cursor';
     case undefined:
       return undefined;
   }

@@ -28,7 +28,7 @@ export function tableOf(verdicts: readonly Verdict[]): string {
       own.filter(({ command }) => command === name),
     ),
   );
-  return `| command | cases tried | cases right |\n|---|---|---|\n${rows.join('')}${row('all', own)}`;
+  return `| Command | Cases | Passed |\n|---|---|---|\n${rows.join('')}${row('all', own)}`;
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {

@@ -41,6 +41,6 @@ test('docs/internals/architecture.md lists the current checks', () => {
   const page = readFileSync(join(packageRoot(), 'docs/internals/architecture.md'), 'utf8');
   const rows = REQUEST_CHECKS.map(({ name, while: reason, effect }) => `| ${name} | ${reason} | ${effect} |`);
   const docLines = page.split('\n');
-  const from = docLines.indexOf('| gate | stands while | exit |') + 2;
+  const from = docLines.indexOf('| Check | Active when | Effect |') + 2;
   assert.deepEqual(docLines.slice(from, docLines.indexOf('', from)), rows);
 });
