@@ -123,7 +123,7 @@ async function upgrade(scenario: Scenario): Promise<void> {
   const { cluster } = scenario;
   const rejection = async (): Promise<string> =>
     (await scenario.talus(cluster.pmAddress, ...TO_NODES)).stderr;
-  assert.match(await rejection(), /PM is of an earlier version/);
+  assert.match(await rejection(), /PM runs an earlier version/);
   await scenario.cluster.kill('pm-1', 'SIGTERM');
   cluster.startAgain('pm-1', TALUS);
   await within('the older nodes are named', async () => {
@@ -140,13 +140,13 @@ async function upgrade(scenario: Scenario): Promise<void> {
 async function migrateToNodes(scenario: Scenario, releasedProgram: string): Promise<void> {
   const { cluster } = scenario;
   await within('the move is possible', async () =>
-    /can move[\s\S]*replace-after-seconds: 0 until now, 600/.test(
+    /can be migrated[\s\S]*replace-after-seconds: 0 on the old PM, 600/.test(
       await scenario.talusOk(cluster.pmAddress, ...DRY_RUN),
     ),
   );
   const byNode = await scenario.talus(scenario.managerAt(1), ...TO_NODES);
-  assert.match(byNode.stderr, new RegExp(`must be named itself: --pm ${cluster.pmAddress}`));
-  assert.match(await scenario.talusOk(cluster.pmAddress, ...TO_NODES), /has moved to the nodes/);
+  assert.match(byNode.stderr, new RegExp(`connect to it directly with --pm ${cluster.pmAddress}`));
+  assert.match(await scenario.talusOk(cluster.pmAddress, ...TO_NODES), /migrated the metadata to the nodes/);
   await scenario.cluster.kill('pm-1', 'SIGTERM');
   await scenario.assertPmWorks(scenario.managerAt(2), ['before', 'carried']);
   assert.match(await scenario.talusOk(scenario.managerAt(3), ...TO_NODES), /already/);
@@ -164,7 +164,7 @@ async function migrateToNodes(scenario: Scenario, releasedProgram: string): Prom
   cluster.startAgain('pm-1', TALUS);
   await within('the old PM reports where the metadata has moved', async () => {
     const { stderr } = await scenario.talus(cluster.pmAddress, 'table', 'create', 'never');
-    return stderr.includes('has moved to the nodes: ask there (--pm 127');
+    return stderr.includes('has moved to the nodes: connect there instead (--pm 127');
   });
   // The nodes' configuration files still name the old PM, which is running.
   await scenario.restart([1]);
@@ -185,7 +185,7 @@ async function migrateToEtcd(scenario: Scenario, etcd: string): Promise<string> 
   const args = TO_PM.map((arg) => (arg === 'new-pm.yaml' ? file : arg));
   assert.match(
     await scenario.talusOk(scenario.managerAt(1), ...args),
-    /has moved to a PM process with etcd:/,
+    /migrated the metadata to a PM process with etcd:/,
   );
   assert.match(await scenario.talusOk(scenario.managerAt(1), ...args), /already/);
   cluster.startAgain('pm-2', TALUS);
