@@ -21,10 +21,10 @@ const PROGRAMS = ['mkfs.ext4', 'mount', 'umount', 'perl', 'truncate', 'sync'];
  * of each other.
  */
 const SHUTDOWN_SCRIPT = `
-for my $folder (@ARGV) {
-  open(my $handle, '<', $folder) or die "$folder: $!\\n";
+for my $directory (@ARGV) {
+  open(my $handle, '<', $directory) or die "$directory: $!\\n";
   my $flags = pack('L', 2);
-  ioctl($handle, 0x8004587d, $flags) or die "$folder: $!\\n";
+  ioctl($handle, 0x8004587d, $flags) or die "$directory: $!\\n";
 }`;
 const UNMOUNT_ATTEMPTS_MAX = 50;
 const UNMOUNT_PAUSE_MS = 100;

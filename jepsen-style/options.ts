@@ -28,7 +28,7 @@ export interface Options {
   /** Number of slots of the default table. */
   readonly slots: number;
   /** Keeps splitting, merging and moving slots during the run. */
-  readonly reshape: boolean;
+  readonly changesSlots: boolean;
   readonly clients: number;
   readonly timeoutMs: number;
   /** Minimum number of acknowledged operations for a valid run. The default depends on the workload. */
@@ -100,7 +100,7 @@ export function parseOptions(args: readonly string[], defaultSeed: number): Opti
     seed: parseInteger('seed', values.seed ?? `${defaultSeed}`, 0),
     nodes: parseInteger('nodes', values.nodes ?? '3', 1),
     slots: parseInteger('slots', values.slots ?? '8', 1),
-    reshape: values.reshape === true,
+    changesSlots: values.reshape === true,
     clients: parseInteger('clients', values.clients ?? '20', 1),
     timeoutMs: parseInteger('timeout-ms', values['timeout-ms'] ?? '3000', 1),
     operationsMin:
@@ -168,7 +168,7 @@ function rejectConflicts(options: Options): void {
       '--etcd-stop-half requires --metadata etcd: the harness only stops an etcd that it started',
     );
   }
-  if (options.reshape && (options.withoutPm || options.etcdStopHalf || options.nemesis === 'power'))
+  if (options.changesSlots && (options.withoutPm || options.etcdStopHalf || options.nemesis === 'power'))
     throw new OptionError(
       '--reshape cannot be combined with --without-pm, --etcd-stop-half or --nemesis power',
     );
@@ -186,8 +186,8 @@ function rejectConflicts(options: Options): void {
 }
 
 /** Returns true if any option requires a cluster that the harness starts itself. */
-function needsOwnCluster({ nemesis, reshape, withoutPm, metadata, nodeSettings }: Options): boolean {
-  return nemesis !== 'none' || reshape || withoutPm || metadata !== undefined || nodeSettings.length > 0;
+function needsOwnCluster({ nemesis, changesSlots, withoutPm, metadata, nodeSettings }: Options): boolean {
+  return nemesis !== 'none' || changesSlots || withoutPm || metadata !== undefined || nodeSettings.length > 0;
 }
 
 function parseWorkloads(text: string, nemesis: NemesisName): readonly WorkloadName[] {

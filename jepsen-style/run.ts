@@ -164,8 +164,8 @@ export class Run {
 
   private newSlotChanger(recorder: Recorder): SlotChanger | undefined {
     const { cluster } = this.resources;
-    const { reshape, seed, slots } = this.options;
-    return reshape ? new SlotChanger(cluster!, recorder, seededRandom(seed, 3), slots) : undefined;
+    const { changesSlots, seed, slots } = this.options;
+    return changesSlots ? new SlotChanger(cluster!, recorder, seededRandom(seed, 3), slots) : undefined;
   }
 
   /** Runs in rounds, so that the data can be verified without load after each power failure. */
@@ -272,7 +272,11 @@ export class Run {
     const quarantined = this.resources.cluster?.quarantinedEngines ?? [];
     if (quarantined.length > 0)
       results.push(
-        fail('damage', `${quarantined.length} engines were quarantined as corrupt`, quarantined.join('\n')),
+        fail(
+          'corruption',
+          `${quarantined.length} engines were quarantined as corrupt`,
+          quarantined.join('\n'),
+        ),
       );
     const [anomaly] = this.anomalies;
     if (anomaly) results.push(fail('replies', `${this.anomalies.length} impossible replies`, anomaly));
@@ -287,7 +291,7 @@ export class Run {
   }
 
   private title(): string {
-    const { seed, nemesis, timeMs, slots, reshape, withoutPm, metadata } = this.options;
+    const { seed, nemesis, timeMs, slots, changesSlots, withoutPm, metadata } = this.options;
     const parts = [
       `workload ${this.workload.name}`,
       `nemesis ${nemesis}`,
@@ -295,7 +299,7 @@ export class Run {
       `${timeMs / 1000} s`,
     ];
     parts.push(...this.options.nodeSettings);
-    if (reshape) parts.push(`${slots} slots, with continuous splits, merges and moves`);
+    if (changesSlots) parts.push(`${slots} slots, with continuous splits, merges and moves`);
     if (withoutPm) parts.push('without pm');
     if (metadata) parts.push(`metadata ${metadata}`);
     return parts.join(', ');

@@ -61,7 +61,7 @@ export class SlotChanger {
     const counts = [...this.done].map(([what, count]) => `${count} ${what}`);
     const summary = `changes completed: ${counts.join(', ') || 'none'}`;
     const isEnough = (this.done.get('slots') ?? 0) >= Math.max(1, Math.floor(timeMs / CHANGE_MS_USUAL / 4));
-    return isEnough ? pass('reshaped', summary) : invalid('reshaped', summary);
+    return isEnough ? pass('slot-changes', summary) : invalid('slot-changes', summary);
   }
 
   /** Picks a random change. Half of the changes split or merge slots. */

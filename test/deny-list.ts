@@ -48,6 +48,6 @@ export const DENIED_TERMS: readonly (readonly [pattern: string, replacement: str
 export const RELEASED_NAMES: readonly RegExp[] = [
   /\b(sisterId|guestId|sister_id|guest_id|wishedNodeIds|wished_node_ids|asWished|as_wished)\b/g,
   /\b\w*(slots_asleep|replicas_damaged)\b|\bDamagedMember\b|\bTalus[A-Z]\w+/g,
-  /\bdamage\.json|\.damaged\b|\b(damaged?|folder)\??: (?=error|await|string|readonly|\[)|\|damage\||\bdamaged(?=,| \})|--reshape|engine\.damaged-|\bdamaged = \d|talus ticket|few-copies/g,
+  /\bdamage\.json|\.damaged\b|\bdamaged\??:|\b(damage|folder): (?=error|await)|\|damage\||\bdamaged(?=,| \})|--reshape|values\.reshape|reshape: FLAG|engine\.damaged-|\bdamaged = \d|talus ticket|few-copies/g,
   /(['"`])(sister|guest|damaged|ticket|wished)\1/g,
 ];

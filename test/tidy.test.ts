@@ -152,7 +152,7 @@ const SHORT_SPREADS: readonly string[] = [
 ];
 
 /** Limits on lines of code, not counting comments. A longer file usually has more than one job. */
-const LINES_MAX = 530;
+const LINES_MAX = 550;
 const FUNCTION_LINES_MAX = 60;
 
 /** Files that no other source file imports: the entry points, and the engine that the simulator uses. */

@@ -10,7 +10,7 @@ import type { AdminNode } from '../../src/rpc/admin/admin-wire.js';
 const NODE: AdminNode = {
   ...{ nodeId: 2, name: 'node-2', host: '10.0.0.2', zone: '', pid: 7, alive: true, leaders: 3 },
   ...{ respPort: 9221, clusterPort: 9321, peerPort: 9421, httpPort: 9621, managerPort: 0 },
-  ...{ machine: '', slots: 0, draining: false, version: '', certificateEndsMs: 0, disconnected: false },
+  ...{ machine: '', slots: 3, draining: false, version: '', certificateEndsMs: 0, disconnected: false },
 };
 const HEALTHY: NodeProbe = {
   ports: { 9221: undefined, 9321: undefined },
@@ -32,7 +32,7 @@ test('each problem is reported with its location', () => {
       'bad node-2 (2): 10.0.0.2:9421 is unreachable from this machine: ECONNREFUSED',
       'bad node-2 (2) is not accepting clients: the node is shutting down',
       'bad node-2 (2): disk is nearly full',
-      "look node-2 (2): its clock is 61 s ahead of this machine's",
+      "look node-2 (2): clock is 61 s ahead of this machine's clock",
     ],
   );
 });
@@ -57,7 +57,7 @@ test('nodes that share a name are referred to by ID', () => {
 test('a clock that differs from the majority, and a slot that is not corrected yet, are shown with their offsets', () => {
   const http = { ...HEALTHY.http!, clockOffsetMs: -90_000, slotTimeOffsetMs: 7_200_000 };
   const [clock, slot, ...rest] = nodeFindings(NODE, { ...HEALTHY, http }).map(({ text }) => text);
-  assert.match(clock!, /its clock is 90 s behind most machines' clocks/);
-  assert.match(slot!, /a slot that it leads is 7200 s ahead of most machines' clocks/);
+  assert.match(clock!, /clock is 90 s behind the majority of the cluster's clocks/);
+  assert.match(slot!, /a slot led by this node is 7200 s ahead of the majority of the cluster's clocks/);
   assert.deepEqual(rest, []);
 });

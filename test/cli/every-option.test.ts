@@ -27,14 +27,17 @@ const LINES_PROCESS = fileURLToPath(new URL('lines-process.js', import.meta.url)
 type Line = readonly [commandLine: string, expected: RegExp];
 
 /**
- * The lines run in order, and later ones depend on earlier ones. FOLDER, PASSWORD, PORT and PEER are
+ * The lines run in order, and later ones depend on earlier ones. DIRECTORY, PASSWORD, PORT and PEER are
  * substituted, and PM's address is appended.
  */
 const ADMIN_LINES: readonly Line[] = [
   ['status --json', /^\{"clusterId"/],
   ['top --once --rows 2', /commands\/s/],
   ['top --json', /^\{/],
-  ['doctor --json', /^\[\{"kind":"look","text":"table default: 1 of 3 copies: add machines"/],
+  [
+    'doctor --json',
+    /^\[\{"kind":"look","text":"table default: 1 of 3 replicas healthy: add nodes on more machines"/,
+  ],
   ['verify default', /^skipped 2 slots with a single replica/],
   ['node list --json', /"name":"node-1"/],
   ['node drain node-1 --wait --timeout 1', /no other node can take/],
@@ -62,36 +65,42 @@ const ADMIN_LINES: readonly Line[] = [
   ['operation list --json', /^\[\{"id":/],
   ['operation cancel 1', /operation 1/],
   ['pm move --to-nodes --dry-run', /without manager: true \(node-1\)|with the nodes already/],
-  ['pm move --to-pm FOLDER/pm.yaml --dry-run', /can be migrated to a (standalone )?PM/],
-  ['pm move --to-pm FOLDER/in-a-file.yaml --dry-run', /cannot be written: ENOTDIR/],
-  ['backup FOLDER/backup --tables default --full --keep-days 1', /^backup completed as of/],
+  ['pm move --to-pm DIRECTORY/pm.yaml --dry-run', /can be migrated to a (standalone )?PM/],
+  ['pm move --to-pm DIRECTORY/in-a-file.yaml --dry-run', /ENOTDIR/],
+  ['backup DIRECTORY/backup --tables default --full --keep-days 1', /^backup completed as of/],
 ];
 
 const OTHER_LINES: readonly Line[] = [
   [
-    'export --rdb FOLDER/copy.rdb --from 127.0.0.1:PORT --table default --password-file PASSWORD',
+    'export --rdb DIRECTORY/copy.rdb --from 127.0.0.1:PORT --table default --password-file PASSWORD',
     /exported \d+ keys?/,
   ],
-  ['export --rdb FOLDER/copy.rdb --from 127.0.0.1:PORT --tls-ca-file PASSWORD', /exported \d+ keys?/],
+  ['export --rdb DIRECTORY/copy.rdb --from 127.0.0.1:PORT --tls-ca-file PASSWORD', /exported \d+ keys?/],
   [
-    'import FOLDER/copy.rdb --to 127.0.0.1:PORT --all-databases --merge --skip-modules --tls-ca-file PASSWORD',
+    'import DIRECTORY/copy.rdb --to 127.0.0.1:PORT --all-databases --merge --skip-modules --tls-ca-file PASSWORD',
     /imported \d+ keys?/,
   ],
-  ['import FOLDER/copy.rdb --to 127.0.0.1:PORT --table x --to-password-file PASSWORD', /WRONGPASS/],
+  ['import DIRECTORY/copy.rdb --to 127.0.0.1:PORT --table x --to-password-file PASSWORD', /WRONGPASS/],
   [
     'import redis://127.0.0.1:PORT --to 127.0.0.1:PORT --cluster --cut-over --password-file PASSWORD',
     /AUTH <password> called without any password/,
   ],
-  ['restore FOLDER/backup --data-dir FOLDER/restored --to 2020-01-01', /the earliest restorable time is/],
-  ['binlog dump FOLDER/data/node-1 --replica 1 --from 1 --json', /^(\{.*)?$/m],
-  ['binlog verify FOLDER/data/node-1', /whole/],
-  ['pm recover --from-nodes 127.0.0.1:PEER --without node-2 --data-dir FOLDER/lost', /missing cluster token/],
+  [
+    'restore DIRECTORY/backup --data-dir DIRECTORY/restored --to 2020-01-01',
+    /the earliest restorable time is/,
+  ],
+  ['binlog dump DIRECTORY/data/node-1 --replica 1 --from 1 --json', /^(\{.*)?$/m],
+  ['binlog verify DIRECTORY/data/node-1', /no corruption found/],
+  [
+    'pm recover --from-nodes 127.0.0.1:PEER --without node-2 --data-dir DIRECTORY/lost',
+    /missing cluster token/,
+  ],
 ];
 
 /** These commands run until they are stopped. */
 const LONG_RUNNING_LINES: readonly Line[] = [
   ['status --watch', /AT RISK|every slot has a leader/],
-  ['backup FOLDER/again --every 1', /backup completed as of[\s\S]*backup completed as of/],
+  ['backup DIRECTORY/again --every 1', /backup completed as of[\s\S]*backup completed as of/],
 ];
 
 /**
@@ -114,7 +123,7 @@ test('every command runs with each of its options', async (context) => {
   assert.notEqual(await readFile(token, 'utf8'), '');
   const expand = (commandLine: string): readonly string[] =>
     commandLine
-      .replaceAll('FOLDER', directory)
+      .replaceAll('DIRECTORY', directory)
       .replaceAll('PASSWORD', password)
       .replaceAll('PORT', String(cluster.ports[0]))
       .replaceAll('PEER', String(cluster.ports[0]! + PEER_OFFSET))

@@ -117,7 +117,7 @@ test('status and every dashboard show versions, certificate expiry dates and mis
     Date.parse(new X509Certificate(readFileSync(nodePaths(directoryOf(name)).nodePem)).validTo);
   const version = packageVersion();
   const { stdout } = await group.talus('second', 'status');
-  assert.match(stdout, /2 of 3 copies: add machines[\s\S]*VERSION +CERT EXPIRES/);
+  assert.match(stdout, /2 of 3 replicas healthy: add nodes on more machines[\s\S]*VERSION +CERT EXPIRES/);
   assert.match(
     stdout,
     new RegExp(`second .* ${version} +${new Date(certificateExpiry('second')).toISOString().slice(0, 10)}\n`),
@@ -141,7 +141,9 @@ test('status and every dashboard show versions, certificate expiry dates and mis
       nodes.map((node) => [node.name, node.state, node.version, node.certificateEndsMs]),
       ['first', 'second'].map((name) => [name, 'up', version, certificateExpiry(name)]),
     );
-    assert.ok(risks.some((risk) => risk.text.endsWith('2 of 3 copies: add machines')));
+    assert.ok(
+      risks.some((risk) => risk.text.endsWith('2 of 3 replicas healthy: add nodes on more machines')),
+    );
   }
 });
 

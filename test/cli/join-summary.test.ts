@@ -27,15 +27,15 @@ function node(nodeId: number, machine: string, alive = true): AdminNode {
 test('machines that are down are listed but not counted', () => {
   const own = node(4, 'd');
   assert.deepEqual(joinSummaryLines([node(1, 'a', false), node(2, 'b'), node(3, 'c'), own], own), [
-    'n4 (h) is one of 3 machines now. Data is copied to it by itself: npx talus status',
-    '  down, not counted   n1 (1)',
+    'n4 (h) has joined the cluster, which now has 3 live hosts. Data is replicated to it automatically. To check progress, run: npx talus status',
+    '  down (not counted)  n1 (1)',
   ]);
 });
 
 test('nodes on one machine count once, and nodes without a machine name count separately', () => {
   const own = node(2, 'a');
   assert.deepEqual(joinSummaryLines([node(1, 'a'), own], own), [
-    'n2 (h) runs on the only machine that is up: npx talus status',
+    'n2 (h) is running on the only host that is up. To check the cluster, run: npx talus status',
   ]);
-  assert.match(joinSummaryLines([node(1, ''), own, node(3, '')], own)[0]!, /one of 3 machines/);
+  assert.match(joinSummaryLines([node(1, ''), own, node(3, '')], own)[0]!, /3 live hosts/);
 });

@@ -1,9 +1,10 @@
 /** The corruption test cases. Each describes how a file is corrupted and which message the node must log. */
-import { cutAt, flipAt, type Harm, remove, zeroPageAt } from './damaged-cluster.js';
+import { cutAt, flipAt, type Harm, remove, zeroPageAt } from './corrupt-cluster.js';
 
 const SEGMENT = /\.seg$/;
-const binlogMessage = /binlog\/\d+\.seg at \d+[^\n]*the binlog is corrupt/;
-const engineMessage = (file: string): RegExp => new RegExp(`engine/${file}[^\\n]*the engine is damaged`);
+const binlogMessage = /binlog\/\d+\.seg at offset \d+[^\n]*the binlog is corrupt/;
+const engineMessage = (file: string): RegExp =>
+  new RegExp(`engine/${file}[^\\n]*the storage engine is corrupt`);
 
 export const BINLOG_CASES: readonly Harm[] = [
   {

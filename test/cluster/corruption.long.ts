@@ -1,7 +1,7 @@
 /** Runs every corruption test case on one cluster, rotating through its nodes. */
 import { after, test } from 'node:test';
+import { CorruptCluster } from './corrupt-cluster.js';
 import { BINLOG_CASES, ENGINE_CASES } from './corruption-cases.js';
-import { CorruptCluster } from './damaged-cluster.js';
 
 const fixture = await CorruptCluster.start();
 after(() => fixture.cluster.stop());

@@ -1,7 +1,7 @@
 /** Runs one binlog and one engine corruption test case. corruption.long.ts runs all of them. */
 import { after, test } from 'node:test';
+import { CorruptCluster } from './corrupt-cluster.js';
 import { BINLOG_CASES, ENGINE_CASES } from './corruption-cases.js';
-import { CorruptCluster } from './damaged-cluster.js';
 
 const CASES = [BINLOG_CASES[0]!, ENGINE_CASES[3]!];
 

@@ -59,9 +59,12 @@ test('status reports a permanently lost node first, and a new node on its ports 
   await callAll(1, 'SET');
   signal(cluster.pidOf('node-2'), 'SIGKILL');
   await within('the node is reported as down', async () =>
-    /2 of 3 copies, node-2 \(\d\) is down/.test(await risks()),
+    /2 of 3 replicas healthy: node-2 \(\d\) is down/.test(await risks()),
   );
-  assert.match(await talus(0, 'status', ...pm()), /^AT RISK\n {2}table default, slots 0-3: 2 of 3 copies/);
+  assert.match(
+    await talus(0, 'status', ...pm()),
+    /^AT RISK\n {2}table default, slots 0-3: 2 of 3 replicas healthy/,
+  );
   assert.match(await talus(1, 'node', 'remove', 'node-2', ...pm()), /4 slots count on node \d \(node-2\)/);
   const directory = join(cluster.dataDir, 'node-2');
   await cp(directory, join(cluster.directory, 'old-machine'), { recursive: true });
@@ -137,7 +140,7 @@ test('after a loss of quorum, unsafe recovery keeps one replica, and returning n
   assert.match(await talus(1, ...recover, '--unsafe'), /nothing was changed/);
   assert.match(
     await talus(0, ...recover, '--unsafe', '--yes'),
-    /slot 3 of default: node \d \(node-1\) goes on alone/,
+    /slot 3 of table default: node \d \(node-1\) becomes the only voter/,
   );
   await callAll(1, 'GET');
   for (const name of ['node-2', 'node-3']) cluster.startAgain(name);

@@ -206,7 +206,10 @@ test('talus binlog reads the log of a running node and detects corruption in an 
   await writeFile(segment, bytes);
   const found = await talus('verify', copy);
   assert.equal(found.code, 1);
-  assert.match(found.stdout, /damage: binlog\/00000001\.seg at \d+: [\s\S]*\d damaged places?\n/);
+  assert.match(
+    found.stdout,
+    /corruption: binlog\/00000001\.seg at offset \d+: [\s\S]*\d corrupt locations?\n/,
+  );
   const none = await talus('verify', cluster.directory);
   assert.deepEqual([none.code, none.stderr.includes('no binlog found in')], [1, true]);
 });

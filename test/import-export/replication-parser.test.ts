@@ -213,8 +213,8 @@ test('field expiries are deferred like key expiries, in any argument position', 
   assert.deepEqual(deferredArgs('HSETEX h FIELDS 1 pxat 5'), ['HSETEX', 'h', 'FIELDS', '1', 'pxat', '5']);
   assert.equal(deferredArgs('MSETEX 1 pxat v PXAT 5').at(-1), String(2 ** 50 + 5));
   const fields = [
-    { key: Buffer.from('mortal'), value: Buffer.from('1'), expireAtMs: 7 },
-    { key: Buffer.from('immortal'), value: Buffer.from('2') },
+    { key: Buffer.from('expiring'), value: Buffer.from('1'), expireAtMs: 7 },
+    { key: Buffer.from('persistent'), value: Buffer.from('2') },
   ];
   const payload = encodeDumpPayload(writeValue({ kind: 'hash', count: 2, fields, firstExpiryMs: 7 }));
   const { argv, ofFields } = withDeferredExpiry(['RESTORE', 'h', 0, payload]);

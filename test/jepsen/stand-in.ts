@@ -14,7 +14,7 @@ import { parseArgs } from 'node:util';
 import { FaultyStore } from './faulty-store.js';
 
 interface Config {
-  readonly folder: string;
+  readonly directory: string;
   readonly port: number;
   readonly pmPort: number;
 }
@@ -26,11 +26,11 @@ function start(args: string[]): void {
   const { values } = parseArgs({ args, options });
   const pmPort = Number(values['pm-port']);
   const children: ChildProcess[] = [
-    launch('pm', { folder: join(values['data-dir']!, 'pm-1'), port: pmPort, pmPort }),
+    launch('pm', { directory: join(values['data-dir']!, 'pm-1'), port: pmPort, pmPort }),
   ];
   for (let node = 1; node <= Number(values.nodes); node++) {
     const directory = join(values['data-dir']!, `node-${node}`);
-    children.push(launch('node', { folder: directory, port: Number(values.port) + node - 1, pmPort }));
+    children.push(launch('node', { directory, port: Number(values.port) + node - 1, pmPort }));
   }
   process.on('SIGTERM', () => {
     for (const child of children) child.kill('SIGTERM');
@@ -40,20 +40,20 @@ function start(args: string[]): void {
 }
 
 function launch(role: 'pm' | 'node', config: Config): ChildProcess {
-  mkdirSync(config.folder, { recursive: true });
-  const file = join(config.folder, `${role}.yaml`);
+  mkdirSync(config.directory, { recursive: true });
+  const file = join(config.directory, `${role}.yaml`);
   writeFileSync(file, JSON.stringify(config));
   const program = fileURLToPath(import.meta.url);
   const child = spawn(process.execPath, [program, role, '--config', file], {
     stdio: 'inherit',
   });
-  writeFileSync(join(config.folder, 'pid'), `${child.pid}\n`);
+  writeFileSync(join(config.directory, 'pid'), `${child.pid}\n`);
   return child;
 }
 
 function serve(role: string, args: string[]): void {
   const { values } = parseArgs({ args, options: { config: TEXT } });
-  const { folder: directory, port, pmPort } = JSON.parse(readFileSync(values.config!, 'utf8')) as Config;
+  const { directory, port, pmPort } = JSON.parse(readFileSync(values.config!, 'utf8')) as Config;
   writeFileSync(join(directory, 'pid'), `${process.pid}\n`);
   if (role === 'pm') {
     void new FaultyStore('none').listen(port);

@@ -67,7 +67,7 @@ test('reports in one line why the node is not ready, including the error from PM
   host.view = new TopologyView({ ...topology, tables: [] });
   assert.equal(reasons(), 'there is no table yet');
   host.view = TopologyView.empty;
-  assert.match(reasons(), /^no topology yet: pm:9300: the cluster token/);
+  assert.match(reasons(), /^no topology received yet: pm:9300: the cluster token/);
   host.nodeId = 0;
   assert.match(reasons(), /^not registered with a placement manager yet: pm:9300: the cluster token/);
   host.stopping = true;

@@ -43,7 +43,8 @@ test("a new cluster without a table reports PM's notice", () => {
 
 test('leaderless slots are reported with the nodes that are unreachable', () => {
   const readiness = new Readiness(createDeps([table], [], []));
-  const reason = '2 slots have no leader known to this node; not reached: node-2 (h:9422), node-3 (h:9423)';
+  const reason =
+    '2 slots have no leader known to this node; unreachable nodes: node-2 (h:9422), node-3 (h:9423)';
   assert.deepEqual(readiness.reasons(), [reason]);
   assert.equal(readiness.waitReason(), reason);
 });
@@ -55,5 +56,5 @@ test('a node that serves some slots is ready, and still reports the leaderless o
   assert.equal(readiness.waitReason(), '');
   Object.assign(host, createDeps([table], [2], [1]));
   assert.deepEqual(readiness.reasons(), []);
-  assert.match(readiness.waitReason(), /^1 slots have no leader .*not reached: node-3/);
+  assert.match(readiness.waitReason(), /^1 slot has no leader .*unreachable nodes: node-3/);
 });

@@ -337,7 +337,7 @@ test("a follower read waits for the session's pending writes", () => {
   assert.deepEqual(harness.local, []);
   harness.done(harness.sent[0]!);
   assert.deepEqual(
-    harness.local.map(({ words }) => words),
+    harness.local.map(({ commandText }) => commandText),
     ['r'],
   );
 });

@@ -139,7 +139,7 @@ test('a full disk fails a save but not a shutdown, and a corrupt change file is 
   await file.save(history.topology);
   assert.deepEqual(await readTopology(files), history.topology);
   files.corrupt(`${TOPOLOGY_CHANGES_DIRECTORY}/${epoch}.json`, () => Buffer.from('{}'));
-  await assert.rejects(readTopology(files), new RegExp(`topology-changes/${epoch}.json is damaged`));
+  await assert.rejects(readTopology(files), new RegExp(`topology-changes/${epoch}.json is corrupt`));
 });
 
 test('saving the same topology again leaves the stored changes consistent', async () => {

@@ -186,7 +186,7 @@ test('an orphan lock is released if its coordinator slot is being merged away', 
   const replica = (groupId: number, lockHolders: readonly string[], isMergingAway: boolean): unknown => ({
     ...{ isLeader: true, raft: { term: 1 }, appliedPosition: { term: 1 }, descriptor: { groupId } },
     state: {
-      ...{ own: { isMergingAway }, internal: { namesWithPrefix: () => [], get: () => undefined } },
+      ...{ ownership: { isMergingAway }, internal: { namesWithPrefix: () => [], get: () => undefined } },
       locks: { lockHolders, hasLockHolder: (unit: string) => lockHolders.includes(unit) },
     },
   });

@@ -123,7 +123,7 @@ test('the default user can be restricted or disabled if another user can still m
   );
   assert.match(
     await fresh.send('ACL DELUSER root', 'ACL SETUSER root -acl'),
-    /^-ERR nobody[^|]*\|-ERR nobody/,
+    /^-ERR this change would leave no user[^|]*\|-ERR this change would leave no user/,
   );
   assert.equal(await fresh.send('ACL SETUSER default on -@all +ping'), '+OK');
   assert.equal(await harness.connect().send('PING', 'GET a'), `+PONG|${noCommand('default', 'get')}`);

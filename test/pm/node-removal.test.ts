@@ -78,13 +78,13 @@ test('status reports which replicas are missing and why, and reports a loss of q
   kill(cluster, 2);
   report(cluster);
   assert.deepEqual(risks(cluster), [
-    'table default, slots 0-15: 2 of 3 copies, b (2) is down; the next loss stops them',
+    'table default, slots 0-15: 2 of 3 replicas healthy: b (2) is down; one more failure will cause a loss of quorum',
   ]);
   kill(cluster, 3);
   kill(cluster, 1);
   const downNodes = 'a (1) is down, b (2) is down, c (3) is down';
   assert.deepEqual(risks(cluster), [
-    `table default, slots 0-15: no leader, 0 of 3 copies are no majority, ${downNodes}`,
+    `table default, slots 0-15: no leader, quorum lost (0 of 3 replicas available): ${downNodes}`,
   ]);
 });
 

@@ -193,7 +193,7 @@ test('while a record is missing, PM sends no topology and makes no changes', asy
     assert.equal(manager.topology, topology);
     if (key !== 'meta/cluster') {
       const other = await harness.pm('pm-2:9300');
-      assert.throws(() => other.manager.state(), /table large is damaged.*talus pm recover/);
+      assert.throws(() => other.manager.state(), /table large is corrupt.*talus pm recover/);
     }
     await harness.clock.settle(store.txn([], [{ kind: 'put', key, value }]));
     await harness.clock.pass(100);

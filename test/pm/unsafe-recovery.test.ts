@@ -79,7 +79,10 @@ test('the most up-to-date survivor is chosen by last term, then by last index', 
   ]);
   const { change, survivorNodeId, text } = planUnsafeRecovery(stateOf(5), 'default', 0, view);
   assert.equal(survivorNodeId, 2);
-  assert.match(text, /slot 0 of default: node 2 \(node-2\) goes on alone; at least 12 log entries/);
+  assert.match(
+    text,
+    /slot 0 of table default: node 2 \(node-2\) becomes the only voter; acknowledged writes in at least 12 log entries/,
+  );
   const [group] = change.putTable!.groups;
   assert.deepEqual(group!.recovery, {
     survivor: member(2),

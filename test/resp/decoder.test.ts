@@ -156,7 +156,7 @@ const BROKEN = [
 for (const input of BROKEN) {
   test(`rejects ${JSON.stringify(input)}, with any chunking`, () => {
     for (const chunks of allChunkings(Buffer.from(input), 5)) {
-      assert.match(decodeAll(chunks).error ?? 'accepted', /^reply: /);
+      assert.match(decodeAll(chunks).error ?? 'accepted', /^invalid reply: /);
     }
   });
 }

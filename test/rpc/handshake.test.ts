@@ -163,8 +163,16 @@ test('a peer that runs on an older or different copy of its data directory is re
   // The topology gives the peer's latest boot.
   node.transport.setPeers([{ nodeId: 2, host: '127.0.0.1', port: 1, boot: { number: 7, id: 'aa' } }]);
   for (const [number, id, details] of [
-    [6, 'bb', 'node 2 speaks for an older copy of its data folder: start 6, its start 7 is known here'],
-    [7, 'bb', 'node 2 speaks for another copy of its data folder: start 7, its start 7 is known here'],
+    [
+      6,
+      'bb',
+      'node 2 is running on an outdated copy of its data directory: it reports boot 6, but its boot 7 is already known',
+    ],
+    [
+      7,
+      'bb',
+      'node 2 is running on a different copy of its data directory: it reports boot 7, but its boot 7 is already known',
+    ],
   ] as const) {
     const error = await outcomeOf(node, helloOfBoot(number, id));
     assert.deepEqual([error.code, error.details], [status.DATA_LOSS, details]);

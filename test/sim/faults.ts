@@ -52,7 +52,7 @@ const CRASH_EFFECTS = [
   'engine write synced',
   'engine write',
   'network send',
-  'file syncFolder',
+  'file syncDirectory',
   'file remove',
   'file rename',
   '',

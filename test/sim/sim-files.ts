@@ -119,7 +119,7 @@ export class SimFiles implements Files {
   }
 
   createDirectory(path: string): Promise<void> {
-    return this.effect(`makeFolder ${path}`, () => {
+    return this.effect(`makeDirectory ${path}`, () => {
       this.disk.directories.add(path);
       for (const name of this.disk.names.keys())
         if (directoryOf(name) === path && name.endsWith('.tmp')) this.disk.names.delete(name);
@@ -185,7 +185,7 @@ export class SimFiles implements Files {
   }
 
   syncDirectory(directory: string): Promise<void> {
-    return this.effect(`syncFolder ${directory}`, () => {
+    return this.effect(`syncDirectory ${directory}`, () => {
       const { names, durableNames } = this.disk;
       for (const path of [...durableNames.keys()]) {
         if (directoryOf(path) === directory && !names.has(path)) durableNames.delete(path);

@@ -303,7 +303,7 @@ test('at the deadline, unlogged requests are rejected and logged writes get an u
   harness.read('readIndexQueued', 'c', 10);
   harness.write('in time', 'd', 20);
   harness.requests.expire(10);
-  assert.deepEqual(harness.replies, ['waiting timeout', 'pending unknown', 'asking timeout']);
+  assert.deepEqual(harness.replies, ['waiting timeout', 'pending unknown', 'readIndexQueued timeout']);
   // The late result is not sent as a second reply, but it unblocks the session's next request.
   harness.read('after', 'a');
   harness.confirm(index);

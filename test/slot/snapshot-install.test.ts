@@ -114,7 +114,7 @@ test('closing cancels an install before its snapshot record, and leaves it to th
   const left = after.installer.install(SNAPSHOT);
   after.advance();
   after.installer.close();
-  assert.equal(await left, 'left');
+  assert.equal(await left, 'deferred');
   await after.finishSave();
   assert.equal(await after.pointer(), undefined);
   assert.equal(after.installer.isInstalling, true);

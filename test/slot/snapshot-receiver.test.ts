@@ -160,7 +160,7 @@ test('a silent sender causes a timeout, and a slow sender does not', async () =>
   }
   assert.equal(harness.acks.at(-1), `written ${chunks.length}`);
   await harness.clock.pass(SILENCE_MS * 2);
-  assert.equal(harness.acks.at(-1), 'rejected: nothing heard');
+  assert.equal(harness.acks.at(-1), 'rejected: timed out waiting for the sender');
   await harness.assertNothingLeft();
 });
 
@@ -187,7 +187,7 @@ test('rejects a sender that exceeds its window', async () => {
   for (let sequence = 1; sequence <= RECEIVED_CHUNKS_MAX + 1; sequence++) {
     harness.receiver.onMessage({ kind: 'chunk', transferId, sequence, bytes: Buffer.alloc(1) });
   }
-  assert.match(harness.acks.at(-1)!, /^rejected: chunk/);
+  assert.match(harness.acks.at(-1)!, /^rejected: unexpected chunk/);
   harness.unstick();
   await harness.assertNothingLeft();
 });

@@ -167,7 +167,7 @@ test('rewritten records are synced before their old segment is deleted', async (
   for (const at of removals) {
     const last = operations.slice(0, at).findLast((label) => /^(append|sync) /.test(label));
     assert.match(last!, /^sync /, 'all appends are synced before the removal');
-    assert.match(operations[at + 1]!, /^syncFolder/);
+    assert.match(operations[at + 1]!, /^syncDirectory/);
   }
 });
 

@@ -90,7 +90,7 @@ test('the scrub finds corruption in an indexed segment, and every later startup 
     files.corrupt(SEGMENT, change);
     const first = await open(files, undefined, byIndex);
     assert.deepEqual(first.corruption, []);
-    await assert.rejects(first.scrub(noPause), /damage in binlog\/00000002\.seg/);
+    await assert.rejects(first.scrub(noPause), /corrupt frame in binlog\/00000002\.seg/);
     for (let start = 2; start < 5; start++) {
       const next = await open(files.incarnation(), undefined, byIndex);
       assert.match(next.corruption.join(), /00000002\.seg/, `start ${start}`);

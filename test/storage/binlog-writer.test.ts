@@ -62,11 +62,11 @@ test('a new binlog syncs its segment header, directory and bounds file before th
     `create ${path}`,
     `append ${path}`,
     `sync ${path}`,
-    'syncFolder binlog',
+    'syncDirectory binlog',
     'write binlog-bounds.json.tmp',
     'sync binlog-bounds.json.tmp',
     'rename binlog-bounds.json.tmp',
-    'syncFolder .',
+    'syncDirectory .',
     `append ${path}`,
     `sync ${path}`,
   ]);

@@ -73,7 +73,7 @@ async function restartViaSnapshot(world: SimCluster, workload: Workload): Promis
   if (laggard.proc !== undefined) world.stopMachine(laggard, 'drop');
   await writeCommands(world, workload, 1, [
     ['DEL', 'again'],
-    ['RPUSH', 'anew', ...numbered(40, LONG)],
+    ['RPUSH', 'fresh', ...numbered(40, LONG)],
     ['SET', 'dying', 'soon', 'PX', '40'],
   ]);
   await writeChecked(world, workload, 2);

@@ -57,12 +57,7 @@ export function nodeMetrics(node: Node, stats: ProcessStats): Registry {
   metric('requests_outstanding', 'Number of accepted requests that have no reply yet', () =>
     sum((slot) => slot.requests.outstanding),
   );
-  metric(
-    'dirty_bytes',
-    'Bytes of changes not yet checkpointed to the storage engine',
-    () => node.checkpointer.dirtyBytes,
-  );
-  binlogMetrics(metric, node);
+  storageMetrics(metric, node);
   peerMetrics(metric, stats);
   metric('disk_low', '1 if free disk space is low, otherwise 0', () => (node.replicas.diskLow ? 1 : 0));
   metric('clients', 'Number of client connections', () => stats.connections());
@@ -78,7 +73,12 @@ export function nodeMetrics(node: Node, stats: ProcessStats): Registry {
   return registry;
 }
 
-function binlogMetrics(metric: AddMetric, node: Node): void {
+function storageMetrics(metric: AddMetric, node: Node): void {
+  metric(
+    'dirty_bytes',
+    'Bytes of changes not yet checkpointed to the storage engine',
+    () => node.checkpointer.dirtyBytes,
+  );
   metric('binlog_bytes', 'Size of the binlog in bytes', () => node.binlog.sizeBytes);
   const binlog = (): Node['binlog']['stats'] => node.binlog.stats;
   metric(

@@ -134,7 +134,7 @@ export class ModelCluster {
 
   async advance(seconds: number): Promise<void> {
     for (let left = seconds * STEPS_PER_SECOND; left > 0; left--) {
-      for (const groupId of this.groupIds()) this.stepGroup(groupId);
+      for (const groupId of this.groupIds()) this.advanceGroup(groupId);
       if (left % STEPS_PER_SECOND === 1) for (const machine of this.machines) this.report(machine);
       await this.scheduler.runUntil(this.scheduler.nowUs + SECOND_US / STEPS_PER_SECOND);
     }
@@ -160,7 +160,7 @@ export class ModelCluster {
     );
   }
 
-  private stepGroup(groupId: number): void {
+  private advanceGroup(groupId: number): void {
     const up = this.machines.flatMap(({ isUp, disk }) => (isUp && disk !== undefined ? [disk] : []));
     for (const disk of up) this.applyTopology(disk, groupId);
     const replicas = up.flatMap(({ replicas: all }) => all.get(groupId) ?? []);
