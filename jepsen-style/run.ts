@@ -5,7 +5,7 @@
  * The history file is closed first and then read back for checking, so the saved history is exactly the one
  * that was checked. All started processes are stopped, whatever the result.
  */
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -35,6 +35,7 @@ import { readBack, type Workload, type WorkloadContext } from './workloads/workl
 
 /** Time between the last operation and the final reads, for in-flight requests to be applied or dropped. */
 const SETTLE_MS = 2000;
+const ETCD = '/usr/bin/etcd';
 
 export type Print = (line: string) => void;
 
@@ -218,7 +219,9 @@ export class Run {
     const { program } = this.options;
     let { metadata } = this.options;
     if (metadata === 'etcd') {
-      this.resources.etcd = new Etcd('/usr/bin/etcd', this.directory, await freePorts([0, 1]));
+      if (!existsSync(ETCD))
+        throw new Error(`${ETCD} is missing: install etcd, or use --metadata etcd://host:port`);
+      this.resources.etcd = new Etcd(ETCD, this.directory, await freePorts([0, 1]));
       await this.resources.etcd.start();
       metadata = `etcd://${this.resources.etcd.address}`;
     }

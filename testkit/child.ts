@@ -82,8 +82,9 @@ export class Child {
   }
 
   signal(name: NodeJS.Signals): void {
-    if (!this.options.detached) this.process.kill(name);
-    else if (this.isRunning) signal(-this.pid, name);
+    if (this.process.pid === undefined || !this.isRunning) return;
+    if (this.options.detached) signal(-this.pid, name);
+    else this.process.kill(name);
   }
 
   /** Sends the signal and waits for the exit. If that times out, kills the process and rejects. */
@@ -106,7 +107,10 @@ export class Child {
     return this.done.finally(() => clearTimeout(timer));
   }
 
-  /** Waits until the output matches or the check passes, and returns the output. Rejects if the process exits first. */
+  /**
+   * Waits until the output matches or the check passes, and returns the output. Rejects if the process exits
+   * first.
+   */
   async waitFor(ready: RegExp | (() => boolean | Promise<boolean>), timeoutMs = TIMEOUT_MS): Promise<string> {
     let isReady = false;
     await waitUntil(async () => {

@@ -1,4 +1,6 @@
-/** Programs from conda-forge for long tests. They are kept in `.out/`, so only the first run downloads them. */
+/**
+ * Programs from conda-forge for long tests. They are kept in `.out/`, so only the first run downloads them.
+ */
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { packageRoot } from '../src/rpc/grpc/package-root.js';

@@ -1,4 +1,6 @@
-/** A socket that sends arbitrary bytes and records what it receives, for tests at the level of the protocol. */
+/**
+ * A socket that sends arbitrary bytes and records what it receives, for tests at the level of the protocol.
+ */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { encodeRequest } from './resp-client.js';

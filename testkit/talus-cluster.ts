@@ -48,7 +48,10 @@ const READY_TIMEOUT_MS = 300_000;
 const STOP_TIMEOUT_MS = 30_000;
 const OUTPUT_LENGTH_MAX = 65_536;
 
-/** Most tests have no load balancer to notify before a shutdown, and a busy machine must not split their slots. */
+/**
+ * Most tests have no load balancer to notify before a shutdown, and a busy machine must not split their
+ * slots.
+ */
 const TEST_SETTINGS = { TALUS_DRAIN_NOTICE_MS: '0', TALUS_SPLIT_BUSY: '0' };
 
 export class TalusCluster {
@@ -184,7 +187,10 @@ export class TalusCluster {
     return this.names.filter((name) => existsSync(join(this.dataDir, name, 'pid')));
   }
 
-  /** Returns the pids of all processes, including the launcher. A caller's directory may be in its own command line. */
+  /**
+   * Returns the pids of all processes, including the launcher. A caller's directory may be in its own command
+   * line.
+   */
   processes(): readonly number[] {
     return processesNaming(this.options.directory === undefined ? this.directory : this.dataDir);
   }

@@ -23,7 +23,7 @@ export async function eventually<T>(
   throw new Error(`timed out after ${timeoutMs} ms waiting for: ${typeof what === 'string' ? what : what()}`);
 }
 
-/** Repeats `attempt` until it does not throw, and returns its result. After the timeout, throws its last error. */
+/** Repeats `attempt` until it succeeds, and returns its result. After the timeout, throws its last error. */
 export async function retry<T>(attempt: () => T | Promise<T>, timeoutMs = 90_000, pollMs = 50): Promise<T> {
   for (const deadlineMs = performance.now() + timeoutMs; ; await sleep(pollMs)) {
     try {
@@ -47,7 +47,9 @@ export function within(
   );
 }
 
-/** Polls an in-process condition at short intervals. The condition's source code serves as its description. */
+/**
+ * Polls an in-process condition at short intervals. The condition's source code serves as its description.
+ */
 export async function until(condition: () => boolean): Promise<void> {
   await eventually(`${condition}`, condition, 90_000, 1);
 }
