@@ -106,11 +106,11 @@ test('the table and status commands work against a PM process from its start to 
     talus('table', 'replicas', 'users', ...extraArgs, '--pm', address);
   assert.equal(
     (await replicas('1')).stdout,
-    'table users: 1 replicas desired, slots are being updated in the background\n',
+    'table users: replica count set to 1; slots are being updated in the background\n',
   );
   assert.equal(
     (await replicas('1', '--wait')).stdout,
-    'table users: 1 replicas desired, all slots have been updated\n',
+    'table users: replica count set to 1; all slots have been updated\n',
   );
   assertFailsWithOneLine(await replicas('2'), /^talus: replicas: 2 is not valid, expected 1, 3, 5 or 7/);
   assertFailsWithOneLine(await replicas('many'), /number: "many" is not valid, expected an integer/);

@@ -136,7 +136,7 @@ test('files with a byte order mark, UTF-16, other line endings or non-breaking s
   await writeFile(`${directory}/c.yaml`, Buffer.from('data-dir: /d/ä\n', 'latin1'));
   assert.match(
     configError(() => loadConfig(schema, { file: `${directory}/c.yaml` })),
-    /^data-dir \(from .*expected text in UTF-8$/,
+    /^data-dir \(from .*expected valid UTF-8 text$/,
   );
   await writeFile(`${directory}/c.yaml`, 'data-dir:\n');
   assert.match(

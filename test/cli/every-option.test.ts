@@ -64,7 +64,7 @@ const ADMIN_LINES: readonly Line[] = [
   ['rebalance --dry-run --wait --timeout 1', /nothing to move/],
   ['operation list --json', /^\[\{"id":/],
   ['operation cancel 1', /operation 1/],
-  ['pm move --to-nodes --dry-run', /without manager: true \(node-1\)|with the nodes already/],
+  ['pm move --to-nodes --dry-run', /do not have manager: true \(node-1\)|with the nodes already/],
   ['pm move --to-pm DIRECTORY/pm.yaml --dry-run', /can be migrated to a (standalone )?PM/],
   ['pm move --to-pm DIRECTORY/in-a-file.yaml --dry-run', /ENOTDIR/],
   ['backup DIRECTORY/backup --tables default --full --keep-days 1', /^backup completed as of/],

@@ -162,7 +162,7 @@ test('setup errors are reported immediately, and nothing is written', async () =
   );
   const equal = ['--port', `${port + 2}`, '--manager-port', `${port + 202}`];
   await assertFails(
-    /the peer port and the manager's gRPC port are both \d+: use a different --port/,
+    /the peer port and the placement manager's gRPC port are both set to \d+: use a different --port/,
     'init',
     ...equal,
   );

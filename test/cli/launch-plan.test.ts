@@ -36,7 +36,11 @@ test('a variable that prevents a local cluster is rejected by name, and nothing 
       '5',
       /wait for 5 nodes, but only 3 would be started: unset TALUS_BOOTSTRAP_NODES/,
     ],
-    ['TALUS_HTTP_PORT', stray, /port \d+ is both the HTTP port of pm-1 and .*: unset TALUS_HTTP_PORT/],
+    [
+      'TALUS_HTTP_PORT',
+      stray,
+      /port \d+ is assigned to both the HTTP port of pm-1 and .*: unset TALUS_HTTP_PORT/,
+    ],
     ['TALUS_PEER_PORT', stray, /port \d+ is assigned to both .*: unset TALUS_PEER_PORT/],
     ['TALUS_POOL_BYTES', 'much', /pool-bytes \(from TALUS_POOL_BYTES\): "much"/],
   ] as const) {
@@ -61,7 +65,7 @@ test('settings that a user added to a configuration file are preserved and appli
   await writeFile(file, `# mine\nhttp-port: ${settings.port}\n`);
   await assert.rejects(
     planLaunch(settings, {}),
-    /is both the RESP port of node-1 and the HTTP port of node-2/,
+    /is assigned to both the RESP port of node-1 and the HTTP port of node-2/,
   );
   await writeFile(file, '# mine\npool-bytes: 8388608\n');
   await writePlan(await planLaunch(settings, {}));

@@ -80,7 +80,7 @@ test('startup fails if the data directory is not writable', async (context) => {
   await writeFile(cluster.dataDir, 'a file\n');
   assertFailsWithOneLine(
     await start(cluster),
-    new RegExp(`data-dir ${cluster.dataDir} cannot be written: (ENOTDIR|EEXIST)`),
+    new RegExp(`data-dir ${cluster.dataDir} is not writable: (ENOTDIR|EEXIST)`),
   );
 });
 
@@ -88,10 +88,7 @@ test('startup fails if the directory of a node is not writable', async (context)
   const cluster = await prepareCluster(context);
   await mkdir(cluster.dataDir, { recursive: true });
   await writeFile(join(cluster.dataDir, 'node-2'), 'a file\n');
-  assertFailsWithOneLine(
-    await start(cluster),
-    new RegExp(`data-dir ${cluster.dataDir}.* cannot be written: `),
-  );
+  assertFailsWithOneLine(await start(cluster), new RegExp(`data-dir ${cluster.dataDir}.* is not writable: `));
 });
 
 test('startup fails if a running cluster uses the data directory', async (context) => {
@@ -155,7 +152,7 @@ test('an invalid configuration file is rejected', async (context) => {
     await node('port: many\n'),
     /port \(from .*node\.yaml, line \d+\): "many".*0 to 65535/,
   );
-  assertFailsWithOneLine(await node('port: [\n'), /node\.yaml: not YAML/);
+  assertFailsWithOneLine(await node('port: [\n'), /node\.yaml: invalid YAML/);
   assertFailsWithOneLine(await node('cluster-token: abc\n'), /cluster-token is a secret/);
   assertFailsWithOneLine(
     await node(`data-dir: ${cluster.dataDir}/n\nhost: 0.0.0.0\n`),

@@ -145,7 +145,7 @@ test('an unreadable key fails the export with an error that names it', async () 
   const readAll = async (): Promise<void> => {
     for await (const _ of exportRdb({ runner, env: realEnv, spool }));
   };
-  await assert.rejects(readAll, /key "fine" can't be exported: ERR too large/);
+  await assert.rejects(readAll, /cannot export key "fine": ERR too large/);
 });
 
 test('field expiries that an older version stored beyond the limit of Redis are exported as that limit', async () => {

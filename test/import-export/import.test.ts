@@ -174,7 +174,7 @@ test('an import that cannot start reports the reason and changes nothing', async
     ],
     [[`${file}.short`, ...into], /is truncated/],
     [[`redis://bob:secret@127.0.0.1:${source.port}`, ...into], /refuses the password: WRONGPASS/],
-    [['redis://127.0.0.1:1', ...into], /127\.0\.0\.1:1 can't be reached: nothing listens there/],
+    [['redis://127.0.0.1:1', ...into], /cannot connect to 127\.0\.0\.1:1: connection refused/],
   ];
   for (const [args, message] of cases) {
     const { code, stderr } = await runTalus('import', ...args);

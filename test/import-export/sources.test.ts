@@ -152,8 +152,8 @@ test('an unsupported command stops the import or is skipped with --skip-modules,
   );
   const completed = await importer.done;
   assert.equal(completed.code, 0, completed.stderr);
-  assert.match(completed.stderr, /left out: TS\.ADD "series:1"/);
-  assert.match(completed.stderr, /left out: RESTORE "series:2"/);
+  assert.match(completed.stderr, /skipped: TS\.ADD "series:1"/);
+  assert.match(completed.stderr, /skipped: RESTORE "series:2"/);
   assert.deepEqual(await replies(9, ['GET', 'after']), ['1']);
 });
 

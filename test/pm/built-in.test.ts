@@ -103,7 +103,7 @@ test('a drain that requires fewer replicas names the command to run and leaves t
   const cluster = await Cluster.start(3);
   await assert.rejects(
     cluster.run(cluster.manager.operations.drain('db3')),
-    /start another node first, or shrink the cluster: talus table replicas default 1 --wait$/,
+    /start another node first, or lower the replica count to fit a smaller cluster: talus table replicas default 1 --wait$/,
   );
   assert.deepEqual(cluster.replicaNodeIds(MANAGER_TABLE), [1, 2, 3]);
 });

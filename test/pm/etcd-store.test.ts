@@ -153,7 +153,7 @@ test('when etcd is out of space, the error says that nothing was changed and wha
   await assert.rejects(fill(), (error) => error instanceof StoreError && error.isRejection);
   await assert.rejects(
     catalog.commit(() => ({ cluster: { nextNodeId: 5 } })),
-    /nothing was changed: etcd: it has no space left .*etcdctl alarm disarm/,
+    /nothing was changed: etcd: the storage quota is exceeded .*etcdctl alarm disarm/,
   );
 });
 
@@ -166,7 +166,7 @@ test('an unreachable etcd is reported with its address until it returns', async 
   await etcd.kill();
   await eventually(
     'etcd is reported as unavailable',
-    () => store.unavailableReason === `etcd at ${etcd.address} does not answer`,
+    () => store.unavailableReason === `etcd at ${etcd.address} is not responding`,
   );
   await etcd.start();
   await eventually('etcd is available again', () => store.unavailableReason === undefined);

@@ -17,7 +17,7 @@ test('a second PM accepts no nodes if a new node also lists the PM of an existin
   assert.ok(late.every(({ identity }) => identity!.clusterId === clusterId));
   const { nodes, risks } = await second.admin.getCluster();
   assert.equal(nodes.length, 0);
-  assert.match(risks![0]!.text, new RegExp(`the PM at ${first.address} has a cluster already`));
+  assert.match(risks![0]!.text, new RegExp(`the PM at ${first.address} already manages cluster`));
   const ready = await fetch(`http://127.0.0.1:${second.httpPort}/readyz`);
   assert.equal(ready.status, 503);
   assert.match(await ready.text(), /to run several PMs, store their metadata in etcd/);

@@ -98,7 +98,10 @@ test('a call forwarded to an unresponsive PM fails when that PM loses leadership
   metadata.run([], [{ kind: 'put', key: LEADER_KEY, value: `127.0.0.1:${port}` }]);
   const pm = await startTestPm(context, SETTINGS, metadata.connect(realEnv));
   await eventually('it knows the leader', () => pm.leadership.otherLeader);
-  const rejected = assert.rejects(pm.admin.createTable({ name: 'orders' }), /outcome unknown.*leads no more/);
+  const rejected = assert.rejects(
+    pm.admin.createTable({ name: 'orders' }),
+    /outcome unknown.*lost leadership/,
+  );
   await eventually('the call is forwarded', () => sockets.length > 0);
   metadata.run([], [{ kind: 'delete', key: LEADER_KEY }]);
   await rejected;

@@ -29,7 +29,7 @@ test('a name takes precedence, and a number is accepted as an ID only if it is u
   assert.deepEqual([resolve('node-1'), resolve('1'), resolve('3')], [2, 6, 3]);
   assert.throws(
     () => resolve('2'),
-    /2 may be node-2, or the node of that id, which is called node-1: say node-2 or node-1$/,
+    /2 is ambiguous, because it could refer to .*node-2 or to the node with that id, node-1; specify the node by name$/,
   );
   assert.deepEqual([resolve('id:2'), resolve('5')], [2, 5]);
   assert.throws(() => resolve('7'), /node "7" does not exist; known nodes: node-2 \(1\)/);
@@ -38,5 +38,5 @@ test('a name takes precedence, and a number is accepted as an ID only if it is u
 test('if a lost node and its replacement share a name, the operation determines which one is selected', () => {
   assert.deepEqual([resolve('extra', 'alive'), resolve('extra', 'down')], [5, 4]);
   const both = NODES.filter(({ nodeId }) => nodeId >= 5).map((node) => ({ ...node, name: 'twin' }));
-  assert.throws(() => resolve('twin', 'alive', both), /2 nodes are called twin: say id:5 or id:6/);
+  assert.throws(() => resolve('twin', 'alive', both), /2 nodes are named twin; specify id:5 or id:6/);
 });

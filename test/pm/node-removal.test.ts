@@ -115,7 +115,10 @@ test('a node can be removed only when it is down and no slot depends on it', asy
   report(cluster);
   await assert.rejects(
     harness.clock.settle(nodeChanges.remove('b')),
-    rejection('FAILED_PRECONDITION', /16 slots count on node 2 \(b\).*default\/0, .*talus node replace b/),
+    rejection(
+      'FAILED_PRECONDITION',
+      /cannot remove node 2 \(b\): 16 slots would lose a replica.*default\/0, .*talus node replace b/,
+    ),
   );
   const before = groupsOf(cluster);
   assert.equal((await harness.clock.settle(nodeChanges.replace('b', ''))).slots, 16);

@@ -239,7 +239,7 @@ test('a single replica can be moved manually, and invalid moves are rejected wit
   await cluster.pass(8);
   assert.deepEqual([...desiredNodeIds(cluster.groups[3]!)].sort(), [2, 3, 5]);
   assert.equal(cluster.operations[0]!.state, 'done');
-  await assert.rejects(move(3, 'a', 'd'), rejection('FAILED_PRECONDITION', /node 1 \(a\) has no copy/));
+  await assert.rejects(move(3, 'a', 'd'), rejection('FAILED_PRECONDITION', /node 1 \(a\) has no replica/));
   await assert.rejects(
     move(3, 'b', 'e'),
     rejection('FAILED_PRECONDITION', /node 5 \(e\) already has a replica of this slot/),

@@ -73,6 +73,6 @@ test('a planner that violates an invariant is logged once with details and disab
     const callsAfterFirstRound = calls;
     await loop.round();
     assert.deepEqual([loop.commits, loop.errors.length, calls], [2, 1, callsAfterFirstRound]);
-    assert.match(loop.errors[0]!, /a copy on no node.*"groupId":7/);
+    assert.match(loop.errors[0]!, /replica is on an unknown node.*"groupId":7/);
   }
 });

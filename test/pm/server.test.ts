@@ -257,11 +257,11 @@ test('PM is not ready and reports the reason until it has read the metadata', as
   const pm = await startTestPm(context, {}, store);
   const response = await fetch(`http://127.0.0.1:${pm.httpPort}/readyz`);
   assert.equal(response.status, 503);
-  const reasons = ['metadata not read yet', 'the metadata store does not answer'];
+  const reasons = ['metadata not read yet', 'the metadata store is not responding'];
   assert.deepEqual(await response.json(), { status: 'unavailable', reasons });
   await assert.rejects(
     pm.admin.listTables(),
-    rejection('UNAVAILABLE', /^the metadata store does not answer$/),
+    rejection('UNAVAILABLE', /^the metadata store is not responding$/),
   );
 });
 
@@ -272,16 +272,16 @@ test('an unreachable store is reported by status, by /readyz and by each failed 
   store.setReachable(false);
   await eventually('PM has lost leadership', () => !pm.leadership.isLeading);
   const { risks = [] } = await pm.admin.getCluster();
-  const text = 'the metadata store does not answer: data flows, but nothing can be changed';
+  const text = 'the metadata store is not responding: data flows, but nothing can be changed';
   assert.deepEqual(risks[0], { kind: 'no-pm', text });
   const ready = await fetch(`http://127.0.0.1:${pm.httpPort}/readyz`);
   assert.deepEqual(await ready.json(), {
     status: 'ok',
-    reasons: ['the metadata store does not answer: reads only'],
+    reasons: ['the metadata store is not responding: reads only'],
   });
   await assert.rejects(
     pm.admin.dropUser('x'),
-    rejection('UNAVAILABLE', /^nothing was changed: the metadata store does not answer$/),
+    rejection('UNAVAILABLE', /^nothing was changed: the metadata store is not responding$/),
   );
   store.setReachable(true);
   await eventually(

@@ -79,7 +79,7 @@ test("PM leadership follows the slot's Raft leader, and the previous leader's fe
         fence = elected;
         events.push(`${candidate.number} leads`);
       },
-      onLost: () => events.push(`${candidate.number} leads no more`),
+      onLost: () => events.push(`${candidate.number} lost leadership`),
       onLeader: () => {},
     });
     return () => fence;
@@ -87,7 +87,9 @@ test("PM leadership follows the slot's Raft leader, and the previous leader's fe
   const old = await eventually('the first is elected', fences[0]!);
   before.node!.replicas.get(groupId)!.transferLeadershipTo(next.nodeId);
   const fence = await eventually('the second is elected', fences[1]!);
-  await eventually('the first has lost leadership', () => events.includes(`${before.number} leads no more`));
+  await eventually('the first has lost leadership', () =>
+    events.includes(`${before.number} lost leadership`),
+  );
   const store = stores.get(next)!;
   assert.equal((await store.txn([old], [{ kind: 'put', key: 'late', value: '' }])).kind, 'conflict');
   assert.equal((await store.txn([fence], [{ kind: 'put', key: 'fenced', value: '' }])).kind, 'committed');

@@ -126,7 +126,10 @@ test('a split at an invalid position and a merge of the last slot are rejected',
     settle(operations.splitSlot('default', 0, { key: 'k' })),
     rejected(/must be a hash slot number/),
   );
-  await assert.rejects(settle(operations.mergeSlot('default', 15)), rejected(/no slot of default follows/));
+  await assert.rejects(
+    settle(operations.mergeSlot('default', 15)),
+    rejected(/has the last key range of table default/),
+  );
   await assert.rejects(settle(operations.setSlots('default', 0)), rejected(/expected 1 to 16384/));
 });
 

@@ -118,10 +118,6 @@ test('any other type is rejected with the name of its key', async () => {
   for (let type = 0; type <= 200; type++) {
     if (known.has(type)) continue;
     const file = await fileOf(false, Buffer.of(type, 1, 2, 3));
-    assert.throws(
-      () => itemsOf(file),
-      /key "k" has a (value of the unknown type|module's value)/,
-      String(type),
-    );
+    assert.throws(() => itemsOf(file), /key "k": (unknown value type|the module value format)/, String(type));
   }
 });

@@ -45,7 +45,7 @@ test(
     assert.equal((await rejection(helloOf({ clusterToken: 'other' }, 'test', 2)))[0], status.UNAUTHENTICATED);
     assert.deepEqual(await rejection(helloOf(token, 'elsewhere', 2)), [
       status.FAILED_PRECONDITION,
-      'cluster elsewhere, this is test',
+      'cluster ID mismatch: got elsewhere, expected test',
     ]);
     assert.deepEqual(await rejection(helloOf(token, 'test', 1)), [
       status.FAILED_PRECONDITION,
@@ -166,7 +166,7 @@ test('a peer that runs on an older or different copy of its data directory is re
     [
       6,
       'bb',
-      'node 2 is running on an outdated copy of its data directory: it reports boot 6, but its boot 7 is already known',
+      'node 2 is running on an older copy of its data directory: it reports boot 6, but its boot 7 is already known',
     ],
     [
       7,
@@ -190,6 +190,6 @@ test('a node is notified if a peer knows a later boot of it', limit, async (t) =
   one.transport.setPeers([{ ...two.address, boot: { number: 9, id: 'cc' } }]);
   two.transport.setPeers([one.address]);
   await until(() => outdated.length > 0);
-  assert.match(outdated[0]!, /node 2 speaks for an older copy/);
+  assert.match(outdated[0]!, /node 2 is running on an older copy/);
   assert.deepEqual([ups(one), ups(two)], [0, 0]);
 });

@@ -26,7 +26,7 @@ test('the startup output shows no wildcard address', () => {
   for (const host of WILDCARDS) {
     const config = nodeConfigSchema.parse({ name: 'a', host, manager: true });
     const screen = [...clientLines(cluster, config), ...dashboardLines(config)].join('\n');
-    assert.match(screen, /clients here/);
+    assert.match(screen, /local clients/);
     assert.ok(!screen.includes(host), screen);
   }
 });

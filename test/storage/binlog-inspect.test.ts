@@ -48,8 +48,14 @@ test('reports each kind of corruption with its file and offset, without modifyin
   const batches: BinlogRecord[][] = [[descriptor(1)], [append(1, entryRange(1, 3, 1))]];
   for (let i = 1; i <= 120; i++) batches.push([hardState(1, i, 1)]);
   const cases: readonly (readonly [RegExp, (files: SimFiles) => void | Promise<void>])[] = [
-    [/00000001\.seg at \d+: a frame of replica 1 may be missing/, (files) => flip(files, '00000001', 120)],
-    [/00000002\.seg at 0: frames of any replica may be missing/, (files) => flip(files, '00000002', 3)],
+    [
+      /00000001\.seg at offset \d+: a frame of replica 1 may be missing/,
+      (files) => flip(files, '00000001', 120),
+    ],
+    [
+      /00000002\.seg at offset 0: frames of any replica may be missing/,
+      (files) => flip(files, '00000002', 3),
+    ],
     [/00000001\.seg is missing/, (files) => files.remove('binlog/00000001.seg')],
     [/00000002\.seg is missing/, (files) => files.remove('binlog/00000002.seg')],
     [

@@ -176,7 +176,7 @@ const MATRIX: readonly (readonly [
     'detects a flipped bit in CURRENT',
     /^CURRENT$/,
     flipAt(0.5),
-    /CURRENT names no manifest|MANIFEST-\S+ is missing/,
+    /CURRENT does not contain a valid MANIFEST name|MANIFEST-\S+ is missing/,
   ],
 ];
 
