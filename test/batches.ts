@@ -8,7 +8,7 @@ import { pathToFileURL } from 'node:url';
 
 const BATCH_FILES_MAX = 16;
 /** Code that starts processes or servers, or needs programs from the system. */
-const EXTERNAL = /from '(node:child_process|playwright-core|[./]+testkit\/(?!wait|fixtures))/;
+const EXTERNAL = /from '(node:child_process|playwright-core|[./]+testkit\/)/;
 /** Hooks outside of a test would apply to all files of a batch. */
 const TOP_LEVEL_HOOK = /^(before|after)(Each)?\(/m;
 const RELATIVE_IMPORT = /from '(\.[^']+\.js)'/g;

@@ -38,7 +38,7 @@ export function withReference(page: string): string {
 }
 
 /**
- * These fit the machine as they are, or follow from others: for whoever looks for the reason of something.
+ * Settings that rarely need changing, because their defaults adapt to the machine or follow from others.
  */
 const TUNED: ReadonlySet<string> = new Set(
   `

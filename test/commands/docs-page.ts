@@ -217,7 +217,7 @@ function wayOver({ policy, group }: CommandSpec): string | undefined {
 }
 
 /**
- * Output folders differ; the package's root is the nearest folder above whose package.json is this package's.
+ * Finds the package root, which is the nearest parent directory with this package's package.json.
  */
 export function pagePath(): string {
   let directory = dirname(fileURLToPath(import.meta.url));
