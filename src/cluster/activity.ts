@@ -53,7 +53,10 @@ export interface SlotActivity {
 export interface PossibleCut {
   /** The first hash slot that would move to the new slot. */
   readonly at: number;
-  /** In a range-partitioned table, the first key that would move to the new slot. Empty otherwise. */
+  /**
+   * If the table is partitioned by key range instead of by hash, the first key that would move to the new
+   * slot. Empty otherwise.
+   */
   readonly atKey: Uint8Array;
   /**
    * Number of sampled requests that used only keys before the split key (`left`), or only keys at or after it

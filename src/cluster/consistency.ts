@@ -1,6 +1,10 @@
 /**
  * Types for the replica consistency check, shared by the nodes that run the check and the placement manager
  * (PM) that reports its results.
+ *
+ * The check detects replicas of a slot (shard) whose data has diverged. A pass scans the slot's rows, the
+ * key-value pairs in its storage engine, in a series of steps. In each step the replicas compute a digest of
+ * the same rows, and the leader compares the digests.
  */
 
 /** Describes a slot whose replicas computed different digests. */
@@ -12,11 +16,17 @@ export interface Mismatch {
   readonly nodeIds: readonly number[];
 }
 
-/** A position in a slot's rows. It identifies the same data on every replica. */
+/** The point in a slot's rows at which the next step starts. It identifies the same data on every replica. */
 export interface RowCursor {
-  /** A storage engine key, without the state id prefix. */
+  /**
+   * A storage engine key without its state id, the prefix that identifies one replica's data in the node's
+   * engine and differs between replicas.
+   */
   readonly row: Buffer;
-  /** If the row is the record of a large value, the first of its pages that has not been read yet. */
+  /**
+   * A large value is stored as a record and separate pages. If the row is such a record, this is the first of
+   * its pages that has not been read yet.
+   */
   readonly page: number;
 }
 

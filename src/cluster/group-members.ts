@@ -1,6 +1,9 @@
 /**
  * Helpers for Raft group membership. They return the members that the placement manager (PM) wants a group to
  * have, and compare them with the configuration that the group reports.
+ *
+ * A member is identified by a node id and an incarnation. A node that leaves a group and later rejoins gets a
+ * new incarnation, so that Raft treats its new replica as a different member.
  */
 import type { GroupInfo, GroupMember, ReportedConfiguration } from './topology.js';
 
@@ -11,8 +14,8 @@ import type { GroupInfo, GroupMember, ReportedConfiguration } from './topology.j
 export const INCARNATION_MAX = 2 ** 21 - 1;
 
 /**
- * Returns the members that PM wants the group to have. These are the initial voters until the membership is
- * first changed.
+ * Returns the members that PM wants the group to have. These are the initial voters (`birthNodeIds`) until
+ * the membership is first changed.
  */
 export function desiredMembers(group: GroupInfo): readonly GroupMember[] {
   return group.members ?? group.birthNodeIds.map((nodeId) => ({ nodeId, incarnation: 0 }));

@@ -14,7 +14,8 @@ export const MANAGER_TABLE = '@manager';
 export const MANAGER_TABLE_REPLICAS = 5;
 
 /**
- * Returns the metadata table with a single replica on the given node. PM adds more replicas as machines join.
+ * Returns the metadata table with a single replica on the given node, which is the initial voter
+ * (`birthNodeIds`). PM adds more replicas as machines join.
  */
 export function managerTable(tableId: number, groupId: number, nodeId: number): TableInfo {
   return {

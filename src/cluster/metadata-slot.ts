@@ -1,16 +1,18 @@
 /**
- * The metadata slot, in which the built-in placement manager (PM) stores its metadata. This file defines
- * metadata transactions, which are internal commands in the slot's log (`slot/model/internal-commands.ts`),
- * the encoding of metadata records as rows, and the interface through which the store (`pm/stores/slot.ts`)
- * accesses the local replica.
+ * The metadata slot: the Raft-replicated shard in which the built-in placement manager (PM) stores its
+ * metadata, so that the cluster needs no external etcd. Like etcd, it holds key-value records with revisions,
+ * and changes them with compare-and-write transactions.
+ *
+ * This file defines those transactions, which are internal commands in the slot's log
+ * (`slot/model/internal-commands.ts`), the encoding of records as rows (named entries in the slot's state),
+ * and the interface through which the store (`pm/stores/slot.ts`) accesses the local replica.
  *
  * - A transaction returns the new revision, or `COMPARE_FAILED` if a comparison failed and nothing was
  *   written.
  * - A record is stored in the row `metadata/<key>`, as a varint revision followed by the value.
  * - The current revision is stored in the row `metadata`, as a varint.
  *
- * These rows are internal records of the slot's state. They are always in memory, are part of every
- * checkpoint and snapshot, and are invisible to clients.
+ * These rows are always in memory, are part of every checkpoint and snapshot, and are invisible to clients.
  */
 import { ByteReader, ByteWriter, toLatin1 } from '../util/bytes.js';
 

@@ -1,7 +1,11 @@
 /**
- * Delta encoding for table definitions. A delta takes a few bytes for each replica that moved and each slot
- * that was split or merged, regardless of how many slots the table has. The placement manager (PM) stores
- * these deltas and sends them to the nodes, which save them too.
+ * Delta encoding for table definitions. A table is divided into slots (shards), and its definition has two
+ * lists that are indexed by slot number: `groups` holds each slot's Raft group, and `starts` the position (a
+ * hash slot or a key) at which its key range begins.
+ *
+ * A delta takes a few bytes for each replica that moved and each slot that was split or merged, regardless of
+ * how many slots the table has. The placement manager (PM) stores these deltas and sends them to the nodes,
+ * which save them too.
  *
  * Invariant: `applyTableChange(before, diffTable(before, after))` equals `after`.
  */

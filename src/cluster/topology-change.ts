@@ -1,6 +1,10 @@
 /**
- * Delta encoding for the cluster topology. When one replica moves, the placement manager (PM) sends each node
- * a few bytes instead of a topology that may have a hundred thousand slots.
+ * Delta encoding for the cluster topology, which lists the nodes, the tables and the Raft group of each slot
+ * (shard). When one replica moves, the placement manager (PM) sends each node a few bytes instead of a
+ * topology that may have a hundred thousand slots.
+ *
+ * Changes to a table have two encodings. The older one is used until the cluster's feature level (the lowest
+ * protocol version of its nodes) reaches `TABLE_CHANGES_LEVEL`.
  *
  * Invariant: `applyTopologyChange(before, diffTopology(before, after))` equals `after`.
  */
@@ -16,7 +20,7 @@ import {
 import type { GroupInfo, NodeInfo, TableInfo, Topology, UserInfo } from './topology.js';
 
 export interface TopologyChange {
-  /** The epoch of the topology to which this delta applies. */
+  /** The epoch (version) of the topology to which this delta applies. */
   readonly fromEpoch: number;
   readonly epoch: number;
   readonly featureLevel?: number;
@@ -101,8 +105,8 @@ function diffForCurrentNodes(before: TableInfo, after: TableInfo): TableDiff {
 }
 
 /**
- * Computes a table's delta in the older format, which includes all start positions after a split and all
- * groups after a merge.
+ * Computes a table's delta in the older format, which resends the start of every slot's key range after a
+ * split, and all groups after a merge.
  */
 function diffForOlderNodes(before: TableInfo, after: TableInfo): TableDiff {
   if (after.groups.length < before.groups.length) return { table: after };

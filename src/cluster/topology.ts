@@ -74,7 +74,9 @@ export interface NodeInfo {
   readonly host: string;
   /** The port for gRPC traffic between nodes. */
   readonly peerPort: number;
+  /** The client port on which the whole cluster looks like a single Redis server. */
   readonly respPort: number;
+  /** The client port that speaks the Redis Cluster protocol. */
   readonly clusterPort: number;
   readonly httpPort: number;
   /** The port for admin and placement calls. Absent if the node does not run the built-in PM. */
@@ -119,6 +121,10 @@ export interface TableInfo {
    * machines join.
    */
   readonly replicasWanted?: number;
+  /**
+   * In `quorum` mode, a write is acknowledged once a majority of the replicas have it. In `async` mode, the
+   * leader acknowledges it once it is in the leader's own log.
+   */
   readonly mode: 'quorum' | 'async';
   /**
    * The password hash, as `scrypt$N$r$p$salt$hash` (`util/password.ts`). Undefined if the table has no

@@ -2,11 +2,15 @@
  * The composition root of a Talus node: creates all components of the node and wires them together. No other
  * file depends on all of them.
  *
+ * Data is divided into *slots*, which are shards that are each replicated by one Raft group. All replicas on
+ * a node share one write-ahead log (the *binlog*) and one storage engine, to which checkpoints write their
+ * applied state. The placement manager (PM) publishes the *topology*: the nodes, tables and slots of the
+ * cluster, versioned by an epoch.
+ *
  * The clock, disk, network and random source are injected through `NodeRuntime`, so the same node runs in the
- * simulator and in a real process. At startup a node opens its data directory, obtains an identity from the
- * placement manager (PM) and persists it before doing anything else, connects to its peers, and applies the
- * cluster topology. The topology is persisted too, so a node that has an identity can serve clients while PM
- * is down.
+ * simulator and in a real process. At startup a node opens its data directory, obtains an identity from PM
+ * and persists it before doing anything else, connects to its peers, and applies the topology. The topology
+ * is persisted too, so a node that has an identity can serve clients while PM is down.
  */
 
 import type { PlacementClient, Topology } from '../cluster/topology.js';
@@ -236,7 +240,9 @@ export class Node implements SessionDeps {
   }
 
   /**
-   * Opens the node's data and starts all components. If that fails, rejects with a message for the operator.
+   * Opens the node's data and starts all components: opens the storage engine, recovers the binlog, creates
+   * the components, and reopens the replicas. `createView` creates the node-level services that commands such
+   * as INFO and CONFIG use. If startup fails, rejects with a message for the operator.
    */
   static async open(
     runtime: NodeRuntime,

@@ -1,7 +1,12 @@
 /**
  * Node presence: ties a running process to its node id, even if the node's address has changed or its data
- * directory was copied. It maintains the boot counter, detects a data directory that was rolled back, and
- * discovers peers whose addresses have changed. `node/process.ts` creates it before it opens the node.
+ * directory was copied. `node/process.ts` creates it before it opens the node. It has three jobs:
+ * - It maintains the boot counter. A *boot* is one start of the process, and its number lets peers and the
+ *   placement manager (PM) tell newer information about this node from older.
+ * - It detects a data directory that was rolled back to an earlier state. The node may then have forgotten
+ *   Raft votes, so `RollbackGuard` restricts its voting until it has caught up.
+ * - It discovers the new addresses of peers and of PM, by exchanging addresses with the nodes that it can
+ *   still reach.
  */
 import type { Boot } from '../cluster/topology.js';
 import {

@@ -191,7 +191,12 @@ class NodeProcess {
     this.startedAtMs = env.monotonicMs();
   }
 
-  /** Starts the node. `previousBoot` is the last boot that used this data directory. */
+  /**
+   * Starts the node. The client ports open first, so that clients get replies while the data is loading: the
+   * standalone port (`'plain'`), on which the cluster looks like a single Redis server, and the port for
+   * Redis Cluster clients. The node is opened next, followed by the built-in PM and the HTTP endpoints.
+   * `previousBoot` identifies the last start of a process on this data directory.
+   */
   async start(previousBoot: Boot | undefined): Promise<void> {
     const { config, env } = this;
     const stats = this.stats();

@@ -33,9 +33,10 @@ export interface NodeRuntime {
   canConnect?(host: string, port: number): Promise<boolean>;
   /**
    * Returns the PM address that a node has announced, if the announcement is at least as recent as
-   * `storedBoot`, the node's boot in the topology.
+   * `storedBoot`, the last start of that node's process that the topology records.
    */
   announcedManagerAddress?(nodeId: number, storedBoot: Boot | undefined): string | undefined;
+  /** Restricts the replicas' votes if the data directory may have been restored to an earlier state. */
   readonly rollbackGuard?: RollbackGuard;
   /** The destination for trace spans. If this is absent, tracing is disabled. */
   readonly traces?: TraceSink | undefined;

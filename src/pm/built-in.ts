@@ -1,6 +1,8 @@
 /**
- * The built-in placement manager (PM), which runs inside a data node. It is the same server as a standalone
- * PM (`pm/server.ts`), but stores its metadata in a Raft-replicated slot (`pm/stores/slot.ts`).
+ * The built-in placement manager (PM), which runs inside a data node so that a cluster needs neither a
+ * separate PM process nor etcd. It is the same server as a standalone PM (`pm/server.ts`), but stores its
+ * metadata in the metadata slot, a shard that the nodes replicate with Raft like any other
+ * (`pm/stores/slot.ts`).
  *
  * In such a cluster every node runs a PM. The PM on the node that leads the metadata slot is the PM leader.
  * The others forward calls to the leader and redirect node sessions to it.

@@ -2,16 +2,18 @@
  * The in-memory metadata cache of the placement manager (PM). Every metadata change goes through `commit`,
  * which uses optimistic concurrency control.
  *
- * Every PM follows the metadata store through a watch, and the leader also writes to it. Each commit is
- * conditional on the revisions of the cluster record and of the leader key. As a result, only one of two PMs
- * that both believe they are the leader can write, and a change is always computed from the latest state.
- * After a conflict or an unknown outcome, the catalog reads the store back. The write succeeded if the
- * cluster record has its `commitId`.
+ * Every PM follows the metadata store (an etcd-like key-value store) through a watch, and the leader also
+ * writes to it. Every commit rewrites the cluster record, which holds the metadata's version (`epoch`) and a
+ * random `commitId`. Each commit is conditional on the revisions of that record and of the leader key. As a
+ * result, only one of two PMs that both believe they are the leader can write, and a change is always
+ * computed from the latest state. After a conflict or an unknown outcome, the catalog reads the store back.
+ * The write succeeded if the cluster record has its `commitId`.
  *
  * Commits run one at a time. The cache only moves to higher revisions, and keeps serving reads while the
- * store is unreachable. A store that `talus pm move` has marked (`pm/migration/migration-state.ts`) can be
- * neither read nor changed. A corrupt store, in which one of a table's records is missing, cannot be changed
- * either, but reads are served from the last complete state if there was one.
+ * store is unreachable. When `talus pm move` migrates the metadata to another store, it marks the source and
+ * the destination (`cluster.move`), and a marked store can be neither read nor changed. A corrupt store, in
+ * which one of a table's records is missing, cannot be changed either, but reads are served from the last
+ * complete state if there was one.
  */
 
 import type { Env } from '../runtime/env.js';
@@ -250,6 +252,11 @@ export class Catalog {
   private applyOwnWrites(revision: number, writes: readonly StoreWrite[]): void {
     // The watch may already have delivered this revision or a newer one.
     if (revision <= this.revision) return;
+    /**
+     * Runs the store transaction and returns `after` if it commits. After a conflict or an error, reads the
+     * store back to learn the outcome. Returns undefined if the write is not there and may be retried, and
+     * throws if the store rejected it or the outcome cannot be determined.
+     */
     for (const write of writes) {
       if (write.kind === 'put') this.records.set(write.key, { key: write.key, value: write.value, revision });
       else this.records.delete(write.key);

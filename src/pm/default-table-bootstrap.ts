@@ -49,7 +49,8 @@ export class DefaultTableBootstrap {
   }
 
   /**
-   * Returns a risk that explains why the default table does not exist yet, or an empty list once it exists.
+   * Returns a risk (a warning in `talus status`) that explains why the default table does not exist yet, or
+   * an empty list once it exists.
    */
   risks(state: State): readonly Risk[] {
     if (findTable(state, DEFAULT_TABLE_NAME) !== undefined) return [];

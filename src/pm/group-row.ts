@@ -1,12 +1,15 @@
 /**
- * The compact encoding of a Raft group inside its table's metadata record. A group is stored as an array in
- * one of three forms:
+ * The compact encoding of a Raft group inside its table's metadata record. A table may have thousands of
+ * groups, so each is stored as a JSON array of numbers, called a row, instead of as an object.
+ *
+ * A member is a node id and an incarnation, a number that distinguishes successive replicas of the group on
+ * the same node. The initial voters (`birthNodeIds`) all have incarnation 0. A row has one of three forms:
  *
  * - Membership unchanged since creation: `[groupId, node, node, ...]`, which lists the initial voters.
- * - Membership changed: `[[groupId, node, node, ...], nextIncarnation, node, incarnation, node, incarnation,
- *   ...]`.
- * - After unsafe recovery: the second form followed by `[node, incarnation, ...]`, which lists the survivor
- *   and then the abandoned members.
+ * - Membership changed: `[[groupId, node, node, ...], nextIncarnation, node, incarnation, ...]`, which adds
+ *   the next incarnation to assign and the desired members.
+ * - After unsafe recovery from a loss of quorum: the second form with one more element, `[node, incarnation,
+ *   ...]`, which lists the survivor and then the abandoned members (`givenUp`).
  *
  * Older versions wrote only the first form.
  */

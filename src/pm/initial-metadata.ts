@@ -1,12 +1,15 @@
 /**
- * Builds the metadata of the placement manager (PM) from a node's topology. This is done to bootstrap a new
- * cluster (`node/disk/init-cluster.ts`) and to replace lost metadata (`pm/recover-metadata.ts`). A metadata
- * slot created by `talus pm move` gets only a reservation marker instead, and waits for the migrated metadata
- * (`pm/migration/migration-state.ts`).
+ * Builds the metadata of the placement manager (PM) from a node's topology, which is the node's saved copy of
+ * the cluster's nodes, tables and replica placement. This is done to bootstrap a new cluster
+ * (`node/disk/init-cluster.ts`) and to replace lost metadata (`pm/recover-metadata.ts`).
+ *
+ * The built-in PM stores its metadata in the metadata slot, the only shard of a system table (the metadata
+ * table, or `managerTable`). If `talus pm move` created that slot, it gets only a reservation marker instead,
+ * and waits for the migrated metadata (`pm/migration/migration-state.ts`).
  *
  * A recovery loses any changes that no node has seen, and those changes may have assigned ids. Every id
- * counter therefore skips far ahead. So does the epoch, which makes the new topology newer than that of any
- * node that was down.
+ * counter therefore skips far ahead. So does the epoch (the topology's version), which makes the new topology
+ * newer than that of any node that was down.
  */
 
 import { DATABASES_MAX } from '../cluster/databases.js';
@@ -139,7 +142,10 @@ export function buildRecoveredState(topology: Topology, commitId: string, nowMs:
   };
 }
 
-/** Skips the incarnations that the lost PM may have assigned, because an incarnation must never be reused. */
+/**
+ * Skips the incarnations that the lost PM may have assigned. An incarnation distinguishes successive replicas
+ * of a group on the same node, and must never be reused.
+ */
 function withLaterIncarnations(group: GroupInfo): GroupInfo {
   const nextIncarnation = Math.min((group.nextIncarnation ?? 1) + INCARNATIONS_SKIPPED, INCARNATION_MAX);
   return { ...group, members: desiredMembers(group), nextIncarnation };

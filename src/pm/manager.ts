@@ -1,6 +1,8 @@
 /**
  * The core of the placement manager (PM), the control plane of a Talus cluster. It registers nodes, creates,
- * changes and drops tables, publishes the topology to all nodes, and balances leaders.
+ * changes and drops tables, publishes the topology to all nodes, and balances leaders. A table is a keyspace
+ * that is divided into slots (shards), each replicated by one Raft group. The topology lists the nodes, the
+ * tables and the desired members of each group, and its version is called the epoch.
  *
  * Decisions are persisted before they are published. A node's id, and a table's Raft groups with their
  * initial voters and desired members, are committed to the metadata store before any node sees them. Every

@@ -9,10 +9,10 @@
  *   serialized.
  * - Id counters only increase, and are updated in the same transaction as the object that receives the id. No
  *   id is ever assigned twice.
- * - A table's records contain its Raft groups with their initial voters and desired members. They are written
- *   before any node sees them.
- * - The initial voters never change. A member's incarnation is assigned in the transaction that first makes
- *   it a desired member.
+ * - A table's records contain its Raft groups, one per slot (shard), with their initial voters and desired
+ *   members. They are written before any node sees them.
+ * - The initial voters never change. A member's incarnation, which distinguishes it from earlier replicas of
+ *   the group on the same node, is assigned in the transaction that first makes it a desired member.
  */
 
 import { databaseNumber } from '../cluster/databases.js';
@@ -57,7 +57,10 @@ const VERSION_WITH_SPLITS = 3;
  * managing the cluster, so this version makes them stop.
  */
 const VERSION_WITH_MIGRATION = 4;
-/** The format of a store in which some table has change records (`pm/table-records.ts`). */
+/**
+ * The format of a store in which some table has change records, which are deltas that are stored instead of
+ * rewriting the table (`pm/table-records.ts`).
+ */
 const VERSION_WITH_CHANGES = 5;
 /**
  * The number of dropped table ids that are retained. A node that stays down while more tables than this are
@@ -66,8 +69,13 @@ const VERSION_WITH_CHANGES = 5;
 export const DROPPED_TABLES_MAX = 10_000;
 
 export interface ClusterRecord {
+  /**
+   * The version of the storage format. `versionFor` picks the oldest one that can represent the metadata, so
+   * that older releases can read it for as long as possible.
+   */
   readonly version: number;
   readonly clusterId: string;
+  /** The version of the metadata and of the topology built from it. Every commit increments it. */
   readonly epoch: number;
   readonly nextNodeId: number;
   readonly nextTableId: number;
@@ -82,8 +90,8 @@ export interface ClusterRecord {
   /** The hash of the password from PM's configuration that was last applied to the default table. */
   readonly obeyedPasswordHash?: string;
   /**
-   * The migration state. `talus pm move` sets it while this store waits for the metadata, and after the
-   * metadata has moved out. No commit is possible while it is set.
+   * The migration state. `talus pm move` sets it while this store waits for the metadata (`awaited`), and
+   * after the metadata has moved out (`left`). No commit is possible while it is set.
    */
   readonly move?: MigrationState;
   /**
@@ -99,6 +107,7 @@ export interface ClusterRecord {
 }
 
 export interface NodeRecord extends NodeInfo {
+  /** The secret by which PM recognizes the node when it registers again. */
   readonly registrationKey: string;
   /** The feature level of the node's build. Defaults to `FIRST_LEVEL`. */
   readonly featureLevel?: number;
@@ -325,8 +334,8 @@ function tablesPutBy({ putTable, putTables = [] }: Change): readonly TableInfo[]
 }
 
 /**
- * Returns whether the table is range-partitioned, or has past or pending splits or merges. Older versions
- * would route the keys of such a table to the wrong slots.
+ * Returns whether the table is partitioned by key range instead of by hash, or has past or pending splits or
+ * merges. Older versions would route the keys of such a table to the wrong slots.
  */
 export function needsSplitSupport({ by, cuts: splits, merges, starts }: TableInfo): boolean {
   return (by ?? splits ?? merges ?? starts) !== undefined;

@@ -1,8 +1,9 @@
 /**
- * Disaster recovery for the metadata of the placement manager (PM), behind `talus pm recover`. It collects
- * the topologies that the nodes have saved and rebuilds the metadata from them, in a directory or etcd prefix
- * that has none. On failure it rejects with a one-sentence message for the operator, and leaves no usable
- * metadata behind.
+ * Disaster recovery for the metadata of the placement manager (PM), behind `talus pm recover`. Every node
+ * saves the latest topology that it received, which lists the cluster's nodes, tables and replica placement.
+ * This file collects those topologies and rebuilds the metadata from the newest one, in a directory or etcd
+ * prefix that has none. On failure it rejects with a one-sentence message for the operator, and leaves no
+ * usable metadata behind.
  *
  * Every known node must either respond or be listed in `--without`, because a node that does not respond may
  * be the only one that knows about the newest table.
@@ -75,9 +76,9 @@ export async function recoverMetadata(config: PmConfig, request: RecoverRequest)
 }
 
 /**
- * Like `recoverMetadata`, but for a cluster with the built-in PM. One surviving node starts a new metadata
- * slot as its only voter, and the slot is then replicated to the other nodes. Resolves as soon as that node
- * has accepted the new topology.
+ * Like `recoverMetadata`, but for a cluster whose nodes run the built-in PM and store its metadata in a
+ * Raft-replicated slot. One surviving node starts a new metadata slot as its only voter, and the slot is then
+ * replicated to the other nodes. Resolves as soon as that node has accepted the new topology.
  */
 export async function recoverMetadataInNodes(
   request: RecoverRequest,
@@ -141,6 +142,11 @@ interface CollectedTopology {
   readonly reachable: readonly NodeInfo[];
 }
 
+/**
+ * Queries `fromNodes`, and then every node that the newest topology so far lists, until no node is left to
+ * ask. Throws if the nodes belong to different clusters, or if a node that is not listed in `without` does
+ * not respond.
+ */
 async function collectTopologies(
   request: RecoverRequest,
   security: Security,

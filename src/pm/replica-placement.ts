@@ -64,7 +64,10 @@ export function toCandidates(nodes: readonly PlacementNode[]): readonly Candidat
     .map((node) => ({ ...node, load: node.replicas, setsShared: new Map() }));
 }
 
-/** Returns the initial voters of each slot, in the order in which they campaign. */
+/**
+ * Returns the initial voters of each slot in campaign order, which is the order in which they stand for
+ * election. The first one is meant to become the leader.
+ */
 export function planPlacement(request: PlacementRequest): readonly (readonly number[])[] {
   const machineCount = countMachines(request.nodes);
   invariant(request.replicas <= machineCount, 'replica count exceeds the number of machines', {

@@ -1,7 +1,8 @@
 /**
- * Keeps the placement manager (PM) from making decisions based on stale metadata. If any node has seen a
- * later epoch than the metadata store holds, the store was restored from an outdated backup, and its counters
- * would assign ids that are already in use. PM must not change such metadata.
+ * Keeps the placement manager (PM) from making decisions based on stale metadata. The epoch is the metadata's
+ * version, which increases with every change. If any node has seen a later epoch than the metadata store
+ * holds, the store was restored from an outdated backup, and its counters would assign ids that are already
+ * in use. PM must not change such metadata.
  *
  * Nodes include their epoch in every report, so a newly elected PM waits up to `REPORT_WAIT_MS` for all nodes
  * to report. Without those reports it would also consider most nodes down. The wait starts once PM has loaded

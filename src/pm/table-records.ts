@@ -1,8 +1,9 @@
 /**
- * The storage format of a table in the metadata store of the placement manager (PM).
+ * The storage format of a table's definition in the metadata store of the placement manager (PM). Most of a
+ * definition is `groups`, which lists the Raft group of each slot (shard) and may have thousands of entries.
  *
- * A table with few slots is a single record, `meta/tables/<id>`, whose `groups` are encoded as rows
- * (`pm/group-row.ts`). This is the format of the first release.
+ * A table with few slots is a single record, `meta/tables/<id>`, in which each group is encoded as a row, a
+ * compact array of numbers (`pm/group-row.ts`). This is the format of the first release.
  *
  * A table with many slots is stored in chunks, so that no record comes close to etcd's limit of 1.5 MiB. Its
  * main record then has empty `groups`, and each record `meta/groups/<id>/<chunk>` holds `GROUPS_PER_RECORD`
@@ -54,10 +55,15 @@ export interface TableWrites {
   readonly changeCount: number;
 }
 
+/** The JSON form of a table's main record. */
 export interface TableRow extends Omit<TableInfo, 'groups'> {
   readonly groups: readonly GroupRow[];
 }
 
+/**
+ * The JSON form of a change record. `starts` has the hash slot or key at which each changed slot's range
+ * begins.
+ */
 export interface ChangeRow extends Omit<TableChange, 'groups' | 'starts'> {
   readonly groups: readonly (readonly [slot: number, group: GroupRow])[];
   readonly starts: readonly (readonly [slot: number, at: Position])[];
@@ -79,6 +85,10 @@ export function isChunked({ groups }: TableInfo): boolean {
 /**
  * Returns the writes that replace the stored table. `supportsDeltas` is true if all PMs in the cluster can
  * read change records.
+ *
+ * Searches from the top layer down for one against which the delta is at most half that layer's size. The
+ * delta then replaces all change records above that layer. If no layer qualifies, the table is written in
+ * full.
  */
 export function tableWrites(table: TableInfo, stored: StoredTables, supportsDeltas: boolean): TableWrites {
   const { tableId, name, slots, groups } = table;

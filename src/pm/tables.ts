@@ -1,6 +1,10 @@
 /**
  * Computes the metadata changes that create a table or a numbered database, change a table's replica count,
  * and drop a table. These functions perform no I/O. The placement manager (PM) commits their results.
+ *
+ * A table is an independent keyspace that is divided into slots (shards), each replicated by one Raft group.
+ * A numbered database is the table behind Redis' `SELECT <number>`. The metadata holds only each group's
+ * desired members, and the group's leader performs the membership changes.
  */
 
 import { DATABASES_MAX, findDatabaseTable } from '../cluster/databases.js';
@@ -40,6 +44,7 @@ import { type NewTable, rejectIfManagerTable } from './validate.js';
 export interface TableDefaults {
   readonly slots: number;
   readonly replicas: number;
+  /** Set if the table is partitioned by key range instead of by hash. */
   readonly by?: 'range';
   readonly password?: string;
 }
@@ -128,7 +133,8 @@ export function planTableOnNodes(
     replicas: table.replicas,
     existingLeaders: currentLeaderships(state, view),
   });
-  // The first initial voter campaigns first, so put preferred nodes first and nodes that are down last.
+  // `birthNodeIds` lists a group's initial voters. The first one campaigns first, so put preferred nodes
+  // first and nodes that are down last.
   const rank = (nodeId: number): number => (!view.isAlive(nodeId) ? 2 : view.preferred.has(nodeId) ? 0 : 1);
   const firstGroupId = state.cluster.nextGroupId;
   const isFresh = allGroups(state).every(({ groupId }) => groupId < firstGroupId);
@@ -164,7 +170,7 @@ function currentLeaderships(state: State, view: PlacementView): readonly GroupLe
  * available machines. Returns undefined if that is already the desired number, even if some of those replicas
  * do not exist yet.
  *
- * Members that remain keep their incarnation. An added node always becomes a new member, even if it held a
+ * Members that remain keep their identity. An added node always becomes a new member, even if it held a
  * replica of the group before.
  */
 export function planSetReplicas(
@@ -229,8 +235,9 @@ export function planDropTable(state: State, name: string): Change {
 }
 
 /**
- * Returns the group with the given nodes as its desired members. Existing members keep their incarnation, and
- * new members get the next one.
+ * Returns the group with the given nodes as its desired members. A member is identified by its node id and an
+ * incarnation, which distinguishes it from earlier replicas on the same node. Existing members keep their
+ * incarnation, and new members get the next one.
  */
 export function withMembers(group: GroupInfo, nodeIds: readonly number[]): GroupInfo {
   invariant(new Set(nodeIds).size === nodeIds.length, 'a node must not hold two replicas of the same slot', {

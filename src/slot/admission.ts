@@ -11,6 +11,9 @@
  * 4. `admit` runs the WATCH check and queues a write for the next log entry, or requests a read index for a
  *    read (`slot/requests/request-tracker.ts`).
  *
+ * A slot is a shard that one Raft group replicates, and a session is one client connection. A request body of
+ * kind `'step'` holds an internal command, such as a transaction's lock command, instead of client commands.
+ *
  * A read that would not wait at any stage may skip all of them (`tryReadNow`).
  *
  * Invariants:

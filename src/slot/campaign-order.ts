@@ -6,6 +6,9 @@
  * (`raft/deferred-followers.ts`), so it would deny its vote to voters that lack the latest entries. Async
  * groups delay entries equally for all followers. There the first voter varies by group, which spreads the
  * failed node's leaderships.
+ *
+ * The ring is the node ids in ascending order, wrapping around at the end. An async group is a Raft group
+ * whose leader acknowledges writes before a quorum has them.
  */
 import { votersOf } from '../raft/membership.js';
 import type { Configuration, MemberId } from '../raft/message.js';

@@ -2,6 +2,10 @@
  * Steps slot time when it differs too much from the wall clocks of a majority of hosts
  * (`slot/model/slot-clock.ts`).
  *
+ * *Slot time* is the clock of one slot (a shard). The leader stamps it on every log entry, and key expiry is
+ * decided by those timestamps. *Cluster time* is the time according to the majority of the hosts' wall
+ * clocks.
+ *
  * A forward step only changes the running clock. A backward step to before the newest entry timestamp could
  * resurrect keys, because a key counts as expired from the first timestamp at or after its expiry, whether or
  * not it has been removed. The leader therefore proceeds as follows:
@@ -60,6 +64,14 @@ export class ClockCorrection<R> {
   /**
    * Compares slot time with cluster time and advances any correction in progress. Returns true while writes
    * must wait.
+   *
+   * The comparison has four results:
+   *
+   * - `'aligned'`: nothing needs to be done.
+   * - `'steppedBack'`: the running clock was set back without passing a logged timestamp, so only waiting
+   *   reads need to be released.
+   * - `'ahead'`: only a log entry can set slot time back, so the leader follows the three steps above.
+   * - `'pending'`: slot time is only an estimate from this node's own clock, so writes wait.
    */
   check(): boolean {
     const { clock, state, applier, isLeaderUpToDate, isClosed } = this.slot;
@@ -96,7 +108,12 @@ export class ClockCorrection<R> {
     this.stepIndex = 0;
   }
 
-  /** Removes expired keys and then proposes the backward step. Returns true if writes must wait. */
+  /**
+   * Advances the backward step as far as possible. It waits for splits, merges and lock holders while writes
+   * continue. It then pauses writes until the log is applied, and proposes *clock entries* (entries with a
+   * timestamp but no commands): first to remove expired keys, and finally to step back. Returns true if
+   * writes must wait.
+   */
   private prepareStep(startedAtMs: number): boolean {
     const { clock, state, applier, raft, splitMerge, env } = this.slot;
     if (splitMerge.isBusy || !state.locks.hasNoLockHolders) return false;

@@ -5,6 +5,7 @@
  */
 import type { RecoveredReplica } from '../storage/binlog/binlog.js';
 
+/** A run of consecutive log entries that ends at `index` and has a total size of `bytes`. */
 interface Span {
   readonly index: number;
   readonly bytes: number;
@@ -29,6 +30,11 @@ export interface RetentionNeed {
   readonly bytesMax: number;
 }
 
+/**
+ * Chooses the log compaction index of one slot (a shard with its own Raft log). The node's retention limit is
+ * divided equally among its slots, and log compaction discards the oldest entries that exceed this slot's
+ * share.
+ */
 export class LogRetention {
   private compactedIndex: number;
   private readonly spans: Span[] = [];
@@ -68,8 +74,8 @@ export class LogRetention {
 
   /**
    * Returns the index up to which the log can be compacted, or 0 if it has not advanced since the last call.
-   * Retains the entries after `durableIndex`, this slot's share of the retention limit, and the `needed`
-   * entries.
+   * Retains the entries after `durableIndex` (the applied index of the last checkpoint), this slot's share of
+   * the retention limit, and the `needed` entries.
    */
   advanceCompactionIndex(durableIndex: number, needed: RetentionNeed): number {
     const shareBytes = this.nodeRetentionBytes / this.slotCount();

@@ -4,6 +4,9 @@
  * event loop iteration may contain several passes. `Slot.handleReady` (`slot/slot.ts`) defines what a slot
  * does in a pass.
  *
+ * A `Slot` is this node's replica of one shard. The binlog is the write-ahead log that all of them share, so
+ * one sync covers many Raft groups.
+ *
  * Records are persisted before messages are sent: a vote, an ack or any other message that depends on a
  * record is sent only once that record's batch is durable.
  *
@@ -243,6 +246,9 @@ export class RaftScheduler<R> implements SlotScheduler<Slot<R>> {
   /**
    * Runs one pass over the woken slots. `isEndOfIteration` means that all input of this event loop iteration
    * has been read, so new entries may be proposed.
+   *
+   * Each slot adds its records and callbacks to one batch. The batch is then synced at once if any record
+   * requires that, and is otherwise only written, with a deferred sync.
    */
   private runPass(isEndOfIteration: boolean): void {
     if (isEndOfIteration) this.requeueDeferredSlots();

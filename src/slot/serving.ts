@@ -134,7 +134,8 @@ export class Serving<R> implements ApplyListener<R> {
     this.slot.state.locks.resetToApplied();
     this.lastLeaderTerm = this.slot.raft.term;
     this.publishedIndex = 0;
-    // The previous leader may have failed before sending all of its messages.
+    // The previous leader may have failed before sending all of its messages, so publish `ANY_KEY`, a notice
+    // that any key may have changed.
     if (this.channels.keyspaceEventsEnabled()) this.channels.publish(this.slot.descriptor.groupId, [ANY_KEY]);
     this.slot.state.watches.trackedKeys.invalidateAll();
     this.slot.state.watches.reset(this.slot.env.random.u32());

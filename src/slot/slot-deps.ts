@@ -1,6 +1,6 @@
 /**
- * The dependencies of a `Slot`: its settings, four services of its node (scheduler, storage, peers and
- * Pub/Sub), and a listener for its events.
+ * The dependencies of a `Slot`, which is this node's replica of one shard: its settings, four services of its
+ * node (scheduler, storage, peers and Pub/Sub), and a listener for its events.
  */
 
 import type { Message } from '../raft/message.js';
@@ -105,11 +105,14 @@ export interface SlotPeers<S> {
   isDown(nodeId: number): boolean;
   /** Announces that this node's event loop will be blocked for this long. */
   announceStall(forMs: number): void;
-  /** Returns the lowest feature level of any node in the cluster (`cluster/features.ts`). */
+  /**
+   * Returns the lowest feature level of any node in the cluster (`cluster/features.ts`). A feature level is
+   * the version of the formats and behavior that a node supports.
+   */
   featureLevel(): number;
   /**
-   * Returns cluster time for a current reading of the monotonic clock. If absent, a leader uses its own wall
-   * clock.
+   * Returns cluster time, the time according to the majority of the hosts' wall clocks, for a current reading
+   * of the monotonic clock. If absent, a leader uses its own wall clock.
    */
   readonly clusterTime?: ((atMs: number) => ClusterTime) | undefined;
   readonly snapshots: SlotSnapshots<S>;
@@ -136,7 +139,10 @@ export type SlotEvent =
    * the other slot's rows.
    */
   | { readonly kind: 'handoverDue' }
-  /** A digest entry has just been applied. In an async group it may not be committed yet. */
+  /**
+   * A digest entry, which asks each replica to hash its data for a consistency check, has just been applied.
+   * With asynchronous replication it may not be committed yet.
+   */
   | { readonly kind: 'digestDue'; readonly command: DigestCommand }
   | AsyncEvent
   /** The replica cannot continue, because its data is corrupt or a disk has failed. */

@@ -3,6 +3,11 @@
  * range in CockroachDB). It is not a Redis hash slot. This class connects the Raft member, its log, the
  * applied state and the requests that the replica serves.
  *
+ * The log is stored in the *binlog*, the write-ahead log that all replicas on the node share. Applied changes
+ * stay in memory until a *checkpoint* freezes them (captures an immutable copy) and writes them to the
+ * storage engine. A *quorum group* acknowledges a write once it is committed, and an *async group* does so
+ * earlier, as described below. An entry is *settled* once it is both applied and committed.
+ *
  * The scheduler (`slot/raft-scheduler.ts`) drives the replica. `proposeWaiting` turns the waiting writes into
  * a log entry, `handleReady` processes Raft's Ready in the required order, and `afterSave` sends the messages
  * that depend on persisted records. Applying entries (`slot/apply/applier.ts`) is the only work that may

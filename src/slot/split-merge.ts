@@ -2,6 +2,11 @@
  * The replica's side of a slot split or merge. `node/splits/splits.ts` and `node/splits/merges.ts` drive the
  * operation.
  *
+ * A slot is a shard: a key range with its own Raft group. A split moves part of the range to a new slot. A
+ * merge moves the entire range of a *source* slot to a *target* slot. Both are logged as commands, and are
+ * followed on each node by a *handover*, which reassigns the affected rows (key-value pairs) in the node's
+ * storage engine to their new slot.
+ *
  * Before the leader logs the change, it pauses writes: new writes wait without being proposed, while reads
  * continue. Once the change is applied, each replica stops applying entries and serving reads
  * (`Slot.mayRead`) until its node has handed the rows over from one slot to the other.
@@ -159,7 +164,13 @@ export class SplitMergeState<R> {
     return isProposed;
   }
 
-  /** Called in each scheduler pass, after entries have been applied. */
+  /**
+   * Called in each scheduler pass, after entries have been applied.
+   *
+   * It unblocks writes once the proposed split or merge command is no longer pending, and asks the node for
+   * the handover once that command is committed. When the replica has caught up with the log, it also
+   * reroutes the requests that were waiting for keys outside its range.
+   */
   afterApply(): void {
     const { applier, raft, serving, state } = this.slot;
     if (this.hasPendingCommand && (raft.kind !== 'leader' || this.hasAppliedProposals)) {

@@ -1,7 +1,10 @@
 /**
- * Collects this node's activity for its reports to PM (cluster/activity.ts). Each report contains the deltas
- * since the previous one, so PM does not have to remember earlier values, and a PM that was unreachable
- * receives everything that it missed in one report.
+ * Collects this node's activity (command counts and latencies, slow commands, hot keys and resource usage)
+ * for its reports to the placement manager (PM), which displays it and uses it to split busy slots
+ * (`cluster/activity.ts`). A slot is a shard that one Raft group replicates.
+ *
+ * Each report contains the deltas since the previous one, so PM does not have to remember earlier values, and
+ * a PM that was unreachable receives everything that it missed in one report.
  *
  * The size of a report is limited. It includes only the commands and slots that were used, at a few hundred
  * bytes per command, and only the newest slow commands.
@@ -97,7 +100,8 @@ export class ActivityReader {
 
   /**
    * Returns the number of commands run since the last report for each slot that this node leads. A new
-   * leader's count includes the commands that it applied as a follower during that time.
+   * leader's count includes the commands that it applied as a follower during that time. On a busy node, the
+   * hottest slots also get `cuts`, their candidate split keys.
    */
   private slots(isBusy: boolean, spanMs: number): readonly SlotActivity[] {
     const { runCounts } = this.deps.view.costs;

@@ -1,4 +1,8 @@
-/** Builds the sections of the INFO reply from the state of this node. */
+/**
+ * Builds the sections of the INFO reply from the state of this node. Most sections mirror those of Redis.
+ * Talus adds three: Pool (the buffer pool, which caches data from disk), Async (tables whose leaders
+ * acknowledge writes without waiting for a quorum) and Tables (key counts of named tables).
+ */
 import { redisVersion } from '../../commands/server/connection.js';
 import { MODULES } from '../../commands/server/module.js';
 import { packageVersion } from '../../rpc/grpc/package-root.js';
@@ -173,6 +177,10 @@ function diskFields(node: Node): Section {
   ];
 }
 
+/**
+ * Returns the buffer pool's statistics. A fault is an access to data that must first be loaded from disk,
+ * after which the command is rerun. `pool_reruns_most` is the largest number of reruns of one command.
+ */
 function poolSection(node: Node): Section {
   const { replicas, checkpointer, settings } = node;
   const { stats: poolStats } = replicas;
@@ -230,6 +238,8 @@ function replicaFields(node: Node): Section {
 
 /**
  * Returns the section on async tables, including the writes lost since startup in slots that this node led.
+ * In the field names, `cut` means lost in a failover, and `ahead` means that a replica has uncommitted
+ * entries.
  */
 function asyncSection(node: Node): Section {
   const { lostWriteStats, all } = node.replicas;

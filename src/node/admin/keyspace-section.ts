@@ -1,11 +1,15 @@
 /**
- * The key counts of each table, for the Keyspace and Tables sections of INFO. Monitoring tools poll every
- * second, so these must be very cheap to compute.
+ * The key counts of each table, for the Keyspace and Tables sections of INFO. A table is a keyspace, like a
+ * Redis database, and is divided into slots (shards) that may be on different nodes. Monitoring tools poll
+ * every second, so the counts must be very cheap to compute.
  *
- * The standalone port reports entire tables. If this node has a replica of a slot, its count is used, even
- * though a follower may lag slightly behind the leader. Other slots are queried at most once every
- * `REFRESH_INTERVAL_MS`, and their previous count is used until they reply. The cluster port reports only the
- * slots that this node leads, like a Redis Cluster node.
+ * The result depends on the port to which the client is connected:
+ * - The standalone port (`'plain'`), on which the whole cluster looks like a single Redis server, reports
+ *   entire tables. If this node has a replica of a slot, its count is used, even though a follower may lag
+ *   slightly behind the leader. Other slots are queried at most once every `REFRESH_INTERVAL_MS`, and their
+ *   previous count is used until they reply.
+ * - The cluster port, which serves Redis Cluster clients, reports only the slots that this node leads, like a
+ *   Redis Cluster node.
  *
  * The number of keys with an expiry is not tracked. It is estimated from a sample of the keys in memory, and
  * is exact if there are few of them.

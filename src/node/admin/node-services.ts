@@ -25,6 +25,11 @@ import { infoSections } from './info.js';
 import { KeyspaceSection } from './keyspace-section.js';
 import { StatsSection } from './stats-section.js';
 
+/**
+ * Creates the services. They exist before the node has loaded its data, so that commands such as INFO and
+ * CONFIG work during startup. After each CONFIG SET, the new values are pushed to the services that depend on
+ * them, and `onSettingsChanged` is called.
+ */
 export function createNodeServices(
   /** Returns the node, or undefined while it is loading its data. */
   node: () => Node | undefined,

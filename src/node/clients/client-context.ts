@@ -1,6 +1,10 @@
 /**
  * The authentication state and selected table of one client connection. Implements AUTH and SELECT.
  *
+ * A table is a separate keyspace, which may have its own password. It is either a numbered database, as in
+ * Redis (database 0 is the table `default`), or a named table that an operator has created. A client that
+ * authenticates with a table's name and password is that table's owner.
+ *
  * - A table is unlocked by its own password. The password of table `default` also unlocks all numbered
  *   databases. An invalid password is discarded at once. A valid password of the default user is kept, and is
  *   tried on tables that the connection selects later.
@@ -71,6 +75,10 @@ export class ClientContext implements ClientContextView {
     return this.selectFailed ? undefined : this.selected;
   }
 
+  /**
+   * Returns whether the selected table is range-partitioned, that is, sharded by key name rather than by
+   * hash.
+   */
   readonly isByRange = (): boolean => this.currentTable?.by === 'range';
 
   /**
@@ -123,7 +131,10 @@ export class ClientContext implements ClientContextView {
     return this.selectedDatabase ?? this.currentTable?.tableId ?? 0;
   }
 
-  /** Whether the connection may use table `default`, or is an ACL user without a list of tables. */
+  /**
+   * Whether the connection counts as an operator, which may see and act on the clients of other users. It
+   * does if it may use table `default`, or is an ACL user without a list of tables.
+   */
   get isOperator(): boolean {
     if (this.aclUserName !== undefined) return this.users.all.get(this.aclUserName)?.tables === undefined;
     const defaultTable = this.deps.topology().tableById(DEFAULT_TABLE_ID);

@@ -1,6 +1,8 @@
 /**
- * Creates numbered databases when clients first select them. One request to the placement manager serves all
- * waiting clients. The database is ready once it appears in this node's topology.
+ * Creates numbered databases when clients first select them. Redis clients expect all databases to exist, but
+ * here each one is a table with its own Raft groups, which the placement manager creates on demand. One
+ * request to the placement manager serves all waiting clients. The database is ready once it appears in this
+ * node's topology (its view of the cluster metadata).
  */
 import { findDatabaseTable } from '../../cluster/databases.js';
 import type { PlacementClient } from '../../cluster/topology.js';

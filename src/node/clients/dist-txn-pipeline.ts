@@ -1,9 +1,12 @@
 /**
- * Runs a connection's multi-slot commands as cross-slot transactions (docs/internals/transactions.md), in the
- * order in which the client sent them.
+ * Runs a connection's multi-slot commands as cross-slot transactions (atomic across shards, see
+ * docs/internals/transactions.md), in the order in which the client sent them. Each transaction starts after
+ * the connection's earlier requests have completed, and the session's queue holds back later requests until
+ * it ends.
  *
- * Consecutive pipelined commands that are waiting behind an earlier request are batched into one transaction,
- * which needs no more round trips than a single command would.
+ * That would cost a pipelining client several round trips per command. Consecutive commands that are waiting
+ * behind an earlier request are therefore batched into one transaction, which needs no more round trips than
+ * a single command would.
  */
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Request } from '../../commands/core/command-table.js';
@@ -23,8 +26,10 @@ const BATCH_MAX = 64;
 
 export class DistTxnPipeline {
   /**
-   * The newest batch, until it starts. `hold` is the queue's `emptyHold` token, which changes if any other
-   * request is queued after the batch.
+   * The newest batch, until it starts. A command may join it only if no other request has been queued after
+   * it, because the command would overtake that request. `hold` detects this: it is the value of
+   * `queue.emptyHold` when the batch was created, and that value changes as soon as another request is
+   * queued.
    */
   private pendingBatch: { readonly commands: QueuedCommand[]; readonly hold: object | undefined } | undefined;
 

@@ -1,7 +1,7 @@
 /**
- * Runs reads whose replies may be large. Identical concurrent reads share one execution
- * (resp/reply-sharing.ts), and all such reads wait while the server has too many unsent reply bytes
- * (resp/reply-throttle.ts).
+ * Runs reads whose replies may be large, such as LRANGE or HGETALL, so that many such replies do not exhaust
+ * the node's memory. Identical concurrent reads share one execution (resp/reply-sharing.ts), and all such
+ * reads wait while the server has too many unsent reply bytes (resp/reply-throttle.ts).
  */
 import type { Request } from '../../commands/core/command-table.js';
 import type { Connection } from '../../resp/connection.js';
@@ -22,7 +22,13 @@ export interface ReadingClient {
   runOnSlots(request: Request, respond: ReplyCallback): 'resume' | 'hold';
 }
 
-/** Takes over the request, or returns undefined if the session should run it as usual. */
+/**
+ * Runs a read, delays it, or attaches it to an identical read. Returns undefined if the session should run
+ * the request as usual. Otherwise this function has taken over the request, and returns whether the
+ * connection may start its next request now (`'resume'`) or only after the reply (`'hold'`).
+ *
+ * `admit` returns true if the read may run now. If it returns false, the throttle runs the read later.
+ */
 export function runLargeRead(
   client: ReadingClient,
   request: Request,

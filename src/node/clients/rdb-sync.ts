@@ -1,7 +1,7 @@
 /**
- * SYNC: streams the client's table as an RDB file while reading it. The reads are ordinary commands that run
- * in the client's own session, with its permissions. The session accepts no other request until the stream
- * ends.
+ * SYNC: streams the client's table (its selected database) as an RDB file, for tools such as `redis-cli
+ * --rdb`. The file is generated while the table is being read. The reads are ordinary commands that run in
+ * the client's own session, with its permissions. The session accepts no other request until the stream ends.
  */
 import { join } from 'node:path';
 import type { SyncView } from '../../commands/server/session.js';

@@ -1,7 +1,8 @@
 /**
  * Pre-dispatch checks: the checks and special cases that a client request passes through, in this order,
- * before it is routed to its slots. They correspond to the checks in Redis' `processCommand`, and are run by
- * node/clients/session.ts.
+ * before it is routed to its slots (shards). They correspond to the checks in Redis' `processCommand`, and
+ * are run by node/clients/session.ts. A local command is one that this node handles without any slot, such as
+ * PING or CLIENT.
  *
  * A check lets the request continue, replies to it, or takes it over and replies later. Each check applies
  * only to some commands, and is active for a connection only while it is needed. An ordinary GET therefore
@@ -9,8 +10,8 @@
  * node/clients/slot-requests.ts. docs/internals/architecture.md lists the checks in a table.
  *
  * Invariant: a connection's active checks are recomputed after every event that may activate one (a new
- * topology, a local command, or a pause). A check that stays active longer than needed lets requests
- * continue.
+ * topology, a local command, or a pause). It is harmless for a check to stay active longer than needed,
+ * because it then lets requests continue.
  */
 
 import { FEATURE_LEVEL } from '../../cluster/features.js';
@@ -303,6 +304,12 @@ function resolveDatabase(client: CheckedClient, request: Request, respond: Reply
   return 'hold';
 }
 
+/**
+ * Continues a command that names another database, once `found` holds that database's table or the error from
+ * looking it up. A SELECT after MULTI is queued. A command that turns out to name its own database is
+ * rewritten and starts over. Any other command spans two tables, so it is queued in the open transaction or
+ * runs as a cross-slot transaction.
+ */
 function runWithDatabase(
   client: CheckedClient,
   request: Request,

@@ -1,6 +1,7 @@
 /**
- * Distributes Lua scripts and function libraries to the slots of a table, so that they behave as on a single
- * Redis server regardless of the node and slot in which they are called.
+ * Distributes Lua scripts and function libraries to the slots (shards) of a table (a Redis database). Each
+ * slot stores its own scripts and libraries, but clients expect them to behave as on a single Redis server,
+ * regardless of the node and slot in which they are called.
  *
  * Scripts: a slot can run a script that it has stored (SCRIPT LOAD) or that arrives as text. This node caches
  * the texts that its clients send with EVAL. When a cached script is called by digest, the node sends its
@@ -283,6 +284,9 @@ function buildCall(name: string, text: Buffer, otherArgs: Args): Request | undef
   return request.kind === 'request' ? request : undefined;
 }
 
+/**
+ * Returns whether the reply is an error of this kind. `why` is the machine-readable kind of an error reply.
+ */
 function isError(reply: Reply, reason: ErrorKind): boolean {
   return reply.kind === 'error' && reply.why === reason;
 }

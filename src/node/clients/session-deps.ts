@@ -31,11 +31,18 @@ export interface SessionDeps {
   readonly users: Users;
   readonly view: NodeServices;
   readonly nodeId: number;
-  /** Makes session names unique across restarts. */
+  /**
+   * Identifies this run of the node's process. It is part of every session name, which makes those names
+   * unique across restarts.
+   */
   readonly incarnation: string;
   /** True while the node is loading its data. Only commands that need no data run during that time. */
   readonly isLoading?: boolean;
+  /**
+   * Returns this node's current view of the cluster metadata: nodes, tables, their slots (shards), and users.
+   */
   topology(): TopologyView;
+  /** Returns the ids of the nodes that have a replica of the Raft group. */
   members(groupId: number): readonly number[];
   isReachable(nodeId: number): boolean;
   wallMs(): number;

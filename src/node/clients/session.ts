@@ -1,10 +1,12 @@
 /**
  * A client session: the state of one client connection, and the entry point for its requests. Each request
- * passes the active pre-dispatch checks (node/clients/request-checks.ts) and is then routed to its slots.
+ * passes the active pre-dispatch checks (node/clients/request-checks.ts) and is then routed to its slots. A
+ * slot is a shard of a table (a Redis database), replicated by its own Raft group.
  *
- * On the standalone port, any node accepts any key. The cluster port behaves as Redis Cluster clients expect:
- * all keys of a command must share one hash slot, a key that another node leads gets a MOVED redirect, and
- * commands without keys cover the slots that this node leads.
+ * A node has two client ports. On the standalone port, it looks like a single Redis server and accepts any
+ * key. The cluster port behaves as Redis Cluster clients expect: all keys of a command must share one hash
+ * slot, a key that another node leads gets a MOVED redirect, and commands without keys cover the slots that
+ * this node leads.
  */
 import {
   type Args,

@@ -1,6 +1,16 @@
 /**
- * Routes a session's commands to the slots of a table. A command goes to a single slot, is split into parts
- * for several slots, or runs as a cross-slot transaction.
+ * Routes one client's commands to the slots of a table. A table is a Redis database, and a slot is one of its
+ * shards, replicated by its own Raft group. A command's `Plan` says which slots it needs. The command then
+ * goes to a single slot, is split into independent parts for several slots, or runs as a cross-slot
+ * transaction, which is atomic across slots. The session's queue (`node/routing/session-queue.ts`) delivers
+ * the resulting requests to the slots' leaders in order.
+ *
+ * Routing depends on the port that the client connected to. On the standalone port (`'plain'`), any node
+ * accepts any keys. On the cluster port, Redis Cluster's rules apply, so a command may get a MOVED redirect
+ * or a CROSSSLOT error.
+ *
+ * Methods that return `'resume' | 'hold'` tell the connection whether it may start the client's next
+ * pipelined request now (`'resume'`), or only after this request's reply (`'hold'`).
  */
 import { DIST_TXN_LEVEL, READ_VALIDATION_LEVEL } from '../../cluster/features.js';
 import type { TableInfo } from '../../cluster/topology.js';
@@ -37,6 +47,7 @@ const RETRY_CROSS_SLOT_SCRIPT = error(
 /** The part of the session that routing needs. */
 export interface RoutingClient {
   readonly port: Port;
+  /** Whether the client has sent READONLY, which lets a follower serve its reads. */
   readonly allowFollowerRead: boolean;
   readonly scriptUser: ScriptUserOf;
 }
@@ -53,8 +64,9 @@ export class SlotRequests implements CommandSender {
   }
 
   /**
-   * Serves a read synchronously from a local slot. Returns undefined, without any effect, if that is not
-   * possible; the caller must then use `run`.
+   * Serves a read synchronously, which is possible if it needs one slot, this node leads that slot, and the
+   * read does not have to wait. Otherwise returns undefined without any effect, and the caller must use
+   * `run`.
    */
   readNow(table: TableInfo, request: Request): Reply | undefined {
     const { spec, argv } = request;
@@ -83,11 +95,24 @@ export class SlotRequests implements CommandSender {
   }
 
   /**
-   * Runs a script on the slot of its declared keys. If the script uses keys of other slots, it is rerun as a
-   * cross-slot transaction, and later calls take that path directly.
+   * Runs a scripting command: EVAL, EVALSHA, FCALL, or a SCRIPT or FUNCTION subcommand.
    *
-   * Until a call has revealed which path the script needs, the client's next request is held. An error such
-   * as NOSCRIPT does not reveal that.
+   * A script may access keys that it has not declared, so only running it shows whether one slot is enough.
+   * If it accesses a key of another slot, its own slot fails it without effect, with the error kind
+   * `foreignKeys` in `reply.why`. The script must then run again as a cross-slot transaction, but the
+   * client's later requests must not overtake that second run. The node therefore caches what each script has
+   * needed so far, and `route` selects one of three cases:
+   * - Undefined (not known yet): the script is tried on the slot of its declared keys, and the client's next
+   *   request waits for the reply, so a second run is always in order. The result is cached, unless it is
+   *   another error, such as NOSCRIPT, that does not show which keys the script uses.
+   * - `crossSlot`: the script runs as a cross-slot transaction from the start.
+   * - `singleSlot`: the script is sent to its slot, and the client's pipeline continues. If this call needs
+   *   other slots after all, it runs again only if the client has sent nothing since. Otherwise the client
+   *   gets TRYAGAIN.
+   *
+   * None of this applies if cross-slot transactions are not allowed, or if the command only manages scripts.
+   * Such a command is routed like any other. In every case, `ScriptManager.run` may first rewrite the
+   * `original` request (for example, EVALSHA into EVAL), and then sends it through the given callback.
    */
   runScript(table: TableInfo, original: Request, respond: OnReply): 'resume' | 'hold' {
     if (!this.allowsCrossSlot || targetsAllSlots(original)) {
@@ -100,8 +125,8 @@ export class SlotRequests implements CommandSender {
       return 'resume';
     }
     const { routes } = this.deps.scripts;
-    // Nothing is cached for a table that has always had one slot, because a script can only encounter other
-    // slots there during the first split.
+    // In a table that has only ever had one slot, every script is assumed to be `singleSlot`, and the cache
+    // is skipped. That assumption can be wrong only if the table is split while the call is in flight.
     const name = wasNeverSplit(table) ? undefined : routeCacheKey(table, original);
     const route = name === undefined ? 'singleSlot' : routes.get(name);
     let requestCountAtSend = 0;
@@ -113,7 +138,8 @@ export class SlotRequests implements CommandSender {
           routes.set(name, usesOtherSlots ? 'crossSlot' : 'singleSlot');
         if (!usesOtherSlots) return done(reply);
         if (route !== 'singleSlot') return this.runCrossSlot(table, request, done);
-        // Later requests of this client have already been sent, so a second run would be out of order.
+        // The client's pipeline was not stopped for this call. If a later request has been submitted since,
+        // or is waiting in the session's queue, a second run of the script would come after it, out of order.
         if (this.queue.requestCount !== requestCountAtSend || this.queue.isHeld)
           return done(RETRY_CROSS_SLOT_SCRIPT);
         this.runCrossSlot(table, request, done);
@@ -125,8 +151,9 @@ export class SlotRequests implements CommandSender {
   }
 
   /**
-   * Returns the Raft group that holds the keys of a command queued after MULTI, `MULTIPLE_SLOTS` if it may
-   * need several, or the error that excludes it from the transaction.
+   * Determines where a command that is queued after MULTI will run. Returns the id of the Raft group that
+   * holds its keys, `MULTIPLE_SLOTS` if it may need several slots (as any script may, through undeclared
+   * keys), or the error with which the command is rejected.
    */
   transactionTarget(table: TableInfo, request: Request): number | typeof MULTIPLE_SLOTS | Reply {
     const plan = this.planRequest(table, request);
@@ -141,8 +168,8 @@ export class SlotRequests implements CommandSender {
   }
 
   /**
-   * Returns whether the command reads entire slots, like KEYS and DBSIZE, and all nodes support that in a
-   * cross-slot transaction.
+   * Returns whether the command reads entire slots, like KEYS and DBSIZE, and all nodes run a release that
+   * supports this in a cross-slot transaction.
    */
   private readsEntireSlots({ spec, keys }: Request, plan: Plan): boolean {
     const isSupported = this.deps.topology().featureLevel >= READ_VALIDATION_LEVEL;
@@ -155,8 +182,9 @@ export class SlotRequests implements CommandSender {
   }
 
   /**
-   * Runs a command whose keys ended up in several slots after a split. It bypasses the session's hold,
-   * because the held requests are waiting for this command.
+   * Runs a command as a cross-slot transaction because a split has spread its keys over several slots since
+   * it was first sent. The session's queue holds back the client's later requests until this command
+   * completes, so the transaction is sent through `bypassHold`. Otherwise it would wait for itself.
    */
   async runAsDistTxn(table: TableInfo, request: Request): Promise<RouteOutcome> {
     if (!this.allowsCrossSlot) return MOVED;
@@ -210,8 +238,9 @@ export class SlotRequests implements CommandSender {
   }
 
   /**
-   * Runs KEYS. The scan is shared and may run in another client's session, so it first waits for this
-   * client's earlier requests.
+   * Runs KEYS. Clients that send the same KEYS command share one scan, which may run in another client's
+   * session. This client therefore joins a scan only after its own earlier requests have completed, so that
+   * the scan sees its writes.
    */
   private runKeysScan(
     table: TableInfo,
@@ -232,19 +261,21 @@ export class SlotRequests implements CommandSender {
   }
 
   /**
-   * Returns whether Redis Cluster routing applies. It does on the cluster port, except in a range-partitioned
-   * table, where any node serves any key.
+   * Returns whether Redis Cluster routing applies, as it normally does on the cluster port. The exception is
+   * a range-partitioned table, which is sharded by key name rather than by hash. Redis Cluster clients cannot
+   * compute the slot of a key there, so any node serves any key.
    */
   private usesClusterRouting(table: TableInfo): boolean {
     return this.client.port === 'cluster' && !isByRange(table);
   }
 
   /**
-   * Runs a command such as FLUSHALL in several tables and returns one reply. Success in only some of the
-   * tables is reported as an unknown outcome.
+   * Runs a command such as FLUSHALL in all of `tables` and returns one reply. `ownTable` is the table that
+   * the client has selected. Success in only some of the tables is reported as an unknown outcome.
    *
-   * On the cluster port, a client sends the command to each master of its own table. A node that leads all of
-   * that table therefore also covers all slots of the other tables.
+   * On the cluster port, the client sends the command to every master (leader node) of `ownTable`, and each
+   * node normally runs it only on the slots that it leads. If this node leads all slots of `ownTable`, no
+   * other node receives the command, so this node runs it on all slots of the other tables too.
    */
   runInTables(ownTable: TableInfo, tables: readonly TableInfo[], request: Request, respond: OnReply): void {
     const ownPlan = this.planRequest(ownTable, request);
@@ -256,7 +287,11 @@ export class SlotRequests implements CommandSender {
     this.runParts(request.spec, plan, tableOf, respond);
   }
 
-  /** Sends a command to one slot. `untilMs` is set if the command is being rerouted. */
+  /**
+   * Sends a command to one slot, or serves it synchronously if it is a read that need not wait. `untilMs` is
+   * set if the command is being sent again because a split or merge has moved its keys, and is the deadline
+   * for such retries.
+   */
   route(
     table: TableInfo,
     slot: number,
@@ -274,7 +309,8 @@ export class SlotRequests implements CommandSender {
   }
 
   /**
-   * Wraps a command in a `CommandBatch`. A script carries its user if that user's permissions are restricted.
+   * Wraps a command in a `CommandBatch`. If the client's ACL user is restricted, a script carries that user
+   * along, so that the slot can check the commands that the script calls.
    */
   private buildBatch(spec: CommandSpec, argv: Args): CommandBatch {
     const user = spec.scripts && this.client.scriptUser(spec);
@@ -283,7 +319,12 @@ export class SlotRequests implements CommandSender {
       : { kind: 'pipelined', commands: [argv], users: [user] };
   }
 
-  /** Sends a command to a slot without trying `readNow`. */
+  /**
+   * Queues a command for a slot without trying `readNow`. The request carries the key range that this node
+   * believes the slot owns (`expectedRange`), and the information that the queue needs to reroute it if a
+   * split or merge has moved its keys (`command`). A rerouted command skips the queue's hold on later
+   * requests, because those requests are waiting for it.
+   */
   private send(
     table: TableInfo,
     slot: number,
@@ -333,22 +374,27 @@ export class SlotRequests implements CommandSender {
 }
 
 /**
- * Returns whether the table was created with one slot and has never been split. A slot that acquired all keys
- * through merges does not qualify, because it does not expose them to a script as one keyspace.
+ * Returns whether the table was created with one slot and has never been split. (`starts`, the list of slot
+ * boundaries, is absent until the first split.) A table that was merged back into one slot does not qualify:
+ * its slot has an explicit key range, and so still fails a script that needs the whole table.
  */
 function wasNeverSplit({ slots, starts }: TableInfo): boolean {
   return slots === 1 && starts === undefined;
 }
 
 /**
- * Returns the script's key in `ScriptRouteCache`. Single-slot tables have separate entries, because a script
- * rarely needs a cross-slot transaction there.
+ * Returns the key under which a script's route is cached: `1` or `n` for a table with one or several slots,
+ * followed by the script's text, digest or function name. The prefix keeps a script that needs several slots
+ * in a sharded table from running as a cross-slot transaction in a single-slot table.
  */
 function routeCacheKey({ slots }: TableInfo, { argv }: Request): string {
   return `${slots === 1 ? 1 : 'n'}${argv[1]!.toString('latin1')}`;
 }
 
-/** Returns whether this is a SCRIPT or FUNCTION command that goes to all slots of the table. */
+/**
+ * Returns whether this is a SCRIPT or FUNCTION command that applies to the whole table instead of running a
+ * script. Among the scripting commands, only these have a routing `policy`.
+ */
 function targetsAllSlots({ spec }: Request): boolean {
   return spec.policy !== undefined;
 }

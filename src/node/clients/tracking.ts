@@ -43,8 +43,8 @@ export class ClientTracking implements TrackingView, TrackingClient, Subscriber 
     private readonly queue: () => Pick<SessionQueue, 'name' | 'enableTracking' | 'afterPendingRequests'>,
     private readonly pubsub: () => PubSub,
     /**
-     * Whether the connection's table is range-partitioned, in which case key hashes do not indicate which
-     * keys share a slot.
+     * Whether the connection's table is range-partitioned (sharded by key name rather than by hash), in which
+     * case key hashes do not indicate which keys share a slot (shard).
      */
     private readonly isByRange: () => boolean,
   ) {}
@@ -89,8 +89,9 @@ export class ClientTracking implements TrackingView, TrackingClient, Subscriber 
   }
 
   /**
-   * Records the keys that a request will read, before it runs. Not called for commands marked
-   * `keepsCachingFlag`.
+   * Records the keys that a request will read, before it runs. Between MULTI and EXEC, the keys are
+   * collected, and they are recorded at EXEC. Not called for commands that must leave the effect of CLIENT
+   * CACHING to the next request (`keepsCachingFlag`).
    */
   trackKeys({ spec, keys }: Request): void {
     const { state } = this;
@@ -109,8 +110,9 @@ export class ClientTracking implements TrackingView, TrackingClient, Subscriber 
     if (this.state?.overridesNextRequest) this.state = { ...this.state, overridesNextRequest: false };
     if (names.length === 0) return;
     this.pubsub().trackingTable.trackReads(this, names);
-    // Slots do not track the reads of a cross-slot transaction, so keys that may be in several slots are
-    // invalidated right after the reply.
+    // Keys in several slots may be read by a cross-slot transaction, whose reads the slots do not track. The
+    // client would never learn of a change, so such keys are invalidated right after the reply. A
+    // `multi_shard` command is exempt, because it is split into ordinary reads of one slot each.
     if (spec.policy?.request !== 'multi_shard' && !this.shareSlot(names)) this.invalidate(names);
   }
 

@@ -1,11 +1,14 @@
 /**
- * MULTI, EXEC and WATCH for one connection. Commands are queued until EXEC, which runs them as one atomic
- * entry in their slot's log or, if they span slots, as a cross-slot transaction
- * (docs/internals/transactions.md).
+ * MULTI, EXEC and WATCH for one connection. Commands are queued until EXEC. If their keys are all in one slot
+ * (a shard with its own Raft group), EXEC runs them as one atomic entry in that slot's log. If they span
+ * slots, it runs them as a cross-slot transaction (docs/internals/transactions.md).
  *
- * As in Redis, EXEC aborts if a command was rejected while being queued. Watched keys are sent along with the
- * transaction (slot/requests/watch-check.ts). EXEC also aborts after a rejected WATCH, because the client may
- * continue even though its keys are not being watched.
+ * WATCH fetches a token from each slot, which identifies the current point in the slot's history. EXEC sends
+ * the watched keys and their tokens along with the transaction, and the slot rejects it if a key has changed
+ * since (slot/requests/watch-check.ts).
+ *
+ * As in Redis, EXEC aborts if a command was rejected while being queued. EXEC also aborts after a rejected
+ * WATCH, because the client may continue even though its keys are not being watched.
  */
 
 import type { TableInfo } from '../../cluster/topology.js';
@@ -299,8 +302,9 @@ function sendToSingleSlot(
     ...(watched.length > 0 && { watched }),
   };
   const [firstCommand] = keyCommands;
-  // Use the table as it was when the first command was queued. With a newer layout, FLUSHDB or DBSIZE could
-  // miss the keys that a split has moved.
+  // Tell the slot which key range it had when the first command was queued, so that it rejects the
+  // transaction if it has been split since. With the current range, FLUSHDB or DBSIZE could succeed and miss
+  // the keys that the split has moved.
   const expectedRange = firstCommand && expectedRangeOfGroup(firstCommand.table, groupId!);
   const asDistTxn = (): Promise<RouteOutcome> =>
     sendDistTxn(deps, queue.bypassHold, keyCommands, scriptUser, watched);

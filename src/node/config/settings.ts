@@ -21,6 +21,7 @@ export interface NodeSettings {
   readonly databases: number;
   /** Interval at which every slot's timers are checked. */
   readonly tickMs: number;
+  /** Interval between status reports to the placement manager. */
   readonly reportIntervalMs: number;
   /** How long a node that is shutting down keeps serving clients that are still connected. */
   readonly drainTimeoutMs: number;
@@ -37,9 +38,12 @@ export interface NodeHeartbeatSettings {
 export interface VerifySettings {
   /** Rate limit for background passes. 0 disables them. */
   readonly bytesPerSecond: number;
-  /** Interval between background passes over a slot that receives writes. */
+  /** Interval between background passes (complete checks) of a slot that receives writes. */
   readonly intervalMs: number;
-  /** Size of the range of rows that one step of a pass hashes. */
+  /**
+   * Size of the range of data that one step of a pass hashes. A pass checks an entire slot in many such
+   * steps.
+   */
   readonly stepBytes: number;
 }
 

@@ -2,10 +2,13 @@
  * The replica consistency check. It detects replicas whose data has silently diverged, for any reason, and
  * has them rebuilt.
  *
- * A *pass* over a slot is a series of *steps*. In each step, the leader appends a log entry that specifies a
- * small range of rows. Every replica computes the digest of that range as of the entry
- * (`node/consistency/digest.ts`), and the leader compares the digests (`node/consistency/verdict.ts`). Passes
- * run in the background (`node/consistency/schedule.ts`) and on demand for `talus verify`.
+ * A *pass* checks one slot (a shard, replicated by one Raft group) in a series of *steps*. In each step, the
+ * leader appends a log entry that specifies a small range of rows, which are the key-value pairs in the
+ * storage engine. Every replica computes the digest of that range as of the entry
+ * (`node/consistency/digest.ts`). The leader collects the digests in a *round* and compares them
+ * (`node/consistency/verdict.ts`). It sends the record of a mismatch, called a *finding*, to all voters, and
+ * an outvoted replica then quarantines itself. Passes run in the background (`node/consistency/schedule.ts`)
+ * and on demand for `talus verify`.
  *
  * Limitations: if a majority holds the same wrong data, that data wins. Learners are not compared until they
  * become voters.
@@ -71,7 +74,8 @@ export class ConsistencyChecker {
   }
 
   /**
-   * Continues a pass without rate limiting, for `talus verify`. Returns undefined if this node cannot check
+   * Continues a pass without rate limiting, for `talus verify`. `keysOf` is the key range that the caller
+   * expects the slot to have, so a split or merge ends the pass. Returns undefined if this node cannot check
    * the slot right now.
    */
   async continuePass({ groupId, keysOf, pass }: PassRequest): Promise<Pass | undefined> {
@@ -121,7 +125,12 @@ export class ConsistencyChecker {
     }
   }
 
-  /** Runs one step of a pass. Returns undefined if this node cannot check the slot right now. */
+  /**
+   * Runs one step of a pass: proposes a digest entry that starts at the pass's cursor, collects the digests
+   * of this replica and the other voters, and compares them. If a required replica skipped the digest, the
+   * pass is returned without advancing, so that the step is repeated. Returns undefined if this node cannot
+   * check the slot right now.
+   */
   private async step(slot: NodeSlot, pass: Pass): Promise<Pass | undefined> {
     const { groupId, memberId } = slot.descriptor;
     while (this.rounds.has(groupId)) await this.rounds.get(groupId)!.ended;
@@ -160,7 +169,10 @@ export class ConsistencyChecker {
     return isStable && voters.includes(slot.descriptor.memberId);
   }
 
-  /** Requests the other voters' digests for the entry that was just proposed. */
+  /**
+   * Requests the other voters' digests for the entry that was just proposed. The round waits for all voters
+   * in the first step of a pass, and later only for those that have taken part in every step.
+   */
   private startRound(slot: NodeSlot, { startIndex, checkedNodeIds }: Pass): Round {
     const { env, node } = this.deps;
     const { groupId, memberId: self } = slot.descriptor;

@@ -1,23 +1,30 @@
 /**
- * Computes the digest of a range of a replica's rows for the consistency check
- * (`node/consistency/checker.ts`). The digest reflects the state at the applied index, although the replica
- * keeps applying entries in the meantime.
+ * Computes the digest of a range of a replica's data for the consistency check
+ * (`node/consistency/checker.ts`), which compares the digests of all replicas. The digest reflects the state
+ * at the applied index, although the replica keeps applying entries in the meantime.
+ *
+ * The data consists of *rows*, the key-value pairs in the storage engine. Each Redis key has one row, its
+ * *record*. A large value is stored in additional rows, its *pages*, under a *generation*: an id that
+ * distinguishes them from the pages of earlier values of the key. The engine keys of all rows start with the
+ * *state id*, a node-local number that identifies this copy of the replica's data.
  *
  * A range starts at a cursor and ends when a byte budget is used up, so identical replicas end at the same
  * row without agreeing on it in advance. Rows are hashed in this order: each record followed by the pages of
- * its value, then the expiry index, then the internal records and the key count. A range may end inside a
- * large value.
+ * its value, then the expiry index, then the slot's internal records and the key count. A range may end
+ * inside a large value.
  *
  * The digest depends only on the Raft log. It excludes everything that may legitimately differ between
- * replicas: state ids, the meta row, garbage collection rows, and pages that no record refers to.
+ * replicas: state ids, the row with the checkpoint's metadata, garbage collection rows, and pages that no
+ * record refers to.
  *
- * No engine snapshot is needed. The rows that are not checkpointed yet are captured at the start
- * (`node/consistency/unwritten-rows.ts`), and they cover everything that a checkpoint in progress writes. All
- * other rows remain unchanged until the state is frozen for the next checkpoint or is replaced. If that
+ * No engine snapshot is needed. Applied changes reach the engine only in checkpoints. The rows that are not
+ * checkpointed yet are captured at the start (`node/consistency/unwritten-rows.ts`), and they cover
+ * everything that a checkpoint in progress writes. All other rows remain unchanged until the next checkpoint
+ * *freezes* the state (takes its pending changes in order to write them) or the state is replaced. If that
  * happens before the range is hashed, the result is `skipped`.
  *
  * Replicas that run different releases compare these digests, so any change to the order, the row costs or
- * the hashed bytes requires a new feature level.
+ * the hashed bytes requires a new feature level (the cluster-wide version that gates new behavior).
  */
 import { createHash } from 'node:crypto';
 import type { RowCursor } from '../../cluster/consistency.js';
@@ -114,8 +121,10 @@ class RangeHasher {
   }
 
   /**
-   * Hashes the rows of one key area. Returns the cursor at which the budget ran out, or undefined if the end
-   * of the area was reached.
+   * Hashes the rows of one key area (records, expiry index or internal records). `overlay` holds the area's
+   * changes that are not checkpointed yet. `findGeneration` is passed for records, and returns the generation
+   * of a large value so that its pages are hashed too. Returns the cursor at which the budget ran out, or
+   * undefined if the end of the area was reached.
    */
   private async hashArea(
     area: EngineRange,

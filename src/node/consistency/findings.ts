@@ -1,9 +1,11 @@
 /**
- * Records the mismatches that the consistency check has found in this node's slots, so that they can be
- * reported, and quarantines local replicas that were outvoted.
+ * Records the mismatches that the replica consistency check has found in this node's slots, so that they can
+ * be reported, and quarantines local replicas that were outvoted. A *finding* is the record of one mismatch.
+ * Its `condemned` members are those whose data differed from that of a majority. A *pass* is one complete
+ * check of a slot.
  *
  * The leader sends each finding to every voter, so the finding survives a leader change and the rebuilding of
- * any one replica. A quarantined replica is rebuilt like any other corrupt replica
+ * any one replica. A quarantined replica is closed and then rebuilt like any other corrupt replica
  * (`node/replicas/corrupt-replicas.ts`).
  */
 import type { Mismatch } from '../../cluster/consistency.js';

@@ -1,11 +1,13 @@
 /**
- * Computes a digest for the consistency check whenever a local replica applies a digest entry, and returns it
- * to the leader that requests it. The request and the log entry travel on different streams, so either may
+ * The replica's side of the consistency check. To compare the replicas of a slot, its leader appends a
+ * *digest entry* to the Raft log, which tells every replica to hash the same range of its data at the same
+ * log index. This file computes that digest whenever a local replica applies such an entry, and returns it to
+ * the leader that requests it. The request and the log entry travel on different streams, so either may
  * arrive first.
  *
  * A digest is sent only in response to a request, and requests do not survive a restart. This is required for
- * correctness: while a replica replays its log, its engine may contain pages that an interrupted checkpoint
- * wrote for later entries (`slot/checkpoint/checkpoint-batch.ts`).
+ * correctness: while a replica replays its log, its engine may contain pages of large values that an
+ * interrupted checkpoint wrote for later entries (`slot/checkpoint/checkpoint-batch.ts`).
  */
 import type { Env } from '../../runtime/env.js';
 import type { LogPosition } from '../../slot/apply/applier.js';

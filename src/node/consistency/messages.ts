@@ -1,15 +1,22 @@
 /**
- * Wire format of the consistency check's messages. The leader sends on the `request` stream, and replicas
- * reply on the `reply` stream of the same connection.
+ * Wire format of the messages of the replica consistency check, in which a slot's leader compares digests
+ * (hashes) of its replicas' data. The leader sends on the `request` stream, and replicas reply on the `reply`
+ * stream of the same connection.
  *
- *     u8 86 | u8 kind | varint groupId | varint term | varint index | ...
- *       ask      varint memberId: requests that member's digest for the entry with this index and term
- *       answer   varint memberId | u8 outcome | text: the hash, or the reason why the rows are unreadable
- *       finding  u8 hasMajority | list nodeIds | list condemned | u8 1 and list witnesses, or u8 0
- *       clean    no further fields: a pass that started at this index found all voters identical
+ * Every message starts with `u8 86 | u8 kind | varint groupId | varint term | varint index`. The rest depends
+ * on the kind:
+ * - `digestRequest`: `varint memberId`. Requests that member's digest for the log entry with this index and
+ *   term.
+ * - `digestReply`: `varint memberId | u8 outcome | text`. The text is the hash, or the reason why the data is
+ *   unreadable.
+ * - `finding`: `u8 hasMajority | list nodeIds | list condemned`, then either `u8 1 | list witnesses` or `u8
+ *   0`. Reports a mismatch. `condemned` lists the members to rebuild, and `witnesses` the only members whose
+ *   digests still count toward a majority.
+ * - `clean`: no further fields. A complete check of the slot that started at this index found all voters
+ *   identical.
  *
  * A list is a varint count followed by varints. The first byte distinguishes these messages from forwarded
- * requests and Pub/Sub frames. They are sent only at feature level 7 and above.
+ * requests and Pub/Sub frames. They are sent only when all nodes support them (feature level 7 and above).
  */
 
 import type { MemberId } from '../../raft/message.js';
@@ -20,7 +27,8 @@ import type { Finding } from './verdict.js';
 const TAG = 86;
 
 /**
- * A replica's reply to a digest request. `absent` means that the node has no such member, or that the member
+ * A replica's reply to a digest request. `skipped` means that the replica has no digest for this entry, so
+ * the leader may retry with a new entry. `absent` means that the node has no such member, or that the member
  * is being quarantined.
  */
 export type DigestReply =

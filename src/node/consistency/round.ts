@@ -1,5 +1,8 @@
 /**
- * One round of the consistency check, on the leader: collects the voters' digests for a single digest entry.
+ * One round of the replica consistency check, on the leader. The leader has appended a log entry that tells
+ * every replica to hash the same range of its data, and the round collects the voters' digests for that
+ * entry. A pass (a complete check of a slot) takes many rounds, so a round avoids waiting for voters that are
+ * known to lag.
  */
 
 import type { MemberId } from '../../raft/message.js';

@@ -1,6 +1,8 @@
 /**
- * Row access for the consistency check: merges the engine's rows with an overlay of changes that are not
- * checkpointed yet, and defines how much of a step's byte budget each row uses.
+ * Row access for the replica consistency check, which hashes a replica's data in steps of limited size. A row
+ * is a key-value pair in the storage engine. The engine has the data only as of the last checkpoint, so this
+ * file merges its rows with an *overlay* of the changes made since. It also defines how much of a step's byte
+ * budget each row uses.
  */
 import { isSparse } from '../../slot/state/values/sparse-pages.js';
 import { concatenatedBytes } from '../../slot/tree/byte-list.js';
@@ -33,8 +35,8 @@ export function rowCost(key: Buffer, value: Buffer): number {
 }
 
 /**
- * Returns the bytes of a page to hash. Trailing zeros do not change the meaning of a sparse page, so they are
- * dropped.
+ * Returns the bytes to hash for a page, which is a row that holds part of a large value. In a sparse page,
+ * missing bytes read as zeros, so trailing zeros do not change the meaning and are dropped.
  */
 export function canonicalPage(page: number, encoded: Buffer): Buffer {
   const content = isSparse(page) ? decodePage(encoded) : undefined;

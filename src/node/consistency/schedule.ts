@@ -1,6 +1,9 @@
 /**
- * Schedules and rate-limits the background consistency check. A node checks the slots that it leads one at a
- * time, starting with the most overdue, and pauses after each step to stay within the configured byte rate.
+ * Schedules and rate-limits the background consistency check, which compares the replicas of each slot
+ * (shard). One complete check of a slot is a *pass*. A pass consists of *steps* that each compare a small
+ * range of data, and is *clean* if it found all voters identical. A node checks the slots that it leads one
+ * at a time, starting with the most overdue, and pauses after each step to stay within the configured byte
+ * rate.
  *
  * A step wakes a quiesced slot, so a slot that has had no writes since its last clean pass is checked much
  * less often. Between passes, the only cost is an occasional scan of the node's replicas.

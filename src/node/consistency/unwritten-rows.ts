@@ -1,14 +1,16 @@
 /**
- * Captures the rows that a replica has changed in memory and that its engine may not contain yet. The
- * consistency check overlays them on the engine's rows to get the state at the applied index, regardless of
- * when the last checkpoint ran.
+ * Captures the rows (key-value pairs of the storage engine) that a replica has changed in memory and that its
+ * engine may not contain yet. The replica consistency check overlays them on the engine's rows to get the
+ * state at the applied index, regardless of when the last checkpoint ran. An `Overlay` lists the changed rows
+ * and hides the engine's outdated versions.
  *
- * Clean cached records and pages are deliberately ignored, because the check must see what the engine returns
- * for them.
+ * There are overlays for four kinds of rows: records (one per Redis key), pages (the pieces of a large
+ * value), entries of the expiry index, and the slot's internal records. Clean cached records and pages are
+ * deliberately ignored, because the check must see what the engine returns for them.
  *
  * The capture is synchronous, so it must be small. It follows the order in which `node/consistency/digest.ts`
- * hashes rows, and stops once the captured rows alone use up the step's budget, because the digest cannot get
- * past that point.
+ * hashes rows, and stops once the captured rows alone use up the byte budget of the check's current step,
+ * because the digest cannot get past that point.
  */
 import type { RowCursor } from '../../cluster/consistency.js';
 import {
@@ -59,7 +61,11 @@ export class UnwrittenRows {
   /** The cursor's row, as an engine key. */
   private readonly from: Buffer;
 
-  /** Must be called between the application of two log entries. */
+  /**
+   * Must be called between the application of two log entries. `cursor` is the row and page at which the
+   * digest starts, without the state id (the key prefix of this replica's rows). `budget` is the number of
+   * bytes that the digest may cover.
+   */
   constructor(
     private readonly state: SlotState,
     private readonly cursor: RowCursor,
@@ -74,8 +80,8 @@ export class UnwrittenRows {
   }
 
   /**
-   * Returns the unwritten pages of a large value. A page changes only together with its record, so a value
-   * with a clean record has none.
+   * Returns the unwritten pages of a large value. `generation` is the id under which the value's pages are
+   * stored. A page changes only together with its record, so a value with a clean record has none.
    */
   pageOverlay(generation: Generation): Overlay {
     return this.pagesByGeneration.get(generation.name) ?? NO_OVERLAY;

@@ -20,7 +20,8 @@ export interface Finding extends Omit<Mismatch, 'groupId'> {
   /**
    * Set after a mismatch without a majority: the only members whose digests still count toward a majority. A
    * member that is added later gets its data from the leader, so it must not outvote a replica that may be
-   * the correct one. Empty if all voters were compared.
+   * the correct one. The list is empty if all voters took part in that comparison, in which case no later
+   * majority counts. It is undefined if every voter counts.
    */
   readonly witnesses: readonly MemberId[] | undefined;
 }
@@ -41,7 +42,14 @@ export type Verdict =
   | { readonly kind: 'remind'; readonly finding: Finding }
   | { readonly kind: 'mismatch'; readonly finding: Finding };
 
-/** Returns the verdict for one comparison. `previous` is the slot's unresolved finding, if it has one. */
+/**
+ * Returns the verdict for one comparison. `previous` is the slot's unresolved finding, if it has one. Members
+ * that are already condemned are left out, and there are three cases:
+ * - All digests are identical. The verdict is `equal`, or `remind` if a condemned member has yet to be
+ *   removed.
+ * - The digests differ and no majority agrees. The mismatch is recorded, but no further member is condemned.
+ * - The digests differ and a majority agrees. The members that disagree are condemned.
+ */
 export function compareDigests(
   { index, voters, hashes }: Comparison,
   previous: Finding | undefined,

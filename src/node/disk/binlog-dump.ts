@@ -1,7 +1,8 @@
 /**
- * Formats binlog frames as text or JSON for `talus binlog dump`: one line for each log entry, and one for
- * every other frame. In keys and values, printable ASCII is kept and every other byte is escaped as `\xNN`,
- * so the output is lossless and safe for a terminal.
+ * Formats binlog frames as text or JSON for `talus binlog dump`. The binlog is the write-ahead log that all
+ * Raft groups on a node share, and a frame is one checksummed record in it. The output has one line for each
+ * log entry, and one for every other frame. In keys and values, printable ASCII is kept and every other byte
+ * is escaped as `\xNN`, so the output is lossless and safe for a terminal.
  */
 
 import { decodeMembershipChange } from '../../raft/membership.js';
@@ -46,7 +47,10 @@ export function frameToLines(frame: ValidFrame, segment: number, filter: DumpFil
   return [{ ...location, kind: recordKind, ...flags, ...smallRecordFields(decodeMetadataRecord(frame)) }];
 }
 
-/** Formats a line as `file @offset replica 3 kind: name value, name value`. */
+/**
+ * Formats a line as `file @offset replica 3 kind: name value, name value`. `[batch]` marks the first frame of
+ * a write batch, and `[copied]` a frame that was copied forward so that an old segment could be deleted.
+ */
 export function formatDumpLine({ file, offset, replica, kind, batch, copied, ...fields }: DumpLine): string {
   const tags = `${batch === true ? ' [batch]' : ''}${copied === true ? ' [copied]' : ''}`;
   const pairs = Object.entries(fields).map(([name, value]) => `${name} ${formatValue(value)}`);
@@ -68,6 +72,10 @@ function entryFields({ index, term, kind, data }: BinlogEntry): object {
   return { index, term, type: kind, ...entryContent(kind, data) };
 }
 
+/**
+ * Returns the decoded content of a log entry. The output field `rules` is the feature level (the cluster
+ * version) under which the entry is applied.
+ */
 function entryContent(kind: BinlogEntry['kind'], data: Buffer): object {
   try {
     if (kind === 'empty') return {};
@@ -84,6 +92,7 @@ function entryContent(kind: BinlogEntry['kind'], data: Buffer): object {
   }
 }
 
+/** Describes a membership change. `'alone'` is an unsafe recovery, which makes one member the only voter. */
 function configurationFields(data: Buffer): object {
   const step = decodeMembershipChange(data);
   if (step.kind === 'leaveJoint') return { step: step.kind };
@@ -91,6 +100,11 @@ function configurationFields(data: Buffer): object {
   return { step: step.kind, changes: step.operations.map(({ kind, id }) => `${kind}:${formatMember(id)}`) };
 }
 
+/**
+ * Describes a record other than log entries. A `'birth'` record creates a replica and holds its descriptor
+ * (its identity), and a `'tombstone'` destroys it. A `'led'` record lists the terms in which the replica was
+ * the leader.
+ */
 function smallRecordFields(record: MetadataRecord): object {
   switch (record.kind) {
     case 'hardState':
@@ -126,7 +140,10 @@ function descriptorFields(bytes: Buffer): object {
   };
 }
 
-/** Formats a member id as `<node id>.<incarnation>`. */
+/**
+ * Formats a member id as `<node id>.<incarnation>`. The incarnation distinguishes successive members of a
+ * group on the same node.
+ */
 function formatMember(id: number): string {
   return `${nodeIdOf(id)}.${incarnationOf(id)}`;
 }

@@ -1,6 +1,7 @@
 /**
- * Implements `talus binlog dump` and `talus binlog verify`. Both accept either a node's data directory or its
- * `binlog/` subdirectory.
+ * Implements `talus binlog dump` and `talus binlog verify`, which inspect the binlog: the write-ahead log
+ * that all Raft groups on a node share. Both accept either a node's data directory or its `binlog/`
+ * subdirectory.
  */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';

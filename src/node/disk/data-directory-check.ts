@@ -3,9 +3,10 @@
  * this node, the node must not be running elsewhere, and the placement manager (PM) must accept the node's
  * identity. This file also derives the node's ports and advertised address from its configuration.
  *
- * A failed check writes nothing: it creates no log or pid file, and leaves a torn binlog tail as it is. If PM
- * is unreachable, only the directory is checked. Peers and PM receive the boot number later, and can still
- * reject the node then.
+ * A failed check writes nothing: it creates no log or pid file, and leaves a torn binlog tail as it is. PM is
+ * also sent the directory's boot number, which increases with every start and so reveals an outdated copy of
+ * the directory. If PM is unreachable, only the directory is checked. Peers and PM receive the boot number
+ * later, and can still reject the node then.
  */
 import { FEATURE_LEVEL } from '../../cluster/features.js';
 import { checkRegistration } from '../../rpc/placement/startup-check.js';
@@ -77,8 +78,8 @@ export async function checkDataDirectory(
   };
   await rejectClone(config, identity, clientOptions);
   const registrationKey = registration?.key ?? '';
-  // Include the feature level. Without it, the whole cluster would fall back to level 1 until the node
-  // registers.
+  // Include the feature level, which is the newest cluster version that this release supports. Without it,
+  // the whole cluster would fall back to level 1 until the node registers.
   const request = { registrationKey, ...identity, address, boot, featureLevel: FEATURE_LEVEL };
   const reason = await checkRegistration(clientOptions, request);
   if (reason === undefined) return directoryInfo;

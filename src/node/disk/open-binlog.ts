@@ -1,6 +1,7 @@
 /**
- * Opens a node's binlog and logs any corruption. Segments that were recovered from their segment index alone
- * are scrubbed in the background.
+ * Opens a node's binlog (the write-ahead log that all its Raft groups share) and logs any corruption.
+ * Recovery skips the contents of a segment file if the segment's index provides all that it needs. Such
+ * segments are scrubbed afterward, which means that their checksums are verified in the background.
  */
 import { pause, yieldToEventLoop } from '../../runtime/env.js';
 import type { BinlogOptions } from '../../storage/binlog/binlog.js';

@@ -25,6 +25,7 @@ import { TopologyView } from '../topology/topology-view.js';
 
 export interface OpenedEngine {
   readonly engine: RangeMappedEngine;
+  /** The checkpointed state of each replica, as found in the engine. */
   readonly states: StoredStates;
   /** Corruption that the node detected before it was restarted. */
   readonly notes: CorruptionLog;

@@ -1,7 +1,9 @@
 /**
  * Restricts the votes of all replicas on a node whose data directory may have been rolled back to an earlier
- * state (`node/identity/run-history.ts`). The restriction lasts until each replica has caught up with a
- * leader (`raft/vote-guard.ts`).
+ * state, for example from a disk snapshot (`node/identity/run-history.ts`). Such a node may have forgotten
+ * votes and acknowledged log entries, so it could help to elect a leader that lacks committed writes. Its
+ * replicas therefore vote only when all other replicas are up, until each has caught up with a leader
+ * (`raft/vote-guard.ts`).
  *
  * `rolled-back.json` exists while the restriction is active, so a restart does not lift it. An operator who
  * accepts the risk can delete that file.
@@ -24,6 +26,10 @@ const DETECTED_LATE_WARNING =
 export class RollbackGuard {
   /** The node's replicas. Set when `Replicas` is created. */
   replicas: { readonly all: Iterable<Replica> } = { all: [] };
+  /**
+   * True if a replica already knew a leader when the rollback was detected, and so may have voted without the
+   * restriction.
+   */
   private wasDetectedLate = false;
   private writing: Promise<void> = Promise.resolve();
 

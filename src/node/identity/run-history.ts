@@ -1,7 +1,8 @@
 /**
- * Detects that the data directory was rolled back to an earlier state, for example from a disk snapshot. The
- * boot counter (`node/identity/data-directory.ts`) cannot detect this, because a snapshot of a running node
- * contains its latest boot number.
+ * Detects that the data directory was rolled back to an earlier state, for example from a disk snapshot, in
+ * which case the node has forgotten Raft votes and acknowledgments. A *boot* is one start of the node's
+ * process, and `boot.json` counts the boots (`node/identity/data-directory.ts`). That counter cannot detect a
+ * rollback, because a snapshot of a running node contains its latest boot number.
  *
  * `runs.json` lists the recent boots, each with a tick counter that increases every few seconds while the
  * node is writing. A boot together with its tick is called a run mark. A tick is persisted before it is sent
@@ -42,7 +43,9 @@ export interface StoredRuns {
 }
 
 export class RunHistory implements RunMarks {
+  /** This node's latest persisted mark, which may be sent to peers. */
   own: RunMark | undefined;
+  /** Called when `own` has changed. */
   onAdvance: () => void = () => {};
   /** Called with the evidence of a rollback, at most once per boot. */
   onRollback: (evidence: string) => void = () => {};

@@ -84,7 +84,13 @@ export class ClusterClock {
     });
   }
 
-  /** Returns the cluster time at `atMs`, which must be a current reading of the monotonic clock. */
+  /**
+   * Returns bounds on the cluster time at `atMs`, which must be a current reading of the monotonic clock. If
+   * there are no bounds, returns the reason:
+   * - `'local'`: some nodes run an older release that does not report its clock.
+   * - `'pending'`: this node has just started or its clock has jumped, and it is still collecting samples.
+   * - `'unknown'`: a majority of the hosts has not replied.
+   */
   timeAt(atMs: number): ClusterTime {
     if (!this.isEnabled) return 'local';
     this.pendingUntilMs ??= atMs + PENDING_MS;
@@ -139,8 +145,8 @@ export class ClusterClock {
     if (sentMs < this.jumpedAtMs || sentMs > nowMs) return;
     // The time in the reply is rounded down to whole milliseconds.
     this.samples.set(peer, { earliestMs: wallMs - nowMs, latestMs: wallMs + 1 - sentMs, sampledAtMs: nowMs });
-    // Only a sample that contradicts the current bounds can require a clock step. Other samples take effect
-    // at the next tick.
+    // Only a sample that contradicts the current bounds can require a clock step (an immediate correction of
+    // slot time, as opposed to a gradual one). Other samples take effect at the next tick.
     if (this.offsets !== undefined && !exceedsStepThreshold(wallMs - nowMs, this.offsets)) return;
     this.computedFor = undefined;
     this.checkSlots(false);

@@ -41,8 +41,8 @@ export class PartitionedLeaders {
 
   /**
    * Runs one round of leader queries about the `unreachable` peers. Only suspicious groups are queried: those
-   * whose `active` local replica has no reachable leader, and those whose requests are routed to an
-   * unreachable peer.
+   * whose local replica is in `active` (recently awake) and has no reachable leader, and those whose requests
+   * are routed to an unreachable peer.
    */
   check(unreachable: readonly number[], active: readonly NodeSlot[], nowMs: number): void {
     for (const [peer, { queriedAtMs }] of this.evidence)

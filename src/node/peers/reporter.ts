@@ -124,7 +124,8 @@ export class Reporter {
   }
 }
 
-// Builds the report for one replica.
+// Builds the report for one replica. `keysOf` is the replica's key range, and `cutAt` is the split key that a
+// leader proposes.
 
 function buildReplicaReport(slot: NodeSlot, { bytes, cutAt }: SlotSize): ReplicaReport {
   const { role, term, lastIndex, commitIndex, appliedIndex, configuration } = slot.status;

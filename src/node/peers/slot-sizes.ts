@@ -1,8 +1,8 @@
 /**
  * Estimates the size of each replica on disk, so that the placement manager can balance data as well as slot
- * counts. For a range-partitioned table it also computes the slot's split key. Replicas are measured
- * periodically, one at a time. A value may be stale, and nothing waits for a new one. A split or merge
- * invalidates the value.
+ * (shard) counts. For a range-partitioned table, whose keys are assigned to slots by name rather than by
+ * hash, it also computes the key at which to split the slot. Replicas are measured periodically, one at a
+ * time. A value may be stale, and nothing waits for a new one. A split or merge invalidates the value.
  */
 import type { Env, Timer } from '../../runtime/env.js';
 import { stateRange } from '../../slot/model/key-encoding.js';
@@ -60,7 +60,11 @@ export class SlotSizes {
     return size ?? NOT_MEASURED;
   }
 
-  /** Returns the measured size, or undefined if the slot's current state has not been measured yet. */
+  /**
+   * Returns the measured size, or undefined if the slot's current data has not been measured yet. The state
+   * id is the prefix of the replica's keys in the engine, and changes with a split, a merge or a snapshot
+   * installation.
+   */
   private cachedSize(slot: NodeSlot): SlotSize | undefined {
     const size = this.sizes.get(slot);
     return size?.stateId === slot.state.stateId ? size : undefined;

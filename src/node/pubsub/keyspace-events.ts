@@ -50,7 +50,10 @@ export class KeyspaceEventConfig {
     this.letters = parseEventClasses(text) ?? '';
   }
 
-  /** Returns the messages to publish for a notice. `table` is the table in which the event occurred. */
+  /**
+   * Returns the messages to publish for a notice, which is either a ready Pub/Sub message or a key event.
+   * `table` is the table (Redis database) in which the event occurred.
+   */
   messagesFor(notice: Notice, table: TableInfo | undefined): readonly ChannelMessage[] {
     if (!('event' in notice)) return [notice];
     if (!this.letters.includes(notice.eventClass) || table === undefined) return [];

@@ -1,15 +1,16 @@
 /**
  * Cluster-wide Pub/Sub on one node. Tracks the subscriptions of local clients and the topics that clients of
  * other nodes are subscribed to, and routes messages, keyspace events and client tracking invalidations
- * between nodes.
+ * between nodes. A topic is a channel, a pattern, a shard channel, or a key prefix that a client tracks
+ * (CLIENT TRACKING BCAST).
  *
  * The node on which a message is published sends it directly to each node that has subscribers, over one
  * connection per node. Messages published on the same node therefore arrive everywhere in order, and the
  * publisher learns how many clients received them.
  *
  * All frames between two nodes use the connection that the subscribing node opened. Its topic list and
- * receiver counts flow in one direction, and messages in the other. The topic list is valid for as long as
- * the connection lasts, and is resent after a reconnect.
+ * receiver counts flow on that connection's `request` stream, and messages flow back on its `reply` stream.
+ * The topic list is valid for as long as the connection lasts, and is resent after a reconnect.
  *
  * Nothing is buffered for an unreachable node. As in Redis, a message that cannot be sent is lost.
  */
@@ -126,7 +127,7 @@ export class PubSub {
 
   /**
    * Publishes a message and returns the number of clients that received it. The result is synchronous if all
-   * of them are on this node.
+   * of them are on this node. The last parameter is the publishing client, which may be a subscriber itself.
    */
   publish(topic: Topic, payload: Buffer, frameSender?: Subscriber): number | Promise<number> {
     const localCount = this.localSubscriptions.deliver(topic, payload, frameSender);
@@ -188,8 +189,8 @@ export class PubSub {
   }
 
   /**
-   * Publishes the messages and keyspace events that a log entry of this Raft group produced. Their receivers
-   * are not counted.
+   * Publishes the notices that a log entry of this Raft group produced. A notice is a Pub/Sub message or a
+   * key event. Their receivers are not counted.
    */
   publishNotices(notices: readonly Notice[], groupId: number): void {
     this.notifyPrefixTrackers(notices);

@@ -1,5 +1,7 @@
 /**
- * The Pub/Sub subscriptions of this node's clients, and the delivery of messages to them.
+ * The Pub/Sub subscriptions of this node's clients, and the delivery of messages to them. A topic is anything
+ * that a client can subscribe to: a channel, a pattern, a shard channel, or a key prefix (CLIENT TRACKING
+ * BCAST).
  *
  * As in Redis, a subscriber receives a message once for its channel and once for each of its patterns that
  * matches.

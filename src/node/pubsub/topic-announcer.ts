@@ -1,6 +1,7 @@
 /**
- * Announces this node's Pub/Sub subscriptions to its peers. A peer receives the full list of topics when it
- * connects, and each change after that.
+ * Announces the topics (channels, patterns and tracked key prefixes) that this node's clients are subscribed
+ * to. Peers need them because they send a message only to the nodes that have subscribers. A peer receives
+ * the full list of topics when it connects, and each change after that.
  *
  * SUBSCRIBE returns once all connected peers have acknowledged the change. From then on, the client receives
  * every message, regardless of the node on which it is published. Peers acknowledge by sequence number.

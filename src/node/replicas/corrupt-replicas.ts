@@ -34,6 +34,7 @@ export interface CorruptReplica {
 
 export const CORRUPTION_FILE = 'damage.json';
 
+/** An entry of `CORRUPTION_FILE`. `why` is the stored name of the field that describes the corruption. */
 export interface CorruptionRecord {
   readonly replicaId: number;
   readonly why: string;
@@ -136,8 +137,9 @@ export class CorruptReplicas {
   }
 
   /**
-   * Returns the desired members on this node that are corrupt or no longer exist, and must therefore be
-   * replaced.
+   * Returns the members that the topology wants on this node but that are corrupt or no longer exist, so that
+   * the placement manager can replace them. `incarnation` distinguishes successive members of a group on this
+   * node, and `why` is the reason to show to operators.
    */
   lostMembers(view: TopologyView, nodeId: number): readonly CorruptMember[] {
     const lost: CorruptMember[] = [];

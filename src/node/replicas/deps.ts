@@ -30,6 +30,10 @@ export interface ReplicasDeps extends CorruptReplicasDeps {
   readonly binlog: Binlog;
   readonly scheduler: RaftScheduler<Reply>;
   readonly checkpointer: Checkpointer;
+  /**
+   * Returns the state machine for a replica, wrapped so that the cost of its commands is attributed to
+   * `scope`.
+   */
   readonly stateMachineFor: (scope: CostScope) => StateMachine<Reply>;
   readonly settings: SlotSettings;
   readonly pool: SharedPool;
@@ -46,10 +50,17 @@ export interface ReplicasDeps extends CorruptReplicasDeps {
    */
   readonly wakeClient: (groupId: number, waiter: Waiter) => boolean;
   readonly isDown: (nodeId: number) => boolean;
+  /** Returns the cluster version that all nodes support, which gates new behavior. */
   readonly featureLevel: () => number;
+  /** Returns the wall-clock time on which a majority of hosts agree, at the monotonic time `atMs`. */
   readonly clusterTime?: (atMs: number) => ClusterTime;
+  /** Returns a group's key range according to the topology. */
   readonly intervalOf: TopologyView['intervalOf'];
+  /**
+   * Tells the peers that a long-running command will prevent this node from sending heartbeats for `forMs`.
+   */
   readonly announceBusy: (forMs: number) => void;
+  /** Restricts the replicas' votes if the data directory may have been restored to an earlier state. */
   readonly rollbackGuard?: RollbackGuard | undefined;
   readonly fatal: (reason: unknown) => void;
 }

@@ -73,8 +73,9 @@ export class DiskPressure {
     const space = -quorumValue(leader.status.configuration, (member) => -this.spaceOf(nodeIdOf(member)));
     if (space < DISK_LOW) return false;
     if (space >= DISK_CRITICAL) return true;
-    // Reject only the `lock` command of a cross-slot transaction. Its later commands must succeed so that the
-    // transaction can finish.
+    // A `'step'` body is an internal command, such as a phase of a cross-slot transaction. Reject only the
+    // `lock` command that begins such a transaction. Its later commands must succeed so that the transaction
+    // can finish.
     return body.kind === 'step' ? body.command.kind === 'lock' : body.commands.some(mayNeedSpace);
   }
 

@@ -1,16 +1,22 @@
 /**
  * Counts the acknowledged writes to async tables that were lost in a failover, in slots that this node led,
- * since the node started. The counts appear in INFO, the metrics and the log.
+ * since the node started. The leader of an async table acknowledges a write without waiting for a quorum, so
+ * the next leader may not have it. The counts appear in INFO, the metrics and the log.
  */
 import type { Log } from '../../runtime/env.js';
 import type { LostWriteCount } from '../../slot/async/lost-writes.js';
 import type { NodeSlot } from '../node-slot.js';
 
 export class LostWriteStats {
-  /** Number of times that a replica rolled its state back to its last checkpoint. */
+  /**
+   * Number of times that a replica rolled its state back to its last checkpoint, to undo applied writes that
+   * were never committed.
+   */
   rollbacks = 0;
   writes = 0;
+  /** Number of keys that the lost writes affected. */
   keys = 0;
+  /** Number of writes for which it cannot be determined whether they were lost. */
   doubtfulWrites = 0;
 
   constructor(private readonly log: Log) {}

@@ -1,7 +1,9 @@
 /**
  * Connects the built-in placement manager (PM) on this node to the slot that stores PM's metadata
- * (`cluster/metadata-slot.ts`). PM uses this class to read and write that slot, and to find the address of
- * the PM leader, to which `pm/services/call-dispatcher.ts` forwards calls.
+ * (`cluster/metadata-slot.ts`). The built-in PM has no storage or election of its own: its metadata is
+ * replicated by an ordinary Raft group, and the PM on the node that leads this group is the PM leader. PM
+ * uses this class to read and write that slot, and to find the address of the PM leader, to which
+ * `pm/services/call-dispatcher.ts` forwards calls.
  */
 
 import { managerGroupId } from '../../cluster/manager-table.js';
@@ -28,8 +30,8 @@ export interface ManagerReplicaDeps {
   nodeId(): number;
   topology(): TopologyView;
   /**
-   * Returns the address of the PM to which this node's placement stream (`rpc/placement/placement-client.ts`)
-   * is connected.
+   * Returns the address of the PM to which this node's placement stream is connected. That is the long-lived
+   * stream on which the node sends reports and receives topologies (`rpc/placement/placement-client.ts`).
    */
   sessionAddress(): string | undefined;
   /**

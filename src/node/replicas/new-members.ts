@@ -1,6 +1,7 @@
 /**
- * The rules for creating a replica on this node in response to a Raft message. Used by
- * `node/replicas/replicas.ts`.
+ * The rules for creating a replica on this node in response to a Raft message. When a group gains a member,
+ * the member's node creates an empty replica as soon as the leader contacts it. A delayed message must not
+ * create a member that the topology no longer wants, so `node/replicas/replicas.ts` checks these rules first.
  */
 import type { MemberId, Message } from '../../raft/message.js';
 import {
@@ -34,12 +35,16 @@ export function isDesiredNewMember(
   nodeId: number,
 ): boolean {
   if (location === undefined || nodeIdOf(memberId) !== nodeId) return false;
-  // Initial voters are created from the topology, never by a message. A group that results from a split has
-  // no initial voters.
+  // Initial voters (incarnation 0 on one of the `birthNodeIds`, the nodes on which the group was created) are
+  // created from the topology, never by a message. A group that results from a split has no initial voters.
   const isInitial = incarnationOf(memberId) === 0 && location.group.birthNodeIds.length > 0;
   return !isInitial && desiredMemberIds(location.group).includes(memberId);
 }
 
+/**
+ * Returns the identity record of a new replica. `voters` lists the group's initial voters, and is empty for a
+ * member that is added later.
+ */
 export function createDescriptor(
   { table, slot, group }: GroupLocation,
   memberId: MemberId,

@@ -17,12 +17,16 @@ import type { DiskPressure } from './disk-pressure.js';
 export interface ReplicaToOpen {
   readonly replicaId: number;
   readonly descriptor: ReplicaDescriptor;
-  /** Undefined for a new replica. */
+  /** The replica's last checkpoint in the engine, or undefined for a new replica. */
   readonly stored: StoredState | undefined;
+  /** The replica's Raft log and hard state as recovered from the binlog, or undefined for a new replica. */
   readonly recovered: RecoveredReplica | undefined;
 }
 
-/** Opens the replica. Rejects with a `CorruptionError` if its data in the engine is corrupt. */
+/**
+ * Opens the replica. A replica without a checkpoint gets a new state id, which is the key prefix under which
+ * the engine stores its data. Rejects with a `CorruptionError` if its data in the engine is corrupt.
+ */
 export async function openReplica(
   deps: ReplicasDeps,
   { replicaId, descriptor, stored, recovered }: ReplicaToOpen,
@@ -52,6 +56,7 @@ export interface ReplicaOwner extends SharedSlotResources {
   onEvent(slot: NodeSlot, event: SlotEvent): void;
 }
 
+/** Adapts the node's components to the interface through which slots use the disk, the peers and Pub/Sub. */
 export function createSlotServices(deps: ReplicasDeps, owner: ReplicaOwner): SlotServices {
   const { env, settings, scheduler, binlog, engine, checkpointer } = deps;
   const { snapshots, isDown, announceBusy: announceStall, featureLevel, clusterTime, wakeClient } = deps;

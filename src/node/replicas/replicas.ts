@@ -1,12 +1,16 @@
 /**
- * The replica store of a node: creates, reopens and destroys the node's slot replicas, and dispatches Raft
- * messages and requests to them.
+ * The replica store of a node: creates, reopens and destroys the node's replicas of slots (shards, each
+ * replicated by one Raft group), and dispatches Raft messages and requests to them.
+ *
+ * A replica has a group id, a member id within that group, and a node-local replica id that identifies its
+ * data in the binlog (the node's shared write-ahead log) and in the engine. Its *descriptor* is the binlog
+ * record that holds these ids, and a *tombstone* is the record of its destruction.
  *
  * Apart from splits (`node/splits/split-merge-applier.ts`), a replica is created in only two ways. In both,
  * its descriptor is durable before it sends any message.
  *
- * - As a voter, when the topology lists this node among the group's initial voters and the node has never had
- *   a replica of the group.
+ * - As a voter, when the topology lists this node among the group's initial voters (`birthNodeIds`) and the
+ *   node has never had a replica of the group.
  * - As a non-voter, when a leader sends a message to a member that the topology desires on this node and that
  *   has never existed here. The replica starts empty and gets all its data from the leader. Messages that
  *   arrive before the descriptor is durable are dropped, and the leader retransmits them.
@@ -80,7 +84,9 @@ export class Replicas implements LocalSlots, ReplicaOwner {
   readonly corrupt: CorruptReplicas;
   private readonly byGroup = new Map<number, NodeSlot>();
   private readonly byReplica = new Map<number, NodeSlot>();
+  /** The members that once existed on this node and must never be recreated. */
   private readonly retired = new RetiredMembers();
+  /** The replicas whose group is unknown because a corrupt binlog has lost their descriptor. */
   readonly unidentified: UnidentifiedReplicas;
   private readonly removalProofs: RemovalProofs;
   /**

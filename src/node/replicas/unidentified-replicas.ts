@@ -1,13 +1,16 @@
 /**
- * Handles replicas whose descriptor is, or may be, missing from a corrupt binlog, so that their Raft groups
- * are unknown. Any group that this node could have belonged to, and that no other local replica accounts for,
- * is presumed to be one of those groups.
+ * Handles replicas whose descriptor is, or may be, missing from a corrupt binlog (the node's shared
+ * write-ahead log). The descriptor, a `'birth'` record, says which Raft group and member a replica is.
+ * Without it, the node could recreate that member empty, and the member would have forgotten its votes and
+ * acknowledgments. Any group that this node could have belonged to, and that no other local replica accounts
+ * for, is therefore presumed to have lost its replica.
  *
  * The topology on disk lists all such groups, because a topology is persisted before any descriptor that
- * results from it. A descriptor and a tombstone for each presumed member are written in one batch, before the
- * unidentified replicas get their own tombstones. The member is then retired and is never recreated on this
- * node. The placement manager learns that the member is desired but missing, and replaces it. A member that
- * was desired but never created is replaced unnecessarily, which is harmless.
+ * results from it. A descriptor and a tombstone (the record of a destroyed replica) for each presumed member
+ * are written in one batch, before the unidentified replicas get their own tombstones. The member is then
+ * retired and is never recreated on this node. The placement manager learns that the member is desired but
+ * missing, and replaces it. A member that was desired but never created is replaced unnecessarily, which is
+ * harmless.
  */
 import {
   encodeDescriptor,

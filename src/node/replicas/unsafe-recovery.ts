@@ -1,7 +1,8 @@
 /**
  * Unsafe recovery of groups that have permanently lost their quorum, on an operator's request (`talus slot
- * recover`). The surviving member on this node is forced to become the only voter. As the leader, it then
- * adds other members through normal membership changes.
+ * recover`). The request names one surviving member, and marks the lost members as abandoned. If the survivor
+ * is on this node, it is forced to become the only voter. As the leader, it then adds other members through
+ * normal membership changes.
  *
  * The request stays in the topology. It takes effect only once, because afterward the survivor's
  * configuration contains no abandoned member.

@@ -1,7 +1,11 @@
 /**
  * The registry of this node's blocked clients, such as those in BLPOP
- * (`node/clients/blocked/blocked-call.ts`). It delivers the events that wake or end a blocked call: a
- * notification from a slot's leader, the loss of a peer, CLIENT UNBLOCK, and shutdown.
+ * (`node/clients/blocked/blocked-call.ts`). A blocked client is registered in a wait queue at the leader of
+ * each slot (shard) that holds some of its keys, and each such registration is one part of its call. The
+ * leader may be on another node, and knows the client only by its session name.
+ *
+ * The registry finds the call by that name, and delivers the events that wake or end it: a notification from
+ * a slot's leader, the loss of a peer, CLIENT UNBLOCK, and shutdown.
  */
 
 import type { NodeId } from '../../rpc/transport/transport.js';

@@ -1,6 +1,8 @@
 /**
- * The request for a cross-slot transaction, as the client's node sends it. This file also computes the locks
- * that the transaction needs, and chooses its coordinator slot.
+ * The request for a cross-slot transaction, as the client's node sends it. A cross-slot transaction is a
+ * command, script or MULTI block whose keys are in several slots (shards, each with its own Raft group), and
+ * that must still run atomically. This file also computes the locks that the transaction needs, and chooses
+ * its coordinator: the slot whose leader runs the transaction and whose log records the commit.
  */
 
 import type { TableInfo } from '../../cluster/topology.js';

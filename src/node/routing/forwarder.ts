@@ -1,6 +1,8 @@
 /**
- * Request forwarding between nodes. The forwarder sends client requests to the node that leads their slot,
- * and executes and replies to the requests that peers forward to this node.
+ * Request forwarding between nodes. A client may send any key to any node, but only the leader of the key's
+ * slot (a shard with its own Raft group) can execute the request. The forwarder sends client requests to that
+ * leader's node, and executes and replies to the requests that peers forward to this node. It also carries
+ * small queries between nodes, such as for a group's leader.
  *
  * Once a write has been handed to the transport, its outcome is unknown until the reply arrives. A broken
  * stream or a missed deadline therefore results in `unknown`, never in `rejected`. A request that the
@@ -77,7 +79,10 @@ export interface LocalSlots {
   rangeOf(groupId: number): Interval | undefined;
   removalProof(groupId: number, memberId: MemberId, memberTerm: number): RemovalProof;
   queryAcks(groupId: number, query: AckQuery): void;
-  /** Removes a blocked client from the slot's wait queue. */
+  /**
+   * Removes a blocked client (as in BLPOP) from the slot's wait queue. A call waits separately in each slot
+   * that has some of its keys, and `part` is the index of this slot's part of the call.
+   */
   removeWaiter(groupId: number, session: string, part: number): void;
 }
 

@@ -22,7 +22,8 @@ export type SendCommand = (argv: Args, done: (outcome: RouteOutcome) => void) =>
 
 /**
  * Calls `done` with an array of all matching keys, or with the outcome of the first SCAN that failed. If
- * `stopAtFirstMatch` is set, stops after the first page that contains keys.
+ * `stopAtFirstMatch` is set, stops after the first page that contains keys. `isByRange` is set if the table
+ * is sharded by key name rather than by hash, in which case the cursors are key names.
  */
 export function scanAllKeys(
   pattern: Buffer,

@@ -33,8 +33,13 @@ const FULL_STREAM_POLL_MS = 1;
 
 interface PendingReply {
   readonly requestId: number;
+  /** For a write, the index and term of its log entry. */
   readonly at: LogPosition | undefined;
   readonly bytes: number;
+  /**
+   * The incremental encoder. Each step appends to the shared `writer`, and may also yield a buffer that
+   * follows those bytes.
+   */
   readonly steps: Iterator<Buffer | undefined>;
 }
 

@@ -16,6 +16,10 @@ const QUERY_INTERVAL_MS = 50;
  * for a leader.
  */
 const NO_LEADER_TTL_MS = 3000;
+/**
+ * The constant term in `pruneAtSize`, which is twice the size of the cache after the last pruning plus this
+ * number.
+ */
 const PRUNE_SLACK = 2;
 
 export interface LeaderSources {

@@ -12,6 +12,7 @@ import type { Payload } from './payload.js';
 
 export interface OrderedRequest {
   readonly kind: 'read' | 'write';
+  /** The request's number in its session's order. A newer request has a higher number. */
   readonly sequence: number;
   readonly body: Payload;
 }
@@ -33,7 +34,12 @@ export function isOvertaken({ kind, sequence }: OrderedRequest, { read, write }:
   return sequence < (kind === 'read' ? write : Math.max(read, write));
 }
 
-/** Returns the requests in `candidates` that a request in `executed` has overtaken. */
+/**
+ * Returns the requests in `candidates` that a request in `executed` has overtaken. The newest executed read
+ * and write are tracked for each key (`byKey`), for the requests that may touch any key (`anyKey`), and
+ * overall (`all`). A candidate with known keys is compared with the first two, and any other candidate with
+ * the last.
+ */
 export function findOvertaken<Request extends OrderedRequest>(
   candidates: readonly Request[],
   executed: readonly OrderedRequest[],

@@ -27,6 +27,7 @@ import type { Argv } from '../../slot/model/state-machine.js';
 import { FormatError } from '../../util/bytes.js';
 import type { DistTxn, TableCommand, Watched } from './dist-txn.js';
 
+/** The commands for one slot (shard), or a cross-slot transaction, which the encoding calls `unit`. */
 export type Payload = RequestBody | DistTxn;
 
 const WATCH = Buffer.from('WATCH');

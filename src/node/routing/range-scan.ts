@@ -1,6 +1,7 @@
 /**
- * Implements TALUS.RANGE on a table with several slots: reads the slots one by one, in the requested
- * direction, until the page is full.
+ * Implements TALUS.RANGE, which returns one page of the keys between two bounds in key order. The command
+ * works on range-partitioned tables, in which each slot (shard) owns a contiguous range of key names. A page
+ * may span slots, so this reads them one by one, in the requested direction, until the page is full.
  */
 
 import type { Args } from '../../commands/core/command-spec.js';

@@ -1,7 +1,8 @@
 /**
- * Rerouting after a stale route: decides where a command goes after a slot has rejected it because a split or
- * merge moved some or all of its keys. The session's queue (`node/routing/session-queue.ts`) decides when the
- * command is sent.
+ * Rerouting after a stale route: decides where a command goes after a slot (shard) has rejected it because a
+ * split or merge moved some or all of its keys. The client never sees the rejection if the command can be
+ * planned again with this node's current topology. The session's queue (`node/routing/session-queue.ts`)
+ * decides when the command is sent.
  */
 
 import type { TableInfo } from '../../cluster/topology.js';
@@ -41,8 +42,9 @@ export interface ReplannedCommand {
   /** The current layout of the command's table. */
   readonly table: TableInfo;
   /**
-   * `distTxn` means that the keys are no longer in one slot, so the command needs a cross-slot transaction.
-   * `crossSlot` means that the command is rejected.
+   * The slots that the command now goes to. `distTxn` means that the keys are no longer in one slot, so the
+   * command needs a cross-slot transaction. A plan of kind `crossSlot` is used here to mean that the command
+   * cannot be rerouted, so it is rejected as `moved`.
    */
   readonly plan: Plan | 'distTxn';
 }
@@ -65,6 +67,15 @@ export function findNewRoute(
   );
 }
 
+/**
+ * Plans a rejected command again with the current topology.
+ * - Returns undefined, so that the caller pauses, if the command was already rerouted and its slot still
+ *   looks unchanged. After that pause (`hasPaused`), it is planned regardless.
+ * - Gives up if the table was dropped or the deadline for rerouting has passed.
+ * - Limits a command without keys to the key range of its original slot, because separate requests cover the
+ *   rest of the table.
+ * - Plans any other command like a new one.
+ */
 export function replan(
   { env, node }: Router,
   command: RoutedCommand,

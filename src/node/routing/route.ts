@@ -1,6 +1,10 @@
 /**
- * The types of a request that a client session routes to a slot (`node/routing/session-queue.ts`), and of its
- * outcome.
+ * The types of a request that a client session routes to a slot (a shard with its own Raft group), and of its
+ * outcome. The session's queue (`node/routing/session-queue.ts`) sends these requests.
+ *
+ * If a split or merge has moved a request's keys, the slot rejects it as `moved`, and the queue reroutes it
+ * to the new slot. Meanwhile the queue holds back the session's later requests to preserve their order. This
+ * is called the session's hold.
  */
 
 import type { TableInfo } from '../../cluster/topology.js';
@@ -17,7 +21,7 @@ import type { Payload } from './payload.js';
  * The outcome of a request as the client sees it. `rejected` means that the request definitely had no effect.
  */
 export type RouteOutcome =
-  /** For a write, `at` is its position in the group's log. */
+  /** For a write, `logPosition` is the index and term of its entry in the group's log. */
   | { readonly kind: 'done'; readonly replies: readonly Reply[]; readonly logPosition?: LogPosition }
   | { readonly kind: 'rejected'; readonly reason: RejectionReason | 'noLeader' }
   | { readonly kind: 'unknown' };
@@ -30,8 +34,8 @@ export interface RouteRequest {
   readonly allowFollowerRead: boolean;
   readonly body: Payload;
   /**
-   * Set for a blocking command: the index of this part of the client's call
-   * (`node/clients/blocked/blocked-call.ts`).
+   * Set for a blocking command, such as BLPOP, which may wait in several slots at once. It is the index of
+   * this slot's part of the client's call (`node/clients/blocked/blocked-call.ts`).
    */
   readonly waits?: number;
   /** The key range that this node believes the slot owns. Set only for a table that has been split. */

@@ -15,7 +15,12 @@ import type { LeaderCache } from './leader-cache.js';
 /** The node whose clients' commands are routed. */
 export interface RoutingNode {
   readonly nodeId: number;
+  /**
+   * Returns the topology used for routing. It is only a hint, because it includes splits and merges that
+   * slots have reported but the placement manager has not published yet.
+   */
   topology(): Pick<TopologyView, 'epoch' | 'layout' | 'tableById' | 'expectedRange'>;
+  /** Returns the topology exactly as the placement manager has published it. */
   publishedTopology(): Pick<TopologyView, 'isGroupGone'>;
   /**
    * Records the key range that a group reported when it rejected a request sent in `epoch`

@@ -1,6 +1,15 @@
 /**
- * Routing for SCAN and other keyless commands: determines which slots a command needs, and how a SCAN cursor
- * advances from one slot to the next. Slots are visited in key order, not in the order of their slot numbers.
+ * Routing for SCAN and other keyless commands: determines which slots (shards) a command needs, and how a
+ * SCAN cursor advances from one slot to the next. The client sees a single cursor for the whole table, so any
+ * node must be able to derive the slot from the cursor alone.
+ *
+ * Each slot owns an interval of positions. A key's position is its hash slot in a hash-partitioned table, and
+ * its name in a range-partitioned table. Slots are visited in the order of their intervals, not of their slot
+ * numbers. A cursor is 0 at the start and the end of a scan, and otherwise has one of three forms:
+ * - In a hash-partitioned table, it is `hashSlot * 2^32`, plus a 32-bit hash of the next key, plus one.
+ * - In a range-partitioned table, a numeric cursor encodes the slot's Raft group and refers to a key name
+ *   that only the issuing replica remembers.
+ * - A range-partitioned table also accepts a named cursor, `[name`, which contains the next key name itself.
  */
 import type { Args } from '../../commands/core/command-spec.js';
 import { inclusiveBound, intervalForPattern } from '../../commands/keys/key-intervals.js';
@@ -29,6 +38,7 @@ import { isCursorOfGroup, startCursorOf } from '../../slot/state/scan/cursors.js
 import { outcomeToReply } from './error-replies.js';
 import type { RouteOutcome } from './route.js';
 
+/** Number of cursor values per hash slot (2^32). */
 const POSITIONS_PER_HASH = 4294967296;
 
 /**
@@ -53,6 +63,7 @@ export function slotsInRange(table: TableSlots, range?: Interval): readonly numb
   return slots;
 }
 
+/** Returns the slot in which a SCAN with this cursor continues. */
 export function findCursorSlot(table: TableSlots, argv: Args): number {
   const name = nameInCursor(argv[1]!);
   // A cursor that contains a key name is invalid in a hash-partitioned table. Send it to slot 0, which

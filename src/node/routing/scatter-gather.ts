@@ -1,6 +1,6 @@
 /**
- * Scatter-gather for commands that span slots: splits a command into one part per slot, and merges the
- * replies according to the command's policy (Redis' `request_policy` and `response_policy` command tips).
+ * Scatter-gather for commands that span slots (shards): splits a command into one part per slot, and merges
+ * the replies according to the command's policy (Redis' `request_policy` and `response_policy` command tips).
  *
  * Each part is atomic, but the command as a whole is not. If one part of a write is rejected while another
  * may have run, the overall outcome is `unknown`, not `rejected`.
@@ -29,6 +29,14 @@ export interface SlotPart {
   readonly keyIndexes: readonly number[];
 }
 
+/**
+ * The slots that a command goes to:
+ * - `one`: a single slot.
+ * - `parts`: several slots in parallel, each with its own part of the command.
+ * - `scan`: a SCAN, starting in the slot that its cursor points to.
+ * - `range`: a TALUS.RANGE over an interval of key names.
+ * - `crossSlot`: several slots at once. The command cannot be split, so it needs a cross-slot transaction.
+ */
 export type Plan =
   | { readonly kind: 'one'; readonly slot: number }
   | {
@@ -64,7 +72,8 @@ export function planRequest(request: Request, table: TableSlots): Plan {
 /** Returns whether the keys that the command reads without declaring them also belong to this slot. */
 function undeclaredKeysAreInSlot({ spec, argv }: Request, slot: number, table: TableSlots): boolean {
   if (spec.keyPatterns === undefined || table.slots === 1) return true;
-  // In a range-partitioned table, keys with a common prefix may belong to several slots.
+  // A range-partitioned table is sharded by key name and ignores hash tags, so the keys that match a pattern
+  // may belong to several slots.
   if (isByRange(table)) return false;
   return spec.keyPatterns(argv)?.every((key) => slotOfKey(table, key) === slot) === true;
 }

@@ -1,6 +1,7 @@
 /**
- * Sends a cross-slot transaction from a client's session to the leader of its coordinator slot, and retries
- * it when that is safe. The leader runs two-phase commit (`node/txn/coordinator.ts`).
+ * Sends a cross-slot transaction (one whose keys are in several shards) from a client's session to the node
+ * that will run it, and retries it when that is safe. That node is the leader of the coordinator slot,
+ * normally the slot with most of the keys. The commit protocol is in `node/txn/coordinator.ts`.
  */
 import type { TableInfo } from '../../cluster/topology.js';
 import type { CommandSpec } from '../../commands/core/command-spec.js';
@@ -43,8 +44,12 @@ export interface SendDistTxnDeps {
 const RETRY_DELAY_MS = 20;
 
 /**
- * Sends the transaction after all earlier requests of the session have completed. The caller must hold later
- * requests until this resolves.
+ * Sends the transaction after all earlier requests of the session have completed. The caller must hold back
+ * later requests until this resolves.
+ *
+ * A transaction that was rejected as `moved` (after a split or merge) or `timeout` had no effect, so it is
+ * retried with the current topology until the deadline. After an unknown outcome, only a read-only
+ * transaction is retried.
  */
 export async function sendDistTxn(
   deps: SendDistTxnDeps,

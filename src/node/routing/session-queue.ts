@@ -1,10 +1,11 @@
 /**
- * The request queue of one client session. It routes each request to its slot's leader, retries and reroutes
- * it as needed, and preserves the session's order until the request completes. No other component on the
- * client's node orders requests. A request's state shows what it is waiting for:
+ * The request queue of one client session. It routes each request to the leader of its slot (a shard with its
+ * own Raft group), retries and reroutes it as needed, and preserves the session's order until the request
+ * completes. No other component on the client's node orders requests. A request's state shows what it is
+ * waiting for:
  *
- *     held ──▶ queued ──▶ sent ─┬──────────────────────────────────────▶ answered
- *                ▲              ├─▶ moved ──▶ rerouting ──▶ rerouted ──▶ answered
+ *     held ──▶ queued ──▶ sent ─┬──────────────────────────────────────▶ completed
+ *                ▲              ├─▶ moved ──▶ rerouting ──▶ rerouted ──▶ completed
  *                └─── retry ◀───┘
  *
  * The session has one `SlotQueue` for each Raft group. Several of its requests may be in flight to the same
@@ -17,6 +18,10 @@
  * A split or merge moves keys to another group. Commands that a slot has rejected for that reason are
  * rerouted in order, as new requests called replacements (`node/routing/reroute.ts`). The session's later
  * requests are held until the replacements have completed.
+ *
+ * A hold is a list in which new requests wait, without being sent to any slot, until all earlier requests
+ * have completed. A barrier is a callback that waits for the earlier requests in the same way, but delays
+ * nothing else.
  *
  * Time spent in the queue counts toward no timeout. The reply timeout starts when a request is sent, and the
  * no-leader timeout starts when no leader is known or a leader rejects the request. The connection's limit on
@@ -512,7 +517,7 @@ export class SessionQueue {
     this.reroute(hasPaused);
   }
 
-  // --- answered ---
+  // --- completed ---
 
   private complete(request: QueuedRequest, outcome: RouteOutcome): void {
     const wasRerouted = request.state === 'rerouted';

@@ -65,14 +65,17 @@ export type WireRequest =
       readonly remainingMs: number;
       readonly session: string;
       readonly access: 'read' | 'write';
-      /** The request body. This field is unrelated to `groupId`, which identifies the Raft group. */
+      /** The commands to execute, or a cross-slot transaction. */
       readonly body: Payload;
       /**
        * Whether the sender accepts a multi-part reply. A release without that feature reads this form as an
        * ordinary non-atomic command.
        */
       readonly acceptsMultipartReply?: true;
-      /** Set for a blocking command: the index of this part of the client's call. */
+      /**
+       * Set for a blocking command, such as BLPOP, which may wait in several slots at once. It is the index
+       * of this slot's part of the client's call.
+       */
       readonly waits?: number | undefined;
       /**
        * The key range that the sender believes the slot owns. Set only for a table that has been split

@@ -1,19 +1,20 @@
 /**
- * Runs the merge of two adjacent slots of a table (`Merge` in `cluster/topology.ts`) on the node that leads
- * both. The source slot is merged into the target slot. A node that leads only the source first transfers
- * that leadership to the target's leader.
+ * Runs the merge of two adjacent slots (shards, each replicated by one Raft group) of a table, on the node
+ * that leads both (`Merge` in `cluster/topology.ts`). The source slot is merged into the target slot. A node
+ * that leads only the source first transfers that leadership to the target's leader.
  *
  * 1. Both slots make new cross-slot transactions wait, and the transactions that hold locks finish.
  * 2. Writes to both slots wait until all logged entries are applied. The target then logs which source it
- *    expects. From then on the membership of both groups is frozen, because a target replica cannot merge
- *    without a source replica on its node.
- * 3. The source logs a `leave` command that names the target. The source never changes after that, and
- *    requests for its keys wait.
- * 4. The target logs the merge. Each target replica applies it together with the source replica on its node
- *    (`node/splits/split-merge-applier.ts`), and the waiting requests are rerouted.
+ *    expects, which sets its `expectedSource`. From then on the membership of both groups must not change,
+ *    because a target replica cannot merge without a source replica on its node.
+ * 3. The source logs a `leave` command that names the target, which sets its `mergeTarget`. The source never
+ *    changes after that, and requests for its keys wait.
+ * 4. The target logs the merge. Its `mergeSource` is set until the replica has taken over the data of the
+ *    source replica on its node (`node/splits/split-merge-applier.ts`). The waiting requests are then
+ *    rerouted.
  *
- * If a step times out, the attempt is aborted. A later leader resumes from the state recorded in the two
- * logs.
+ * If a step times out, the attempt is aborted. The three fields above are replicated in each slot's
+ * `state.ownership`, so a later leader resumes from them.
  */
 
 import type { InternalCommand } from '../../slot/model/internal-commands.js';
@@ -74,8 +75,9 @@ function areMembersCaughtUp(slot: NodeSlot, { aliveMs, monotonicMs }: LivenessCl
 }
 
 /**
- * Returns whether the slots are on the same nodes and neither clock is ahead. A slot whose time is about to
- * be set back would apply the wrong time to the other slot's keys.
+ * Returns whether the slots are on the same nodes and neither slot's clock, which drives key expiry, is ahead
+ * of the cluster time. A slot whose time is about to be set back would apply the wrong time to the other
+ * slot's keys.
  */
 function areCompatible(slot: NodeSlot, source: NodeSlot): boolean {
   return areColocated(slot, source) && !slot.clock.isAhead && !source.clock.isAhead;
@@ -91,7 +93,11 @@ function areColocated(slot: NodeSlot, source: NodeSlot): boolean {
   return nodes === sourceNodes;
 }
 
-/** Makes one attempt to merge `source` into `slot`, the target. */
+/**
+ * Makes one attempt to merge `source` into `slot`, the target, following the steps at the top of this file.
+ * Steps that an earlier attempt has logged are skipped. Every wait ends the attempt if it times out or this
+ * node loses either leadership, and client requests resume in any case.
+ */
 export async function runMerge(
   slot: NodeSlot,
   source: NodeSlot,
@@ -162,7 +168,9 @@ function createMergeCommand(slot: NodeSlot, source: NodeSlot): InternalCommand {
   slot.clock.observe(source.clock.lastStampMs);
   const [targetRecords, sourceRecords] = [slot.state.ownership, source.state.ownership];
   const { index } = source.appliedPosition;
-  // Generation numbers that the source has used must not be reused.
+  // The pages of a large value are stored under a generation number: the index of the log entry that created
+  // the value, plus `generationOffset`. Raise the offset so that the target never reuses a number that the
+  // source has used.
   const generationOffset = Math.max(
     targetRecords.generationOffset,
     sourceRecords.generationOffset + index - slot.appliedPosition.index,

@@ -1,6 +1,13 @@
 /**
- * Applies a split or merge to a node's storage by reassigning rows between slots. Every replica does this
- * locally when it applies the log entry, without sending messages or copying any rows.
+ * Applies a split or merge of slots (shards) to a node's storage by reassigning rows, the storage engine's
+ * key-value pairs, between slots. Every replica does this locally when it applies the log entry, without
+ * sending messages or copying any rows, so a large slot does not block its clients for long.
+ *
+ * A *state* is one version of a replica's data, and its *state id* is the key prefix under which the replica
+ * sees its rows. The engine can map key ranges of a state, its *parts*, onto rows that were written under
+ * other state ids. A new state can therefore take over existing rows. A *pointer* row records which state
+ * each replica uses. The state's metadata and its *internal records* (the slot's own bookkeeping, such as its
+ * key range and scripts) are small, and are rewritten for each new state.
  *
  * Split:
  *
@@ -15,10 +22,10 @@
  * If the new slot has no member on this node, or its member is already ahead because the node was down, the
  * right half becomes garbage on this node.
  *
- * Merge: the local replica of the source slot must first have applied its `leave` command (see
- * `MERGE_TARGET`), after which it never changes. One synced batch then writes the target's checkpoint, a
- * state that contains the rows of both slots, and an empty state that the source keeps until the topology
- * drops it.
+ * Merge: the source slot is merged into the target slot. The local replica of the source must first have
+ * applied its `leave` command (see `MERGE_TARGET`), after which it never changes. One synced batch then
+ * writes the target's checkpoint, a state that contains the rows of both slots, and an empty state that the
+ * source keeps until the topology drops it.
  */
 
 import type { Checkpointer } from '../../slot/checkpoint/checkpointer.js';
@@ -92,8 +99,8 @@ export function applySplit(
     );
     if (rightReplica === undefined) return true;
     await installState(engine, rightReplica, { stateId: right.stateId, meta: metas.right });
-    // Pass on the slot time. Otherwise the new slot's first leader would use its own wall clock, and keys
-    // could expire early.
+    // Pass on the slot time, which is the clock that drives key expiry. Otherwise the new slot's first leader
+    // would use its own wall clock, and keys could expire early.
     const { sharedMs } = slot.clock;
     if (sharedMs !== undefined) rightReplica.clock.onPeerReport(sharedMs, true);
     return true;
@@ -101,8 +108,9 @@ export function applySplit(
 }
 
 /**
- * Installs the state in the new replica, and retries if the replica's term changes in the meantime. If the
- * node stops first, the next startup completes the installation.
+ * Installs the state in the new replica. The outcome `'unwanted'` means that the replica did not accept the
+ * state, and the installation is retried if its term changed in the meantime. If the node stops first, the
+ * next startup completes the installation.
  */
 async function installState(
   engine: RangeMappedEngine,
@@ -211,7 +219,8 @@ function deleteStateRows(slot: NodeSlot, meta: StateMeta): readonly EngineWrite[
 
 /**
  * Returns whether both halves of a split get this internal record. They share functions, scripts, and the
- * counter that prevents the reuse of generation numbers.
+ * offset that prevents the reuse of generation numbers (the ids under which the pages of large values are
+ * stored).
  */
 function isCopiedToBothHalves(name: string): boolean {
   return name === 'functions' || name.startsWith('script/') || name === GENERATION_OFFSET;

@@ -1,7 +1,8 @@
 /**
- * Chooses the split key for a slot of a range-partitioned table. The key is normally the midpoint of the
- * slot's data on disk. If writes go to only one end of the slot, as with ascending keys, the split key is at
- * that end, so the old slot gets no more writes and the new slot gets the new keys.
+ * Chooses the split key for a slot (shard) of a range-partitioned table, whose keys are assigned to slots by
+ * name rather than by hash. The key is normally the midpoint of the slot's data on disk. If writes go to only
+ * one end of the slot, as with ascending keys, the split key is at that end, so the old slot gets no more
+ * writes and the new slot gets the new keys.
  */
 
 import {
@@ -33,7 +34,12 @@ const BALANCE_TOLERANCE = 1 / 32;
 
 type RowSource = Pick<Engine, 'iterate' | 'approximateSize'>;
 
-/** Returns the key name at which to split the slot, or undefined if there is currently no good split key. */
+/**
+ * Returns the key name at which to split the slot, or undefined if there is currently no good split key. It
+ * finds the middle of the slot's records (one engine row per key, under the prefix `stateId`), by size for a
+ * large slot and by count for a small one. It then clamps the result to between the 10th and 90th percentiles
+ * of a sample of the written keys.
+ */
 export async function computeSplitKey(
   engine: RowSource,
   { stateId, keys, order, ownership }: Pick<SlotState, 'stateId' | 'keys' | 'order' | 'ownership'>,
@@ -76,6 +82,10 @@ async function middleByCount(
   }
 }
 
+/**
+ * Finds the key that halves the slot's bytes, by a binary search between its first and last key names that
+ * uses the engine's size estimates.
+ */
 async function middleByBytes(
   engine: RowSource,
   stateId: number,

@@ -1,7 +1,11 @@
 /**
- * Applies committed splits and merges to this node's replicas. A split creates a replica of the new slot on
- * the same node as the old one. A merge moves the source's keys to the target, and the emptied source replica
- * is removed when the topology drops its slot.
+ * Applies committed splits and merges of slots (shards, each replicated by one Raft group) to this node's
+ * replicas. Both involve two replicas, so a slot cannot apply them on its own: it stops at the log entry, and
+ * this file finds or creates the other replica and has the stored data reassigned.
+ *
+ * A split creates a replica of the new (right-hand) slot on the same node as the old one. A merge moves the
+ * keys of the source slot to the target slot, and the emptied source replica is removed when the topology
+ * drops its slot.
  */
 import type { Cut } from '../../cluster/topology.js';
 import type { MemberId } from '../../raft/message.js';
@@ -35,8 +39,9 @@ export interface ReplicaStore {
 const RETRY_INTERVAL_MS = 20;
 const CAMPAIGN_ATTEMPTS_MAX = 50;
 /**
- * How long a merge waits for the local source replica to apply `leave`. After that, the source is assumed to
- * have permanently missed the end of its log, and the target replica is quarantined as corrupt.
+ * How long a merge waits for the local source replica to apply `leave`, the log entry with which the source
+ * gives up its keys. After that, the source is assumed to have permanently missed the end of its log, and the
+ * target replica is quarantined as corrupt.
  */
 const SOURCE_WAIT_MS_MAX = 10_000;
 
@@ -105,9 +110,10 @@ export class SplitMergeApplier {
   }
 
   /**
-   * Handles a vote request from a candidate in the new group. If the old slot's local replica skipped the
-   * split by installing a snapshot, this node has no member of the new group, so an empty one is created.
-   * That member never campaigns, and it may vote because it has never voted or acknowledged anything.
+   * Handles a vote request from a candidate in the new group. `split` is the planned split, and its
+   * `sisterId` is the id of that group. If the old slot's local replica skipped the split by installing a
+   * snapshot, this node has no member of the new group, so an empty one is created. That member never
+   * campaigns, and it may vote because it has never voted or acknowledged anything.
    */
   onVoteRequest(split: Cut, memberId: MemberId): void {
     const { groupId, sisterId: rightId } = split;
@@ -126,8 +132,8 @@ export class SplitMergeApplier {
   /**
    * Makes this node, which led the old slot, the first leader of the new slot. No other node may lead the new
    * slot yet, because the old replica on this node may serve reads of the moved keys under its lease until it
-   * has given them up. In a range-partitioned table, the leadership is then transferred, because ascending
-   * keys would otherwise always be written on the same node.
+   * has given them up. In a range-partitioned table (one whose keys are ordered by name), the leadership is
+   * then transferred, because ascending keys would otherwise always be written on the same node.
    */
   private campaignForNewSlot(newReplica: NodeSlot, attempts = CAMPAIGN_ATTEMPTS_MAX): void {
     const { env } = this.deps;

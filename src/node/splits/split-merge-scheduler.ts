@@ -1,6 +1,8 @@
 /**
- * Starts the splits and merges that the topology requests (`cluster/topology.ts`), in the slots that this
- * node leads. The protocols are in `node/splits/splits.ts` and `node/splits/merges.ts`.
+ * Starts the splits and merges that the placement manager requests in the topology (`cluster/topology.ts`),
+ * in the slots (shards) that this node leads. A `Cut` is a planned split. A `Merge` is a planned merge of the
+ * source group `guestId` into the target group `groupId`. The protocols are in `node/splits/splits.ts` and
+ * `node/splits/merges.ts`.
  *
  * An aborted attempt leaves no state in memory. This node or a later leader retries it.
  */

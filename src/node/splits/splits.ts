@@ -1,11 +1,16 @@
 /**
- * Runs the split of a slot that this node leads, as requested by the topology (`cluster/topology.ts`).
+ * Runs the split of a slot (a shard, replicated by one Raft group) that this node leads, as requested by the
+ * topology (`cluster/topology.ts`). The request is a `Cut`: the keys from `at` onward move to a new group
+ * with the id `sisterId`. `at` is a position, which is a hash slot number or, in a table ordered by key name,
+ * a name.
  *
- * 1. The keys that will move are counted while the slot keeps serving requests. If the pages of a large value
- *    are stored on the other side of the split key, they are copied to the key's side.
+ * 1. The keys that will move are counted while the slot keeps serving requests. A large value is stored in
+ *    pages, which stay at the old position when its key is renamed. Pages that are on the other side of the
+ *    split key are copied to their key's side.
  * 2. The slot makes new cross-slot transactions wait, and the transactions that hold locks finish.
  * 3. New writes wait, without being logged, until all logged entries are applied. Then the split is logged.
- *    Each replica reassigns the rows (`node/splits/reassign-rows.ts`), and the waiting requests are rerouted.
+ *    Each replica reassigns the stored data (`node/splits/reassign-rows.ts`), and the waiting requests are
+ *    rerouted.
  *
  * If a step times out or the leader fails, everything is released and a later attempt starts over
  * (`node/splits/split-merge-scheduler.ts`).
@@ -38,6 +43,9 @@ const RELOCATE_BATCH_KEYS = 16;
 /** Timeout for a proposed split or merge command to be applied. */
 export const APPLY_WAIT_MS_MAX = 30_000;
 
+/**
+ * Returns whether the replica has applied the split, so that its key range ends at or before the split key.
+ */
 export function isSplit({ state }: NodeSlot, { at }: Cut): boolean {
   const { interval } = state.ownership;
   return interval !== undefined && !isBefore(at, interval.to);
@@ -53,6 +61,10 @@ export function canSplit({ state }: NodeSlot, { at }: Cut): boolean {
   return !isMerging && isBefore(range.from, at) && isBefore(at, range.to);
 }
 
+/**
+ * Makes one attempt at the split, following the steps at the top of this file. Client requests resume whether
+ * or not it succeeds.
+ */
 export async function runSplit(
   deps: SplitDeps,
   slot: NodeSlot,

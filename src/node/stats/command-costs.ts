@@ -31,6 +31,7 @@ export interface CommandCost {
   readonly bytesOut: number;
 }
 
+/** A consumer of command costs, which is either CLUSTER SLOT-STATS or HOTKEYS. */
 export interface CostWatcher {
   readonly isOn: boolean;
   record(cost: CommandCost): void;
@@ -89,7 +90,12 @@ export class CommandCosts {
     this.watchersChanged();
   }
 
-  /** Wraps a state machine so that it also measures its commands and the calls that scripts make. */
+  /**
+   * Wraps a state machine so that it also measures its commands and the calls that scripts make. Every
+   * command is counted in `runCounts`. On the leader, a command is also timed if a watcher is on
+   * (`isWatched`), and its keys are recorded if the sampler selects it (`isSampled`). Internal commands are
+   * counted and sampled, but never timed.
+   */
   instrument(stateMachine: StateMachine<Reply>, scope = CROSS_SLOT_SCOPE): StateMachine<Reply> {
     const sampler = new LoadSplitSampler(scope.isByRange === true);
     const watcher: ScriptCallObserver = {

@@ -1,7 +1,9 @@
 /**
- * Sampling for load-based splitting. For some of the requests that a slot's leader runs, this records the
- * positions of the first and last key. PM uses the samples to choose a split key that does not separate keys
- * that are accessed together (pm/slots/load-split-key.ts).
+ * Sampling for load-based splitting. For some of the requests that the leader of a slot (shard) runs, this
+ * records the lowest and highest position of the request's keys. A key's *position* is its place in the
+ * table's order: its hash slot or, in a range-partitioned table (`isByRange`), its name. The placement
+ * manager uses the samples to choose a split key that does not separate keys that are accessed together
+ * (`pm/slots/load-split-key.ts`).
  *
  * A request is one command, transaction or script. Samples are taken only while the node is busy, because
  * only then are slots split by load.
@@ -100,7 +102,10 @@ export class LoadSplitSampler {
     this.currentSpan = undefined;
   }
 
-  /** Returns the candidate split keys for a slot that currently covers `interval`. */
+  /**
+   * Returns the candidate split keys for a slot that currently covers `interval`. Each candidate is either a
+   * hash slot (`at`) or a key name (`atKey`).
+   */
   splitCandidates(interval: Interval): readonly PossibleCut[] {
     const inOrder = [...this.samples.slice(this.oldest), ...this.samples.slice(0, this.oldest)];
     return findSplitCandidates(inOrder, interval);

@@ -1,5 +1,6 @@
 /**
- * An index from Raft group ids to their table and slot in a topology. Successive topologies share one index,
+ * An index from Raft group ids to their table and slot in a topology (the cluster's routing table). A slot is
+ * a shard, and its number is its index in the table's list of groups. Successive topologies share one index,
  * so that a change to one slot does not reindex ten thousand.
  *
  * The entries are only hints, because they may come from an older or a newer topology, so every lookup

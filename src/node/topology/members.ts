@@ -1,6 +1,10 @@
 /**
- * Helpers for the members of a Raft group. A node has two views of them: the members that the latest topology
- * desires, and the members in the local replica's Raft configuration.
+ * Helpers for the members of a Raft group. A node has two views of them: the *desired* members, which the
+ * placement manager publishes in the topology as the goal, and the members in the local replica's Raft
+ * configuration. They differ while a membership change is pending.
+ *
+ * A member id combines a node id with an incarnation, which is 0 for a group's initial voters and
+ * distinguishes later members on the same node.
  */
 
 import { latestAtEachAddress } from '../../cluster/addresses.js';

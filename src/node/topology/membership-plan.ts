@@ -110,8 +110,10 @@ function planVoterChange(group: GroupProgress): MembershipStep {
 }
 
 /**
- * Returns the undesired voters to remove now. Normally that is all of them. If some occupy the node of a
- * desired member, it is only one of those, plus any that lag.
+ * Returns the undesired voters to remove now. Normally that is all of them. However, a voter blocks a desired
+ * member on the same node (a later incarnation, which is a replacement with a new member id). If there are
+ * such voters, only one of them is removed, preferably not the leader, together with any undesired voters
+ * that lag.
  */
 function votersToRemove(
   { configuration: { voters }, desired, self }: GroupProgress,

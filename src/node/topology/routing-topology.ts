@@ -21,6 +21,7 @@ import { TopologyView } from './topology-view.js';
 
 export class RoutingTopology {
   published = TopologyView.empty;
+  /** The topology to route by: `published`, with the completed splits and merges applied. */
   view = TopologyView.empty;
   /** Completed splits that PM has not published, identified by the id of the new group. */
   private readonly completedSplits = new Set<number>();
@@ -37,9 +38,15 @@ export class RoutingTopology {
   }
 
   /**
-   * Records the key range that a group's replica has reported. `epoch` is the topology's epoch when the
-   * request was sent. A report from an older epoch is ignored, because it may describe the slot before an
-   * earlier split or merge and reveals nothing about the one that is planned now.
+   * Records the key range that a group's replica has reported, and infers whether the group's planned split
+   * or merge has completed:
+   * - A split is complete if the range ends at or before the split key. `sisterId` is the new group.
+   * - A merge is complete if the target's range includes that of the source (`guestId`), or if the source's
+   *   range is empty.
+   *
+   * `epoch` is the topology's epoch when the request was sent. A report from an older epoch is ignored,
+   * because it may describe the slot before an earlier split or merge and reveals nothing about the one that
+   * is planned now.
    */
   rangeReported(groupId: number, range: Interval, epoch: number): void {
     const { published } = this;

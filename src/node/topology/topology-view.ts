@@ -1,9 +1,11 @@
 /**
- * An immutable view of the cluster topology (its nodes, tables, slots and their desired members), indexed for
- * fast lookups. The node replaces its view when it receives a topology with a higher epoch.
+ * An immutable view of the cluster topology, indexed for fast lookups. The topology is published by the
+ * placement manager. It lists the nodes, the tables, their slots (shards, each replicated by one Raft group),
+ * and each group's desired members, toward which its leader changes the Raft configuration. The node replaces
+ * its view when it receives a topology with a higher epoch.
  *
- * A new view takes over the group index of the previous view (`node/topology/group-index.ts`), and processes
- * only the slots that differ.
+ * A cluster may have thousands of slots, so a new view takes over the group index of the previous view
+ * (`node/topology/group-index.ts`), and processes only the slots that differ.
  */
 
 import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
@@ -54,6 +56,7 @@ export class TopologyView {
    * the same set.
    */
   private candidates: { readonly nodeId: number; readonly groupIds: Set<number> } | undefined;
+  /** The last result of `groupsOnNode`. */
   private desiredOn: { readonly nodeId: number; readonly locations: readonly GroupLocation[] } | undefined;
 
   /** The groups that are new since the previous view, or may have changed. */
@@ -123,7 +126,10 @@ export class TopologyView {
 
   static readonly empty = new TopologyView({ clusterId: '', epoch: 0, nodes: [], tables: [] });
 
-  /** The feature level that all nodes support. An older placement manager does not publish one. */
+  /**
+   * The feature level (cluster version) that all nodes support. An older placement manager does not publish
+   * one.
+   */
   get featureLevel(): number {
     return this.topology.featureLevel ?? FIRST_LEVEL;
   }
@@ -211,19 +217,24 @@ export class TopologyView {
     return this.topology.tables.flatMap((table) => [...splittingOrMergingGroups(table)]);
   }
 
-  /** Returns the planned split of the group's slot, if any. */
+  /** Returns the planned split of the group's slot, if any. A table lists its planned splits in `cuts`. */
   plannedSplit(groupId: number): Cut | undefined {
     const cuts = this.locate(groupId)?.table.cuts;
     return cuts?.find((split) => split.groupId === groupId);
   }
 
-  /** Returns the planned split that will create the group, if any. */
+  /**
+   * Returns the planned split that will create the group, if any. `sisterId` is the id of a split's new
+   * group.
+   */
   splitCreating(rightId: number): Cut | undefined {
     const all = this.topology.tables.flatMap(({ cuts = [] }) => cuts);
     return all.find((split) => split.sisterId === rightId);
   }
 
-  /** Returns the planned merge in which the group is the target or the source, if any. */
+  /**
+   * Returns the planned merge in which the group is the target (`groupId`) or the source (`guestId`), if any.
+   */
   plannedMerge(groupId: number): Merge | undefined {
     const merges = this.locate(groupId)?.table.merges;
     return merges?.find((merge) => merge.groupId === groupId || merge.guestId === groupId);
@@ -266,7 +277,7 @@ export class TopologyView {
 
   /**
    * Returns whether the replica's table was dropped or the member was abandoned in an unsafe recovery. Such a
-   * replica is destroyed without a removal proof.
+   * replica is destroyed without waiting for its leader to confirm its removal.
    */
   isObsolete({ tableId, groupId, memberId }: ReplicaDescriptor): boolean {
     return this.droppedTableIds.has(tableId) || this.isAbandoned(groupId, memberId);
@@ -307,6 +318,10 @@ interface RecoveryView {
   readonly abandoned: ReadonlySet<MemberId>;
 }
 
+/**
+ * Converts an unsafe recovery request to member ids. `givenUp` lists the members that the operator has
+ * declared lost.
+ */
 function recoveryView({ survivor, givenUp }: Recovery): RecoveryView {
   const idOf = ({ nodeId, incarnation }: GroupMember): MemberId => toMemberId(nodeId, incarnation);
   return { survivor: idOf(survivor), abandoned: new Set(givenUp.map(idOf)) };

@@ -1,10 +1,13 @@
 /**
- * Executes the commands of a cross-slot transaction in order, in the memory of the coordinator's leader, on
- * the keys that the transaction has locked.
+ * Executes the commands of a cross-slot transaction, whose keys are in several slots (shards). The commands
+ * run in order, in the memory of the node that leads the coordinator slot, on the keys that the transaction
+ * has locked. Their changes stay in memory until the caller commits them.
  *
- * When a command needs data that is not loaded, the data is loaded and only that command runs again, so the
- * cost stays linear in the number of commands. The executor yields to the event loop between commands, so
- * that other clients are served during a large transaction.
+ * Commands are synchronous, so a command that needs data from a slot throws a fault (`TableFault`). The fault
+ * lists the missing data: a key's record (its metadata and, if small, its value), a page of a large value, or
+ * a range of key names. The data is loaded and only that command runs again, so the cost stays linear in the
+ * number of commands. The executor yields to the event loop between commands, so that other clients are
+ * served during a large transaction.
  */
 
 import { error, type Reply } from '../../resp/reply.js';
@@ -22,8 +25,9 @@ import type { WholeSlotReader } from './whole-slot-reader.js';
 export interface CommandExecutorDeps {
   readonly env: Pick<Env, 'defer' | 'loopIterationMs'>;
   readonly stateMachine: Pick<StateMachine<Reply>, 'apply'>;
+  /** The Raft group id of the coordinator slot. */
   readonly coordinator: number;
-  /** The slot time of the coordinator. */
+  /** The current time on the coordinator slot's clock, which the commands use for key expiry. */
   readonly nowMs: number;
   /**
    * Seeds the transaction's random numbers. Every attempt must draw the same numbers, or each attempt could

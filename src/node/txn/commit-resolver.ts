@@ -1,7 +1,11 @@
 /**
- * Resolves committed cross-slot transactions (the second phase of the commit protocol): delivers each
- * participant slot's write set, with retries. Once all participants have applied theirs, the coordinator
- * deletes the transaction record.
+ * Resolves committed cross-slot transactions (the second phase of the commit protocol). A transaction commits
+ * with one entry in the log of its coordinator slot. That entry leaves a transaction record, which holds the
+ * write set (the encoded changes) for each of the other participating slots.
+ *
+ * The resolver runs on the coordinator slot's leader. It sends each participant a `finish` command, with
+ * retries, which applies the write set and releases the locks. Once all participants have done so, a `forget`
+ * command deletes the transaction record.
  */
 import type { Env } from '../../runtime/env.js';
 import type { InternalCommand, ParticipantWriteSet } from '../../slot/model/internal-commands.js';

@@ -1,9 +1,11 @@
 /**
- * The two-phase commit coordinator for one cross-slot transaction (docs/internals/transactions.md). It runs
- * on the leader of the coordinator slot, which is the slot that has most of the transaction's keys.
+ * The two-phase commit coordinator for one cross-slot transaction (docs/internals/transactions.md): a
+ * command, script or MULTI block whose keys are in several slots. A slot is a shard with its own Raft group.
+ * The coordinator runs on the leader of the coordinator slot, which is the slot that has most of the
+ * transaction's keys.
  *
  * 1. Prepare: lock the keys in every participating slot, and read their values (`node/txn/lock-set.ts`).
- * 2. Execute: run the commands in memory, which produces a write set for each slot
+ * 2. Execute: run the commands in memory, which produces a write set (the encoded changes) for each slot
  *    (`node/txn/command-executor.ts`).
  * 3. Commit: append one entry that contains all write sets to the coordinator slot's log.
  *    `node/txn/commit-resolver.ts` then delivers the write sets to the other slots.
@@ -54,7 +56,7 @@ export interface TxnCoordinatorDeps {
   readonly locks: LocksByGroup;
   /** The deadline, on the monotonic clock. */
   readonly deadlineMs: number;
-  /** Returns the slot time of the coordinator. */
+  /** Returns the current time on the coordinator slot's clock, which the commands use for key expiry. */
   nowMs(): number;
   /** Reads an internal record of the coordinator slot, such as a script. */
   readInternal(name: string): Buffer | undefined;
@@ -82,8 +84,10 @@ export interface TxnCoordinatorDeps {
  */
 const ATTEMPTS_BEFORE_DEADLINE = 8;
 /**
- * Number of attempts after which a transaction that reads whole slots makes other writes wait: one attempt to
- * find the keys to lock, and one with those locks.
+ * A command such as KEYS or DBSIZE reads whole slots without locking them, so concurrent writes can
+ * invalidate its attempt. After this many attempts, the transaction asks those slots to delay other writes
+ * briefly. Two attempts may be needed even without contention: one to find the keys to lock, and one with
+ * those locks.
  */
 const ATTEMPTS_BEFORE_WRITE_HOLD = 2;
 /** Delay before an attempt is repeated because a slot has changed. */
@@ -91,6 +95,7 @@ const RETRY_DELAY_MS = 5;
 const KEYS_KEEP_CHANGING = error('TRYAGAIN the keys that the command needs keep changing');
 const READ_LIMIT_EXCEEDED = error('ERR cross-slot transaction exceeds the 64 MiB read limit');
 
+/** Runs two-phase commit for one cross-slot transaction. Each instance is used once, by calling `run`. */
 export class TxnCoordinator {
   private readonly locks: LockSet;
   private readonly tables: DistTxnTables;
@@ -101,6 +106,7 @@ export class TxnCoordinator {
   private requiredLocks: LocksByGroup;
   /** Tracks the whole-slot reads of the latest attempt. */
   private wholeSlotReader: WholeSlotReader | undefined;
+  /** Whether this attempt asks the slots that it reads in full to delay other writes. */
   private holdsWrites = false;
   /**
    * Set when a read was rejected because its slot was split or merged. The transaction must then start over
@@ -238,9 +244,10 @@ export class TxnCoordinator {
   }
 
   /**
-   * Completes a transaction that modified nothing. Its reads are consistent only if none of its locks was
-   * released as an orphan. That is guaranteed if this node still leads the coordinator slot in the
-   * transaction's term.
+   * Completes a transaction that modified nothing, and so needs no commit entry. Its reads are consistent
+   * only if it has held its locks throughout, and a slot releases a lock on its own if the coordinator
+   * appears to be gone. The `confirm` request rules that out by checking that this node still leads the
+   * coordinator slot in the transaction's term.
    */
   private async finishReadOnly(done: Outcome<Reply>, txns: TableTxns): Promise<Outcome<Reply>> {
     const { send, coordinator, id: txnId } = this.deps;
@@ -273,6 +280,10 @@ export class TxnCoordinator {
 const TIMED_OUT = { kind: 'rejected', reason: 'timeout' } as const;
 const EMPTY_WRITE_SET = Buffer.alloc(0);
 
+/**
+ * Returns the reader for commands that read whole slots, such as KEYS and DBSIZE, or undefined if some node
+ * runs a release that does not support it.
+ */
 export function createWholeSlotReader(
   txnId: string | undefined,
   { topology }: Pick<TxnCoordinatorDeps, 'topology'>,

@@ -1,6 +1,8 @@
 /**
- * Manages the cross-slot transactions on this node. It accepts, queues and runs the transactions whose
- * coordinator slot this node leads, and it releases orphaned locks. The commit protocol itself is in
+ * Manages the cross-slot transactions on this node: those whose keys are in several slots (shards, each with
+ * its own Raft group). One of those slots is the transaction's coordinator, whose leader runs it. The manager
+ * accepts, queues and runs the transactions whose coordinator slot this node leads, and it releases orphaned
+ * locks, whose transaction is no longer running anywhere. The commit protocol itself is in
  * `node/txn/coordinator.ts`.
  *
  * No slot can execute a cross-slot transaction on its own, so `node/replicas/replicas.ts` passes these
@@ -105,8 +107,9 @@ export class DistTxnManager implements DistTxnDriver {
       sessionQueue ??= new SessionQueue(node.router, `${node.incarnation}:units`);
       return sessionQueue;
     };
-    // Locks and write sets for a group that no longer exists are dropped, so use the published topology
-    // rather than the routing hint.
+    // Once a group counts as gone, its locks and write sets are dropped, so this check must never be wrong.
+    // It therefore uses the topology that the placement manager has published, and not `node.topology()`,
+    // which includes unconfirmed splits and merges.
     const isGone = (groupId: number): boolean => node.publishedTopology().isGroupGone(groupId);
     const isLeader = (groupId: number): boolean => replicas.get(groupId)?.isLeader === true;
     this.resolver = new CommitResolver(env, session, isLeader, isGone);
@@ -202,8 +205,8 @@ export class DistTxnManager implements DistTxnDriver {
   ): Promise<void> {
     for (let attempt = 0; attempt < OPTIMISTIC_ATTEMPTS_MAX; attempt++) {
       const coordinatorDeps = this.createCoordinatorDeps(coordinator, [pending]);
-      // While the coordinator's slot time is ahead, keys in other slots would appear expired. The locking
-      // path waits until the time is corrected.
+      // If the coordinator slot's clock is ahead of the cluster's time, keys in other slots would appear
+      // expired too early. The locking path waits until the clock is corrected.
       if (coordinatorDeps === undefined || coordinator.slot.clock.isAhead) break;
       const outcome = await new OptimisticRead({
         ...coordinatorDeps,
@@ -360,8 +363,9 @@ export class DistTxnManager implements DistTxnDriver {
       readInternal: (name) => slot.state.internal.get(name),
       send: (kind, groupId, body) => {
         const table = topology.locate(groupId)?.table;
-        // A whole-slot command has no keys, so it carries the slot's expected key range. The slot then
-        // rejects it after a split or merge.
+        // An internal command (`'step'`) that reads a whole slot has no keys by which the slot could notice a
+        // stale route. It carries the slot's expected key range instead, so that the slot rejects it after a
+        // split or merge. `starts` is absent if the table has never been split.
         const isWholeSlotCommand =
           table?.starts !== undefined && body.kind === 'step' && coversWholeSlot(body.command);
         return sender.send(

@@ -1,6 +1,11 @@
 /**
  * The per-table state of a cross-slot transaction: the tables (Redis databases) that it uses, the rows that
- * it has read from each, and its uncommitted changes.
+ * it has read from each, and its uncommitted changes. A row is a storage engine entry: either a key's record
+ * or one page of a large value.
+ *
+ * Commands are written to run against a single slot (shard). For each table, this file therefore builds a
+ * temporary slot state whose engine fetches rows from the slots that own them. At the commit, it splits the
+ * changes into one write set for each slot.
  *
  * A key belongs to its table, so the same name may exist in several tables. A command runs in the storage
  * transaction of its own table. If it also changes another table, as MOVE does, that change goes to the other
@@ -27,6 +32,10 @@ export class ReadLimitExceeded extends Error {
   override readonly name = 'ReadLimitExceeded';
 }
 
+/**
+ * The rows that one transaction has fetched, by table. The cache outlives an attempt, for as long as the
+ * transaction keeps its locks. `txnId` is undefined for a read-only transaction that takes no locks.
+ */
 export class DistTxnTables {
   private readonly engines = new Map<number, RemoteRowsEngine>();
   private fetchedBytes = 0;
@@ -170,7 +179,11 @@ interface MutableChanges {
   readonly generations: GenerationChanges[];
 }
 
-/** Splits changes by group. The pages of a large value go to the group that owns its key. */
+/**
+ * Splits changes by Raft group. `records` are the changed keys, and `generations` are the changed pages of
+ * large values (a generation is one incarnation of such a value). Pages go to the group that owns the key for
+ * which their generation was created (`originPosition`).
+ */
 function splitChangesByGroup(
   { records, generations }: WriteSet,
   table: TableInfo,

@@ -29,7 +29,10 @@ export interface LockSetDeps {
   readonly watched: readonly Watched[];
   /** Sends a write to a group. Writes to the same group stay in order. */
   write(groupId: number, body: RequestBody): Promise<RouteOutcome>;
-  /** Receives the record of a key that is now locked. `value` is undefined if the key does not exist. */
+  /**
+   * Receives the stored record of a key that is now locked, which the slot returns with the lock. `row` is
+   * the key, and `value` is undefined if the key does not exist.
+   */
   onRecord(groupId: number, row: Buffer, value: Buffer | undefined): void;
 }
 

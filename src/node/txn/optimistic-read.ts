@@ -1,11 +1,12 @@
 /**
- * An optimistic read-only transaction across slots, which takes no locks and writes no log entries
- * (docs/internals/transactions.md).
+ * An optimistic read-only transaction across slots (shards), which takes no locks and writes no log entries
+ * (docs/internals/transactions.md). It is tried before the much more expensive locking protocol.
  *
- * The transaction reads each slot's keys at a different time, and then validates with each slot that the keys
- * are unchanged. If they are, all values were current at a single point in time, after the last read and
- * before the first validation. If the last read overlapped no other read, it needs no validation, because its
- * own time is that point.
+ * The transaction reads each slot's keys at a different time. Each reply includes a read version, a token for
+ * that point in time at the slot's leader. After running the commands, the transaction validates with each
+ * slot that the keys are unchanged since that version. If they are, all values were current at a single point
+ * in time, after the last read and before the first validation. If the last read overlapped no other read, it
+ * needs no validation, because its own time is that point.
  */
 import { error, type Reply } from '../../resp/reply.js';
 import type { InternalCommand, ReadSet } from '../../slot/model/internal-commands.js';
@@ -61,6 +62,7 @@ class ReadAborted extends Error {
 const KEYS_PER_REQUEST_MAX = 4096;
 
 export class OptimisticRead {
+  /** The reads so far, by Raft group id. Each has its keys and their read version. */
   private readonly readSet = new Map<number, ReadSet[]>();
   /** Number of reads started so far. */
   private readsStarted = 0;
@@ -158,7 +160,11 @@ export class OptimisticRead {
     return rows;
   }
 
-  /** Reads either records, or pages of keys whose records were read earlier. */
+  /**
+   * Fetches storage engine rows that a command needs. They are either all records (one for each key) or all
+   * pages of large values. Pages belong to keys whose records were read earlier, so the slot returns them
+   * only if those keys are unchanged.
+   */
   private async readRows(groupId: number, rows: readonly Buffer[]): Promise<Reply> {
     if (!isPageRow(rows[0]!)) {
       const keys = rows.map((row) => parseRecordKey(keyInState(0, row)).key);

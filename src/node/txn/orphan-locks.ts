@@ -1,11 +1,13 @@
 /**
  * Recovers cross-slot transactions that no node is running anymore, because the leader of the coordinator
- * slot has changed or a message was lost.
+ * slot has changed or a message was lost. Their locks would otherwise block the keys forever. The coordinator
+ * slot is the shard whose leader runs a transaction and whose Raft log records its commit.
  *
- * The leader of a coordinator slot resolves the transactions that its log shows as committed. The leader of
- * any slot that has an old lock queries the transaction's coordinator. If the transaction is neither in the
- * coordinator's log nor in its leader's memory, it can never commit, and the lock is released. A coordinator
- * releases its own locks in the same way, which rules out a later commit.
+ * The leader of a coordinator slot resolves the transactions that its log shows as committed, by delivering
+ * their changes to the other slots. The leader of any slot that has an old lock queries the transaction's
+ * coordinator. If the transaction is neither in the coordinator's log nor in its leader's memory, it can
+ * never commit, and the lock is released. A coordinator releases its own locks in the same way, which rules
+ * out a later commit.
  */
 
 import { type InternalCommand, releaseLocksCommand } from '../../slot/model/internal-commands.js';

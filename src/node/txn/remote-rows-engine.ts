@@ -1,6 +1,8 @@
 /**
  * A read-only storage engine for cross-slot transactions. It fetches a table's rows from the leaders of the
- * slots that own them, so that commands can run on the coordinator as if all keys were local.
+ * slots (shards) that own them, so that commands can run on the coordinator as if all keys were local. A row
+ * is one engine entry. Each key has one row, called its record, and a large value has further rows, called
+ * pages.
  *
  * The rows of a locked key do not change until the transaction releases the lock. The record of an unlocked
  * key may also be read, so that the attempt can continue and reveal which other keys it needs, but the result
@@ -19,7 +21,10 @@ import { groupBy } from '../../util/group-by.js';
 import { chunk } from './chunk.js';
 
 export interface RemoteRowsDeps {
-  /** Returns the group that owns a row. `name` is the row's engine key without the state id. */
+  /**
+   * Returns the Raft group that owns a row. `name` is the row's engine key without the state id, a prefix
+   * that only identifies a replica's data within its own node.
+   */
   groupOf(name: Buffer): number;
   isLocked(groupId: number, name: string): boolean;
   /** Counts fetched bytes. Throws when the transaction exceeds its read limit. */
@@ -49,8 +54,13 @@ interface MissingRow {
 }
 
 export class RemoteRowsEngine implements Engine {
+  /** The keys that were read without a lock. The coordinator locks them before the next attempt. */
   private readonly unlocked = new Set<string>();
-  /** The generations of the unlocked keys, which identify their pages. */
+  /**
+   * The generations of the unlocked keys. A generation identifies one incarnation of a large value. Pages are
+   * stored under their generation rather than their key, so this is how the pages of an unlocked key are
+   * recognized.
+   */
   private readonly unlockedGenerations = new Set<string>();
   private readonly cache = new Map<string, Buffer | undefined>();
 

@@ -1,10 +1,14 @@
 /**
- * The storage transaction on which a cross-slot transaction runs its commands for one table. It presents the
- * keys of several slots as if they were in one slot.
+ * The storage transaction on which a cross-slot transaction runs its commands for one table (Redis database).
+ * It presents the keys of several slots (shards) as if they were in one slot, so that ordinary command
+ * implementations can run on it. A command that needs data that has not been fetched yet throws a page fault,
+ * and runs again once the data is loaded.
  *
- * It is never applied to a local state. Its changes are sent to the slots that own the keys. A value's pages
- * must be stored in the same slot as its key, so a value that moves to a key in another slot or table is
- * copied to new pages there.
+ * The transaction is never applied to a local state. Its changes are sent to the slots that own the keys.
+ *
+ * A large value is stored in pages. The key's record refers to them by a generation, the id of that
+ * incarnation of the value. Pages must be stored in the same slot as their key, so a value that moves to a
+ * key in another slot or table is copied to new pages there.
  */
 import { CommandError } from '../../commands/core/command-spec.js';
 import type { Position } from '../../slot/model/position.js';
@@ -25,8 +29,8 @@ import type { PageWriter } from '../../slot/state/values/paged-collections.js';
 import { WriteTxn } from '../../slot/state/write-txn.js';
 
 /**
- * The log index used for generations that a cross-slot transaction creates, which belong to no log entry yet
- * (`slot/state/write-set.ts`).
+ * A generation is normally numbered by the index of the log entry that creates it. A cross-slot transaction
+ * has no log entry while it runs, so it uses this placeholder (`slot/state/write-set.ts`).
  */
 const NO_ENTRY = 0;
 /** The error for a command that cannot run in a cross-slot transaction because it needs the whole table. */
@@ -43,6 +47,10 @@ export interface TableTxnDeps {
   readonly nowMs: number;
   /** Returns whether the table's key count has been loaded into the state. */
   isCounted(): boolean;
+  /**
+   * Returns the Raft group that owns a position: a hash slot or, in a table that is sharded by key name, a
+   * name.
+   */
   groupOf(position: Position): number;
   groupOfKey(key: Buffer): number;
   /** Whether keyspace events must be recorded. */

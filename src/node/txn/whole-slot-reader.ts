@@ -1,10 +1,12 @@
 /**
- * Reads the key counts and key names of whole slots for a cross-slot transaction that contains KEYS, SCAN,
- * DBSIZE, RANDOMKEY or FLUSHDB.
+ * Reads the key counts and key names of whole slots (shards) for a cross-slot transaction that contains KEYS,
+ * SCAN, DBSIZE, RANDOMKEY or FLUSHDB. These commands depend on which keys exist, which locks on individual
+ * keys cannot protect.
  *
- * These reads are optimistic and lock no slot. Each reply includes a read version. Once the transaction holds
- * all its locks, it validates with each slot that nothing has changed since that version. If the slots keep
- * changing, the transaction has them delay other writes briefly.
+ * The reads are therefore optimistic and lock no slot. Each reply includes a read version, a token for that
+ * point in time at the slot's leader. Once the transaction holds all its locks, it validates with each slot
+ * that nothing has changed since that version. If the slots keep changing, the transaction has them delay
+ * other writes briefly.
  */
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Reply } from '../../resp/reply.js';
@@ -25,6 +27,11 @@ export class SlotsChanged extends Error {
 const NAMES_PER_REQUEST = 10_000;
 /** Maximum time for which a slot delays other writes. */
 const WRITE_HOLD_MS = 100;
+/**
+ * Scans visit keys in the order of their position. In a table that is sharded by hash, that is the key's hash
+ * slot times this number (2^32), plus a 32-bit hash of the key. In a table that is sharded by key name
+ * (`isByRange`, `byName`), it is the name.
+ */
 const POSITIONS_PER_HASH = 4294967296;
 
 export class WholeSlotReader {

@@ -1,12 +1,16 @@
-/** Formats the mismatches found by the replica consistency check for `talus status` and `talus verify`. */
+/**
+ * Formats the mismatches found by the replica consistency check for `talus status` and `talus verify`. A
+ * mismatch means that the replicas of a slot (shard) hold different data. If a majority of them agree, the
+ * others are rebuilt automatically. Otherwise an operator must intervene.
+ */
 import type { Mismatch } from '../../cluster/consistency.js';
 import { slotOfGroup } from '../../slot/model/table-layout.js';
 import type { Risk } from '../health/risks.js';
 import type { State } from '../model.js';
 
 /**
- * Returns one risk for each slot for which a node reports a mismatch. A mismatch without an agreeing majority
- * takes precedence.
+ * Returns one risk (a warning for operators) for each slot for which a node reports a mismatch. A mismatch
+ * without an agreeing majority takes precedence.
  */
 export function divergenceRisks(
   { nodes, tables }: Pick<State, 'nodes' | 'tables'>,

@@ -1,6 +1,8 @@
 /**
- * Runs the replica consistency check over entire tables, for `talus verify`. The slots' leaders compare the
- * replicas. This class finds the leaders, resumes each pass after a leader change, and aggregates the
+ * Runs the replica consistency check over entire tables, for `talus verify`. Each slot (shard) is checked in
+ * a pass: one scan over its data, in which the slot's leader compares the replicas step by step. A `Pass`
+ * holds the cursor and the results so far, so any leader can resume it. This class runs in the placement
+ * manager (PM). It finds the leaders, asks them to continue each pass until it is done, and aggregates the
  * progress.
  *
  * A finished pass is valid only for the key range that the slot had during the pass. After a split or merge,
@@ -34,6 +36,7 @@ const RETRY_MS = 200;
 /** A slot that makes no progress for this long is reported as unchecked. */
 const STALLED_MS_MAX = 30_000;
 
+/** A slot to check: its Raft group id, and its key range as text (`keysOf`). */
 type Target = Omit<PassRequest, 'pass'>;
 
 interface SlotLocation {

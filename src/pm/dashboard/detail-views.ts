@@ -64,6 +64,11 @@ function replicaRow(
   return { nodeId: replica.nodeId, state, lag };
 }
 
+/**
+ * Returns the replica's state for display. `damaged` means that it is corrupt, and `missing` that its node is
+ * down. `coming` and `leaving` replicas are being added or removed by a membership change, and `here` is a
+ * healthy voter.
+ */
 function replicaState(
   { wishedNodeIds: desiredNodeIds, voterNodeIds }: AdminSlot,
   { nodeId, damaged: corrupt, role, unreachable, lagMs }: AdminReplica,

@@ -1,6 +1,6 @@
 /**
  * The dashboard's key browser: lists keys and reads values by sending read-only commands to a node's
- * standalone port.
+ * standalone port, the client port on which the whole cluster looks like a single Redis server.
  *
  * Each request carries the password that the user entered. The password is passed on to the node and never
  * stored, so a user sees exactly what any client with that password could see. Keys, collection elements and
@@ -70,6 +70,10 @@ export function readValue(node: DataNode, request: ValueRequest): Promise<ValueP
 type ValueRows = Pick<ValuePage, 'size' | 'rows' | 'cursor'>;
 type Reader = (client: RespClient, key: Buffer, cursor: string) => Promise<ValueRows>;
 
+/**
+ * The function that reads one page of a value, keyed by the reply to `TYPE`. A page consists of the rows of
+ * the table that the browser displays.
+ */
 const READERS: Readonly<Record<string, Reader>> = {
   string: async (client, key, cursor) => {
     const from = parseOffset(cursor);

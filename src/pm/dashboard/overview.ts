@@ -1,6 +1,7 @@
 /**
- * Builds the dashboard's Overview page from PM's metadata and the nodes' reports: health warnings, current
- * load, nodes, tables, operations, and charts of the last hour.
+ * Builds the dashboard's Overview page from the metadata of the placement manager (PM) and the nodes'
+ * reports: health warnings (called risks), current load, nodes, tables, operations, and charts of the last
+ * hour.
  */
 
 import type { Activity, ProcessState } from '../../cluster/activity.js';
@@ -34,7 +35,10 @@ const TOP_COMMANDS_MAX = 6;
 /** Sorts node-2 before node-10. */
 const BY_NAME = new Intl.Collator('en', { numeric: true });
 
-/** Builds the overview. `since` is the first chart step that the browser does not have yet. */
+/**
+ * Builds the overview. Charts have one value per step, a numbered interval of `STEP_MS`. `since` is the first
+ * step that the browser does not have yet.
+ */
 export function buildOverview(
   manager: Manager,
   history: ActivityHistory,

@@ -1,7 +1,8 @@
 /**
  * A minimal RESP client for the dashboard's key browser. It opens a short-lived connection to a node's
- * standalone port and returns replies as plain values. It limits both the wait for a reply and the reply's
- * size, because collection elements can be arbitrarily large.
+ * standalone port (the client port on which the whole cluster looks like a single Redis server) and returns
+ * replies as plain values. It limits both the wait for a reply and the reply's size, because collection
+ * elements can be arbitrarily large.
  */
 import { connect, type Socket } from 'node:net';
 import { DEFAULT_DECODER_LIMITS, ReplyDecoder } from '../../resp/decoder.js';

@@ -1,6 +1,8 @@
 /**
- * Discovers the placement manager (PM) leader through the other nodes' manager ports, for a node that cannot
- * learn the leader through its peer port.
+ * Discovers the placement manager (PM) leader for a node that cannot learn it through Raft. Every node runs a
+ * built-in PM, and the PM leader is the one on the node that leads the Raft group with PM's metadata. Raft
+ * traffic uses the nodes' peer ports, so this search instead asks the PMs of that group's members, on their
+ * manager ports.
  *
  * Without this search, a node whose peer port is blocked would keep a session with its own leaderless
  * built-in PM. The PM leader would show that node as down, and `talus status` on that node would show all

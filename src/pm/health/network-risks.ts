@@ -1,7 +1,8 @@
 /**
- * Reports network failures between running nodes as risks for `talus status`. Each risk states which nodes
- * cannot connect to which address. Nodes that are down are omitted, because the risks for their slots already
- * mention them.
+ * Reports network failures between running nodes as risks (warnings) for `talus status`. Each risk states
+ * which nodes cannot connect to which address: a peer port, which carries the traffic between nodes, or a
+ * manager port, on which a node's built-in placement manager listens. Nodes that are down are omitted,
+ * because the risks for their slots already mention them.
  */
 import type { NodeInfo } from '../../cluster/topology.js';
 import { hostPort } from '../../rpc/security/credentials.js';

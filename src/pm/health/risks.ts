@@ -15,7 +15,11 @@ import { targetReplicaCount } from '../replicas/replica-count.js';
 import type { HealthView } from './health-view.js';
 
 export interface Risk {
-  /** A machine-readable code. Later versions may add kinds. */
+  /**
+   * A machine-readable code. `no-pm` means that the metadata cannot be changed, `no-table` that the default
+   * table does not exist yet, `few-copies` that slots are under-replicated, and `few-machines` that the
+   * cluster is too small for a table's requested replica count. Later versions may add kinds.
+   */
   readonly kind:
     | 'no-pm'
     | 'other-cluster'
@@ -74,7 +78,10 @@ interface SlotProblem {
 
 const LISTED_RANGES_MAX = 8;
 
-/** Returns the desired replicas that are currently unusable, sorted by node id. */
+/**
+ * Returns the desired replicas (the members that PM has assigned to the group) that are currently unusable,
+ * sorted by node id.
+ */
 export function missingReplicas(group: GroupInfo, view: RiskView): readonly MissingReplica[] {
   const voters = view.leaderOf(group.groupId)?.report.configuration?.voters;
   const missing = desiredMembers(group).flatMap((member) => checkReplica(group, member, voters, view));

@@ -26,6 +26,10 @@ export interface SlotWork {
   readonly nodeIds: readonly number[];
 }
 
+/**
+ * Returns the unfinished work of all slots. `table.cuts` lists the pending splits, in which `sisterId` is the
+ * Raft group of the new right-hand side. In a merge, `guestId` is the group that is absorbed.
+ */
 export function unfinishedWork({ tables }: State, view: ReplicasView): readonly SlotWork[] {
   return tables.flatMap((table) => {
     const splits = new Map(table.cuts?.map((split) => [split.groupId, split]));
@@ -44,6 +48,11 @@ export function unfinishedWork({ tables }: State, view: ReplicasView): readonly 
   });
 }
 
+/**
+ * Returns the work that remains until the group has the members that the placement manager assigned to it and
+ * none of them is corrupt, or undefined if there is none. A group without a leader gets an entry without a
+ * `stage`, because its progress is unknown.
+ */
 function membershipWork(
   group: GroupInfo,
   view: ReplicasView,

@@ -32,7 +32,9 @@ const LISTED_MAX = 16;
 
 interface TrackedWork {
   readonly work: SlotWork;
+  /** The fewest log entries that the new members have been missing during the current stage of the work. */
   readonly minBacklog: number;
+  /** The monotonic time of the last progress. */
   readonly progressMs: number;
 }
 
@@ -42,7 +44,12 @@ interface Stall {
 }
 
 export class StalledOperations {
+  /**
+   * The unfinished work on individual slots (splits, merges and membership changes), keyed by kind and group
+   * id.
+   */
   private tracked = new Map<string, TrackedWork>();
+  /** The running operations that operators requested, keyed by operation id. */
   private requests = new Map<number, { readonly stage: number; readonly progressMs: number }>();
   /** For each node, the last time that any work involving the node made progress. */
   private readonly nodeProgressMs = new Map<number, number>();

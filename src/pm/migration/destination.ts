@@ -1,10 +1,16 @@
 /**
- * The destination side of a metadata migration (`talus pm move`): reserves the destination store, and then
- * copies the metadata into it. See `pm/migration/migration-state.ts` for the protocol.
+ * The destination side of a metadata migration (`talus pm move`), which moves the metadata of the placement
+ * manager (PM) to another store. This file reserves the destination store, and then copies the metadata into
+ * it.
+ *
+ * Progress is recorded by a marker in the `move` field of each store's cluster record. `awaited` marks a
+ * destination as reserved for one migration id, and `left` marks a source as finalized, so that it never
+ * changes again. A store with metadata and no marker is live. See `pm/migration/migration-state.ts` for the
+ * protocol.
  *
  * The metadata may be too large for one transaction. Each record is therefore written separately, on the
  * condition that the reservation is still in place, and the cluster record replaces the reservation last. No
- * placement manager reads the other records until then.
+ * PM reads the other records until then.
  */
 import { invariant } from '../../util/assert.js';
 import { PmError } from '../errors.js';

@@ -1,10 +1,11 @@
 /**
- * Computes the final commit to the source store of a metadata migration (`talus pm move`), which sets the
- * `left` marker (`pm/migration/migration-state.ts`). This file also has the checks that can reject the
- * migration.
+ * Computes the final commit to the source store of a metadata migration (`talus pm move`), which moves the
+ * metadata of the placement manager (PM) to a standalone PM or into the nodes. The commit sets the `left`
+ * marker, which records where the metadata went and permanently stops the source from managing the cluster
+ * (`pm/migration/migration-state.ts`). This file also has the checks that can reject the migration.
  *
- * The same commit creates or drops the metadata table of the built-in placement manager (PM). The source
- * never publishes the resulting topology. The destination does.
+ * The same commit creates or drops the metadata table, the single-slot system table in which the nodes'
+ * built-in PM stores the metadata. The source never publishes the resulting topology. The destination does.
  */
 
 import { BUILT_IN_PM_LEVEL, FIRST_LEVEL } from '../../cluster/features.js';

@@ -1,7 +1,8 @@
 /**
- * The placement manager's side of a metadata migration (`talus pm move`, see `pm/migration/steps.ts`). As the
- * source, it finalizes its store by setting the `left` marker. As the destination in the nodes, it writes the
- * migrated metadata into the slot that was reserved for it.
+ * The placement manager's side of a metadata migration (`talus pm move`, see `pm/migration/steps.ts`), which
+ * moves the cluster metadata to another store. As the source (`leave`), it finalizes its store by setting the
+ * `left` marker, after which the store never changes again. As the destination in the nodes (`arrive`), it
+ * writes the migrated metadata into the Raft-replicated slot that was reserved for it.
  */
 import { isManagerTable } from '../../cluster/manager-table.js';
 import type { LeaveRequest, Records } from '../../rpc/admin/move-client.js';

@@ -1,10 +1,11 @@
 /**
  * The state of a metadata migration, which `talus pm move` stores as a marker in the cluster record. A
  * migration moves the metadata of the placement manager (PM) from one store to another. Each store belongs to
- * a standalone PM, or is the metadata slot in the nodes.
+ * a standalone PM, or is the metadata slot, a shard that the nodes replicate with Raft.
  *
  * A store with metadata and no marker is live. A PM whose store has a marker makes no changes and serves no
- * nodes. The transitions are:
+ * nodes. The marker `left` means that the source is finalized and its metadata has moved out. The marker
+ * `awaited` means that the destination is reserved and waits for the metadata. The transitions are:
  * - Source: from live to `left`, permanently.
  * - Destination: from empty (or `left` by an earlier migration) to `awaited`, and then to live.
  *

@@ -2,8 +2,8 @@
  * The gRPC handlers of `talus.placement.v1.MoveService`, which `talus pm move` calls to migrate the cluster
  * metadata between a standalone placement manager (PM) and the nodes.
  *
- * `Leave` finalizes the source store and returns its records. `Arrive` writes those records into the
- * destination store.
+ * `Leave` finalizes the source store, so that it never changes again, and returns its records. `Arrive`
+ * writes those records into the destination store.
  */
 import type { UntypedServiceImplementation } from '@grpc/grpc-js';
 import { managerSettings } from '../../cluster/manager-settings.js';

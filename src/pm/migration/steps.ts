@@ -1,16 +1,20 @@
 /**
  * The steps of a metadata migration (`talus pm move`), which moves the metadata of the placement manager (PM)
- * between a standalone PM and the nodes. Stores and connections are injected, and `pm/migration/command.ts`
- * supplies the real ones.
+ * between a standalone PM and the nodes. The nodes store it in the metadata slot, a shard that they replicate
+ * with Raft. Stores and connections are injected, and `pm/migration/command.ts` supplies the real ones.
+ *
+ * Two markers ensure that at most one store is active (`pm/migration/migration-state.ts`). Reserving the
+ * destination marks it as waiting for one migration id. Finalizing the source marks it as `left`, after which
+ * it never changes again. Filling the destination copies the metadata into it and removes its marker.
  *
  * - To a standalone PM: check the preconditions, reserve the destination store, finalize the source, and fill
  *   the destination.
  * - Into the nodes: check the preconditions, finalize the source, have the nodes create the metadata slot
  *   (whose leader reserves it), and fill the slot.
  *
- * The command keeps no state of its own. The markers in the two stores (`pm/migration/migration-state.ts`)
- * record its progress, so running it again resumes from any step. Between finalizing the source and filling
- * the destination, the metadata cannot be changed, but clients are still served.
+ * The command keeps no state of its own. The markers record its progress, so running it again resumes from
+ * any step. Between finalizing the source and filling the destination, the metadata cannot be changed, but
+ * clients are still served.
  */
 import { isManagerTable } from '../../cluster/manager-table.js';
 import type { NodeInfo, Topology } from '../../cluster/topology.js';
@@ -31,6 +35,10 @@ import {
 import { recordsToState, stateToRecords } from './manager-side.js';
 
 export interface MigrationSource {
+  /**
+   * Finalizes the source store and returns its records. A dry run only performs the checks and returns the
+   * current records.
+   */
   leave(request: LeaveRequest): Promise<Records>;
 }
 
@@ -46,6 +54,7 @@ export interface DestinationNodes {
    * topology.
    */
   sendTopology(node: NodeInfo, topology: Topology): Promise<void>;
+  /** Asks the PM on this node to fill the metadata slot with the source's records. */
   arrive(node: NodeInfo, records: Records): Promise<void>;
 }
 
@@ -113,6 +122,10 @@ export async function moveToNodes(
   return { kind: 'moved', state: migratedState(finalized) };
 }
 
+/**
+ * Sends the topology with the new metadata slot to the slot's initial voters (`birthNodeIds`), and then tries
+ * them in turn until one accepts the records. Attempts fail until the slot has elected a leader.
+ */
 async function fillSlot(nodes: DestinationNodes, finalized: State, env: Env): Promise<void> {
   const topology = buildTopology(migratedState(finalized));
   const { birthNodeIds } = topology.tables.find(isManagerTable)!.groups[0]!;

@@ -2,9 +2,10 @@
  * Rejects a clone of a running node, that is, a process that was started from a copy of the node's data
  * directory.
  *
- * A clone looks exactly like a restart, because it has the node's registration key and the next boot counter.
- * Before recording a new start or address, the placement manager therefore checks whether the node is still
- * running at its recorded address. If nothing responds there, the registration is accepted.
+ * The data directory holds the registration key that identifies the node, and a boot counter that increases
+ * with each start. A clone looks exactly like a restart, because it has the same key and the next counter
+ * value. Before recording a new start or address, the placement manager therefore checks whether the node is
+ * still running at its recorded address. If nothing responds there, the registration is accepted.
  */
 
 import { hostPort } from '../../rpc/security/credentials.js';
@@ -31,8 +32,8 @@ export async function rejectClone(
   const running = await identify(recorded);
   if (running?.clusterId !== state.cluster.clusterId || running.nodeId !== node.nodeId) return;
   // The responder may be the registering process itself, because a process that listens on all interfaces
-  // also responds at its former address. A node that has not finished starting reports the id of its previous
-  // start.
+  // also responds at its former address. Each start has a random id (`boot.id`) that tells the two apart. A
+  // node that has not finished starting reports the id of its previous start.
   const isCaller = running.bootId === boot?.id && (isSameAddress || boot.id !== node.boot?.id);
   if (!isCaller) throw new PmError('DATA_LOSS', formatCloneRejection(node.nodeId, node.name, recorded));
 }

@@ -1,6 +1,10 @@
 /**
- * Node registration in the placement manager (PM). PM recognizes a node by its registration key, and detects
- * a stale copy of the node's data directory by its boot counter.
+ * Node registration in the placement manager (PM). A node registers when it starts, to obtain its id and to
+ * record its address and feature level (the version of the cluster protocol that its build supports).
+ *
+ * The node's data directory holds a registration key, a secret by which PM recognizes the node, and a boot
+ * counter that increases with each start. PM records the counter, so that it can detect a node that was
+ * started from a stale copy of the directory.
  */
 
 import { FIRST_LEVEL, SPLITS_LEVEL, USERS_LEVEL } from '../../cluster/features.js';

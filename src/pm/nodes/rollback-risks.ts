@@ -1,5 +1,11 @@
 /**
- * Reports the risks that result from a node's disk being rolled back to an earlier state, for `talus status`.
+ * Reports the risks (warnings in `talus status`) that result from a node's disk being rolled back to an
+ * earlier state. Raft assumes that a node never forgets what it has acknowledged, so a rollback can lose
+ * committed writes.
+ *
+ * A `rolled-back` risk passes on a node's warning about its own disk. A `lost-writes` risk names a node that
+ * has stopped replicas because their committed entries are missing from the leader's log. The node reports
+ * such replicas as corrupt, with a special reason in `why`.
  */
 import { isLostCommits } from '../../cluster/lost-commits.js';
 import { plural } from '../../util/plural.js';

@@ -55,6 +55,7 @@ interface DraftNode {
   readonly machine: number | undefined;
   readonly host: number;
   readonly zone: number;
+  /** The total weight of the node's replicas, including the moves planned so far. */
   load: number;
   readonly groups: Set<DraftGroup>;
   /**

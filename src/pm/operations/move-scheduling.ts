@@ -1,10 +1,13 @@
 /**
- * Decides which replica moves start next, given the running operations and the current metadata. These
- * functions perform no I/O, and `pm/operations/replica-mover.ts` commits their results.
+ * Decides which replica moves start next, given the running operations (an operator's requests to move a
+ * replica, drain a node or rebalance) and the current metadata. The moves start a few at a time, so that no
+ * node has to receive many replicas at once. These functions perform no I/O, and
+ * `pm/operations/replica-mover.ts` commits their results.
  *
- * A move only replaces one desired member with another. As in any membership change, the group's leader adds
- * the new member, waits for it to catch up, and then removes the old one. A group therefore never has fewer
- * replicas during a move, and a group that has lost quorum is left unchanged.
+ * A move only replaces one of a Raft group's desired members (the members that the metadata assigns to it)
+ * with another. As in any membership change, the group's leader adds the new member, waits for it to catch
+ * up, and then removes the old one. A group therefore never has fewer replicas during a move, and a group
+ * that has lost quorum is left unchanged.
  */
 import {
   desiredMembers,
@@ -24,8 +27,9 @@ import type { Operation } from './operation.js';
 /** The maximum number of replicas that a node receives concurrently. */
 const INCOMING_REPLICAS_MAX = 2;
 /**
- * One change covers one table of any size, plus additional tables with at most this many slots in total.
- * Their records must fit in one transaction.
+ * A metadata change is one store transaction, which limits the number of records that it can write. It may
+ * therefore start moves in one table of any size, and in additional tables with at most this many slots in
+ * total.
  */
 const ADDITIONAL_SLOTS_MAX = 64;
 /**

@@ -1,7 +1,8 @@
 /**
- * The planner that executes move, drain and rebalance operations (`pm/operations/operation.ts`), a few
- * replicas at a time. It computes a new plan when the previous one is exhausted or the set of running
- * operations changes.
+ * Executes the move, drain and rebalance operations that operators request (`pm/operations/operation.ts`), a
+ * few replicas at a time. It is a planner: the placement manager's reconciliation loop (`pm/planner-loop.ts`)
+ * calls `next` repeatedly and commits the metadata change that it returns. A new list of moves is computed
+ * when the previous one is exhausted or the set of running operations changes.
  */
 import type { Env } from '../../runtime/env.js';
 import type { State } from '../model.js';
@@ -18,6 +19,7 @@ const PLAN_INTERVAL_MS = 2000;
 export class ReplicaMover implements Planner {
   readonly failureMessage = 'cannot move replicas yet; will retry';
   readonly isUrgent = false;
+  /** The moves of the current plan that have not started yet. */
   private planned: readonly Move[] = [];
   /** The ids of the operations for which the current plan was computed. */
   private plannedFor = '';

@@ -1,10 +1,14 @@
 /**
- * The planner that replaces dead nodes. A node that stays down for `replace-after-seconds` is considered
- * dead, and its replicas are rebuilt on other nodes, as with `talus node replace` (`pm/nodes/removal.ts`).
- * Its record is kept, so the node can receive replicas again if it does come back.
+ * The planner that replaces dead nodes. The placement manager's reconciliation loop (`pm/planner-loop.ts`)
+ * calls `next` repeatedly and commits the metadata change that it returns. A node that stays down for
+ * `replace-after-seconds` is considered dead, and its replicas are rebuilt on other nodes, as with `talus
+ * node replace` (`pm/nodes/removal.ts`). Its record is kept, so the node can receive replicas again if it
+ * does come back.
  *
  * Only one node is replaced at a time, and none while several are down. Several failures suggest a network
- * partition or a site outage, which moving all the data would make worse.
+ * partition or a site outage, which moving all the data would make worse. The exception is a node with a
+ * successor, a running node that has taken over its name after a reinstall. Such a node is replaced
+ * immediately.
  *
  * The timer starts when the current leader of the placement managers first sees the node as the only one
  * down, so a newly elected leader waits the full time again. The timer also restarts if a second node goes

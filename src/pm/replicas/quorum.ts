@@ -51,10 +51,16 @@ export interface QuorumStatus {
   readonly hasMajority: boolean;
 }
 
+/**
+ * Returns the group's voters and whether enough of them can vote. A majority is required both in the newest
+ * reported configuration and in the newest one that a usable replica has applied. A joint configuration needs
+ * a majority of its incoming and of its outgoing voters.
+ */
 export function quorumStatus(group: GroupInfo, view: ReplicasView): QuorumStatus {
   const { recovery } = group;
-  // After unsafe recovery, only the survivor excludes the abandoned members from its quorum. All other
-  // replicas still see them as voters that are down.
+  // Unsafe recovery forces one member (the survivor) to become the only voter, and abandons the failed
+  // members (`givenUp`). Only the survivor excludes the abandoned members from its quorum. All other replicas
+  // still see them as voters that are down.
   const isForcedSingleVoter =
     recovery !== undefined && hasUsableReplica(group, recovery.survivor.nodeId, view);
   const canVote = (member: GroupMember): boolean =>

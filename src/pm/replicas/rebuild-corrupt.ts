@@ -1,6 +1,10 @@
 /**
- * The planner that rebuilds corrupt replicas. Each corrupt member is replaced by a new member on the same
- * node, with the next incarnation.
+ * The planner that rebuilds corrupt replicas. The placement manager's reconciliation loop
+ * (`pm/planner-loop.ts`) calls `next` repeatedly and commits the metadata change that it returns.
+ *
+ * A Raft member is identified by a node id and an incarnation number. Each corrupt member is replaced by a
+ * member on the same node with the next incarnation, which Raft treats as a new member that starts empty and
+ * catches up from the leader.
  *
  * A replica is rebuilt only if its Raft group works without it. The group must have a leader on another node,
  * and a majority of the other voters must be on live nodes that report no corruption of their own. The leader

@@ -24,6 +24,7 @@ import {
 } from '../replica-placement.js';
 
 export interface ResizeNode extends PlacementNode {
+  /** True if the node may receive new replicas. Members on other nodes are removed first. */
   readonly alive: boolean;
 }
 

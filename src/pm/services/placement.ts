@@ -1,6 +1,8 @@
 /**
  * The gRPC handlers of `talus.placement.v1.PlacementService`, which nodes call on the placement manager (PM)
- * to register and to open one long-lived session stream each.
+ * to register and to open one long-lived session stream each. On its stream, a node sends a `hello` and then
+ * periodic status reports. PM sends the topology (the cluster's nodes, tables and replica placement),
+ * leadership transfer requests, and notices that say what a new cluster is waiting for.
  *
  * The first topology on a stream is sent in full, and later ones as deltas. The unsent data of a stream is
  * limited. While the stream is blocked, only the latest topology is kept for later, and leadership transfer
@@ -95,6 +97,7 @@ export function placementHandlers(options: PlacementOptions): UntypedServiceImpl
 
 class StreamSession implements NodeSession {
   nodeId = 0;
+  /** True while the manager has this session open, which begins when it accepts the node's `hello`. */
   private attached = false;
   private ended = false;
   private pendingTopology: Topology | undefined;
@@ -104,6 +107,7 @@ class StreamSession implements NodeSession {
    */
   private lastSentTopology: Topology | undefined;
   private acceptsDeltas = false;
+  /** True while the stream's write buffer is full. */
   private blocked = false;
   private readonly replicas = new ReportDeltaDecoder();
 

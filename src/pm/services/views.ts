@@ -79,7 +79,10 @@ export function tableView(table: TableInfo): AdminTable {
   };
 }
 
-/** Returns the slots from `from` (inclusive) to `to` (exclusive). */
+/**
+ * Returns the slots from `from` (inclusive) to `to` (exclusive). A slot's `full` field explains why it is
+ * overloaded but not being split, and is otherwise empty.
+ */
 export function slotViews(
   table: TableInfo,
   health: HealthView,
@@ -115,7 +118,10 @@ function slotView(table: TableInfo, slot: number, health: HealthView): Omit<Admi
   };
 }
 
-/** Returns the desired members, and the actual members that the leader reports. */
+/**
+ * Returns the desired members (`wishedNodeIds`), the actual members that the leader reports, and whether the
+ * two match (`asWished`).
+ */
 function membersView(
   group: GroupInfo,
   configuration: ReportedConfiguration | undefined,
@@ -130,7 +136,10 @@ function membersView(
   };
 }
 
-/** Returns an entry for each desired member, and for any other node that reports a replica of the group. */
+/**
+ * Returns an entry for each desired member, and for any other node that reports a replica of the group.
+ * `damaged` describes the replica's corruption, and is empty if there is none.
+ */
 function replicaViews(group: GroupInfo, health: HealthView): readonly AdminReplica[] {
   const nodeIds = new Set([...desiredNodeIds(group), ...health.nodesWithReplica(group.groupId)]);
   const leaderNodeId = health.leaderOf(group.groupId)?.nodeId ?? 0;

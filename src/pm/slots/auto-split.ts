@@ -1,6 +1,7 @@
 /**
- * Auto-split and auto-merge: the planner with which the placement manager (PM) splits slots that have become
- * too large or too hot, and merges them again when they are small and idle.
+ * Auto-split and auto-merge: the planner with which the placement manager (PM) splits slots (shards) that
+ * have become too large or too hot, and merges them again when they are small and idle. PM's reconciliation
+ * loop (`pm/planner-loop.ts`) calls `next` repeatedly and commits the metadata change that it returns.
  *
  * A slot that is too large is split in the middle. A hot slot is split only at a key that few requests would
  * cross (`pm/slots/load-split-key.ts`). If there is no such key, the slot is not split, and
@@ -62,7 +63,10 @@ export class AutoSplitter implements Planner {
     private readonly view: Pick<NodeRegistry, 'leaderOf' | 'loadOf' | 'isAlive' | 'utilization'>,
   ) {}
 
-  /** Records which groups are being split or merged. Called before each decision. */
+  /**
+   * Records which groups are being split or merged, including the new right-hand side (`sisterId`) of each
+   * pending split (`cuts`). Called before each decision.
+   */
   noteChanges({ tables }: State): void {
     const nowMs = this.env.monotonicMs();
     for (const [groupId, atMs] of this.changedAtMs) {
@@ -125,7 +129,11 @@ export class AutoSplitter implements Planner {
     return merges.length > 0 ? addMerges(table, merges) : undefined;
   }
 
-  /** Returns splits for the slots that exceed a limit, starting with those that exceed it the most. */
+  /**
+   * Returns splits for the slots that exceed a limit, starting with those that exceed it the most. Each ratio
+   * is a measurement divided by its limit, so a value above 1 exceeds the limit. `at` is the hash slot or key
+   * at which to split.
+   */
   private splitsOverLimit(state: State, table: TableInfo): readonly SplitRequest[] {
     const available = Math.min(CONCURRENT_SPLITS_MAX, this.limits.slots - table.slots);
     return table.groups
@@ -196,7 +204,8 @@ export class AutoSplitter implements Planner {
   private sizeRatio(table: TableInfo, groupId: number): number | undefined {
     const { bytes } = this.limits;
     const { bytes: size, keysOf } = this.view.leaderOf(groupId)?.report ?? {};
-    // A report with a different key range predates the slot's last split or merge.
+    // `keysOf` is the key range that the leader reported. If it differs from the slot's range, the report
+    // predates the slot's last split or merge.
     if (size === undefined || keysOf !== formatInterval(intervalOfGroup(table, groupId)!)) return undefined;
     return bytes > 0 ? size / bytes : 0;
   }

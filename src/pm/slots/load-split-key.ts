@@ -40,6 +40,11 @@ export type LoadSplitDecision =
 /**
  * Returns the acceptable split key that divides the load most evenly, or the reason why none is acceptable.
  * Returns undefined if there are too few samples.
+ *
+ * A candidate is a hash slot (`at`), or a key (`atKey`) if the table is partitioned by key range. It counts
+ * the sampled requests that used only keys before it (`left`), only keys from it onward (`right`), and keys
+ * on both sides (`across`). Candidates that are not strictly inside the slot's current range, `from` to `to`,
+ * are ignored.
  */
 export function chooseLoadSplitKey(
   candidates: readonly PossibleCut[],

@@ -1,11 +1,12 @@
 /**
  * Slot merges in the placement manager (PM): computes the metadata changes that start, prepare and complete
- * the merge of two adjacent slots.
+ * the merge of two slots (shards) with adjacent key ranges.
  *
- * As with splits, PM commits only the desired `Merge`, and the Raft groups' logs are the source of truth. The
- * slot with the lower number is the target and remains. The other slot is the source (`guestId`). Each
- * replica of the target absorbs the source's replica on the same node, so PM first moves the source's
- * replicas to the target's nodes.
+ * PM only records a pending `Merge` in the table. The slots' leaders perform it, and their Raft logs are the
+ * source of truth. The slot with the lower number is the target and remains. The other slot is the source
+ * (`guestId`). Each replica of the target absorbs the source's replica on the same node, so PM first moves
+ * the source's replicas to the target's nodes. Once the target's voters report the merged range, PM removes
+ * the source from the table.
  */
 
 import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
@@ -54,7 +55,7 @@ export function addMerges(table: TableInfo, wanted: readonly Merge[]): Change {
 
 /**
  * Chooses as many merges as may start now to bring the table to `wanted` slots. Picks the smallest adjacent
- * pairs that are not already being split or merged.
+ * pairs that `isWanted` accepts and that are not already being split or merged.
  */
 export function chooseMerges(
   table: TableInfo,
@@ -105,8 +106,8 @@ export function completeFinishedMerges(state: State, view: NodesView): Change | 
 }
 
 /**
- * Returns whether every voter of the target reports the merged range. A voter whose node is down delays
- * completion until the node comes back or is replaced.
+ * Returns whether every voter of the target reports the merged key range (in `keysOf`). A voter whose node is
+ * down delays completion until the node comes back or is replaced.
  */
 function isDone(table: TableInfo, { groupId, guestId: sourceId }: Merge, view: NodesView): boolean {
   const mergedRange = formatInterval(

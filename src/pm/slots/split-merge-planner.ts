@@ -1,7 +1,12 @@
 /**
- * The planner that drives slot splits and merges to completion, a few at a time. It handles both those that
- * operators request (`pm/operations/operation.ts`) and automatic ones (`pm/slots/auto-split.ts`). All nodes
- * receive a new topology when a split or merge completes.
+ * The planner that drives the splits and merges of slots (shards) to completion, a few at a time. It handles
+ * both those that operators request (`pm/operations/operation.ts`) and automatic ones
+ * (`pm/slots/auto-split.ts`). The placement manager's reconciliation loop (`pm/planner-loop.ts`) calls `next`
+ * repeatedly and commits the metadata change that it returns.
+ *
+ * The slots' leaders perform the pending splits (`cuts`) and merges that a table lists. This planner records
+ * their completion, which gives all nodes a new topology, and starts further ones until an operator's request
+ * is met.
  */
 
 import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';

@@ -1,10 +1,15 @@
 /**
- * Slot splits in the placement manager (PM): computes the metadata changes that start and complete a split.
+ * Slot splits in the placement manager (PM): computes the metadata changes that start and complete the split
+ * of a slot (shard).
  *
- * PM commits only the desired split (a `Cut`). The slot's leader performs the split when it can, and the Raft
- * group's log is the source of truth. PM learns that the split is complete when the new slot's group
- * (`sisterId`) reports a leader. The original slot keeps its number, and the new slot gets the next unused
- * number.
+ * Each slot owns an interval of positions. In a hash-partitioned table, a key's position is its Redis hash
+ * slot. In a range-partitioned table, it is the key itself, so that slots hold keys in sorted order. A split
+ * moves the positions from `at` onward to a new slot.
+ *
+ * PM commits only the desired split (a `Cut` in `table.cuts`). The slot's leader performs the split when it
+ * can, and the Raft group's log is the source of truth. PM learns that the split is complete when the new
+ * slot's group (`sisterId`) reports a leader. The original slot keeps its number, and the new slot gets the
+ * next unused number.
  */
 
 import { splittingOrMergingGroups } from '../../cluster/changing-groups.js';
@@ -26,7 +31,10 @@ import { type Change, findTable, requireSlot, type State } from '../model.js';
 /** The maximum number of concurrent splits per table. Each split briefly blocks the clients of its slot. */
 export const CONCURRENT_SPLITS_MAX = 4;
 
-/** The reports of the slots' leaders. */
+/**
+ * The reports of the slots' leaders. `cutAt` is the split key that a leader suggests in a range-partitioned
+ * table.
+ */
 export interface LeadersView {
   leaderOf(
     groupId: number,
@@ -109,7 +117,8 @@ export function slotSize(table: TableInfo, slot: number, view: LeadersView): num
 
 /**
  * Treats the table's current slot count as chosen by an operator, so that PM does not automatically merge
- * below it (`pm/slots/auto-split.ts`).
+ * below it (`pm/slots/auto-split.ts`). This removes `chosenSlots`, the lower bound for merging, which
+ * defaults to the current count.
  */
 export function pinSlotCount({ chosenSlots: _previous, ...table }: TableInfo): TableInfo {
   return table;

@@ -29,7 +29,11 @@ interface SplitCandidates {
 }
 
 export class UtilizationTracker {
-  /** The event loop time that each slot uses, in milliseconds per second. */
+  /**
+   * The event loop time that each slot uses, in milliseconds per second: the minimum over the last three
+   * windows, and (below) a moving average. Both trackers normally count commands, so the milliseconds are
+   * passed in the `commands` field.
+   */
   private readonly sustainedWork = new SustainedLoads(WINDOW_MS, WINDOW_COUNT);
   private readonly averageWork = new SlotLoads();
   /**

@@ -1,6 +1,8 @@
 /**
- * The metadata store of the built-in placement manager (PM). The metadata is kept in a dedicated
- * Raft-replicated slot (`cluster/metadata-slot.ts`), of which this node may or may not have a replica.
+ * The metadata store of the built-in placement manager (PM), which runs inside every data node. It provides
+ * etcd-like transactions, watches and leader election without an external etcd. The metadata is kept in a
+ * dedicated slot, a Raft-replicated shard (`cluster/metadata-slot.ts`), of which this node may or may not
+ * have a replica.
  *
  * PM leadership follows Raft leadership. The PM on the slot's leader is elected once the local replica has
  * applied an entry from its own term, at which point it has every decision of previous PMs. It then writes
@@ -63,8 +65,8 @@ export class SlotStore implements MetadataStore {
   private isClosed = false;
   private groupId: number | undefined;
   /**
-   * True from when the slot is replaced by a new one until the watchers have been sent a snapshot of the new
-   * slot.
+   * True from when the slot is replaced by a new one, as happens when lost metadata is recovered, until the
+   * watchers have been sent a snapshot of the new slot.
    */
   private needsSnapshot = false;
 

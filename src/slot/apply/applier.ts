@@ -2,6 +2,10 @@
  * The apply loop: applies a replica's log entries to its state, in order and once each. Applying an entry may
  * pause for loads from the storage engine, or to yield the event loop.
  *
+ * Log entries are stored in the *binlog*, the write-ahead log that all replicas on the node share. An *async
+ * group* is a Raft group whose leader applies and acknowledges an entry before a quorum has it. If a new
+ * leader overwrites such an entry, the state is rolled back to the last checkpoint.
+ *
  * An entry is *settled* once it is both applied and committed. Entries come from three sources:
  * - Raft delivers committed entries.
  * - The leader of an async group applies its own entries *early*, as soon as they are in its binlog file.
@@ -277,7 +281,10 @@ export class Applier<R> {
     return false;
   }
 
-  /** Stops applying entries, because diverging from the other replicas would be worse than stopping. */
+  /**
+   * Stops applying entries, because the entry's feature level (the version of the command behavior that it
+   * requires) is newer than this build. Diverging from the other replicas would be worse than stopping.
+   */
   private failOnUnknownFeatureLevel(index: number, level: number): false {
     // This flag is never cleared, so nothing more is applied.
     this.loading = true;

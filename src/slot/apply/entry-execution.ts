@@ -1,10 +1,13 @@
 /**
- * Applies one log entry to a slot's state. The execution is resumable, because any data access may cause a
- * page fault.
+ * Applies one Raft log entry to the state of a slot (a shard). An entry holds a timestamp and a list of
+ * *request bodies*. A body is a pipeline of client commands (`'pipelined'`), a transaction (`'atomic'`), or
+ * one internal command (`'step'`). The entry also has a *feature level*, the version of the command behavior
+ * that every replica must use for it.
  *
- * `resume` runs as far as the data in memory allows and returns what is missing. After the load it is called
- * again, and restarts the interrupted command from its beginning. Commands that have already published their
- * changes are not repeated.
+ * The execution is resumable, because only part of the state is in memory, and an access to any other part
+ * throws a `PageFault`. `resume` runs as far as the data in memory allows and returns what is missing. After
+ * the load it is called again, and restarts the interrupted command from its beginning. Commands that have
+ * already published their changes to the state are not repeated.
  *
  * The result depends only on the entry and the state, so every replica reaches the same state.
  */
@@ -64,8 +67,8 @@ export class EntryExecution<R> {
   /** Number of expired hash fields that were removed. */
   expiredFields = 0;
   /**
-   * The execution first loads the entry's keys, then removes expired keys, and then applies the request
-   * bodies.
+   * The execution first loads the entry's keys (`'keys'`), then removes expired keys (`'due'`), and then
+   * applies the request bodies (`'groups'`).
    */
   private phase: 'keys' | 'due' | 'groups' = 'keys';
   /** The expiries that were taken from the expiry index for removal. */
@@ -82,11 +85,16 @@ export class EntryExecution<R> {
    * random numbers.
    */
   private commandsBefore = 0;
+  /**
+   * Allocates the generations that this entry creates. A generation identifies one incarnation of a large
+   * key, from creation to deletion, and is part of the storage key of each of its pages.
+   */
   private readonly generations: GenerationCounter;
   /** The replies of the current pipelined batch so far. */
   private pipelinedReplies: R[] | undefined;
   /** A single transaction object that is reused for all commands. */
   private txn: WriteTxn | undefined;
+  /** Warns the other nodes before a large request body blocks the event loop. */
   private readonly stallAnnouncer: StallAnnouncer;
   /** Number of arguments processed since the clock was last read. */
   private argumentsSinceClockCheck = 0;

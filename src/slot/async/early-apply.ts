@@ -2,6 +2,11 @@
  * Asynchronous replication. The leader of an async group applies and acknowledges an entry before a quorum
  * has it. If a leader change then loses such entries, this file rolls them back and counts them.
  *
+ * An async group is a Raft group of a table that is configured for asynchronous replication. An entry is
+ * *settled* once it is both applied and committed. Checkpoints in the storage engine contain only settled
+ * entries, so a rollback reloads the last checkpoint, and the settled entries after it are applied again from
+ * the *binlog* (the node's shared write-ahead log).
+ *
  * Invariants:
  * - An entry is applied before it commits only if this replica appended it as leader of the current term, and
  *   only once it is in the binlog file.
@@ -78,6 +83,9 @@ export class EarlyApply {
    * Adds the records of a Ready to the batch. A leader may defer the sync of its own entries, except for its
    * first ones, which may be saved together with its vote. Entries from another leader are synced
    * immediately, because this replica acknowledges them.
+   *
+   * On election, this also adds a `'led'` record, which lists the terms in which this replica was the leader,
+   * so that lost writes can be counted after a restart.
    */
   addToBatch(ready: Ready, records: BinlogRecord[], batch: SaveBatch): void {
     const { entries, status, messagesAfterSave, truncated } = ready;

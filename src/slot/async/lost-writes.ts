@@ -2,6 +2,9 @@
  * Counts the writes that an async group lost while this replica was its leader: entries from this replica's
  * terms that another leader overwrote.
  *
+ * An async group is a Raft group whose leader acknowledges a write before a quorum has it, so a leader change
+ * can lose acknowledged writes. The counts tell the operator how much was lost.
+ *
  * An entry that is truncated from this log can still return, if a member that has it becomes leader. Its
  * outcome is known once an entry commits at its index, or an entry of a later term commits before it (terms
  * never decrease along a log). The entry is counted at that point, exactly once. After a snapshot the outcome
@@ -109,6 +112,7 @@ function bodiesOf(entries: readonly BinlogEntry[]): readonly RequestBody[] {
   return entries.flatMap(({ data }) => decodeEntry(data).bodies);
 }
 
+/** Counts the commands in these request bodies. A `'step'` body holds one internal command. */
 function countCommands(bodies: readonly RequestBody[]): number {
   return bodies.reduce((sum, body) => sum + (body.kind === 'step' ? 1 : body.commands.length), 0);
 }

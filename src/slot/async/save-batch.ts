@@ -1,8 +1,9 @@
 /**
- * The binlog records that one scheduler pass must persist, in order, and the callbacks that wait for them.
+ * One group commit: the records that a pass of the Raft scheduler over the node's replicas must append to the
+ * binlog (the write-ahead log that they share), in order, and the callbacks that wait for those records.
  *
  * The batch is synced immediately unless all of its records allow a deferred sync. Only the leader's entries
- * in async groups do, because they are acknowledged before they reach the disk.
+ * in Raft groups with asynchronous replication do, because they are acknowledged before they are synced.
  */
 
 import type { Ready } from '../../raft/ready.js';

@@ -2,6 +2,10 @@
  * Blocked clients: clients of BLPOP and related commands that wait at the slot's leader for elements to
  * arrive.
  *
+ * A slot is a shard that one Raft group replicates. The client may be connected to any node, which forwards
+ * the command to the slot's leader. That node holds the client's call open and enforces its timeout. An
+ * *empty reply* therefore does not end the call: it tells the node that the client is now waiting here.
+ *
  * A blocking command comes here before it is logged. The leader first runs it as a read, and logs it only if
  * an element is available that is not reserved for another client. Otherwise it returns an empty reply, and
  * the client waits in a queue until an applied entry adds an element. The leader then wakes the first client
@@ -28,6 +32,7 @@ import { type WaitQueue, WaitQueues } from './wait-queue.js';
 
 /** Maximum number of blocked clients. Further clients are rejected. */
 const CLIENTS_MAX = 100_000;
+/** Time for which elements stay reserved for a woken client whose command has not been resent. */
 const WAKE_TIMEOUT_MS = 1000;
 /**
  * Minimum number of clients to wake per event loop iteration, even if the time budget is used up, as it
@@ -68,10 +73,17 @@ export interface BlockedClientNotifier {
   wakeAllClients(groupId: number, nodeId: number | undefined): void;
 }
 
+/** A client that is registered at this leader. */
 export interface BlockedClient<R> extends Waiter {
   readonly id: string;
+  /** Arrival sequence number, which determines the client's position in its wait queues. */
   readonly order: number;
   readonly argv: Argv;
+  /**
+   * Describes what the command waits for. `keys` are its keys, and clients compete for a key's elements only
+   * if they have the same `queue`. `popCount` is the maximum number of elements that the command removes, or
+   * 0 if it takes none away from other clients. `isRead` is true if the command changes nothing.
+   */
   readonly target: BlockingTarget;
   /** One wait queue per key. */
   queues: readonly WaitQueue<BlockedClient<R>>[];
@@ -111,7 +123,11 @@ export class BlockedClients<R> {
     private readonly notifier: BlockedClientNotifier,
   ) {}
 
-  /** Handles a blocking request. The client blocks if no element is available for it. */
+  /**
+   * Handles a blocking request, whether it is new or was resent after a wakeup. Registers the client and runs
+   * its command as a read, to find out whether there is an element. `onReadCompleted` then decides what
+   * happens to the client.
+   */
   submit(request: SlotRequest<R>): void {
     const id = clientId(request.session, request.blockingPart!);
     const existing = this.clients.get(id);
@@ -230,7 +246,7 @@ export class BlockedClients<R> {
     if (request.kind === 'write' && (isFree || mustRun)) return this.submitWrite(client, request, waitQueue);
     if (isFree) this.wakeUp(client, waitQueue!);
     else this.keepWaiting(client);
-    // A client that sent only a read learns from the reply that it has been woken.
+    // In case 4 the reply itself tells the node that the client has been woken, so no notification is needed.
     client.isNotified = isFree;
     request.done(isFree ? outcome : { kind: 'done', replies: [this.blockingRules.emptyReply] });
   }
@@ -324,8 +340,12 @@ export class BlockedClients<R> {
   }
 
   /**
-   * Wakes the clients of one wait queue. Returns false if the time slice ended before all eligible clients
-   * were woken.
+   * Wakes the clients of one wait queue in arrival order, for as long as the key has elements that are not
+   * reserved. A client whose read is in progress is not woken, but its elements are set aside so that later
+   * clients cannot take them. The search ends at the first client that would pop an element and finds none; a
+   * client with a `popCount` of 0 is only skipped.
+   *
+   * Returns false if the time slice ended before all eligible clients were woken.
    */
   private serveQueue(waitQueue: WaitQueue<BlockedClient<R>>, view: View, woken: BlockedClient<R>[]): boolean {
     // Number of elements set aside for clients whose read is in progress.

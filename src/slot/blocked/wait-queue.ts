@@ -1,6 +1,11 @@
 /**
- * Wait queues for blocked clients (BLPOP and related commands). There is one queue for each combination of
- * key and `BlockingTarget.queue` (`slot/model/state-machine.ts`).
+ * Wait queues for blocked clients (BLPOP and related commands), which let a shard's leader hand out arriving
+ * elements in first-come, first-served order.
+ *
+ * A key can have several wait queues, because not all clients that wait for a key compete for the same
+ * elements. Each command supplies a `queue` name (`BlockingTarget.queue` in `slot/model/state-machine.ts`),
+ * and clients compete only if both the key and that name match. A `keyName` is the key as a latin1 string,
+ * for use in maps.
  */
 import { invariant } from '../../util/assert.js';
 import { toKeyName } from '../model/key-encoding.js';

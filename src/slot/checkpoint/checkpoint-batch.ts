@@ -1,6 +1,11 @@
 /**
  * Builds the storage engine writes of one checkpoint, in batches of limited size.
  *
+ * A checkpoint writes the dirty data of a slot (a shard), *frozen* at one applied index, as rows (key-value
+ * pairs) of the engine. The rows belong to a *state*, one version of the replica's data, and their keys start
+ * with its state id. Each user key has a *record*. A large value is stored separately in *pages*, which are
+ * keyed by page number and *generation*: one incarnation of the key, from creation to deletion.
+ *
  * Records, modified existing pages and the applied index must be consistent with each other, so they are
  * written in one atomic batch, the *root switch*. If a frozen slot is larger than one batch, its new pages
  * are written first, in separate batches. Nothing in the engine refers to those pages until the root switch,
@@ -131,7 +136,10 @@ function* newPageBatches(
 }
 
 /**
- * Returns true if no older state can read the page. This never holds for a sparse page: it is addressed
+ * Returns true if no older state can read the page. `newFrom` is the page number from which on the generation
+ * had no pages at the previous checkpoint.
+ *
+ * A sparse page (part of a value whose unwritten pages read as zeros) never qualifies. It is addressed
  * directly by number, so a replay that has not reached its write yet would read it instead of zeros.
  */
 function isUnreachable(page: PageNumber, newFrom: PageNumber): boolean {
@@ -158,6 +166,9 @@ class NewPages implements EngineBatch {
  * Yields the writes for the frozen pages, skipping new pages if `newPagesWritten` is set. A page that was
  * created and freed again is still deleted, because an earlier checkpoint attempt may have written it before
  * a crash.
+ *
+ * Each `retired` generation, whose key no longer uses it, gets a reclaim row, which schedules its pages for
+ * garbage collection.
  */
 export function* pageWrites(
   stateId: number,

@@ -3,6 +3,12 @@
  * off the request path, so that the binlog can be compacted. It also decides when a slot must stall because
  * too much data is dirty (`shouldStallWrites`).
  *
+ * A slot is a shard, and the binlog is the Raft log that all slots of the node share. Each key has a
+ * *record*, and a large value is stored in separate *pages*. *Freezing* a slot captures its dirty data as an
+ * immutable copy, so that the slot can keep applying entries while the copy is written. A *state* is one
+ * version of a replica's data, stored under a key prefix called the state id. The replica's *state pointer*
+ * in the engine names its current state.
+ *
  * A node has one checkpoint batch in flight at a time. A batch contains whole slots, each frozen between two
  * entries: its dirty records, its expiry index, its applied index and, if it changed, its state pointer. The
  * engine therefore always holds exactly the state of a slot as of the stored applied index. Every batch is
@@ -78,8 +84,9 @@ export const GC_STEPS_MAX = 50;
  */
 const LOW_DISK_GC_STEPS_MAX = 500;
 /**
- * While disk space is low, a read view expires once its undo rows exceed this size, so that a stalled backup
- * cannot keep deleted data on disk.
+ * While disk space is low, a read view (a point-in-time scan) expires once its undo rows, which hold the old
+ * values of rows changed since it was opened, exceed this size. A stalled backup thus cannot keep deleted
+ * data on disk.
  */
 const LOW_DISK_UNDO_BYTES_MAX = 16 * 1024 * 1024;
 /** After missing this many consecutive rounds, a slot is frozen as soon as it is between two entries. */
@@ -107,6 +114,11 @@ interface FrozenSlot extends FrozenReplica {
   readonly slot: CheckpointTarget;
 }
 
+/**
+ * Writes the checkpoints of all slots on a node, and applies backpressure (write stalls) when data becomes
+ * dirty faster than checkpoints can write it. `shouldStallWrites` makes the backpressure decision, and
+ * `runRound` writes the checkpoints.
+ */
 export class Checkpointer {
   private readonly slots = new Set<CheckpointTarget>();
   private timer: Timer | undefined;

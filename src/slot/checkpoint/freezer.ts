@@ -1,10 +1,12 @@
 /**
- * Freezes a slot's state for a checkpoint. The state is captured between entries at one applied index, and is
- * released for writing only once that index is committed.
+ * Freezes the state of a slot (a shard) for a checkpoint. Freezing captures the dirty data as of one applied
+ * index, between two entries, as an immutable copy. The slot keeps applying entries, with copy-on-write,
+ * while the checkpoint writes that copy to the storage engine. *Thawing* ends this once the copy is written.
  *
- * In a quorum group every applied index is committed. An async leader applies entries earlier, so it freezes
- * its current state and continues with copy-on-write. The frozen state then waits for the commit, while other
- * slots continue to checkpoint. The engine therefore never contains entries that a new leader could truncate.
+ * A frozen state is released for writing only once its index is *settled*: both applied and committed. With
+ * quorum replication, every applied index is committed. With asynchronous replication the leader applies
+ * entries earlier, so the frozen state waits for the commit, while other slots continue to checkpoint. The
+ * engine therefore never contains entries that a new leader could truncate.
  *
  * The checkpoint's Raft configuration is captured when its index commits, because configuration changes take
  * effect only then.
@@ -44,7 +46,10 @@ export class Freezer {
     private readonly deps: FreezerDeps,
   ) {}
 
-  /** Freezes the state if necessary, and returns it if it may be written now. */
+  /**
+   * Freezes the state if necessary, and returns it if it may be written now. `durableIndex` is the applied
+   * index of the last checkpoint.
+   */
   freeze(durableIndex: number): { readonly frozen: FrozenState; readonly meta: StateMeta } | undefined {
     this.frozen ??= this.freezeNow(durableIndex);
     if (this.frozen?.configuration === undefined) return undefined;

@@ -2,6 +2,11 @@
  * Garbage collection of pages: deletes the pages of deleted large keys from the storage engine, in the
  * background and in steps of limited size.
  *
+ * A large value is stored as many pages, each in its own row (key-value pair) of the engine. Deleting the key
+ * only schedules those rows for deletion, so the cost of the command does not depend on the size of the
+ * value. The rows belong to a *state*, one version of a replica's data, and their keys start with its state
+ * id.
+ *
  * A *reclaim row* marks a generation (one incarnation of a large key) whose pages can be deleted. The pages
  * are deleted and synced before the row, because in a crash LevelDB may lose an unsynced batch while keeping
  * a later one. After a crash the deletion restarts.

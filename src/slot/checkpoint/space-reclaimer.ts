@@ -2,6 +2,10 @@
  * Decides when the storage engine compacts ranges of deleted rows to free their disk space
  * (`storage/engine/level-reclaim.ts`).
  *
+ * LevelDB frees the space of a deleted row (key-value pair) only in a compaction, which normally only new
+ * writes trigger. The engine therefore compacts on request, one *slice* (a key range of limited size) per
+ * call.
+ *
  * Compactions are scheduled only while disk space is low. Once there is enough space again, the compactions
  * that are already scheduled continue at one slice per checkpoint round.
  */

@@ -3,6 +3,9 @@
  * the replica is removed, or when a snapshot or FLUSHALL replaces it. Its rows are deleted in the background,
  * in steps of limited size.
  *
+ * A row is a key-value pair in the storage engine. The keys of a state's rows start with its *state id*, and
+ * a replica's *state pointer* is the row that names its current state id.
+ *
  * Each abandoned state has a garbage marker row. The state's rows are deleted and synced first, and the
  * marker last, so the deletion restarts after a crash. `Checkpointer` runs the steps between its batches and
  * decides how many to run.

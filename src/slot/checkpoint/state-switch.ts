@@ -2,6 +2,10 @@
  * Switches a replica to a different state (a complete version of its data). First a snapshot record in the
  * binlog names the new state, and then one engine batch moves the replica's state pointer to it. Used for
  * received snapshots, for the halves of a split slot, and for restored backups.
+ *
+ * The binlog is the node's Raft write-ahead log. A state's data is stored in the engine under a key prefix,
+ * its *state id*, and the *state pointer* is the engine key that holds a replica's current state id.
+ * Replacing all of a replica's data thus takes one small atomic write, the *root switch*.
  */
 
 import type { EngineWrite } from '../../storage/engine/engine.js';

@@ -2,6 +2,10 @@
  * Startup recovery of each replica's state from the storage engine. This runs before the binlog is replayed,
  * because the stored applied index shows which entries need no replay.
  *
+ * The binlog is the Raft write-ahead log that the node's replicas share. A *state* is one version of a
+ * replica's data, stored under a key prefix called the state id. Its *meta row* holds its applied index, and
+ * the replica's *state pointer* is the row that holds its current state id.
+ *
  * Installing a snapshot writes a snapshot record to the binlog and then moves the replica's state pointer in
  * the engine. After a crash between the two, the snapshot record wins: `finishInstalls` moves the pointer
  * before anything is garbage collected or opened. A snapshot record is ignored if the state that the pointer

@@ -1,13 +1,29 @@
 /**
- * An iterator that presents several storage engine ranges as one, for `slot/engine/range-mapped-engine.ts`.
- * Sources are read one after another, and the ranges within a source are merged by key.
+ * An iterator that presents several storage engine ranges as one sorted range, for
+ * `slot/engine/range-mapped-engine.ts`.
+ *
+ * Every engine key starts with a four-byte *state id*, which identifies the replica's data that the row (a
+ * key-value pair) was written for. A split or merge transfers rows to another replica without rewriting them,
+ * so one replica's rows can be spread over several state ids. Callers still expect a single range under the
+ * replica's own id. This iterator reads the stored ranges, and converts each key to its *logical key*: the
+ * same key with the replica's own state id.
+ *
+ * `MergingIterator` concatenates its sources, which the caller passes in iteration order. `SourceIterator`
+ * does a k-way merge of the ranges within one source, and `Cursor` buffers and filters one range.
  */
 import type { Engine, EngineIterator, EngineRange } from '../../storage/engine/engine.js';
 
 export interface Source {
-  /** The rows of these ranges are merged by key, ignoring the state id (the first four bytes). */
+  /**
+   * The ranges that make up one consecutive part of the result. There are several if the rows under different
+   * state ids interleave, as those of the expiry index do, which is sorted by time. They are merged by key,
+   * ignoring the state id.
+   */
   readonly ranges: readonly EngineRange[];
-  /** One filter per range. If absent, all rows are returned. */
+  /**
+   * One filter per range, which drops the rows that belong to another replica. If absent, all rows are
+   * returned.
+   */
   readonly filters?: readonly ((key: Buffer) => boolean)[];
 }
 
@@ -18,10 +34,11 @@ const ROWS_PER_READ = 100;
 
 export class MergingIterator implements EngineIterator {
   /**
-   * All iterators are created up front, because a read view must know all of its ranges before the next
-   * write.
+   * All iterators are created up front, because `engine` may be a point-in-time view. Such a view saves the
+   * old values of overwritten rows only in the ranges that it knows about.
    */
   private readonly sources: readonly SourceIterator[];
+  /** Index of the source that is being read. */
   private at = 0;
 
   constructor(
@@ -55,7 +72,10 @@ class SourceIterator {
     this.isBackwards = ranges[0]?.isBackwards === true;
   }
 
-  /** Returns the next rows. The result is empty only at the end. */
+  /**
+   * Returns the next rows. The result is empty only at the end. A single range needs no merge. Otherwise each
+   * step takes the smallest of the cursors' first rows, or the largest when iterating backward.
+   */
   async next(count: number): Promise<readonly Row[]> {
     const [first] = this.cursors;
     if (this.cursors.length === 1) return first!.take(count);

@@ -1,6 +1,11 @@
 /**
  * A storage engine wrapper that lets a split or merge transfer rows to another slot without copying them.
  *
+ * A slot is a shard, and a *row* is a key-value pair of the engine. A *record* row holds one Redis key, and
+ * *page* rows hold the parts of a large value. *Expiry* rows index keys by expiry time, and *reclaim* rows
+ * mark pages for garbage collection. A key's *position* is its hash slot, or the key itself in a table that
+ * is partitioned by key order (`byName`).
+ *
  * A *state* is one replica's data, and the key of each of its rows starts with a state id
  * (docs/internals/key-layout.md). After a split or merge, rows keep the id under which they were written
  * (their *physical id*), even though they now belong to a state with a different id.
@@ -71,8 +76,8 @@ export class RangeMappedEngine implements ViewableEngine {
    */
   private readonly deletedStates = new Set<number>();
   /**
-   * Read views track physical keys, so a view stays valid when a split or merge transfers its rows to another
-   * state.
+   * The point-in-time scans that `openView` creates. They track physical keys, so a view stays valid when a
+   * split or merge transfers its rows to another state.
    */
   private readonly views: ReadViews;
 
@@ -230,7 +235,13 @@ export function positionOfRow(row: Buffer, byName: boolean): Position | undefine
   return area === RECLAIM_AREA ? parseReclaimKey(row).originPosition : undefined;
 }
 
-/** Returns the physical ranges that hold a range of the state's rows, in key order. */
+/**
+ * Returns the physical ranges that hold a range of the state's rows, in key order.
+ *
+ * The result has one source per mapping for the records, and again for the pages. The expiry rows and the
+ * reclaim rows each form one source that merges and filters all physical ids. The last source holds the
+ * remaining rows, which are under the state's own id.
+ */
 function sourcesOf(stateId: number, mappings: readonly RangeMapping[], range: EngineRange): Source[] {
   const ids = [...new Set(mappings.map(({ physicalId }) => physicalId))];
   const byName = isByName(mappings[0]!.from);

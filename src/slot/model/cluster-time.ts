@@ -1,6 +1,10 @@
 /**
  * Cluster time: the current time according to the wall clocks of a majority of hosts. Each node estimates it
- * in `node/peers/cluster-clock.ts`, and `SlotClock` uses it to correct slot time.
+ * in `node/peers/cluster-clock.ts`.
+ *
+ * `SlotClock` uses it to correct *slot time*, the time that the leader of a slot (a shard) stamps on log
+ * entries and that decides when keys expire. Relying on a majority keeps one host with a wrong clock from
+ * expiring keys early or late.
  */
 
 /**
@@ -24,7 +28,10 @@ export interface TimeBounds {
  */
 export type ClusterTime = TimeBounds | 'local' | 'pending' | 'unknown';
 
-/** Slot time is stepped if it is further than this outside the bounds. Smaller differences are slewed. */
+/**
+ * Slot time is stepped (set at once) if it is further than this outside the bounds. Smaller differences are
+ * slewed (corrected gradually).
+ */
 export const STEP_THRESHOLD_MS = 2000;
 
 /** Returns the time within the bounds that is closest to `timeMs`. */

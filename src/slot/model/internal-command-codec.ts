@@ -1,7 +1,8 @@
 /**
- * Encoding of internal commands (`slot/model/internal-commands.ts`) for the Raft log and for forwarding
- * between nodes. Each is encoded as a command whose name starts with a zero byte, which clients cannot send.
- * No other file knows the encoded names.
+ * Encoding of internal commands for the Raft log and for forwarding between nodes. Internal commands
+ * (`slot/model/internal-commands.ts`) are the requests that the cluster itself sends to a slot (a shard),
+ * mainly for cross-slot transactions, splits and merges. Each is encoded as a command whose name starts with
+ * a zero byte, which clients cannot send. No other file knows the encoded names.
  *
  *   encoded name and arguments                     kind, if different
  *   lock     txnId options key ...
@@ -23,6 +24,9 @@
  *   transact json
  *   digest   row page bytes                        (feature level 7 and later)
  *
+ * - A `row` is a storage engine key without the prefix that identifies the replica's data. A `readVersion` is
+ *   a token with which a leader can tell whether keys have changed since a read. A `writeSet` is a
+ *   transaction's encoded changes to one slot. An `interval` is the range of keys that a slot owns.
  * - An absent `txnId` is encoded as an empty argument.
  * - The options of `lock` are 1 if it waits and 0 otherwise. If the last n keys are shared, `:n` follows.
  * - In `seen`, the rows and the keys are length-prefixed lists.

@@ -1,7 +1,13 @@
 /**
  * Internal commands: the requests that a slot executes, and in most cases logs, in addition to client
- * commands. They implement cross-slot transactions (docs/internals/transactions.md), splits and merges (docs/internals/architecture.md),
- * transactions on the placement manager's metadata, and the consistency check.
+ * commands. They implement cross-slot transactions (docs/internals/transactions.md), splits and merges
+ * (docs/internals/architecture.md), transactions on the placement manager's metadata, and the consistency
+ * check.
+ *
+ * A key's *record* holds its type, its expiry and, if it is small, its value. A large value is stored in
+ * separate *pages*. A *row* is a record or a page as the storage engine stores it. A key's *position* is its
+ * hash slot, or the key itself in a table that is partitioned by key range. Each slot (a shard) owns one
+ * `Interval` of positions.
  *
  * A *cross-slot transaction* is a command, script or MULTI block whose keys span several slots. Its
  * *coordinator* is the slot whose leader runs the protocol and whose log commits it. A *write set* is the
@@ -91,8 +97,8 @@ export interface ReadSet {
 }
 
 /**
- * Lists keys starting at a position. Also returns a read version, the slot's key count and the next position.
- * If `count` is 0, it returns only the read version and the key count.
+ * Lists keys in SCAN order, starting at `from`. Also returns a read version, the slot's key count and the
+ * point at which to continue. If `count` is 0, it returns only the read version and the key count.
  */
 export interface ListKeysCommand {
   readonly kind: 'listKeys';
@@ -130,7 +136,11 @@ export type AdminCommand =
    * node's topology for it.
    */
   | { readonly kind: 'initialRange'; readonly interval: Interval }
-  /** Copies the pages of renamed large values to the current position of their keys. */
+  /**
+   * Copies the pages of renamed large values to the current position of their keys. RENAME leaves the pages
+   * at the old position, and a split assigns pages by position, so it could otherwise separate a key from its
+   * pages.
+   */
   | { readonly kind: 'copyPages'; readonly keys: readonly Buffer[] }
   /** Splits the slot. It keeps `interval`, and the positions after that move to the new slot. */
   | { readonly kind: 'split'; readonly interval: Interval; readonly newSlot: NewSlot }
@@ -141,9 +151,10 @@ export type AdminCommand =
   /** Hands all keys of the slot over to the target group of a merge. */
   | { readonly kind: 'leave'; readonly target: MergeTarget }
   /**
-   * Extends the slot to `interval` with the keys of the source group, which has applied `leave`. From then on
-   * `generationOffset` is added to log indexes to number the generations of large keys, so that they cannot
-   * collide with those of the source.
+   * Extends the slot to `interval` with the keys of the source group, which has applied `leave`. The pages of
+   * a large value are stored under a *generation*, an id derived from the index of the log entry that created
+   * the value. From now on `generationOffset` is added to that index, so that new generations cannot collide
+   * with those of the source.
    */
   | {
       readonly kind: 'merge';

@@ -1,9 +1,11 @@
 /**
- * Internal records: small named rows in a slot's state that clients cannot see. They hold replicated
- * bookkeeping, such as locks and the slot's key range, and are identical on every replica.
+ * Internal records: small named values that a slot (a shard) stores next to its keys and that clients cannot
+ * see. They hold replicated bookkeeping, such as locks and the slot's key range, and are identical on every
+ * replica.
  *
  * All internal records are kept in memory, so reading one never waits. Code that adds records must therefore
- * limit their number. They are included in checkpoints and snapshots, and survive FLUSHALL.
+ * limit their number. Changes reach the storage engine with the next checkpoint, under the *state id*: the
+ * key prefix of the replica's current data. The records are included in snapshots, and survive FLUSHALL.
  */
 import type { Engine, EngineWrite } from '../../storage/engine/engine.js';
 import { readAllRows } from '../../storage/engine/rows.js';
@@ -62,7 +64,10 @@ export class InternalRecords {
     }
   }
 
-  /** Marks all records dirty. Called when the state gets a new id, under which the engine has no rows yet. */
+  /**
+   * Marks all records dirty. Called when FLUSHALL switches to a new state id, under which the engine has no
+   * rows yet.
+   */
   markAllDirty(): void {
     this.dirty = new Map();
     this.dirtyBytes = 0;

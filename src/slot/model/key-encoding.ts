@@ -1,7 +1,9 @@
 /**
- * Encoding of storage engine keys (docs/internals/key-layout.md). All rows of one state (one version of a replica's
- * data) share the prefix `stateId`, and records are sorted by hash. As a result, dropping a state, scanning,
- * counting the keys of a hash slot and splitting are all range operations.
+ * Encoding of storage engine keys (docs/internals/key-layout.md). The replicas on a node share one ordered
+ * key-value engine, in which a key-value pair is called a *row*. A *state* is one version of a replica's
+ * data; FLUSHALL, for example, starts a new one. All rows of a state share the prefix `stateId`, and records
+ * are sorted by hash. As a result, dropping a state, scanning, counting the keys of a hash slot and splitting
+ * are all range operations.
  *
  *   record   u32 stateId | u16 hash14 (< 0x4000) | u32 hash32 | escaped key
  *   expiry   u32 stateId | u16 0x8000 | u64 expireAtMs | escaped key
@@ -9,8 +11,13 @@
  *   meta     u32 stateId | u16 0xffff
  *   node     u32 0 | u8 area | u32 id          (state id 0 is reserved for the node's own bookkeeping)
  *
- * In a range-partitioned table both hashes are 0, so records are sorted by key. The keys of pages and reclaim
- * rows are defined in `slot/model/page-keys.ts`.
+ * A record holds one Redis key, and `hash14` is that key's Redis Cluster hash slot. Expiry rows index the
+ * keys by expiry time. Internal rows hold replicated bookkeeping such as locks, and the meta row holds the
+ * applied index. The u16 after the state id is called the *area*. The keys for the pages of large values are
+ * defined in `slot/model/page-keys.ts`.
+ *
+ * In a *range-partitioned* table (`isByRange`), which is sharded by key order instead of by hash, both hashes
+ * are 0, so records are sorted by key.
  *
  * User keys are escaped (00 -> 00 ff) and terminated with 00 01, so that no encoded key is a prefix of
  * another and the sort order is preserved.
@@ -112,6 +119,7 @@ export function parseRecordKey(bytes: Buffer): { readonly key: Buffer; readonly 
 
 /**
  * Returns the first engine key at or after `position` among a state's records or pages, depending on `area`.
+ * `position` is a hash slot, or a key name in a range-partitioned table.
  */
 export function positionKey(stateId: number, area: number, position: Position): Buffer {
   if (!isByName(position)) return areaKey(stateId, area + position);
@@ -121,7 +129,10 @@ export function positionKey(stateId: number, area: number, position: Position): 
   return out;
 }
 
-/** Returns the first engine key of the records at or after a scan position. */
+/**
+ * Returns the first engine key of the records at or after a scan position: a result of `hashPosition`, or a
+ * key name in a range-partitioned table.
+ */
 export function recordRangeStart(stateId: number, position: number | string): Buffer {
   if (isByName(position)) return positionKey(stateId, 0, position);
   const out = Buffer.allocUnsafe(10);

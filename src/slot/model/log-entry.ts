@@ -24,7 +24,10 @@ export const ENTRY_VERSION = 1;
 
 export interface CommandEntry {
   readonly featureLevel: number;
-  /** The entry's timestamp: slot time in whole milliseconds since the Unix epoch. */
+  /**
+   * The entry's timestamp in whole milliseconds since the Unix epoch. It comes from *slot time*, the leader's
+   * clock for this Raft group, which decides when keys expire.
+   */
   readonly timeMs: number;
   readonly seedHigh: number;
   readonly seedLow: number;

@@ -33,6 +33,7 @@ export interface LoopControl {
   announceStall(forMs: number): void;
 }
 
+/** Returns a command's *weight*: its estimated cost, measured in arguments. */
 export type CommandWeigher = (argv: Argv) => number;
 export const countArguments: CommandWeigher = (argv) => argv.length;
 
@@ -61,8 +62,9 @@ export class StallAnnouncer {
   ) {}
 
   /**
-   * Returns true if the body at this position must wait for another event loop iteration. Call it once per
-   * iteration until it returns false.
+   * Returns true if the body must wait for another event loop iteration. `position` is the body's index among
+   * those that the caller is processing; a new value starts a new check. Call it once per iteration until it
+   * returns false.
    */
   mustWait(position: number, body: RequestBody): boolean {
     if (this.bodyIndex !== position) {
@@ -77,7 +79,8 @@ export class StallAnnouncer {
 
   /**
    * Returns the weight that runs without interruption: the total for an atomic batch, otherwise that of the
-   * heaviest command. Also sets `weight`.
+   * heaviest command. Also sets `weight`. A body of kind `'step'` holds a single internal command, such as a
+   * transaction's commit.
    */
   private measureUninterruptedWeight(body: RequestBody): number {
     if (body.kind === 'step') {

@@ -18,6 +18,11 @@
  *
  * The *origin* is the position in the table of the key for which the generation was created. A renamed key
  * keeps its pages without moving them.
+ *
+ * `stateId` is the key prefix of one replica's current data (its *state*), and a *record* is the row that
+ * holds a Redis key itself. A key's *position* is its hash slot, or its name in a range-partitioned table,
+ * which is sharded by key order. Pages are sorted by origin so that a split can assign them to shards by key
+ * range, as it does with records.
  */
 
 import type { EngineRange } from '../../storage/engine/engine.js';

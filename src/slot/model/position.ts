@@ -1,10 +1,11 @@
 /**
- * Key positions and intervals. A *position* locates a key in its table, and each slot owns the keys in one
- * interval of positions.
+ * Key positions and intervals. A table is divided into slots (shards), either by hash or by key order. A
+ * *position* locates a key in its table under both schemes, so routing, splits and merges need only one
+ * implementation. Each slot owns the keys in one interval of positions.
  *
- * In a hash-partitioned table a key's position is its hash slot (a number). In a range-partitioned table it
- * is the key's name (a string, see `slot/model/key-encoding.ts`), so keys are in byte order. All positions of
- * a table have the same type, and the intervals of its slots are contiguous.
+ * In a hash-partitioned table a key's position is its Redis Cluster hash slot (a number). In a
+ * range-partitioned table it is the key's *name* (its bytes as a latin1 string), so keys are in byte order.
+ * All positions of a table have the same type, and the intervals of its slots are contiguous.
  */
 
 import type { Position } from '../../cluster/topology.js';
@@ -20,7 +21,10 @@ export interface Interval {
   readonly to: Position;
 }
 
-/** Maximum length of a split key. It is limited because PM sends every split key to every node. */
+/**
+ * Maximum length of a split key. It is limited because the placement manager (PM) sends every split key to
+ * every node.
+ */
 export const SPLIT_KEY_BYTES_MAX = 128;
 
 /** Sorts after every key name, because names contain only characters up to 0xff. */

@@ -1,10 +1,14 @@
 /**
- * The internal records that store which keys a slot owns, and the progress of a split or merge. A slot
- * without these records either is the only slot of its table, or takes its range from the topology
- * (`slot/model/table-layout.ts`) until its leader has logged the range.
+ * The names and encodings of the internal records that store which keys a slot (a shard) owns, and the
+ * progress of a split or merge. Internal records are replicated bookkeeping values that clients cannot see.
+ * They are included in checkpoints and snapshots, and survive FLUSHALL.
  *
- * Like all internal records, they are included in checkpoints and snapshots and survive FLUSHALL. The string
- * values of the constants are stored on disk and must not change.
+ * A slot owns an *interval*: a range of hash slots, or of keys in a table that is partitioned by key order. A
+ * slot without these records either is the only slot of its table, or takes its interval from the topology
+ * (`slot/model/table-layout.ts`) until its leader has logged it.
+ *
+ * The string values of the constants, such as `'sister'`, `'guest'` and `'lives'`, are stored on disk and
+ * must not change. The constants' names say what they mean.
  */
 
 import type { MemberId } from '../../raft/message.js';
@@ -21,8 +25,8 @@ export const INTERVAL = 'interval';
  */
 export const INITIAL_INTERVAL = 'initialInterval';
 /**
- * The new slot (the right-hand side) of a split. Present until its rows have been handed over
- * (`node/splits/reassign-rows.ts`).
+ * The new slot (the right-hand side) of a split. Present until the storage engine rows of its keys have been
+ * reassigned to it (`node/splits/reassign-rows.ts`).
  */
 export const NEW_SLOT = 'sister';
 /** The Raft group that has taken over all keys of this slot in a merge, or is about to. */
@@ -33,13 +37,15 @@ export const MERGE_TARGET = 'mergeTarget';
  */
 export const EXPECTED_SOURCE = 'expected';
 /**
- * The id (varint) of the group whose keys a logged merge adds to this state. Present until its rows have been
- * taken over.
+ * The id (varint) of the source group of a logged merge. Present until the storage engine rows of that group
+ * have been reassigned to this slot.
  */
 export const MERGE_SOURCE = 'guest';
 /**
- * An offset (varint) that is added to the log index to number generations, so that they cannot collide with
- * those of a merged slot.
+ * An offset (varint) for numbering generations. A *generation* is the id under which the pages of a large
+ * value are stored, and is derived from the index of the log entry that created the value. The offset is
+ * added to that index, so that new generations cannot collide with those of a merged slot, which had its own
+ * log.
  */
 export const GENERATION_OFFSET = 'lives';
 

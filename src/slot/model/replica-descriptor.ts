@@ -1,9 +1,10 @@
 /**
- * The replica descriptor: the identity of a replica. It is synced to the binlog before the replica sends its
- * first message.
+ * The replica descriptor: the identity of a replica of a slot (a shard). It is synced to the binlog, the
+ * node's write-ahead log, before the replica sends its first message.
  *
- * A `MemberId` is `incarnation * 2^32 + nodeId`. The node id can therefore be derived from it, and a replica
- * that is re-added to a node that it left earlier is a different Raft member.
+ * A `MemberId` is `incarnation * 2^32 + nodeId`, where the *incarnation* is a number that the group assigns
+ * when it adds a member. The node id can therefore be derived from it, and a replica that is re-added to a
+ * node that it left earlier is a different Raft member.
  */
 
 import { lostCommitsReason } from '../../cluster/lost-commits.js';

@@ -21,6 +21,10 @@ import type { ScriptUser } from './txn.js';
 const USER_MARKER = Buffer.from([1]);
 const USER_PREFIX_ARGS = 3;
 
+/**
+ * Encodes a request body. A body of kind `'step'` holds one internal command, which the cluster itself sends
+ * for a cross-slot transaction, a split or a merge. Any other body holds client commands.
+ */
 export function bodyToCommands(body: RequestBody): readonly Argv[] {
   if (body.kind === 'step') return [encodeInternalCommand(body.command)];
   const { commands, users } = body;

@@ -23,6 +23,7 @@ export interface CommandBatch {
   readonly watched?: readonly WatchedKeys[];
 }
 
+/** A request that holds one internal command. Its kind, `'step'`, means "internal command". */
 export interface InternalBatch {
   readonly kind: 'step';
   readonly command: InternalCommand;

@@ -1,6 +1,7 @@
 /**
- * The slot clock, which maintains *slot time*: the time that a leader stamps on log entries and that reads
- * observe.
+ * The slot clock, which maintains *slot time*: the time that the leader of a slot (a shard) stamps on log
+ * entries and that reads observe. As in NTP, to *slew* the clock is to correct it gradually, and to *step* it
+ * is to set it at once.
  *
  * Key expiry is computed from the timestamps ("stamps") in the log. For keys to expire neither early nor
  * late, the difference between two stamps must match the real time that passed between them, even if
@@ -37,10 +38,11 @@ const SLEW_RATE = 0.1;
 const SLEW_INTERVAL_MS = 1;
 
 /**
- * The result of comparing slot time with cluster time.
+ * The result of comparing slot time with cluster time, which is the time according to a majority of the
+ * hosts' wall clocks.
  *
  * - `aligned`: no further action is needed.
- * - `onRollback`: the running clock was set back, but not to before any stamp.
+ * - `steppedBack`: the running clock may have been set back, but not to before any stamp.
  * - `ahead`: slot time is ahead, and only a log entry can set it back.
  * - `pending`: slot time is only an estimate from this node's own clock, and must not be used for stamps yet.
  */
@@ -129,6 +131,10 @@ export class SlotClock {
   /**
    * Steps the running clock to cluster time if the two are far apart, to the extent that this is possible
    * without a log entry.
+   *
+   * A provisional time is first replaced with cluster time. A clock that is too far behind is then stepped
+   * forward. A clock that is too far ahead is stepped back, unless `mayStepBack` is false or a stamp is
+   * already later than cluster time; in those cases the result is `ahead`.
    */
   align(mayStepBack: boolean): Alignment {
     const atMs = this.env.monotonicMs();
@@ -165,7 +171,13 @@ export class SlotClock {
     this.isFromFollower = false;
   }
 
-  /** Processes another member's `sharedMs`, as of the time when its message was sent. */
+  /**
+   * Processes another member's `sharedMs`, as of the time when its message was sent.
+   *
+   * A replica that has never synced accepts any report, and so does one whose last sync came from a follower.
+   * Otherwise only a follower accepts reports, and only from the leader. After the first sync, only the
+   * leader's report can set the clock back, by at most what slewing could explain.
+   */
   onPeerReport(timeMs: number, isFromLeader: boolean): void {
     const { sharedAtMs } = this;
     if (sharedAtMs !== undefined && !this.isFromFollower && (this.isLeading || !isFromLeader)) return;
@@ -229,8 +241,8 @@ export class SlotClock {
   }
 
   /**
-   * A cheaper `nowMs` that may be slightly stale (see `Env.coarseNowMs`). A result based on it is valid only
-   * if the lease still holds afterward.
+   * A cheaper `nowMs` that may be slightly stale (see `Env.cachedMonotonicMs`). A result based on it is valid
+   * only if the leader's lease still holds afterward.
    */
   coarseNowMs(): number {
     return this.timeAt(Math.max(this.atMs, this.env.cachedMonotonicMs()));

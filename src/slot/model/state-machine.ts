@@ -1,6 +1,8 @@
 /**
- * The interface of the replicated state machine that a slot runs. The slot layer does not interpret commands;
- * `commands/core/state-machine.ts` implements this interface.
+ * The interface of the replicated state machine that a slot (a shard with its own Raft group) runs. The slot
+ * layer does not interpret commands; `commands/core/state-machine.ts` implements this interface.
+ *
+ * `R` is the type of a reply. A `View` gives read access to the slot's keys, and a `Txn` also buffers writes.
  */
 import type { InternalCommand } from './internal-commands.js';
 import type { ReadContext, Txn, View, WriteContext } from './txn.js';
@@ -29,8 +31,9 @@ export interface StateMachine<R> {
   /** Returns the keys that the command reads but does not write. */
   keysRead?(argv: Argv): readonly Buffer[];
   /**
-   * For a write that may turn out to change nothing, returns the name under which the read-only fast path
-   * tracks its history (`slot/read-only-fast-path.ts`).
+   * For a write that may turn out to change nothing, such as a script, returns a name that identifies it. The
+   * leader first tries such a command as a read, and logs it only if it tries to write. It backs off per name
+   * when these attempts fail (`slot/read-only-fast-path.ts`).
    */
   fastPathKey?(argv: Argv): string | undefined;
   /** Returns true if a write command also returns data that it has read. */
@@ -41,8 +44,8 @@ export interface StateMachine<R> {
    */
   weight?(argv: Argv): number;
   /**
-   * Support for blocking commands (`slot/blocked/blocked-clients.ts`). Running such a command as a read shows
-   * whether an element is available for it.
+   * Support for blocking commands such as BLPOP (`slot/blocked/blocked-clients.ts`). The leader first runs
+   * such a command as a read, and logs it only if an element is available.
    */
   readonly blocking?: BlockingRules<R>;
 }
@@ -50,10 +53,14 @@ export interface StateMachine<R> {
 /** Describes what a blocking command waits for. */
 export interface BlockingTarget {
   readonly keys: readonly Buffer[];
-  /** Clients compete for the same elements only if they have the same `queue`. */
+  /**
+   * The name of the wait queue within each key, such as `list`, `zset`, or one name per stream consumer
+   * group. Clients compete for the same elements only if they are in the same queue.
+   */
   readonly queue: string;
   /**
-   * Maximum number of elements that the command removes. 0 means that it takes none away from other clients.
+   * Maximum number of elements that the command consumes, for example 1 for BLPOP. It is 0 for XREAD, which
+   * leaves the elements available to other clients.
    */
   readonly popCount: number;
   /** True if the command changes nothing, so that its reply as a read is final. */

@@ -1,6 +1,7 @@
 /**
- * Table layout: maps keys to the slots (shards) of a table. Each slot owns an interval of positions
- * (`slot/model/position.ts`).
+ * Table layout: maps keys to the slots (shards) of a table, for routing. A key's *position* is its Redis
+ * Cluster hash slot in a hash-partitioned table, and the key itself in a range-partitioned table. Each slot
+ * owns one interval of positions and is replicated by one Raft group.
  *
  * In a hash-partitioned table the intervals are equally sized and derived from the slot number, until the
  * first split. After a split, and always in a range-partitioned table, the table lists the start of each
@@ -124,8 +125,8 @@ export function intervalOf(table: TableSlots, slot: number): Interval {
 }
 
 /**
- * Returns the value for `SlotRequest.expectedRange`: the slot's interval in this topology, or undefined if
- * the table was never split or merged.
+ * Returns the value for `SlotRequest.expectedRange`, which tells a slot which keys the sender believes it
+ * owns: the slot's interval in this topology, or undefined if the table was never split or merged.
  */
 export function expectedRangeOfSlot(table: TableSlots, slot: number): Interval | undefined {
   return table.starts && intervalOf(table, slot);
@@ -174,7 +175,12 @@ export function slotAfter(table: TableSlots, slot: number): number | undefined {
   return next === endPositionOf(table) ? undefined : slotOf(table, next);
 }
 
-/** Returns the table as it is after a split. `members` are the members of the new Raft group. */
+/**
+ * Returns the table as it is after a split. A `Cut` describes a pending split, and the table lists these in
+ * `cuts`. The positions from `at` onward move to a new Raft group with the id `sisterId` and the given
+ * `members`. That group's `birthNodeIds` (the nodes on which a group is bootstrapped) is empty, because its
+ * members take their data from the original group.
+ */
 export function tableAfterSplit(table: TableInfo, split: Cut, members: readonly GroupMember[]): TableInfo {
   const starts = startsOf(table);
   const newGroup: GroupInfo = { groupId: split.sisterId, birthNodeIds: [], members, nextIncarnation: 1 };
@@ -189,7 +195,10 @@ export function tableAfterSplit(table: TableInfo, split: Cut, members: readonly 
   };
 }
 
-/** Returns the table as it is after a merge. */
+/**
+ * Returns the table as it is after a merge. The target group `merge.groupId` takes over the interval of the
+ * source group `merge.guestId`, whose slot is removed.
+ */
 export function tableAfterMerge(table: TableInfo, merge: Merge): TableInfo {
   const [target, source] = [slotOfGroup(table, merge.groupId)!, slotOfGroup(table, merge.guestId)!];
   const starts = [...startsOf(table)];

@@ -1,13 +1,21 @@
 /**
- * The storage API for command handlers. A `View` gives read access to one slot, and a `Txn` adds writes.
- * (`Txn` is a local storage transaction, not a cross-slot transaction.)
+ * The storage API for command handlers, the functions that implement Redis commands. A `View` gives read
+ * access to one slot (a shard with its own Raft group), and a `Txn` adds writes. `Txn` is a local storage
+ * transaction. A *cross-slot transaction* is a different thing: a two-phase commit for a command whose keys
+ * span several slots.
  *
- * Both are synchronous. Accessing data that is not in memory throws `PageFault`. The slot then discards the
- * changes of that attempt, loads the missing data, and runs the handler again from the start. A handler must
- * therefore depend only on its arguments, its `View` and its context, and must not catch `PageFault`.
+ * Both interfaces are synchronous, although the data may be on disk. Accessing data that is not in memory
+ * throws `PageFault`. The slot then discards the changes of that attempt, loads the missing data, and runs
+ * the handler again from the start. A handler must therefore depend only on its arguments, its `View` and its
+ * context, and must not catch `PageFault`.
  *
- * Records are immutable. To replace a string, put a new record. To modify a string or a collection, use its
- * handle (`slot/model/value-handles.ts`). Handlers must not depend on the internal representation of a value.
+ * Each key has one *record*, which holds its type, its expiry and its value. A large value is stored in
+ * separately loaded *pages*, to which the record refers. Records are immutable. To replace a string, put a
+ * new record. To modify a string or a collection, use its *handle*, an accessor that hides how the value is
+ * stored (`slot/model/value-handles.ts`). Handlers must not depend on the internal representation of a value.
+ *
+ * Times are in *slot time*: the clock that the slot's leader stamps on log entries, so that keys expire
+ * identically on every replica.
  */
 
 import type { Random } from '../../runtime/random.js';
@@ -47,12 +55,19 @@ export interface StringRecord {
   readonly expireAtMs: number | undefined;
 }
 
+/**
+ * A hash, set, sorted set or list. `body` holds the elements, or the roots of their B+trees if it is large.
+ */
 export interface CollectionRecord {
   readonly kind: CollectionKind;
   readonly body: Body;
   readonly expireAtMs: number | undefined;
 }
 
+/**
+ * A stream, or a module type that is stored like one: a header and *rows*, which are sorted key-value pairs
+ * within the value. The type's commands define the meaning of both.
+ */
 export interface RowsRecord {
   readonly kind: RowsKind;
   /** Header: metadata that the type's commands store next to the rows, as a latin1 string. */
@@ -62,8 +77,8 @@ export interface RowsRecord {
 }
 
 /**
- * A module value that consists of a header and a long byte array, most of which may be zero
- * (`slot/state/values/sparse-bytes.ts`).
+ * A value of a Redis module type, such as a Bloom filter. It consists of a header and a long byte array, most
+ * of which may be zero (`slot/state/values/sparse-bytes.ts`).
  */
 export interface BytesRecord {
   readonly kind: ModuleKind;
@@ -74,8 +89,9 @@ export interface BytesRecord {
 }
 
 /**
- * A key's position in scan order: `hash14 * 2^32 + hash32` (below 2^46), or the key's name in a
- * range-partitioned table.
+ * A key's position in SCAN order. It is normally `hash14 * 2^32 + hash32` (below 2^46), where `hash14` is the
+ * Redis Cluster hash slot and `hash32` is a second hash of the key. In a *range-partitioned* table, which is
+ * sharded by key order instead of by hash, it is the key's *name*: its bytes as a latin1 string.
  */
 export type ScanPosition = number | string;
 
@@ -95,6 +111,7 @@ export interface ScanRange {
 /** Returns true if the key stored in `bytes` between offsets `from` and `to` should be included. */
 export type KeyFilter = (bytes: Buffer, from: number, to: number) => boolean;
 
+/** One batch of scan results. It is unrelated to the pages of large values. */
 export interface ScanPage {
   readonly keys: readonly { readonly key: Buffer; readonly kind: KeyRecord['kind'] }[];
   /**
@@ -125,8 +142,8 @@ export interface View {
    */
   watch(keys: readonly Buffer[]): string;
   /**
-   * Returns a read version of the keys for `isUnchanged`. Used by cross-slot transactions that read without
-   * locks.
+   * Returns a *read version*: a token with which `isUnchanged` can later tell whether these keys have changed
+   * since now. Cross-slot transactions that read without locks use it to validate their reads.
    */
   takeReadVersion(keys: readonly Buffer[]): string;
   /**
@@ -150,7 +167,10 @@ export interface View {
    * between replicas, so logged commands must not use it.
    */
   longLivedKey?(): Buffer | undefined;
-  /** Returns the numeric SCAN cursor that represents a key name (`slot/state/scan/cursors.ts`). */
+  /**
+   * Returns a numeric SCAN cursor that stands for a key name. A range-partitioned table resumes a scan at a
+   * name, but clients expect a number (`slot/state/scan/cursors.ts`).
+   */
   cursorForName(name: string): number;
   /**
    * Returns the key name that a cursor represents, or undefined if this replica never issued the cursor or
@@ -168,10 +188,13 @@ export interface View {
   prefetchMembers(keys: readonly Buffer[]): void;
   /** Returns a handle to the hash or set at the key. A missing key reads as an empty collection. */
   fields(key: Buffer): Fields;
+  /** Returns a handle to the sorted set at the key. */
   sorted(key: Buffer): Sorted;
+  /** Returns a handle to the list at the key. */
   items(key: Buffer): Items;
   /** Returns a handle to a stream, or to another value type that consists of rows. */
   stream(key: Buffer, kind?: RowsKind): Stream;
+  /** Returns a handle to the byte array of a module value (see `BytesRecord`). */
   sparseBytes(key: Buffer, kind: ModuleKind): SparseBytes;
   /**
    * Declares keys that a script accesses at run time. Throws `CrossSlotAccess` if one of them may belong to
@@ -184,13 +207,14 @@ export interface View {
    */
   dryRun<Result>(run: () => Result): Result;
   /**
-   * Returns the rows with these names in their storage engine encoding. Used by cross-slot transactions
-   * (`slot/state/write-set.ts`).
+   * Returns records and pages as the storage engine encodes them, so that a cross-slot transaction can run on
+   * them at its coordinator (`slot/state/write-set.ts`). Here a row is a key-value pair of the engine, not a
+   * row of a stream, and `names` are engine keys without the replica's prefix.
    */
   rows(names: readonly Buffer[]): readonly (Buffer | undefined)[];
   /**
-   * Reads an internal record, which clients cannot see (`slot/model/internal-records.ts`). Never throws
-   * `PageFault`.
+   * Reads an *internal record*: a replicated bookkeeping value, such as a lock, that clients cannot see
+   * (`slot/model/internal-records.ts`). Never throws `PageFault`.
    */
   internal(name: string): Buffer | undefined;
   /** Returns the names of the internal records that start with the prefix, in byte order. */
@@ -200,8 +224,9 @@ export interface View {
 }
 
 /**
- * The interface that write handlers use. `WriteTxn` (`slot/state/write-txn.ts`) implements it, and
- * `ReadOnlyTxn` implements it for the read-only fast path.
+ * The interface that write handlers use. `WriteTxn` (`slot/state/write-txn.ts`) implements it. So does
+ * `ReadOnlyTxn`, for the *read-only fast path*, on which the leader tries a command such as a script as a
+ * read, and logs it only if it tries to write.
  */
 export interface Txn extends View {
   /** Creates or replaces the key, including its expiry. */
@@ -235,7 +260,10 @@ export interface Txn extends View {
    * access to other tables (`node/txn/table-txn.ts`).
    */
   copyInto?(tableId: number, from: Buffer, to: Buffer, options: CopyIntoOptions): boolean;
-  /** Applies a cross-slot transaction's write set to this slot (`slot/state/write-set.ts`). */
+  /**
+   * Applies a *write set*: a cross-slot transaction's encoded changes to this slot
+   * (`slot/state/write-set.ts`).
+   */
   applyWriteSet(writeSet: Buffer): void;
   /** Sets an internal record, or deletes it if `value` is undefined. */
   putInternal(name: string, value: Buffer | undefined): void;
@@ -320,8 +348,8 @@ export interface WriteContext extends ReadContext {
   /** The Raft index of the entry. */
   readonly index: number;
   /**
-   * The cluster's feature level when the entry was proposed. A handler whose behavior changed between levels
-   * must branch on this.
+   * The cluster's feature level (the version of behavior that all nodes support) when the entry was proposed.
+   * A handler whose behavior changed between levels must branch on this.
    */
   readonly featureLevel: number;
 }
@@ -351,21 +379,29 @@ export class WriteAttempted extends PageFault {
   }
 }
 
-/** Something that must be loaded, or must happen, before a command that threw `PageFault` can be retried. */
+/**
+ * Something that must be loaded, or must happen, before a command that threw `PageFault` can be retried.
+ *
+ * - `record`: the record of a key.
+ * - `page`: one page of a large value. `generation` identifies that value, and is never reused after the key
+ *   is deleted or overwritten.
+ * - `range`: the key names in a scan range.
+ */
 export type PageNeed =
   | { readonly kind: 'record'; readonly key: Buffer }
   | { readonly kind: 'page'; readonly generation: Generation; readonly page: number }
   | { readonly kind: 'range'; readonly scanRange: ScanRange }
-  /** The next part of the expiry index. */
+  /** The next part of the expiry index, which lists keys by expiry time and is loaded in batches. */
   | { readonly kind: 'expiries' }
   /**
-   * A read found an expired key, but no applied entry has a timestamp that late. The read must wait for a
-   * clock entry.
+   * A read found an expired key, but no applied entry has a timestamp that late, so another replica could
+   * still consider the key live. The read must wait for a *clock entry*: a log entry without commands that
+   * only advances slot time.
    */
   | { readonly kind: 'clock'; readonly untilMs: number }
   /**
-   * The command reads so many collection entries without yielding that the node must first announce the stall
-   * to its peers.
+   * The command reads so many collection entries that it will block the event loop. The node must first
+   * announce this to its peers, so that they do not consider it down.
    */
   | { readonly kind: 'announceStall'; readonly entries: number }
   /** The command would write, so it must go through the log. */

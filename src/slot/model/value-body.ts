@@ -2,6 +2,8 @@
  * In-memory representation of collections and long strings. The *body* of a value is plain immutable data
  * stored in its key's record; a change creates a new body.
  *
+ * A *record* is the stored form of one Redis key: its type, its expiry and its value.
+ *
  * A body consists of one or more *trees*. Most types have one. A sorted set has two: members in hash order
  * (with their scores), and members in score order. A hash that has had field expiries has three
  * (`slot/state/expiry/field-expiry.ts`).
@@ -22,8 +24,8 @@ import type { Position } from './position.js';
 
 export type CollectionKind = 'hash' | 'set' | 'zset' | 'list';
 /**
- * Value types that consist of a header (`head`) and one tree of rows. The commands of each type define the
- * meaning of both.
+ * Value types that consist of a header (`head`) and one tree of *rows* (sorted key-value pairs): streams and
+ * Redis module types. The commands of each type define the meaning of both.
  */
 export type RowsKind = 'stream' | ModuleKind;
 export type BodyKind = CollectionKind | RowsKind;
@@ -37,6 +39,7 @@ export interface InlinePairs {
   readonly bytes: number;
 }
 
+/** The elements of a small list, and their total size. */
 export interface InlineItems {
   readonly items: readonly string[];
   readonly bytes: number;
@@ -106,17 +109,21 @@ export interface LongString {
 }
 
 /**
- * Identifies one incarnation of a paged key, like a key's "version" in Kvrocks. See
- * `slot/model/page-keys.ts`.
+ * The id under which the pages of one large value are stored, like a key's "version" in Kvrocks. A key that
+ * is deleted and created again gets a new generation, so the old pages can be garbage collected in the
+ * background. See `slot/model/page-keys.ts`.
  */
 export interface Generation {
-  /** Index of the log entry that created the generation, plus the slot's `generationOffset`. */
+  /**
+   * Index of the log entry that created the generation, plus the slot's `generationOffset`, which keeps
+   * generations distinct after two shards have merged.
+   */
   readonly index: number;
   /** Number of generations that the same log entry created before this one. */
   readonly ordinal: number;
   /**
-   * Position of the key for which the generation was created. The pages stay at this position if the key is
-   * renamed.
+   * Position of the key for which the generation was created: its hash slot, or the key itself in a table
+   * that is partitioned by key order. The pages stay at this position if the key is renamed.
    */
   readonly originPosition: Position;
   /** Map key of this generation. Precomputed, because every page access needs it. */

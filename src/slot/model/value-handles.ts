@@ -2,6 +2,10 @@
  * Value handles: the interfaces through which command handlers access a string, hash, set, sorted set, list
  * or stream, regardless of how it is stored.
  *
+ * A large value is stored in pages that are loaded on demand. Accessing a page that is not in memory throws
+ * `PageFault`, after which the page is loaded and the command restarts. The batch and prefetch methods exist
+ * to keep the number of restarts low.
+ *
  * Any call, and any step of an iteration, may throw `PageFault` (see `slot/model/txn.ts`). Iteration is lazy,
  * so elements that are not consumed are not read. A value must not be modified while it is being iterated. An
  * editing handle creates the key when the first element is added and deletes it when the last element is
@@ -73,7 +77,7 @@ export interface EditableOrdered extends Ordered {
 
 /**
  * The fields of a hash, the members of a set, or the members of a sorted set with their scores. They are
- * looked up by name and stored in hash order.
+ * looked up by name and stored in *hash order*: sorted by a 32-bit hash of the name.
  */
 export interface Fields {
   readonly count: number;
@@ -91,8 +95,8 @@ export interface Fields {
    */
   storedPairs(): Iterable<Pair>;
   /**
-   * Returns about `count` pairs starting at a position in hash order (0 <= position < 2^32). Names that share
-   * a position are always in the same page.
+   * Returns about `count` pairs, starting at the name hash `position` (0 <= position < 2^32), which serves as
+   * the cursor of HSCAN and related commands. Names with the same hash are always returned together.
    */
   scan(position: number, count: number): FieldPage;
   /**
@@ -163,7 +167,7 @@ export interface EditableSorted extends Sorted {
   deleteRange(from: number, to: number): void;
 }
 
-/** A list. */
+/** A list. An *item* is one of its elements, and a rank is an index from the head. */
 export interface Items {
   readonly count: number;
   at(rank: number): Buffer | undefined;
@@ -181,8 +185,9 @@ export interface EditableItems extends Items {
 }
 
 /**
- * A stream: a header (`head`) and rows sorted by key. It exists as long as it has a header, even without
- * rows. The stream commands define the meaning of both (`commands/streams/storage-format.ts`).
+ * A stream: a header (`head`) and *rows*, which are key-value pairs sorted by key. It exists as long as it
+ * has a header, even without rows. The stream commands define the meaning of both
+ * (`commands/streams/storage-format.ts`).
  */
 export interface Stream {
   /** Undefined if the stream does not exist. */

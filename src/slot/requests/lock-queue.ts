@@ -9,6 +9,10 @@
  * - A read of the whole slot (KEYS, DBSIZE) waits for the locks that existed when it arrived. A write to the
  *   whole slot (FLUSHDB) waits for all locks, and no new lock is granted in the meantime.
  *
+ * A cross-slot transaction has keys in several slots (shards), and locks and releases them through each
+ * slot's Raft log. It sends *internal commands* for that, in request bodies of kind `'step'`. A session is
+ * one client connection.
+ *
  * A session's requests stay in order, and a lock request does not overtake an earlier request that waits for
  * the same keys. A request is rejected at its deadline, because the transaction that holds its keys may be
  * waiting for a slot that has no quorum.
@@ -42,9 +46,9 @@ interface QueueEntry<R> {
   readonly pending: PendingRequest<R>;
   readonly lockRequest: LockRequest | undefined;
   /**
-   * Ordinal of the newest lock when the request arrived. Undefined until a new leader has applied the entries
-   * of earlier terms, because any lock in those entries may belong to a transaction that committed before the
-   * request arrived.
+   * Ordinal (sequence number, in order of acquisition) of the newest lock when the request arrived. Undefined
+   * until a new leader has applied the entries of earlier terms, because any lock in those entries may belong
+   * to a transaction that committed before the request arrived.
    */
   newestLock: number | undefined;
 }
@@ -132,6 +136,16 @@ export class LockQueue<R> {
   /**
    * Returns true if the request may proceed now, given that those in `waiting` arrived before it. If
    * `ignoreReleasing` is set, locks that are being released are ignored.
+   *
+   * The checks run in this order:
+   *
+   * 1. Only follower reads pass until a new leader has applied the entries of earlier terms.
+   * 2. Internal commands other than `lock` and `readKeys` always pass.
+   * 3. A request waits behind any waiting request of its session.
+   * 4. A transaction gets no first lock here while a split, a merge or a backward step of the slot's clock is
+   *    pending.
+   * 5. A read waits only for locks. A write also waits during another transaction's `pause`, and a lock
+   *    request also waits for keys that earlier requests have reserved.
    */
   private mayPass(entry: QueueEntry<R>, ignoreReleasing = false): boolean {
     const { lockRequest } = entry;
@@ -193,8 +207,8 @@ export class LockQueue<R> {
   }
 
   /**
-   * Returns true if a request that was held behind a barrier (`slot/requests/pending-request.ts`) is blocked
-   * by a lock that was granted in the meantime.
+   * Returns true if a request that was held behind a barrier (an earlier read of its session that later
+   * writes must wait for) is blocked by a lock that was granted in the meantime.
    */
   blocksHeldRequest({ body, kind }: SlotRequest<R>): boolean {
     if (kind === 'read') return this.isReadBlocked(body, this.locks.newestOrdinal);

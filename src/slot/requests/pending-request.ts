@@ -1,10 +1,14 @@
 /**
- * Pending requests: the state of a request from the time a slot accepts it until it completes, and the
- * ordering of requests within a session. The state shows what the request is waiting for:
+ * Pending requests: the state of a request from the time a slot (a shard) accepts it until it completes, and
+ * the ordering of requests within a session (a client connection). The state shows what the request is
+ * waiting for:
  *
- *   arrived ─┬─▶ locked or held ─▶ arrived (again)
- *            ├─▶ write: queued ─▶ logged
- *            └─▶ read: asking ─▶ asked ─▶ (parked) ─▶ ready ◀─▶ loading
+ * - Any request starts as `arrived`. It may become `locked` or `held`, and then returns to `arrived`.
+ * - A write continues to `queued` and then to `logged`.
+ * - A read continues to `readIndexQueued`, `readIndexPending`, possibly `parked`, and `ready`. It alternates
+ *   between `ready` and `loading` until its data is in memory.
+ *
+ * *Slot time* is the clock that the slot's leader stamps on log entries, and by which keys expire.
  *
  * Invariants:
  * - A request completes exactly once, from any of these states.
@@ -22,7 +26,7 @@ export type RequestState =
    * (`slot/requests/lock-queue.ts`).
    */
   | 'locked'
-  /** Waiting for a barrier read of the same session. */
+  /** Waiting for a *barrier*, an earlier read of the same session that later writes must not overtake. */
   | 'held'
   /** A write that is waiting to be proposed in the next entry. */
   | 'queued'
@@ -144,6 +148,9 @@ export class SessionOrder<R> {
   /** Number of pending reads. `barriers` counts the barriers among them. */
   pendingReadCount = 0;
   barriers = 0;
+  /**
+   * Number of the session's writes that have been queued so far. `writesSettled` counts the finished ones.
+   */
   writesQueued = 0;
   writesSettled = 0;
   /** A write that is waiting behind a barrier, and all requests that arrived after it. */

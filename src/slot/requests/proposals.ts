@@ -3,6 +3,10 @@
  * timestamp, or is an empty *clock entry* that only advances slot time. A clock entry is needed when keys
  * have expired and no write arrives, or when more keys have expired than an entry with writes may remove.
  *
+ * A slot is a shard with its own Raft group, and *slot time* is the clock that its leader stamps on entries.
+ * Replicas remove expired keys when they apply an entry, according to its timestamp. A *sweep* is a clock
+ * entry that is requested in order to remove a backlog of expired keys.
+ *
  * Invariants:
  * - Each write is rejected, returned to the queue, or included in exactly one entry.
  * - The timestamp is taken when the entry is built.

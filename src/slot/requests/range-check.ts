@@ -20,6 +20,12 @@ import type { SlotRequest } from './request.js';
 type RoutedRequest = Pick<SlotRequest<unknown>, 'body' | 'expectedRange'> &
   Partial<Pick<SlotRequest<unknown>, 'kind' | 'blockingPart'>>;
 
+/**
+ * Returns true if the slot (a shard) may execute the request. The slot's key range is its *interval*. A
+ * command with keys needs all of them to be in that interval, and a command without keys needs the interval
+ * to equal the sender's `expectedRange`. A slot that has been merged into another owns no keys. A body of
+ * kind `'step'` holds an internal command instead of client commands.
+ */
 export function ownsRequest(
   ownership: KeyOwnership,
   stateMachine: Pick<StateMachine<unknown>, 'keys' | 'blocking'>,

@@ -2,6 +2,12 @@
  * Executes linearizable reads. A read runs immediately under the leader lease if nothing blocks it, and
  * otherwise once its read index is known and applied.
  *
+ * Two things can interrupt a read, and both throw a `PageFault`. The read may need data that is not in
+ * memory. It may also depend on a key that has expired by *slot time* (the clock that the shard's leader
+ * stamps on log entries), while no applied entry has such a late timestamp yet. The read then waits for a
+ * *clock entry*, a log entry with a timestamp but no commands, so that the expiry is in the log before a
+ * client sees it.
+ *
  * A read sees a single time and a single state. Its time is fixed at the first attempt, unless slot time is
  * stepped back, and after a page fault it restarts from the beginning.
  *
@@ -227,8 +233,8 @@ export class Reads<R> {
       if (!this.slot.serving.activeExpiry.requestClockEntry())
         return this.requests.settleRead(read, { kind: 'rejected', reason: 'notLeader' });
       read.untilStampMs = need.untilMs;
-      // A key count may already have the timestamp that it needs, but must not run again until another entry
-      // has removed more expired keys.
+      // The timestamp alone may not be enough: a read that counts keys can fault because expired keys are
+      // still waiting to be removed. The read therefore always waits for at least one more entry.
       read.index = this.slot.applier.index + 1;
       this.requests.retryRead(read);
       return;

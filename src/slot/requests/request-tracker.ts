@@ -3,6 +3,11 @@
  * each request state (`slot/requests/pending-request.ts`) and handles the events that move a request between
  * states. Sessions do not wait for each other.
  *
+ * A slot is a shard, and a session is one client connection, whose requests must take effect in order. A
+ * write is *queued* and then *logged*. A read obtains a Raft read index, is *parked* while earlier writes of
+ * its session are unfinished, and is then *ready* to run. A *barrier* is a read that the session's later
+ * writes must wait for. Those writes, and the requests behind them, are *held*.
+ *
  * Once a write is logged, its outcome is either determined by the log entry at its index or unknown. Timeouts
  * run only while the slot makes no progress (`slot/requests/stall-timeout.ts`).
  *

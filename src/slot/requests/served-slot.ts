@@ -1,6 +1,6 @@
 /**
- * The members and settings of `Slot` (`slot/slot.ts`) that the request-handling code uses. This interface
- * avoids an import cycle.
+ * The members and settings of `Slot` (`slot/slot.ts`), this node's replica of one shard, that the
+ * request-handling code uses. This interface avoids an import cycle.
  */
 
 import type { Raft } from '../../raft/raft.js';
@@ -53,6 +53,10 @@ export interface ServedSlot<R> {
   readonly loader: Loader;
   /** The position of the last applied entry. */
   readonly applier: LogPosition;
+  /**
+   * `holdOutOfRangeRequests` returns true if a request for keys outside the slot's range must wait instead of
+   * being rejected, because unapplied entries may still change the range.
+   */
   readonly splitMerge: { holdOutOfRangeRequests(): boolean };
   readonly serving: { readonly activeExpiry: ActiveExpiry };
   readonly isLeader: boolean;
@@ -67,9 +71,11 @@ export interface ServedSlot<R> {
   /** Returns true if the disks of the Raft group are too full for this write. */
   isDiskFullFor(body: RequestBody): boolean;
   shouldYield(): boolean;
+  /** Schedules the slot for the Raft scheduler's next pass. */
   wake(): void;
   /** Resumes in the next event loop iteration, after the other slots. */
   wakeLast(): void;
+  /** Schedules the slot for the next pass in which waiting writes are proposed. */
   wakeToPropose(): void;
   /** Wakes the Raft group, or keeps it from quiescing. */
   unquiesce(): void;

@@ -1,6 +1,9 @@
 /**
  * The WATCH check: decides whether a transaction whose client has watched keys may run.
  *
+ * WATCH gives the client's node a *token* for its keys, which comes back with the transaction. The token lets
+ * the leader tell whether the keys have changed since, and contains their earliest expiry time.
+ *
  * The leader runs the check when it admits the transaction. Earlier writes that are not applied yet count as
  * modifying the keys in their arguments, or all keys if they have none. The expiry of a watched key or field
  * is detected later, using the entry's timestamp (`slot/requests/proposals.ts`).
@@ -30,8 +33,9 @@ export function areWatchedKeysUnchanged(
   if (!watched.every(({ token }, at) => watches.isUntouched(names[at]!, token))) return false;
   const watchedNames = new Set(names.flat());
   for (const body of pending) {
-    // A cross-slot transaction locks the keys that it changes. If they included a watched key, this request
-    // would still be in the lock queue.
+    // A `'step'` body is an internal command, such as the commit of a cross-slot transaction. Such a
+    // transaction locks the keys that it changes. If they included a watched key, this request would still be
+    // waiting for the lock.
     if (body.kind === 'step') continue;
     if (
       hasKeylessCommand(body, stateMachine) ||

@@ -7,6 +7,11 @@
  * 2. One synced engine batch points the replica at the new state and marks the old state as garbage.
  * 3. The in-memory state is switched, and the Raft log restarts after the snapshot's index.
  *
+ * A *state* is one version of a replica's data, stored in the engine under a key prefix called the state id.
+ * The snapshot has already been written as a new state. Installing it must change two stores: the binlog (the
+ * node's Raft write-ahead log), and the replica's *state pointer* in the engine, which names its current
+ * state.
+ *
  * Between steps 1 and 3 the replica does not process messages, propose or apply, because its log must not
  * change during the installation. Messages dropped in the meantime are retransmitted. The caller ensures that
  * no checkpoint is in progress.

@@ -2,6 +2,10 @@
  * Receives one Raft snapshot. Its rows are written under a new state id, which is marked as garbage until the
  * snapshot is installed.
  *
+ * A row is a key-value pair in the storage engine, and a *state id* is the key prefix of one version of a
+ * replica's data. The new prefix leaves the replica's current data intact until the snapshot is complete. The
+ * *meta row* holds a state's applied index and Raft configuration.
+ *
  * The garbage marker is synced before the first row is written, so the rows are cleaned up however the
  * transfer ends, even after a crash. Each chunk is written as one synced batch (an unsynced batch could be
  * lost while a later one survives) and is acknowledged once it is on disk. After the last chunk, if the row

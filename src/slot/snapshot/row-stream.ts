@@ -4,6 +4,9 @@
  *
  *   row = u32 key length | u32 value length | key without its state id | value
  *
+ * A row is a key-value pair in the storage engine, and a state is one version of a replica's data. The state
+ * id, which prefixes every key, is local to a node, so the stream omits it.
+ *
  * A value can be 64 MiB while a chunk is at most 256 KiB, so a row may span many chunks. This keeps a large
  * value from delaying other traffic on the connection. The receiver buffers one incomplete row of at most
  * `ROW_BYTES_MAX`.

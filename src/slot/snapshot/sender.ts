@@ -2,6 +2,9 @@
  * Sends one Raft snapshot to one member. The snapshot is the last checkpoint, read through a point-in-time
  * view while the leader keeps serving.
  *
+ * A checkpoint stores the replica's data as rows (key-value pairs) in the storage engine, under a key prefix
+ * called the *state id*. One of them, the *meta row*, holds the applied index and the Raft configuration.
+ *
  * The engine holds exactly the state as of the applied index in the slot's meta row (see `Checkpointer`). The
  * view is opened between two checkpoint rounds, so the meta row and the data are consistent. Later
  * checkpoints preserve the old values of rows that the transfer has not reached yet

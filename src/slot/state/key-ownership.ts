@@ -1,6 +1,12 @@
 /**
- * Tracks which keys of its table a slot owns, and any split or merge in progress. The values are decoded from
- * the slot's internal records (`slot/model/range-records.ts`).
+ * Tracks which keys of its table a slot (a shard) owns, and any split or merge in progress. A slot owns an
+ * *interval*: a range of hash slots, or of keys in a table that is partitioned by key order.
+ *
+ * The values are stored in the slot's internal records, which are replicated bookkeeping that clients cannot
+ * see (`slot/model/range-records.ts`). This class caches them in decoded form.
+ *
+ * A split or merge has two stages. Applying its log entry changes the interval. The *handover* then reassigns
+ * the affected rows of the storage engine to their new slot.
  */
 
 import type { InternalChanges, InternalRecords } from '../model/internal-records.js';
@@ -52,7 +58,11 @@ export class KeyOwnership {
   mergeTarget: MergeTarget | undefined;
   /** Set on the leader while it counts the keys that a split would move. */
   splitKeyCounter: SplitKeyCounter | undefined;
-  /** Added to the log index to number the generations of large keys. */
+  /**
+   * The offset for numbering *generations*, the ids under which the pages of large values are stored. A
+   * generation is derived from the log index plus this offset, so that it cannot collide with those of a
+   * merged slot.
+   */
   generationOffset = 0;
 
   /** The interval that the slot currently owns. */

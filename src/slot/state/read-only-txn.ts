@@ -1,6 +1,9 @@
 /**
- * The `Txn` for the read-only fast path (`slot/read-only-fast-path.ts`). It reads like a `ReadView`, and
- * throws `WriteAttempted` as soon as the command would change anything.
+ * The `Txn` for the read-only fast path (`slot/read-only-fast-path.ts`). A write command such as a script
+ * often changes nothing, so the leader first tries it as a read, which needs no log entry.
+ *
+ * This class reads like a `ReadView`, and throws `WriteAttempted` as soon as the command would change
+ * anything. The command then goes through the Raft log.
  */
 import { type Txn, WriteAttempted } from '../model/txn.js';
 import { ReadView } from './view.js';

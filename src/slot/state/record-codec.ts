@@ -1,5 +1,6 @@
 /**
- * On-disk encoding of a key's record and of a state's meta row.
+ * On-disk encoding of the two main kinds of storage engine values. A *record* holds one Redis key's type,
+ * expiry and value. The *meta row* describes a *state* (one replica's data) as of its last checkpoint.
  *
  *   record  u8 version (1) | u8 type | u8 has expiry | [u64 expireAtMs] | value
  *   type    1 string, 2 hash, 3 set, 4 sorted set, 5 list, 6 long string, 7 stream, 8 and up: module types
@@ -46,7 +47,7 @@ const LONG_STRING = 6;
 export interface StateMeta {
   readonly appliedIndex: number;
   readonly appliedTerm: number;
-  /** Timestamp (slot time) of the last applied entry. */
+  /** Timestamp of the last applied entry, as assigned by the leader. */
   readonly timeMs: number;
   readonly keys: number;
   readonly configuration: Configuration;

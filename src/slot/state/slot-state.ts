@@ -1,6 +1,12 @@
 /**
- * The in-memory state of one slot: a write-back cache (buffer pool) of records and pages on top of the slot's
- * rows in the storage engine.
+ * The in-memory state of one slot (a shard): a write-back cache (buffer pool) on top of the slot's rows in
+ * the storage engine. The Raft log makes writes durable, so applying an entry changes only this cache, and
+ * *checkpoints* write the changes to the engine later. A checkpoint calls `freeze` to capture the dirty data,
+ * writes it while commands continue, and then calls `thaw`.
+ *
+ * Each key has a *record* with its type, expiry and value, cached by *name* (the key as a latin1 string). A
+ * large value is stored in separate *pages* under its *generation*, an id that is never reused. All engine
+ * keys of the slot start with `stateId`, and a *state pointer* in the engine says which id is current.
  *
  * Invariants:
  * - `cachedRecords` holds every key whose current version is not in the engine. Those records are either
@@ -54,7 +60,9 @@ export interface StateOptions {
   readonly limits: BodyLimits;
   /** Number of expiry index entries to keep in memory. It does not affect any result. */
   readonly expiryWindowSize: number;
-  /** Whether the table is range-partitioned. */
+  /**
+   * Whether the table is range-partitioned, which means that its keys are sorted by name instead of by hash.
+   */
   readonly isByRange: boolean;
   readonly groupId: number;
 }
@@ -88,12 +96,16 @@ export class SlotState {
   readonly cachedRecords = new Map<string, CachedRecord>();
   private dirty: DirtyRecords;
   private frozen: FrozenState | undefined;
+  /** The state ids that `clear` has replaced since the last freeze. */
   private abandoned: number[] = [];
+  /** The keys that expire next: the in-memory part of the expiry index. */
   expiry: ExpiryWindow;
   /** False until some key of this replica has had an expiry. `expiry` is empty until then. */
   usesExpiry = false;
+  /** The internal records: replicated bookkeeping, such as locks, that clients cannot see. */
   internal: InternalRecords;
   private complete: boolean;
+  /** Number of keys in the slot, whether or not they are cached. */
   keys: number;
   private recordsBytes = 0;
   /** Incremented whenever the engine's content may have changed, which invalidates loads in flight. */
@@ -172,7 +184,10 @@ export class SlotState {
     return this.newStateId();
   }
 
-  /** Switches to a different or older state in the engine, and discards everything in memory. */
+  /**
+   * Switches to a different or older state in the engine, and discards everything in memory. `resident` is
+   * the part of that state that is always in memory: its internal records and its earliest expiries.
+   */
   replace(stateId: number, keys: number, resident: ResidentState): void {
     invariant(this.frozen === undefined, 'state was replaced while frozen', { stateId });
     this.watches.clear();
@@ -195,9 +210,10 @@ export class SlotState {
   }
 
   /**
-   * Commits a change to a key. It must be known whether the key exists (see `find`). The key's previous
-   * generation is retired, unless it is in `liveGenerations` because a key written by the same transaction
-   * still refers to it.
+   * Commits a change to a key; an undefined `record` deletes it. It must be known whether the key exists (see
+   * `find`). The pages of the key's previous value are released for garbage collection, unless their
+   * generation is in `liveGenerations` because a key written by the same transaction still refers to it, as
+   * after RENAME.
    */
   publish(
     name: string,

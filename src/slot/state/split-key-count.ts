@@ -2,6 +2,9 @@
  * Counts the keys that a split would move to the new slot. It runs on the leader while the slot keeps
  * serving.
  *
+ * A split divides a slot (a shard) at a *position*: a hash slot, or a key name in a table that is partitioned
+ * by key order. Each key has one *record* in the storage engine, and a large value also has separate *pages*.
+ *
  * The counter scans the records of a checkpoint and also tracks every change after it. For the two to be
  * consistent, it must start right after the state was checkpointed, before anything changes (see
  * `Checkpointer.checkpointSlotNow`).
@@ -40,8 +43,9 @@ export class SplitKeyCounter {
   constructor(readonly splitKey: Position) {}
 
   /**
-   * Opens a point-in-time view of the records. `onKeyChanged` counts later changes, so the scan must not see
-   * them as well.
+   * Opens a point-in-time view of the records under the replica's key prefix `stateId`. `onKeyChanged` counts
+   * later changes, so the scan must not see them as well. `undo` is the key range in which the view saves the
+   * old values of rows that are overwritten.
    */
   open(engine: ViewableEngine, stateId: number, undo: UndoSpace): void {
     this.rows = engine.openView({ from: recordRangeStart(stateId, 0), to: recordRangeEnd(stateId) }, undo);

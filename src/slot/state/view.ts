@@ -1,10 +1,15 @@
 /**
- * Implements `View`, the read access that command handlers have to a slot's state. `BaseView` is shared with
- * write transactions (`slot/state/write-txn.ts`), and `ReadView` serves reads.
+ * Implements `View`, the read access that command handlers have to the keys of a slot (a shard). `BaseView`
+ * is shared with write transactions (`slot/state/write-txn.ts`), and `ReadView` serves reads.
  *
- * Expired keys are invisible to both. A write transaction deletes the expired keys that it finds. A read that
- * finds one first waits for a clock entry, unless an entry with a timestamp at or after the expiry is already
- * applied. This guarantees that a key that was once observed as expired stays expired on every replica.
+ * Access is synchronous. Each key has a *record*, and a large value also has *pages*, which are stored under
+ * an id called its *generation*. If either is not in memory, the view throws `PageFault`, and the command
+ * restarts after the load.
+ *
+ * Expired keys are invisible to both classes. A write transaction deletes the expired keys that it finds. A
+ * read that finds one first waits for a *clock entry* (a log entry that carries only a timestamp), unless an
+ * entry with a timestamp at or after the expiry is already applied. This guarantees that a key that was once
+ * observed as expired stays expired on every replica.
  */
 import { minOf } from '../../util/lists.js';
 import type { ModuleKind } from '../../util/module-kinds.js';
@@ -57,7 +62,10 @@ export abstract class BaseView implements View, PageReader {
   private lastKeyName = '';
   /** Number of collection entries that this attempt reads. */
   protected entriesRead = 0;
-  /** True inside `dryRun`, where stored keys are treated as absent. */
+  /**
+   * True inside `dryRun`, where stored keys are treated as absent. A script uses this after a page fault, to
+   * continue and discover which other keys it needs.
+   */
   private isDryRun = false;
 
   constructor(
@@ -68,7 +76,10 @@ export abstract class BaseView implements View, PageReader {
 
   abstract get(key: Buffer): KeyRecord | undefined;
   abstract size(): number;
-  /** Returns the uncommitted changes that a scan must merge in, or undefined if there are none. */
+  /**
+   * Returns the records that this transaction has written but not committed, which a scan must merge with the
+   * committed keys. Returns undefined if there are none.
+   */
   protected abstract overlay(): Iterable<CachedRecord> | undefined;
   /** True if the transaction has cleared the slot, after which it sees only its own changes. */
   protected abstract readonly isCleared: boolean;
@@ -233,7 +244,10 @@ export abstract class BaseView implements View, PageReader {
     return page;
   }
 
-  /** Returns a page of zeros for a sparse page that was never written, if its generation is fully cached. */
+  /**
+   * Returns a page of zeros for a page of a sparse byte array that was never written. This is known without a
+   * load only if all pages of the generation are cached.
+   */
   private zeroPageAt({ generation, page }: PageId): TreePage | undefined {
     return isSparse(page) && this.isFullyCached(generation) ? ZERO_PAGE : undefined;
   }
@@ -255,8 +269,8 @@ export abstract class BaseView implements View, PageReader {
   }
 
   /**
-   * Returns the key's name. The last result is cached, because handlers often access one key several times
-   * with the same Buffer.
+   * Returns the key's *name*: its bytes as a latin1 string, for use as a map key. The last result is cached,
+   * because handlers often access one key several times with the same Buffer.
    */
   protected keyName(key: Buffer): string {
     if (key !== this.lastKey) {

@@ -49,7 +49,10 @@ export class Watches {
     this.listener = listener;
   }
 
-  /** Returns the current read version, for `readVersions.isUnchanged`. */
+  /**
+   * Returns the current *read version*: a token with which `readVersions.isUnchanged` can later tell whether
+   * keys have changed since now.
+   */
   takeReadVersion(): string {
     this.isInUse = true;
     return this.readVersions.current();

@@ -1,6 +1,9 @@
 /**
  * Write buffers with savepoints. They hold the uncommitted changes of a local transaction
  * (`slot/state/write-txn.ts`) to records and to pages.
+ *
+ * A *record* holds a key's type, expiry and value, and is buffered by *name* (the key as a latin1 string). A
+ * large value is stored in separate *pages*, under an id called its *generation*.
  */
 import type { KeyRecord } from '../model/txn.js';
 import type { PageNumber, TreePage } from '../tree/tree.js';
@@ -104,6 +107,7 @@ export class WriteBuffer<Value = KeyRecord> {
   }
 }
 
+/** The buffered page writes of one large value. */
 interface GenerationWrites extends GenerationChanges {
   /** Pages with this number or higher did not exist before the transaction. */
   newFrom: PageNumber;

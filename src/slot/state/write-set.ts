@@ -3,6 +3,11 @@
  * executes at its coordinator. This slot sends it records and pages in their storage encoding, and receives
  * the changes back as a *write set*.
  *
+ * A *record* holds a key's type, expiry and value. A large value is stored in separate *pages* under its
+ * *generation*: an id that consists of the index of the log entry that created the value, an ordinal within
+ * that entry, and the key's hash slot or name (the origin position). A *row* is a record or a page as the
+ * storage engine stores it.
+ *
  *   write set  = varint keys | per key: bytes key | u8 exists | [record]
  *              | varint generations | per generation: generation
  *   generation = varint index (0 if new) | varint ordinal | origin position | varint first new page
@@ -36,14 +41,22 @@ export interface WriteSet {
   readonly generations: readonly GenerationChanges[];
 }
 
+/**
+ * The changed pages of one large value. Pages numbered `newFrom` or higher did not exist before the
+ * transaction, and an undefined page was freed.
+ */
 export interface GenerationChanges {
   readonly generation: Generation;
   readonly newFrom: PageNumber;
   readonly pages: ReadonlyMap<PageNumber, TreePage | undefined>;
 }
 
-/** Areas from this one on hold pages, and lower areas hold records. */
+/**
+ * An engine key starts with a u32 state id, which identifies the replica's data, and a u16 *area*. Areas from
+ * this one on hold pages, and lower areas hold records.
+ */
 const FIRST_PAGE_AREA = 0x4000;
+/** A placeholder state id, added to a row name only so that the engine key parsers accept it. */
 const ANY_STATE = 0;
 
 export function isPageRow(row: Buffer): boolean {
@@ -99,6 +112,9 @@ export function encodeWriteSet({ records, generations }: WriteSet): Buffer {
 /**
  * Applies a transaction's write set. The keys are unchanged since the transaction read them, because it holds
  * their locks.
+ *
+ * The records come first. Each new generation among them (index 0) is replaced with one that this slot
+ * allocates, and the page writes that follow are redirected to it.
  */
 export function applyWriteSet(deps: EditHandleDeps, writeSet: Buffer, nowMs: number): void {
   if (writeSetKeyCount(writeSet) === 0) return;

@@ -1,10 +1,18 @@
 /**
  * The local write transaction that command handlers use. It covers one pipelined command, or all commands of
- * an atomic batch, on one slot's state.
+ * an atomic batch, on one slot (a shard).
  *
- * Changes to records and pages are buffered until `commit`. If a handler throws, the buffer is discarded, so
- * a page fault or a failed command leaves no trace. Pages written for a key that the same transaction then
- * deletes are never committed.
+ * A handler can stop halfway: it may fail, or throw `PageFault` because it needs data that is not in memory,
+ * in which case it is run again after the load. Changes are therefore buffered until `commit` applies them to
+ * the slot's in-memory state, and a discarded attempt leaves no trace. Reads see the buffered changes first.
+ *
+ * The transaction buffers three kinds of data:
+ * - *Records*: one per key, with its type, expiry and value. They are indexed by *name*, the key as a latin1
+ *   string.
+ * - *Pages*: the parts of a large value. They are stored under the value's *generation*, an id to which its
+ *   record refers and which is never reused. Pages that no written record refers to, for example because the
+ *   transaction later deleted the key, are never committed.
+ * - *Internal records*: replicated bookkeeping, such as locks, that clients cannot see.
  */
 import { invariant } from '../../util/assert.js';
 import type { ModuleKind } from '../../util/module-kinds.js';
@@ -54,24 +62,34 @@ import { PageWriteBuffer, WriteBuffer } from './write-buffer.js';
 import { applyWriteSet, type WriteSet } from './write-set.js';
 
 /**
- * Numbers the generations that one log entry creates, across all of its commands. See
- * `slot/model/page-keys.ts`.
+ * Numbers the generations that one log entry creates, across all of its commands. A generation is identified
+ * by the entry's index and an ordinal, so every replica assigns the same ids. See `slot/model/page-keys.ts`.
  */
 export interface GenerationCounter {
   readonly index: number;
+  /**
+   * Number of generations that the entry's committed transactions have created, which is the next ordinal.
+   */
   allocated: number;
 }
 
 export class WriteTxn extends BaseView implements Txn, PageWriter {
+  /** Buffered records by name. An undefined record means that the key was deleted. */
   private writes = new WriteBuffer();
   /** Buffered page writes. Allocated lazily, because most commands have none. */
   private pageWrites: PageWriteBuffer | undefined;
   /** Buffered writes to internal records. Allocated lazily, because most commands have none. */
   private internalWrites: WriteBuffer<Buffer> | undefined;
+  /**
+   * Number of generations that this attempt has created. Only `commit` adds it to the entry's counter, so a
+   * retry gets the same ids.
+   */
   private generationsAllocated = 0;
   /** The Pub/Sub messages and keyspace events that the transaction publishes. */
   readonly notices: Notice[] = [];
+  /** True after `clear` (FLUSHALL or FLUSHDB). The committed keys are then invisible to this transaction. */
   private cleared = false;
+  /** The net change in the slot's key count. */
   private sizeChange = 0;
 
   constructor(
@@ -242,7 +260,10 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     this.sizeChange = 0;
   }
 
-  /** Returns the changes that `commit` would apply, as a write set for a cross-slot transaction. */
+  /**
+   * Returns the changes that `commit` would apply, as a *write set*. The coordinator of a cross-slot
+   * transaction sends it to the slot that owns the keys, which passes it to `applyWriteSet`.
+   */
   toWriteSet(): WriteSet {
     const records = new Map<string, KeyRecord | undefined>();
     this.writes.forEach((record, name) => void records.set(name, record));
@@ -260,6 +281,9 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   /**
    * Applies the buffered changes to the slot's state. If `touchesWatches` is set, they count as modifications
    * for WATCH.
+   *
+   * It performs a pending `clear` first, and then applies ("publishes") the records, the pages that those
+   * records refer to, and the internal records. A later checkpoint writes them to the storage engine.
    */
   commit(touchesWatches = true): void {
     if (this.cleared) this.state.clear();
@@ -277,7 +301,8 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     const { internal, locks, cachedRecords, expiry, ownership } = this.state;
     internal.publish(internalWrites);
     ownership.applyChanges(internalWrites, internal);
-    // Keys that expired while they were locked become due again. Their records are in memory.
+    // Active expiry skips locked keys, so each key whose lock was just released is added to the expiry index
+    // again. Its record is in memory.
     for (const name of locks.applyChanges(internalWrites)) {
       const expireAtMs = nextExpiryOf(cachedRecords.get(name)?.record);
       if (expireAtMs !== undefined) expiry.add({ expireAtMs, name });

@@ -1,6 +1,11 @@
 /**
  * Batched lookups and updates for the ordered B+tree: reads or changes many keys in one pass.
  *
+ * The tree stores one large collection, and only some of its pages are in memory. Reading a missing page
+ * restarts the command after a load, so looking up keys one at a time would cause a restart for each. A
+ * *cell* is an entry of a leaf or a child reference of an inner page, and a child's *separator* is the lower
+ * bound of its keys.
+ *
  * The sorted keys are partitioned among the children at each level. Each page is therefore read once, however
  * many of the keys it holds, and the missing pages of a level are loaded together. An update then rebuilds
  * each affected page once, from the leaves up, and splits an overfull page into as many pages as it needs. An

@@ -2,6 +2,10 @@
  * B+tree mutations: inserts, replaces and removes entries in both kinds of tree (`ordered-tree.ts` and
  * `positional-tree.ts`). Changes that fit in one leaf take a fast path here. Changes that split or merge
  * pages go to `slot/tree/splice.ts`.
+ *
+ * A *splice* is the general algorithm, which replaces a range of entries and rebalances the tree. An entry's
+ * *rank* is its zero-based position in the tree. An entry consists of `shape.width` byte strings: a value, or
+ * a key and a value. A `Path` lists the page and the index within it at each level, from the root to a leaf.
  */
 import { invariant } from '../../util/assert.js';
 import { pushAll } from '../../util/lists.js';

@@ -2,6 +2,8 @@
  * B+tree page split policy: decides where to split an overfull page, and when a page is underfull. All
  * functions are pure.
  *
+ * A page consists of *cells*: entries in a leaf, and references to children in an inner page.
+ *
  * Each resulting page is at most `pageBytesTarget` bytes, unless it holds a single oversized entry or at most
  * three children. (Splitting those would leave an inner page with one child, which wastes a level.) The fill
  * policy selects the split points:

@@ -25,7 +25,9 @@ import type { Pages, TreeRoot, TreeShape } from './tree.js';
 /** An inner page's reference to one child. */
 export interface Child {
   readonly number: PageNumber;
+  /** Number of entries in the child's subtree. */
   readonly count: number;
+  /** Lower bound of the keys in the child's subtree. Empty in a tree without keys (`shape.width` is 1). */
   readonly separator: Buffer;
 }
 
@@ -53,7 +55,11 @@ export class PageWriter {
     this.nextPage = root.nextPage;
   }
 
-  /** Stores a draft as pages, and frees the replaced pages whose numbers are not reused. */
+  /**
+   * Stores a draft as pages, and frees the replaced pages whose numbers are not reused. `fillPolicy` says
+   * whether an oversized draft is split evenly or into full pages. Returns the references for the parent
+   * page.
+   */
   store(draft: PageDraft, replaced: readonly ReplacedPage[], fillPolicy: FillPolicy): Child[] {
     const drafts = this.split(draft, fillPolicy);
     const unused = [...replaced];

@@ -1,6 +1,9 @@
 /**
  * B+tree range scans: iterates over a range of ranks leaf by leaf, in either direction.
  *
+ * An entry's *rank* is its zero-based position in the tree. Only some pages are in memory. Reading or
+ * prefetching any other page throws a *page fault*, after which the page is loaded from disk.
+ *
  * Pages are read lazily and prefetched in growing windows. A scan that stops early has loaded few pages, and
  * a long scan causes few page faults, each of which restarts the command. A caller that needs the entire
  * range calls `readAhead` first, which reads only inner pages on each restart.
@@ -98,6 +101,10 @@ export function* scanRanksOfValue(
   }
 }
 
+/**
+ * Yields the part of each leaf that lies within the ranks [`from`, `to`). It descends once to the first
+ * entry, and keeps the inner pages of that path in `levels` to move from one leaf to the next.
+ */
 function* scanLeaves(
   pages: Pages,
   root: TreeRoot,

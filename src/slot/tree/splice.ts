@@ -3,6 +3,11 @@
  * zero or more new entries, and splits and merges pages as needed. Simple changes bypass it (`mutations.ts`),
  * and batched changes (`slot/tree/batch.ts`) use it only to merge underfull pages.
  *
+ * The two positions are given as *paths*, which list the page and the index within it at each depth, from the
+ * root (depth 0) to a leaf. A *cell* is an entry of a leaf or a child reference of an inner page. A
+ * *separator* is the lower bound of a child's keys, and a *rank* is an entry's zero-based position in the
+ * tree.
+ *
  * The splice works from the leaves up. At each level it builds one draft, a page of unlimited size that
  * consists of the cells left of the change, the result of the level below, and the cells right of the change.
  * It splits the draft into pages (`page-split.ts`) and passes them to the level above. Inserts, deletes and

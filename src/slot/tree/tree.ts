@@ -95,8 +95,8 @@ export const PAGE_BYTES_TARGET = 1024;
 export const READ_AHEAD_PAGES_MAX = 16_384;
 
 /**
- * One level of a path. In a leaf, `row` is the index at which the entry is or would be inserted. In an inner
- * page, it is the index of the child that the path follows.
+ * One level of a path. In a leaf, `index` is the position at which the entry is or would be inserted. In an
+ * inner page, it is the index of the child that the path follows.
  */
 export interface PathStep {
   readonly number: PageNumber;

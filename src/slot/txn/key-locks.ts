@@ -1,12 +1,14 @@
 /**
- * The key locks that cross-slot transactions hold in this slot (docs/internals/transactions.md). A participant acquires them
- * in the prepare phase. Until a lock is released, no other request may change its keys, or read the keys that
- * are locked exclusively.
+ * The key locks that cross-slot transactions hold in this slot (a shard). Such a transaction uses two-phase
+ * commit (docs/internals/transactions.md), and each participant slot acquires its locks in the prepare phase.
+ * Until a lock is released, no other request may change its keys, or read the keys that are locked
+ * exclusively.
  *
- * Applied locks are stored as internal records and are identical on every replica. The leader also tracks
- * locks that are not applied yet. It treats a key as locked from the moment it accepts the lock request, and
- * as free once the release is in its log, because every request that it accepts after that is ordered after
- * the release.
+ * Locks go through the Raft log, so a lock is first *pending* (accepted by the leader), then logged, and then
+ * *applied*. Applied locks are stored as internal records (replicated values that clients cannot see) and are
+ * identical on every replica. Only the leader tracks the first two stages. It treats a key as locked from the
+ * moment it accepts the lock request, and as free once the release is in its log, because every request that
+ * it accepts after that is ordered after the release.
  */
 
 import { ByteReader, ByteWriter } from '../../util/bytes.js';

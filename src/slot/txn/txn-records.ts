@@ -1,7 +1,8 @@
 /**
- * Transaction records for cross-slot transactions. When a transaction commits, its coordinator slot stores
- * the write sets of the other participants in an internal record, and keeps the record until all participants
- * have applied them.
+ * Transaction records for cross-slot transactions, which use two-phase commit. When a transaction commits,
+ * its coordinator slot (a shard) stores the *write sets* of the other participants: the encoded changes that
+ * each of them must apply. It keeps them in an internal record, which is replicated but invisible to clients,
+ * until all participants have applied them. A new leader can therefore finish the transaction.
  */
 import { ByteReader, ByteWriter } from '../../util/bytes.js';
 import { decodeParticipantWriteSets, encodeParticipantWriteSets } from '../model/internal-command-codec.js';
@@ -9,6 +10,10 @@ import type { ParticipantWriteSet } from '../model/internal-commands.js';
 import type { InternalRecords } from '../model/internal-records.js';
 import { decodeArgv, encodeArgv } from '../model/list-codec.js';
 
+/**
+ * The name prefix of a transaction record. `unit` means a cross-slot transaction; the prefix is stored on
+ * disk and must not change.
+ */
 const PREFIX = 'unit:';
 
 export const txnRecordName = (txnId: string): string => PREFIX + txnId;

@@ -26,7 +26,8 @@ const CHECKSUM_BYTES = 4;
 /** Version of the row format (docs/internals/key-layout.md). Rows of version 1 had no checksum. */
 export const ROWS_VERSION = 2;
 /**
- * The same as version 2, except that a replica's rows may be stored under the key prefixes of other data sets
+ * The same as version 2, except that rows may be *range-mapped*: after a shard is split or merged, a
+ * replica's rows may stay under the key prefix of the replica that wrote them
  * (`slot/engine/range-mapped-engine.ts`). Earlier releases would not find those rows.
  */
 const RANGE_MAPPED_ROWS_VERSION = 3;

@@ -120,6 +120,7 @@ class LevelEngine implements Engine {
   private uncheckedBytes = 0;
   /** An estimate of the memtable's size. */
   private unflushedBytes = 0;
+  /** Set while the `onLargeTables` callback runs. Writes wait for it. */
   private writePause: Promise<void> | undefined;
   /** Resolves when all writes and compactions requested so far have finished. */
   private operationQueue: Promise<unknown> = Promise.resolve();
@@ -219,8 +220,9 @@ class LevelEngine implements Engine {
   }
 
   /**
-   * Runs an operation that may flush the memtable, after all snapshots older than the previous operation have
-   * closed. Must be called within `runExclusive`.
+   * Runs an operation that may flush the memtable. It first waits for all snapshots older than the previous
+   * operation to close, because a flush while one of them is open can trigger google/leveldb#320, which makes
+   * reads return overwritten rows. Must be called within `runExclusive`.
    */
   private async mutate(operation: () => Promise<void>): Promise<void> {
     await this.snapshots.drained;

@@ -5,6 +5,9 @@
  * LevelDB frees a deleted row only when a compaction merges the deletion with the row, and only new writes
  * cause such compactions. A full disk accepts no new writes, so the engine remembers where rows were deleted
  * and compacts those ranges in slices.
+ *
+ * A *pass* is one sweep over the span of deleted keys under one key prefix. A *slice* is the part of a pass
+ * that a single `compactRange` call handles.
  */
 import type { EngineRange } from './engine.js';
 

@@ -55,6 +55,7 @@ class ReopeningEngine implements Engine {
   /** Set from the time a write runs out of space until the database accepts writes again. */
   private recovering: Promise<void> | undefined;
   private operationQueue: Promise<unknown> = Promise.resolve();
+  /** Incremented at each reopen, so that an iterator can tell that its database has been closed. */
   private generation = 0;
   /**
    * The last operation of the latest batch that was acknowledged as synced. If it is present after a reopen,

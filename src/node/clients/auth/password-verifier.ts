@@ -1,5 +1,6 @@
 /**
- * Verifies table passwords against the scrypt hashes in the topology.
+ * Verifies the passwords of tables (Redis databases) for AUTH and SELECT. Each table may have its own
+ * password, whose scrypt hash is part of the topology, the cluster metadata that every node receives.
  *
  * scrypt is deliberately slow, so results are cached (under a keyed digest, never under the password itself)
  * and identical concurrent checks share one computation. Only a few checks run at a time and the rest are

@@ -1,6 +1,8 @@
 /**
- * The ACL users (ACL SETUSER) in the topology. Looks up their passwords and permissions, and sends changes to
- * the placement manager.
+ * The ACL users (ACL SETUSER). Users apply to the whole cluster, so they are stored in the topology, the
+ * cluster metadata that the placement manager publishes to all nodes under an increasing epoch. This file
+ * looks up their passwords and permissions in this node's topology, and sends changes to the placement
+ * manager.
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { DEFAULT_TABLE_ID, type PlacementClient, type UserInfo } from '../../../cluster/topology.js';

@@ -36,6 +36,11 @@ const RETRY_MS = 50;
 /** Transient rejections, after which the command is retried. The command had no effect. */
 const TRANSIENT_REJECTIONS: ReadonlySet<string> = new Set(['noLeader', 'notLeader', 'timeout']);
 
+/**
+ * The command, restricted to adjacent keys that are in one slot (shard). `groupId` is the slot's Raft group.
+ * A call has several parts if its keys are in several slots, and each part waits at the leader of its own
+ * slot.
+ */
 export interface CallPart {
   readonly groupId: number;
   readonly argv: readonly Buffer[];
@@ -71,12 +76,14 @@ export interface CallOptions {
 }
 
 interface PartState extends CallPart {
+  /** The part's index in the call, by which the leader identifies it when it wakes the call. */
   readonly number: number;
   /** The leader that has this part in its wait queue. */
   leaderNodeId: NodeId | undefined;
   /**
-   * The next request to send. A `probe` is a read that checks whether the command would succeed, so its
-   * outcome is never unknown.
+   * The next request to send, or undefined while the part only waits to be woken. A `probe` sends the command
+   * as a read, which checks whether it would succeed and otherwise registers the client again. A probe takes
+   * no element, so losing its reply is harmless.
    */
   next: 'command' | 'probe' | undefined;
   /** Whether a leader has replied for this part at least once. */
@@ -94,6 +101,10 @@ export class BlockedCall implements BlockedCallHandle {
   private isTimedOut = false;
   private timer: Timer | undefined;
   private retryTimer: Timer | undefined;
+  /**
+   * Set when the call must end early, as after CLIENT UNBLOCK. The call ends with `completion` as soon as no
+   * request is in flight. `settle` then reports whether it did, or whether that request ended the call first.
+   */
   private unblocked: { readonly completion: Completion; settle(wasBlocked: boolean): void } | undefined;
 
   constructor(
@@ -214,8 +225,10 @@ export class BlockedCall implements BlockedCallHandle {
   }
 
   /**
-   * Handles the outcome of a request. If the command found no data, `leader` is the leader that has queued
-   * the client.
+   * Handles the outcome of a request. Moved keys and transient rejections lead to a retry, and an unknown
+   * outcome closes the connection. A reply with data ends the call, except that a successful probe for a
+   * write is followed by the real command. A null reply means that there is no data yet, and `leader` is then
+   * the leader that has queued the client.
    */
   private handleOutcome(
     part: PartState,

@@ -1,6 +1,7 @@
 /**
- * Blocking commands for one connection. Starts the connection's own blocking calls, and unblocks other
- * clients (CLIENT UNBLOCK).
+ * Blocking commands, such as BLPOP and XREAD BLOCK, for one connection. Each command becomes a `BlockedCall`,
+ * which waits at the leaders of the slots (shards) that hold its keys. This file supplies that call with its
+ * routing and permission checks, and unblocks other clients (CLIENT UNBLOCK).
  */
 import type { Args } from '../../../commands/core/command-spec.js';
 import { isWrite, type Request, resolveCommand } from '../../../commands/core/command-table.js';
@@ -22,6 +23,10 @@ import { firstKeyPart, splitBySlot } from './call-parts.js';
 
 export interface BlockingSession extends AclClient {
   readonly deps: SessionDeps;
+  /**
+   * The port that the client connected to: the standalone port (`'plain'`), where any node serves any key, or
+   * the cluster port, where Redis Cluster redirects apply.
+   */
   readonly port: 'plain' | 'cluster';
   readonly queue: SessionQueue;
   readonly slots: Pick<SlotRequests, 'planRequest'>;
@@ -142,7 +147,8 @@ export class BlockedClient {
     const usableTableIds = new Set(context.flushAllTables.map(({ tableId }) => tableId));
     const session = `${deps.incarnation}:${clientId}`;
     const mayUse = (tableId: number): boolean => context.isOperator || usableTableIds.has(tableId);
-    // A session uses the second name once it has enabled client tracking.
+    // Blocked calls are registered by session name. A session changes its name when it enables client
+    // tracking, so both names are tried.
     const names = [session, trackingSessionName(deps.router.nodeId, session)];
     const results = names.map((name) => deps.router.forwarder.blocked.unblock(name, by, mayUse));
     return (await Promise.all(results)).includes(true);

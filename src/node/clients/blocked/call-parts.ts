@@ -1,6 +1,7 @@
 /**
- * Splits a blocking command into parts that each need only one slot. Only adjacent keys share a part, so the
- * parts preserve the key order.
+ * Splits a blocking command, such as `BLPOP a b c`, into parts that each need only one slot (shard), because
+ * a client can only wait for a key at the leader of that key's slot. Such a command must serve the first key
+ * that has data, so only adjacent keys share a part, which preserves the key order.
  */
 import type { TableInfo } from '../../../cluster/topology.js';
 import type { Request } from '../../../commands/core/command-table.js';

@@ -1,5 +1,7 @@
 /**
- * Redis Cluster routing for commands that arrive on the cluster port.
+ * Redis Cluster routing for commands that arrive on the cluster port, the port for Redis Cluster clients. A
+ * slot here is a shard of a table, with its own Raft group. It owns a range of Redis' 16,384 hash slots, and
+ * its leader is presented to clients as their master. A `Plan` lists the slots that a command goes to.
  *
  * All keys of a command must share one hash slot. If another node leads the keys, the client gets a MOVED
  * redirect. A command without keys covers the slots that this node leads. If CLUSTER SLOTS lists this node as

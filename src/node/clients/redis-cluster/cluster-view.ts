@@ -1,6 +1,10 @@
 /**
- * Presents a table as a Redis Cluster for the CLUSTER commands: which nodes lead and follow each of the
- * 16,384 hash slots, their addresses, and the keys in each hash slot.
+ * Presents a table (a Redis database) as a Redis Cluster for the CLUSTER commands: which nodes lead and
+ * follow each of the 16,384 hash slots, their addresses, and the keys in each hash slot.
+ *
+ * A plain "slot" is one of the table's shards, with its own Raft group. In a hash-partitioned table, each
+ * slot owns a range of hash slots. A range-partitioned table is sharded by key name instead, so its slots are
+ * unrelated to hash slots.
  */
 import { createHash } from 'node:crypto';
 import type { TableInfo } from '../../../cluster/topology.js';
@@ -37,6 +41,10 @@ type RunOnSlot = (slot: number, row: CommandSpec, argv: Args) => Promise<Reply>;
  * in ioredis).
  */
 const LEADER_LOOKUP_TIMEOUT_MS = 500;
+/**
+ * SCAN visits keys in the order of their position, which is `hashSlot * 2^32` plus a 32-bit hash of the key.
+ * A cursor is a position plus one, so a scan can start at any hash slot.
+ */
 const POSITIONS_PER_HASH = 4294967296;
 /** Placeholder layout for a missing table. `run` returns the error in that case. */
 const NO_TABLE: TableSlots = { slots: 1, groups: [] };

@@ -2,6 +2,10 @@
  * Active expiry: proposes log entries when keys have expired, so that they are removed even if no client
  * writes. The removal itself happens when an entry is applied (`slot/apply/entry-execution.ts`).
  *
+ * Replicas expire keys by the timestamps ("stamps") of log entries, which come from the leader's clock (*slot
+ * time*). A slot without writes therefore needs a *clock entry*: an entry without commands that only advances
+ * slot time.
+ *
  * One entry removes a limited number of keys, and only a few if it also carries client commands. When more
  * keys are due, for example a million that expire together, the node's slots take turns proposing *sweeps*:
  * entries that only remove expired keys. A pause after each sweep leaves most of the event loop to clients.
@@ -95,6 +99,10 @@ export class ActiveExpiry {
   /**
    * Requests an entry that advances slot time, for example because a read found an expired key that has not
    * been removed. Returns false if this replica is not the leader and so cannot propose one.
+   *
+   * Without leftover expired keys, it requests a clock entry. If expired keys remained after the last entry,
+   * it requests a sweep instead. If a sweep is already in flight, the request is repeated once that sweep is
+   * applied.
    */
   requestClockEntry(): boolean {
     if (!this.deps.isLeader) return false;

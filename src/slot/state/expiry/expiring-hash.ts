@@ -4,6 +4,9 @@
  * Expired fields are removed incrementally by later log entries (`slot/apply/entry-execution.ts`), because a
  * million of them may expire at once. Until then every access skips them. The field count is the total minus
  * the expired fields, whose number the expiry-ordered tree provides without visiting them.
+ *
+ * The hash consists of three sorted trees: `members` (field to value), `expiries` (field to expiry time) and
+ * `byExpiry` (expiry time, then field). The expired fields are the first entries of `byExpiry`.
  */
 import { toLatin1 } from '../../../util/bytes.js';
 import type { Change, EditableFields, FieldExpiry, FieldPage, Pair } from '../../model/value-handles.js';

@@ -96,8 +96,9 @@ export class ExpiryWindow {
   }
 
   /**
-   * Adds a loaded batch and moves the horizon to `next`, or to the end if `next` is undefined. Also adds the
-   * entries of `unwritten` that fall into the batch's range.
+   * Adds `part`, a batch loaded from the engine, and moves the horizon to `next`, or to the end if `next` is
+   * undefined. `unwritten` holds the expiries of changes that have not reached the engine yet; those in the
+   * batch's range are added too.
    */
   extend(
     part: readonly ExpiryEntry[],
@@ -242,7 +243,9 @@ function compare(a: ExpiryEntry, b: ExpiryEntry): number {
   return a.name < b.name ? -1 : 1;
 }
 
-/** Loads the earliest entries of a stored state's expiry index. */
+/**
+ * Loads the earliest entries of the expiry index. `stateId` is the engine key prefix of the replica's data.
+ */
 export async function loadExpiryWindow(
   engine: Engine,
   stateId: number,

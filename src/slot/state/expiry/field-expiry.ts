@@ -7,6 +7,8 @@
  *   byExpiry  u64 time in ms | name  -> empty (the same fields, ordered by expiry time)
  *
  * A hash without field expiries has only the first tree.
+ *
+ * `name` is the field name and `hash32` is its hash. Each tree is a sorted map, and `|` means concatenation.
  */
 import type { FieldExpirySummary } from '../../model/value-body.js';
 import type { EditableOrdered } from '../../model/value-handles.js';

@@ -1,4 +1,8 @@
-/** The buffer pool's representation of one key, and the accounting of its memory cost. */
+/**
+ * The representation of one Redis key in the buffer pool (the in-memory cache on top of the storage engine),
+ * and the accounting of its memory cost. A key's *record* holds its type, its expiry and its value. A large
+ * value is stored in separate pages, to which the record refers.
+ */
 import { copyIfSmallSlice, fromLatin1, toLatin1 } from '../../../util/bytes.js';
 import { fromKeyName, hashPosition, type KeyHashes, keyHashesOf } from '../../model/key-encoding.js';
 import type { BytesRecord, CollectionRecord, KeyRecord, RowsRecord, StringRecord } from '../../model/txn.js';
@@ -14,8 +18,8 @@ export interface CachedRecord {
   /** Undefined if the key is known not to exist. */
   readonly record: CompactRecord | undefined;
   /**
-   * The key's hash slot, or `HASH_UNKNOWN` until `hashSlotOf` computes it. Always 0 in a range-partitioned
-   * table.
+   * The key's Redis Cluster hash slot, or `HASH_UNKNOWN` until `hashSlotOf` computes it. Always 0 in a
+   * range-partitioned table, which is sharded and sorted by key instead of by hash.
    */
   hash14: number;
   /**
@@ -43,6 +47,7 @@ export interface CachedRecord {
  */
 export type CompactRecord = string | CompactString | StringRecord | CollectionRecord | RecordWithHead;
 
+/** A stream or a module value, such as a Bloom filter. Both store a type-specific header in `head`. */
 type RecordWithHead = RowsRecord | BytesRecord;
 
 export interface CompactString {
@@ -150,7 +155,7 @@ export function hashesOfRecord(cached: CachedRecord): KeyHashes {
   return { hash14: hashSlotOf(cached), hash32: cached.hash32 >>> 0 };
 }
 
-/** Returns the key's position in hash order. */
+/** Combines the key's two hashes into one number, by which SCAN and the storage engine order the keys. */
 export function hashPositionOf(cached: CachedRecord): number {
   return hashPosition(hashesOfRecord(cached));
 }
@@ -179,7 +184,10 @@ function valueBytes(record: CompactRecord | undefined): number {
   return Buffer.isBuffer(record.value) ? BUFFER_OVERHEAD_BYTES + record.value.length : PAGED_BYTES;
 }
 
-/** Returns the generation of a record's pages, or undefined if the record has no pages. */
+/**
+ * Returns the record's *generation*, the id under which the pages of its large value are stored. Returns
+ * undefined if the record has no pages.
+ */
 export function generationOf(record: CompactRecord | undefined): Generation | undefined {
   if (record === undefined || typeof record === 'string' || record.kind === 'text') return undefined;
   if (record.kind === 'string') return Buffer.isBuffer(record.value) ? undefined : record.value.generation;

@@ -1,6 +1,9 @@
 /**
  * A page of a sparse byte array (`slot/state/values/sparse-bytes.ts`) with a command's uncommitted changes.
  *
+ * A sparse byte array holds a value such as a Bloom filter in fixed-size pages. The pages use the B+tree's
+ * leaf format (`LeafPage`), with a single byte string in `strings`.
+ *
  * Usually only one or two bytes change. These are recorded in a change list, which the buffer pool applies in
  * place to a `MutablePage` until the next checkpoint. Adding an element to a Bloom filter, which sets one bit
  * in each of eight pages, therefore copies no page. If more bytes change, the page is copied.
@@ -86,8 +89,9 @@ export class ChangedPage implements LeafPage {
   }
 
   /**
-   * Applies the changes in place if they are based on `dirtyPage` and that is a `MutablePage`. Returns true
-   * if it did.
+   * Applies the changes in place if they are based on `dirtyPage` and that is a `MutablePage`. `dirtyPage` is
+   * the buffer pool's version of this page, if it has changed since the last checkpoint began. Returns true
+   * if the changes were applied.
    */
   tryApplyInPlace(dirtyPage: TreePage | undefined): boolean {
     if (dirtyPage !== this.base || !(dirtyPage instanceof MutablePage) || this.fullCopy !== undefined)

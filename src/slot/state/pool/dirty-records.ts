@@ -1,8 +1,11 @@
 /**
- * The set of cached records that have changed since the last freeze, bucketed by ranges of hash slots. The
- * buckets let a checkpoint write records in roughly the engine's order, and let a scan find the records after
- * a position without sorting all of them. In a range-partitioned table all records share one bucket, so a
- * sorted index of their names is kept as well.
+ * The set of cached records (one per Redis key) that have changed since the last checkpoint began, bucketed
+ * by ranges of hash slots. The buckets let a checkpoint write records in roughly the engine's order, and let
+ * a scan find the records after a position without sorting all of them.
+ *
+ * A *position* is a key's place in SCAN order: `hash slot * 2^32 + 32-bit hash`. In a range-partitioned
+ * table, which is sorted by key instead of by hash, it is the key's name. All records then share one bucket,
+ * so a sorted index of their names is kept as well.
  *
  * There is no map from name to record. A caller that adds a new version of a record passes the previous
  * version, which stores its own index (`dirtyIndex`). A lookup by name would cost as much as the rest of a

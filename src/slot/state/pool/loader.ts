@@ -2,6 +2,10 @@
  * The buffer pool's page fault handler: loads the records and pages that a command is missing, and evicts
  * data to keep the pool within its limit.
  *
+ * Command handlers are synchronous. When one needs a *record* (a key and its small value) or a *page* (part
+ * of a large value) that is not in memory, it throws a page fault that lists its needs, and is run again
+ * after the load. Each slot (shard) has one loader, and all slots of a node share the pool.
+ *
  * An *owner* is the read or log entry for which data is loaded. The data is pinned until its owner finishes.
  * Otherwise, owners that together need more than the pool holds would evict each other's records forever. An
  * owner may therefore exceed the pool's limit, and the pool shrinks incrementally afterward.
@@ -63,7 +67,10 @@ export class Loader {
    */
   private oversizedOwner: object | undefined;
   private readonly oversizedWaiters: (() => void)[] = [];
-  /** The most recently announced long read. */
+  /**
+   * The most recently announced long read. A long read blocks the event loop, so the node first announces the
+   * stall to its peers, which would otherwise consider it down.
+   */
   private longRead = Promise.resolve();
   private readonly member: PoolMember;
 

@@ -1,15 +1,20 @@
 /**
- * The buffer pool for the pages of a slot's large values. It has one page table per generation (one
- * incarnation of a large key), and evicts clean pages with the clock algorithm.
+ * The buffer pool for the pages of a slot's large values. A large collection or string is stored in pages, so
+ * that a command loads and rewrites only the parts that it touches. The pages of one value are stored under
+ * its *generation*, an id that is never reused after the key is deleted or overwritten. The pool has one page
+ * table per generation, and evicts clean pages with the clock algorithm.
+ *
+ * Changes reach the storage engine through checkpoints. A checkpoint calls `freeze` to capture the dirty
+ * pages, writes them while commands continue, and then calls `thaw`.
  *
  * Invariants:
  * - A page table holds every page whose current version is not in the storage engine: dirty pages (changed
  *   since the last freeze) and frozen pages (being written by a checkpoint). These are never evicted.
  * - A retired generation, whose key was deleted or overwritten, has no page table, so all of its pages leave
- *   memory at once. The next checkpoint writes none of them. Instead it writes a reclaim row
- *   (`slot/checkpoint/page-gc.ts`) in the batch that removes the key's record.
- * - Any page of a live key that is not in memory is in the engine, unless it is an all-zero sparse page
- *   (`slot/state/values/sparse-pages.ts`).
+ *   memory at once. The next checkpoint writes none of them. Instead, the batch that removes the key writes a
+ *   *reclaim row*, a marker that schedules the pages for garbage collection (`slot/checkpoint/page-gc.ts`).
+ * - Any page of a live key that is not in memory is in the engine, unless it is a *sparse* page: a page of a
+ *   byte array that was never written and reads as zeros (`slot/state/values/sparse-pages.ts`).
  */
 
 import { CorruptionError } from '../../../storage/corruption.js';
@@ -43,8 +48,8 @@ class PageTable {
   readonly pages = new Map<PageNumber, CachedPage>();
   dirty = new Map<PageNumber, CachedPage>();
   /**
-   * Dirty pages with this number or higher are new. Nothing in the engine refers to them until their
-   * checkpoint is written.
+   * Dirty pages with this number or higher are new. Nothing in the engine refers to them yet, so a large
+   * checkpoint may write them ahead of its atomic batch.
    */
   newFrom = Number.POSITIVE_INFINITY;
   bytes = 0;
@@ -81,7 +86,10 @@ export interface EvictionCandidate {
   readonly cached: CachedPage;
 }
 
-/** The pin names of the data that must not be evicted. */
+/**
+ * The data that must not be evicted, because a waiting command needs it. Each record or page is identified by
+ * a string, its *pin name*.
+ */
 export interface PinSet {
   has(name: string): boolean;
 }
@@ -162,8 +170,8 @@ export class PagePool {
   }
 
   /**
-   * Commits a transaction's page writes. An undefined content frees the page. `newFrom` is a page number from
-   * which on the generation had no pages before the transaction.
+   * Commits a transaction's page writes. An undefined content frees the page. Pages numbered `newFrom` or
+   * higher did not exist before the transaction.
    */
   publish(
     generation: Generation,
@@ -193,7 +201,10 @@ export class PagePool {
     this.retirements++;
   }
 
-  /** Drops all pages, because the state was replaced. Frozen pages are kept until they are written. */
+  /**
+   * Drops all pages, because the slot's data was flushed or replaced. Frozen pages are kept until they are
+   * written.
+   */
   clear(): void {
     this.pageTables = new Map();
     this.clockHand = this.allPages();
@@ -250,6 +261,8 @@ export class PagePool {
   /**
    * Loads pages from the engine and returns the number of bytes added. A page that was cached in the meantime
    * is not overwritten. `isStillValid` reports whether the rows that were read are still current.
+   *
+   * `stateId` is the engine key prefix of the replica's data.
    */
   async load(
     engine: Engine,

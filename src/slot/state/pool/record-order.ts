@@ -1,7 +1,11 @@
 /**
- * The order of a slot's records in memory and in the storage engine: by hash, or by name in a
- * range-partitioned table. A range-partitioned table also needs SCAN cursors (`slot/state/scan/cursors.ts`),
- * and a sample of recently written keys for choosing a split key (`node/splits/split-key.ts`).
+ * The order of a slot's keys in memory and in the storage engine. Keys are normally sorted by hash. In a
+ * *range-partitioned* table, which is sharded by key order, they are sorted by name (the key's bytes). This
+ * class hides that difference from the rest of the slot's state.
+ *
+ * A range-partitioned table also needs a map from numeric SCAN cursors to names
+ * (`slot/state/scan/cursors.ts`), and a sample of recently written keys for choosing a split key
+ * (`node/splits/split-key.ts`).
  */
 import { type KeyHashes, keyHashesOf } from '../../model/key-encoding.js';
 import { ALL_HASH_SLOTS, ALL_NAMES, type Interval, isWithin } from '../../model/position.js';
@@ -40,7 +44,10 @@ export class RecordOrder {
     return this.isByRange ? cached.name : hashPositionOf(cached);
   }
 
-  /** Creates a cached record. `previous` is the key's previous cached record. */
+  /**
+   * Creates the cache entry for a key. `storedExpireAtMs` is the key's time in the engine's expiry index, and
+   * `previous` is the key's previous cache entry.
+   */
   createRecord(
     name: string,
     record: CompactRecord | undefined,

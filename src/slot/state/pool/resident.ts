@@ -1,6 +1,6 @@
 /**
- * The part of a slot's state that is always in memory: the earliest entries of the expiry index, and the
- * internal records.
+ * The part of a slot's data that is never evicted: the earliest entries of the expiry index (the keys that
+ * expire next), and the internal records (replicated bookkeeping such as locks and the slot's key range).
  */
 import type { Engine } from '../../../storage/engine/engine.js';
 import { InternalRecords, loadInternalRecords } from '../../model/internal-records.js';
@@ -16,6 +16,7 @@ export function emptyResidentState(expiryWindowSize = EXPIRY_WINDOW_SIZE): Resid
   return { expiry: new ExpiryWindow(true, expiryWindowSize), internal: new InternalRecords() };
 }
 
+/** Reads the resident part from the engine. `stateId` is the key prefix of the replica's data. */
 export async function loadResidentState(
   engine: Engine,
   stateId: number,

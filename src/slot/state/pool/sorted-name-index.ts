@@ -1,5 +1,6 @@
 /**
- * A sorted index of key names. A range-partitioned table uses it to list its dirty records in order
+ * A sorted index of key names. A range-partitioned table, whose keys are scanned in byte order, uses it to
+ * list its dirty records (the changed keys that await a checkpoint) in that order
  * (`slot/state/pool/dirty-records.ts`). Each name maps to the index of its record in the dirty list.
  *
  * Names are stored in short sorted arrays (chunks), so an insertion moves only a few of them. Names that

@@ -2,6 +2,9 @@
  * SCAN cursors for range-partitioned tables. A cursor must be a number that every client can represent, and a
  * key name does not fit into one. Each replica therefore remembers the key names of its most recent cursors.
  *
+ * A *range-partitioned* table is divided into slots (shards) by key order instead of by hash, so a scan
+ * resumes at a key name. Each slot is one Raft group. Cursors have this format:
+ *
  *   cursor = (1 + groupId mod (2^20 - 1)) * 2^32 + hash32 of the name (or 0 for the start of the slot)
  *
  * A replica may not know a cursor, because another replica issued it or because newer cursors evicted it. It

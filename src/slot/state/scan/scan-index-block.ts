@@ -1,6 +1,11 @@
 /**
- * One block of the scan index (`slot/state/scan/scan-index.ts`). It packs the names of consecutive keys, with
- * their types and expiries, into a single buffer.
+ * One block of the scan index, the in-memory cache of key names that serves SCAN
+ * (`slot/state/scan/scan-index.ts`). A block packs the names of consecutive keys, with their types and
+ * expiries, into a single buffer, with one *row* per key.
+ *
+ * A key's *position* is the value that a scan resumes at: its six hash bytes (hash slot and 32-bit hash) as a
+ * number, which several keys may share. In a range-partitioned table, which is sorted by key instead of by
+ * hash, it is the key's name.
  *
  * A key's *sort key* is its six hash bytes followed by its name, or just its name in a range-partitioned
  * table. Sort keys compare bytewise in the same order as the records in the engine, and the sort key of a
@@ -62,7 +67,8 @@ export class ScanIndexBlock {
 
   /**
    * The block contains every key whose sort key is in [from, to). An undefined `to` means the end of the
-   * slot. The block is not evicted while `pin` is pinned (`slot/state/pool/loader.ts`).
+   * slot. `pin` names the load that created the block; the block is not evicted while a waiting command has
+   * pinned that name (`slot/state/pool/loader.ts`).
    */
   constructor(
     readonly isByRange: boolean,

@@ -1,6 +1,12 @@
 /**
- * Loads ranges of the scan index (`slot/state/scan/scan-index.ts`). Key names are read in order from the
- * records in the storage engine, and are then merged with the changes that have not been checkpointed.
+ * Loads ranges of the scan index, the in-memory cache of key names that serves SCAN
+ * (`slot/state/scan/scan-index.ts`). A scan that reaches an uncached range throws a page fault, and restarts
+ * after the load. Key names are read in order from the records in the storage engine, under the replica's key
+ * prefix `stateId`, and are then merged with the changes that have not been checkpointed.
+ *
+ * A key's *position* is its place in scan order: a number made of its hashes, which several keys may share,
+ * or its name in a range-partitioned table (one that is sorted by key). A scan can resume only at a position,
+ * so the keys of one position are always loaded together.
  */
 
 import type { Engine } from '../../../storage/engine/engine.js';
@@ -67,6 +73,11 @@ export async function loadScanRange(
     state.addScanRange(loaded, scanRange);
 }
 
+/**
+ * Reads about `count` keys. If the range has more, the result ends before the last position that was read,
+ * because further keys may share it. If all keys read so far share one position, reading continues until
+ * another position appears.
+ */
 async function readForward(
   engine: Engine,
   stateId: number,

@@ -2,6 +2,10 @@
  * The scan index: an in-memory cache of a slot's key names in scan order, so that SCAN and related commands
  * need not read the storage engine for every page.
  *
+ * Scan order is the order of *positions*. A key's position is a number made of its hashes, which several keys
+ * may share, or its name in a range-partitioned table (one that is sorted by key). A *sort key* is a position
+ * as bytes, followed by the name if the position is a hash.
+ *
  * The index consists of blocks, which are loaded when a scan first reaches their range and are updated on
  * every change from then on. Blocks are clean data in the slot's buffer pool, so they can be evicted and
  * reloaded from the engine.
@@ -56,8 +60,8 @@ const CHANGES_MIN = 1000;
 const BYTES_PER_KEY = 32;
 
 /**
- * Returns the pin name for the missing part of a scan range. Its first character cannot occur in a key name
- * or in a page's pin name.
+ * Returns the name under which a waiting scan pins the blocks that are loaded for it, so that they are not
+ * evicted before it restarts. Its first character cannot occur in the pin name of a key or a page.
  */
 export function scanPinName({ from, to, isBackwards }: ScanRange): string {
   return `\u{101}${isBackwards ? `<${to}` : from}`;

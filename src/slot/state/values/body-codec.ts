@@ -17,6 +17,12 @@
  * In a hash, a pair is `hash32 | name` and the value. A set stores only the key, a sorted set stores the
  * score as the value, and a stream stores its rows (`commands/streams/storage-format.ts`). The score tree of
  * an inline sorted set is not stored; it is rebuilt from the members.
+ *
+ * A *body* holds a collection's elements. A small one is *inline*: the elements are in the record, which is
+ * the storage engine value of the Redis key. A large one is *paged*: the record holds only the roots of its
+ * B+trees. The pages are stored under a *generation*, which consists of the log index that created the value,
+ * an ordinal within that entry, and the *origin*, which locates the key for which it was created. An *item*
+ * is a list element, and "module bytes" is the byte array of a value such as a Bloom filter.
  */
 import { type ByteReader, type ByteWriter, FormatError } from '../../../util/bytes.js';
 import { decodeList } from '../../model/list-codec.js';

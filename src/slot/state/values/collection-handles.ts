@@ -1,5 +1,11 @@
 /**
- * The read and edit handles (`slot/model/value-handles.ts`) for hashes, sets, sorted sets and lists.
+ * The read and edit handles (`slot/model/value-handles.ts`) for hashes and sets (`Fields`), sorted sets
+ * (`Sorted`) and lists (`Items`). A *handle* is the accessor through which a command handler uses a value
+ * without knowing how it is stored.
+ *
+ * A key's record holds an immutable *body*: the elements of a small collection, or the B+tree roots of a
+ * large one. A sorted set has two trees, `members` (member to score) and `scores` (ordered by score), which
+ * the handle keeps consistent.
  *
  * An editing handle reads and writes through the transaction on every call. It therefore sees any other
  * change that the command makes to the key, savepoints work, and an aborted attempt leaves no changes. Adding
@@ -105,6 +111,10 @@ function collectionAt(
   return record;
 }
 
+/**
+ * Runs one edit: opens the body of the key (or an empty one) as trees, calls `edit`, and stores the new body
+ * if it differs. The key is deleted if no live element remains.
+ */
 function change<Result>(
   deps: EditHandleDeps,
   key: Buffer,

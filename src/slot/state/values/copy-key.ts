@@ -1,6 +1,7 @@
 /**
- * Copies the value of one key to another key. The pages of a large value are copied too, because two keys
- * never share a generation.
+ * Copies the value of one key to another key. A large value is stored in pages under an id of its own, its
+ * *generation*. The pages are garbage collected when the key is deleted, so two keys never share a
+ * generation, and the pages are copied too.
  */
 import type { KeyRecord } from '../../model/txn.js';
 import type { EditHandleDeps } from './handle-deps.js';

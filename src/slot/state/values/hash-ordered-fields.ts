@@ -1,8 +1,9 @@
 /**
- * Implements the `Fields` handle for hash fields and set members. They are stored in hash order, under the
- * key `u32 hash32 | name`.
+ * Implements `Fields`, the interface through which commands access hash fields and set members, on top of a
+ * sorted map. They are stored in hash order, under the key `u32 hash32 | name`, which is called the *stored
+ * form* of a name.
  *
- * This makes a scan cursor a position in hash order, as it is for SCAN: it has the same meaning on every
+ * This makes a scan cursor (`position`) a hash value, as it is for SCAN: it has the same meaning on every
  * replica and stays valid across changes. It also keeps the B+tree's separator keys short, even if the names
  * share long prefixes.
  */

@@ -1,5 +1,7 @@
 /**
- * Inline storage for small collections: sorted arrays with binary search and copy-on-write.
+ * Inline storage for small collections, whose elements are stored with the key instead of in separate B+tree
+ * pages. `InlineOrdered` is a sorted map, and `InlineList` is a list. Both use plain arrays and
+ * copy-on-write.
  *
  * The arrays in `root` are never modified in place, because a record, a savepoint or a checkpoint may refer
  * to them. An edit therefore takes time linear in the array's length, which the inline size limit keeps

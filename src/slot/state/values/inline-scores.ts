@@ -1,5 +1,6 @@
 /**
- * The score index of a small (inline) sorted set: its members in score order.
+ * The score index of a small sorted set: its members in score order. Such a set is stored *inline*, as arrays
+ * in the key's value (its *body*), and is ordered by the hash of each member.
  *
  * The index is built on first use, and from then on is stored in the body and kept up to date. A set that is
  * only written, or only queried by member, never builds it. That saves one array copy per change and stores

@@ -1,6 +1,12 @@
 /**
- * Opens the body of a collection (`slot/model/value-body.ts`) as trees for reading or editing, and converts
- * the edited trees back into a body.
+ * Opens the body of a collection as trees for reading or editing, and converts the edited trees back into a
+ * body. This lets the code above it treat small and large collections alike.
+ *
+ * A *body* (`slot/model/value-body.ts`) is the immutable value that is stored with a key. A small one is
+ * *inline* and holds its elements in arrays. A large one is *paged* and holds the roots of B+trees, whose
+ * pages are stored under an id called the *generation*. A list has one tree (`items`), and so do a set and a
+ * hash (`members`). A sorted set adds `scores`, and a hash with expiring fields adds two trees of expiry
+ * times.
  *
  * If nothing changed, `body()` returns the same object that was opened. An inline body that has outgrown the
  * inline limits is converted to a paged body.
@@ -174,7 +180,10 @@ function buildPaged(
   return { form: 'paged', generation, roots, fieldExpiry };
 }
 
-/** Returns true if none of the trees has changed. */
+/**
+ * Returns true if none of the trees has changed. The third tree of a hash changes only with the second, and
+ * the score tree of a sorted set only with its members, so neither is compared.
+ */
 function isUnchanged(original: InlineBody, [first, second]: readonly InlineTree[]): boolean {
   if (second instanceof InlineOrdered) {
     const expiries = original.form === 'expiring' ? original.expiries : EMPTY_PAIRS;

@@ -2,6 +2,11 @@
  * Paged storage for large collections: implements the handles of `slot/model/value-handles.ts` on top of
  * B+trees.
  *
+ * `PagedOrdered` is a sorted map, and `PagedItems` is a list. A collection's *body*, which is stored with its
+ * key, holds only the tree roots. The pages are stored under the collection's *generation*, an id that is
+ * never reused after the key is deleted. They are loaded on demand: a missing page throws `PageFault`, and
+ * the command restarts after the load.
+ *
  * Pages are accessed through a `PageReader` (a view or a transaction), which knows the command's uncommitted
  * changes and which pages are not in memory. All trees of one body share a single space of page numbers.
  */
@@ -31,16 +36,16 @@ export interface PageReader {
   /** Throws a single `PageFault` for all of these pages that are not in memory. */
   prefetchPages(generation: Generation, pages: readonly PageNumber[]): void;
   /**
-   * Declares that the command is about to read this many entries. Throws `PageFault` if the node must first
-   * announce a stall to its peers.
+   * Declares that the command is about to read this many entries. A long read blocks the event loop, so this
+   * throws `PageFault` if the node must first warn its peers not to consider it down.
    */
   willRead(entries: number): void;
 }
 
 export interface PageWriter extends PageReader {
   /**
-   * Writes a page, or frees it if `content` is undefined. `newFrom` is a page number from which on the body
-   * had no pages before the edit.
+   * Writes a page, or frees it if `content` is undefined. Pages numbered `newFrom` or higher did not exist
+   * before the edit, so a large checkpoint may write them ahead of its atomic batch.
    */
   writePage(pageId: PageId, content: TreePage | undefined, newFrom: PageNumber): void;
   /** Allocates a generation for a key whose value has become large. */
@@ -56,11 +61,15 @@ const READ_AHEAD_ENTRIES_MIN = 64;
  */
 const INDIVIDUAL_LOOKUPS_MAX = 8;
 
-/** The pages of one generation. */
+/**
+ * The page store that the B+trees of one generation share. It allocates page numbers and tracks whether
+ * anything changed.
+ */
 export class GenerationPages implements Pages {
   /** Whether any page was written or freed. */
   changed = false;
   private nextPage: PageNumber;
+  /** The first page number that was unused when the collection was opened. */
   private readonly newFrom: PageNumber;
 
   constructor(

@@ -5,6 +5,10 @@
  * A short array is stored in the key's record. A longer one is stored in fixed-size pages that are numbered
  * by offset, so a bit can be read or set without a tree lookup. Pages that were never written are not stored
  * (`slot/state/values/sparse-pages.ts`), so creating a filter for a billion elements is instantaneous.
+ *
+ * The pages of one array are stored under its *generation*, an id that is never reused after the key is
+ * deleted. The record describes a paged array with a `LongString`, in which `bytes` is the length and
+ * `chunkBytes` is the page size.
  */
 import { fromLatin1, toLatin1 } from '../../../util/bytes.js';
 import type { ModuleKind } from '../../../util/module-kinds.js';
@@ -20,8 +24,9 @@ import type { PageReader, PageWriter } from './paged-collections.js';
 import { FIRST_SPARSE_PAGE, ZERO_PAGE } from './sparse-pages.js';
 
 /**
- * A `newFrom` value above all page numbers. No page of an existing value may be checkpointed ahead of its
- * record.
+ * The last argument of `writePage` (`newFrom`) declares the pages from that number on as new, which lets a
+ * checkpoint write them ahead of the key's record. That is unsafe for the pages of an existing array, so this
+ * value is above all page numbers.
  */
 const NO_NEW_PAGES: PageNumber = 0xffffffff;
 
@@ -61,8 +66,8 @@ function recordAt(deps: ReadHandleDeps, key: Buffer, kind: ModuleKind): BytesRec
 
 class SparseBytesReader implements SparseBytes {
   /**
-   * Caches the most recently read page. A byte is usually read before it is set, and the small filters of a
-   * chain share a page.
+   * Caches the most recently read page. A byte is usually read before it is set, and the small sub-filters of
+   * a scalable Bloom filter share a page.
    */
   protected lastPageNumber: PageNumber | undefined;
   private lastPage = ZERO_PAGE;

@@ -1,6 +1,7 @@
 /**
- * Sparse pages: pages that read as all zeros if they are not stored. They have their own range of page
- * numbers, so that a missing page of any other kind is still detected as corruption.
+ * Sparse pages: pages that read as all zeros if they are not stored. Large byte arrays, such as Bloom
+ * filters, use them so that the parts that were never written take no space. They have their own range of
+ * page numbers, so that a missing page of any other kind is still detected as corruption.
  */
 import { byteListOf, NO_BYTES } from '../../tree/byte-list.js';
 import type { LeafPage } from '../../tree/page.js';

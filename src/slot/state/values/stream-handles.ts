@@ -2,6 +2,10 @@
  * The handles (`slot/model/value-handles.ts`) for streams and other value types that consist of a header in
  * the key's record and one tree of rows.
  *
+ * A *handle* is the accessor through which a command uses a value. The header (`head`) is metadata, and the
+ * *rows* are sorted key-value pairs; the commands of each type define the meaning of both. The record's
+ * `body` holds the rows, or the root of their B+tree if there are many.
+ *
  * Like the other editing handles, these read and write through the transaction on every call, so savepoints
  * work and an aborted attempt leaves no changes. Unlike a collection, a stream continues to exist after its
  * last row is deleted.

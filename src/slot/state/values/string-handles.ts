@@ -2,6 +2,10 @@
  * The handles (`slot/model/value-handles.ts`) for string values, which are stored either as a Buffer in the
  * key's record or in pages.
  *
+ * A *handle* is the accessor through which a command reads or edits part of a value. The pages (also called
+ * chunks) of one string are stored under its *generation*, an id that is never reused after the key is
+ * deleted or overwritten.
+ *
  * A string longer than `stringBytesMax` is stored in fixed-size pages that are numbered by offset. A byte can
  * therefore be found without a tree lookup, and a change rewrites only the pages that it touches. A string
  * that outgrows the limit moves to pages and stays there. All-zero pages are stored like any other, so a
@@ -155,6 +159,9 @@ function emptyLongString(deps: PageWriter, key: Buffer): LongString {
 /**
  * Writes `bytes` at offset `at` and returns the updated string. Any gap after the old end is filled with
  * zeros.
+ *
+ * Pages from `newFrom` on did not exist before. Only the old pages that are not completely overwritten have
+ * to be loaded.
  */
 function writeToPages(deps: PageWriter, old: LongString, at: number, bytes: Buffer): LongString {
   if (bytes.length === 0) return old;
