@@ -84,7 +84,7 @@ export class ReplyDecoder {
   private readonly inputBuffer = new InputBuffer();
   private readonly frames: Frame[] = [];
   /** A length-prefixed string that has not been fully received yet. */
-  private blob: { readonly kind: BlobKind; readonly parseLength: number } | undefined;
+  private blob: { readonly kind: BlobKind; readonly length: number } | undefined;
   private replyBytes = 0;
   /** The kind of the next map, as declared by the preceding attribute. */
   private nextMapVariant: MapVariant | undefined;
@@ -126,12 +126,12 @@ export class ReplyDecoder {
    * any other type, or if the header is incomplete.
    */
   private readCommonHeader(): Reply | 'begun' | undefined {
-    const parseLength = this.inputBuffer.takeSmallLength(BULK);
-    const value = parseLength === -1 ? this.inputBuffer.takeSmallLength(DOUBLE) : -1;
-    if (parseLength === -1 && value === -1) return undefined;
+    const length = this.inputBuffer.takeSmallLength(BULK);
+    const value = length === -1 ? this.inputBuffer.takeSmallLength(DOUBLE) : -1;
+    if (length === -1 && value === -1) return undefined;
     this.nextMapVariant = undefined;
     this.charge(0);
-    return value === -1 ? this.beginBlob('bulk', parseLength) : { kind: 'double', value };
+    return value === -1 ? this.beginBlob('bulk', length) : { kind: 'double', value };
   }
 
   private readAnyHeader(): Reply | 'more' | 'begun' {
@@ -188,9 +188,9 @@ export class ReplyDecoder {
 
   /** Parses a length. The value -1 is RESP2's null, and is allowed only for `*` and `$`. */
   private parseLength(line: Buffer, end: number): number {
-    const parseLength = parseInteger(line, 1, end);
-    if (typeof parseLength !== 'number' || parseLength < -1) this.fail('invalid length');
-    return parseLength;
+    const length = parseInteger(line, 1, end);
+    if (typeof length !== 'number' || length < -1) this.fail('invalid length');
+    return length;
   }
 
   private beginAggregate(kind: Aggregate, count: number): Reply | 'begun' {
@@ -209,20 +209,20 @@ export class ReplyDecoder {
     return 'begun';
   }
 
-  private beginBlob(kind: BlobKind, parseLength: number): Reply | 'begun' {
-    if (parseLength === -1) {
+  private beginBlob(kind: BlobKind, length: number): Reply | 'begun' {
+    if (length === -1) {
       if (kind !== 'bulk') this.fail(`${kind} without a length`);
       return { kind: 'null' };
     }
-    if (parseLength > this.limits.bulkBytesMax)
-      this.fail(`string has ${parseLength} bytes, but the limit is ${this.limits.bulkBytesMax}`);
-    this.charge(parseLength);
-    this.blob = { kind, parseLength };
+    if (length > this.limits.bulkBytesMax)
+      this.fail(`string has ${length} bytes, but the limit is ${this.limits.bulkBytesMax}`);
+    this.charge(length);
+    this.blob = { kind, length };
     return 'begun';
   }
 
-  private readBlob(blob: { readonly kind: BlobKind; readonly parseLength: number }): Reply | 'more' {
-    const bytes = this.inputBuffer.takeBlob(blob.parseLength);
+  private readBlob(blob: { readonly kind: BlobKind; readonly length: number }): Reply | 'more' {
+    const bytes = this.inputBuffer.takeBlob(blob.length);
     if (bytes === undefined) return 'more';
     if (!this.inputBuffer.blobEndedWithCrlf) this.fail('bulk string is not followed by CRLF');
     this.blob = undefined;

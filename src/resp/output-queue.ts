@@ -350,8 +350,8 @@ class ReplyQueue {
     pending.increments ??= encodeIncrementally(pending.reply!, pending.protocol, out);
     const before = out.length;
     const { done, value } = pending.increments.next();
-    const markWritten = Math.min(pending.bytes, out.length - before + (value?.length ?? 0));
-    this.markWritten(pending, markWritten);
+    const writtenBytes = Math.min(pending.bytes, out.length - before + (value?.length ?? 0));
+    this.markWritten(pending, writtenBytes);
     if (done === true) this.dequeue(pending);
     return value ?? undefined;
   }

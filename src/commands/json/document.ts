@@ -251,8 +251,8 @@ export class JsonDocument implements ContainerStore {
       const { name, slot: encoded } =
         kind === 'object' ? decodeMember(value) : { name: undefined, slot: value };
       const reference = decodeReference(encoded);
-      const buildText = reference === undefined ? encoded.toString() : this.buildText(reference);
-      texts.push(name === undefined ? buildText : `${stringText(name)}:${buildText}`);
+      const text = reference === undefined ? encoded.toString() : this.buildText(reference);
+      texts.push(name === undefined ? text : `${stringText(name)}:${text}`);
     }
     return kind === 'object' ? `{${texts.join(',')}}` : `[${texts.join(',')}]`;
   }
@@ -305,8 +305,8 @@ export class JsonDocument implements ContainerStore {
     }
     const quoted = names.map(stringText);
     if (fitInCell(elements) && fitInCell(quoted)) {
-      const buildText = `{${elements.map((element, i) => `${quoted[i]}:${element}`).join(',')}}`;
-      if (buildText.length <= CELL_MAX) return buildText;
+      const text = `{${elements.map((element, i) => `${quoted[i]}:${element}`).join(',')}}`;
+      if (text.length <= CELL_MAX) return text;
     }
     const id = this.newId();
     elements.forEach((element, i) => {

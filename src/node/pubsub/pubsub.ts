@@ -129,8 +129,8 @@ export class PubSub {
    * Publishes a message and returns the number of clients that received it. The result is synchronous if all
    * of them are on this node. The last parameter is the publishing client, which may be a subscriber itself.
    */
-  publish(topic: Topic, payload: Buffer, frameSender?: Subscriber): number | Promise<number> {
-    const localCount = this.localSubscriptions.deliver(topic, payload, frameSender);
+  publish(topic: Topic, payload: Buffer, publisher?: Subscriber): number | Promise<number> {
+    const localCount = this.localSubscriptions.deliver(topic, payload, publisher);
     const peers = this.peersMatching((topics) => topics.matches(topic));
     if (peers.length === 0) return localCount;
     const counts = this.countAggregator.count([localCount], peers, (id) =>
@@ -298,13 +298,13 @@ export class PubSub {
     }
   }
 
-  private updatePeerTopics(from: NodeId, isFirst: boolean, applyChanges: readonly TopicChange[]): void {
+  private updatePeerTopics(from: NodeId, isFirst: boolean, changes: readonly TopicChange[]): void {
     let topics = isFirst ? undefined : this.peerTopics.get(from);
     if (topics === undefined) {
       topics = new TopicSet();
       this.peerTopics.set(from, topics);
     }
-    for (const { topic, isAdded } of applyChanges) {
+    for (const { topic, isAdded } of changes) {
       if (isAdded) topics.add(topic);
       else topics.delete(topic);
     }

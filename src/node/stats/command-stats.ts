@@ -199,10 +199,10 @@ export class CommandStats {
   }
 
   commandSection(): Section {
-    return this.sorted().map(([name, { calls, micros, rejected: recordRejection, failed }]) => {
+    return this.sorted().map(([name, { calls, micros, rejected, failed }]) => {
       const microsPerCall = calls === 0 ? 0 : micros / calls;
       const times = `calls=${calls},usec=${micros},usec_per_call=${microsPerCall.toFixed(2)}`;
-      return [`cmdstat_${name}`, `${times},rejected_calls=${recordRejection},failed_calls=${failed}`];
+      return [`cmdstat_${name}`, `${times},rejected_calls=${rejected},failed_calls=${failed}`];
     });
   }
 
@@ -232,9 +232,7 @@ export class CommandStats {
   }
 
   errorSection(): Section {
-    return [...this.errors]
-      .sort(byName)
-      .map(([code, recordCall]) => [`errorstat_${code}`, `count=${recordCall}`]);
+    return [...this.errors].sort(byName).map(([code, count]) => [`errorstat_${code}`, `count=${count}`]);
   }
 
   private countersFor(spec: CommandSpec): CommandCounters {
@@ -258,7 +256,7 @@ export class CommandStats {
 
   private sorted(): [string, CommandCounters][] {
     return [...this.countersByCommand]
-      .filter(([, { calls, rejected: recordRejection }]) => calls + recordRejection > 0)
+      .filter(([, { calls, rejected }]) => calls + rejected > 0)
       .map(([spec, counters]): [string, CommandCounters] => [spec.name, counters])
       .sort(byName);
   }

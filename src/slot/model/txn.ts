@@ -150,11 +150,11 @@ export interface View {
    * Returns true if the keys have not changed or expired since the read version, and no transaction has
    * locked them exclusively.
    */
-  isUnchanged(keys: readonly Buffer[], takeReadVersion: string): boolean;
+  isUnchanged(keys: readonly Buffer[], readVersion: string): boolean;
   /**
    * Like `isUnchanged`, but for all keys of the slot. Ignores the locks of the calling transaction `txnId`.
    */
-  isSlotUnchanged(takeReadVersion: string, txnId: string): boolean;
+  isSlotUnchanged(readVersion: string, txnId: string): boolean;
   /** Whether the table is range-partitioned, which means that its keys are ordered by name. */
   readonly isByRange: boolean;
   /**

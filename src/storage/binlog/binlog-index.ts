@@ -59,18 +59,18 @@ export class BinlogIndex {
     location: FrameLocation,
     copied: boolean,
   ): void {
-    const getOrCreateLog = this.getOrCreateLog(replicaId);
-    if (getOrCreateLog.tombstone !== undefined) return;
-    if (copied) getOrCreateLog.applyCopied(runs, location, (region) => region.segment < location.segment);
-    else getOrCreateLog.append(runs, location);
+    const log = this.getOrCreateLog(replicaId);
+    if (log.tombstone !== undefined) return;
+    if (copied) log.applyCopied(runs, location, (region) => region.segment < location.segment);
+    else log.append(runs, location);
   }
 
   applyMetadata(record: MetadataRecord, location: FrameLocation): void {
-    const getOrCreateLog = this.getOrCreateLog(record.replicaId);
+    const log = this.getOrCreateLog(record.replicaId);
     const { segment } = location;
-    if (record.kind === 'birth') getOrCreateLog.descriptor = { value: record.descriptor, segment };
-    else if (record.kind === 'tombstone') getOrCreateLog.setTombstone({ value: record.tombstone, segment });
-    else if (getOrCreateLog.tombstone === undefined) applyToLiveReplica(getOrCreateLog, record, segment);
+    if (record.kind === 'birth') log.descriptor = { value: record.descriptor, segment };
+    else if (record.kind === 'tombstone') log.setTombstone({ value: record.tombstone, segment });
+    else if (log.tombstone === undefined) applyToLiveReplica(log, record, segment);
   }
 }
 

@@ -105,13 +105,13 @@ export class BinlogPurger {
   }
 
   private async purgeSegment(victim: SegmentInfo): Promise<boolean> {
-    const findPins = this.findPins(victim.segment);
-    if (findPins.length > 0 && !this.shouldCopyForward(victim, findPins)) {
+    const pins = this.findPins(victim.segment);
+    if (pins.length > 0 && !this.shouldCopyForward(victim, pins)) {
       this.reportedSegment = victim.segment;
-      for (const pin of findPins) this.options.onPinned(pin.log.replicaId);
+      for (const pin of pins) this.options.onPinned(pin.log.replicaId);
       return false;
     }
-    for (const pin of findPins) await this.copyEntries(pin, victim.segment);
+    for (const pin of pins) await this.copyEntries(pin, victim.segment);
     await this.deps.enqueue(() => this.metadataRecords(victim.segment), 0);
     if (this.findPins(victim.segment).length > 0) return false;
     const oldest = this.index.segments[1]!.segment;
@@ -137,13 +137,10 @@ export class BinlogPurger {
     }
   }
 
-  private shouldCopyForward(victim: SegmentInfo, findPins: readonly Pin[]): boolean {
-    if (
-      victim.segment > this.reportedSegment ||
-      findPins.some((pin) => pin.log.corruptionReason !== undefined)
-    )
+  private shouldCopyForward(victim: SegmentInfo, pins: readonly Pin[]): boolean {
+    if (victim.segment > this.reportedSegment || pins.some((pin) => pin.log.corruptionReason !== undefined))
       return false;
-    const liveBytes = findPins.reduce((sum, pin) => sum + pin.bytes, 0);
+    const liveBytes = pins.reduce((sum, pin) => sum + pin.bytes, 0);
     return liveBytes <= victim.bytes / 2 || this.liveBytes() <= this.index.sizeBytes / 2;
   }
 

@@ -142,11 +142,11 @@ export class SegmentedBinlog implements Binlog {
   appendUnsynced(records: readonly BinlogRecord[]): UnsyncedAppend {
     this.reserveReplicaIds(records);
     let durable = Promise.resolve();
-    const waitUntilWritten = new Promise<void>((resolve, reject) => {
+    const written = new Promise<void>((resolve, reject) => {
       durable = this.enqueue(() => records, estimateRecordsBytes(records), 'later', resolve);
       durable.catch(reject);
     });
-    return { written: waitUntilWritten, durable };
+    return { written, durable };
   }
 
   sync(): Promise<void> {
@@ -213,12 +213,12 @@ export class SegmentedBinlog implements Binlog {
     records: PendingAppend['records'],
     bytes: number,
     sync: PendingAppend['sync'],
-    waitUntilWritten = NO_CALLBACK,
+    written = NO_CALLBACK,
   ): Promise<void> {
     if (this.fatalError !== undefined) return Promise.reject(this.fatalError);
     if (this.closed) return Promise.reject(new Error('binlog: closed'));
     const promise = new Promise<void>((resolve, reject) => {
-      this.queue.push({ records, bytes, sync, written: waitUntilWritten, resolve, reject });
+      this.queue.push({ records, bytes, sync, written, resolve, reject });
     });
     const lazy = sync === 'none';
     if (lazy) this.lazyBytes += bytes;
