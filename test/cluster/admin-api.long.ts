@@ -36,7 +36,10 @@ const EXAMPLES: Readonly<Record<string, Example>> = {
   UpdateTable: { request: { name: 'orders', replicas: 1 }, replies: /"replicas":\s*1/ },
   DropTable: { request: { name: 'orders' }, replies: /^\{\}$/m },
   DropUser: { request: { name: 'nobody' }, replies: /nobody/ },
-  TransferLeader: { request: { table: 'default', slot: 0, toNode: 'node-9' }, replies: /no node .*node-9/ },
+  TransferLeader: {
+    request: { table: 'default', slot: 0, toNode: 'node-9' },
+    replies: /node \\?"node-9\\?" does not exist/,
+  },
   RecoverSlot: {
     request: { table: 'default', slot: 0, dryRun: true },
     replies: /does not need recovery/,
@@ -52,10 +55,10 @@ const EXAMPLES: Readonly<Record<string, Example>> = {
   ActivateNode: { request: { node: 'node-4' }, replies: /"name":\s*"node-4"/ },
   MoveSlot: {
     request: { table: 'default', slot: 0, fromNode: 'node-1', toNode: 'node-1' },
-    replies: /slot 0 of default/,
+    replies: /cannot move slot 0 of table default/,
   },
   ReplaceNode: { request: { node: 'node-1', by: 'node-1' }, replies: /cannot replace itself/ },
-  RemoveNode: { request: { node: 'node-1' }, replies: /node \d \(node-1\) lives/ },
+  RemoveNode: { request: { node: 'node-1' }, replies: /node \d \(node-1\) is still running/ },
 };
 
 const cluster = await clusterForFile({ args: SEVERAL_SLOTS, nodes: 4 });

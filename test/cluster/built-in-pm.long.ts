@@ -100,8 +100,10 @@ test('after a majority is permanently lost, PM and the data are recovered on the
   const early = await runTalus(...recover);
   assert.match(early.stderr, /the placement manager has a leader, so its metadata does not need recovery/);
   await cluster.kill([2, 4]);
-  await within('status says that nothing can be changed', async () =>
-    (await cluster.talus(3, 'status')).stdout.includes('no leader: data flows, but nothing can be changed'),
+  await within('status reports that the metadata cannot be changed', async () =>
+    /no leader; clients are still served, but the cluster's metadata .* cannot be changed/.test(
+      (await cluster.talus(3, 'status')).stdout,
+    ),
   );
   const done = await runTalus(...recover);
   assert.equal(done.code, 0, done.stderr);

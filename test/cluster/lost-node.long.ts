@@ -65,7 +65,10 @@ test('status reports a permanently lost node first, and a new node on its ports 
     await talus(0, 'status', ...pm()),
     /^AT RISK\n {2}table default, slots 0-3: 2 of 3 replicas healthy/,
   );
-  assert.match(await talus(1, 'node', 'remove', 'node-2', ...pm()), /4 slots count on node \d \(node-2\)/);
+  assert.match(
+    await talus(1, 'node', 'remove', 'node-2', ...pm()),
+    /cannot remove node \d \(node-2\): 4 slots would lose a replica/,
+  );
   const directory = join(cluster.dataDir, 'node-2');
   await cp(directory, join(cluster.directory, 'old-machine'), { recursive: true });
   for (const name of await readdir(directory)) {

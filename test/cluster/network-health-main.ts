@@ -214,7 +214,7 @@ for (const port of [PORTS.resp, PORTS.cluster]) {
   drop(3, `tcp dport ${port}`);
   const { code, stdout } = await group.talus(1, 'doctor');
   assert.equal(code, 1);
-  assert.match(stdout, new RegExp(`BAD +db3 \\(3\\): 10.0.0.3:${port} is unreachable`));
+  assert.match(stdout, new RegExp(`FAIL +db3 \\(3\\): 10.0.0.3:${port} is unreachable`));
   await waitForMatchingSignals([]);
   network.heal();
 }

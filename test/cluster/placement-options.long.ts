@@ -58,7 +58,7 @@ async function waitUntilLeadsAll(name: string): Promise<void> {
 
 test('with six nodes on three hosts, each slot has a replica on every host, spread evenly over its nodes', async () => {
   const { nodes, tables } = await status();
-  assert.match(cluster.output, /as on 3 hosts; node-1 leads/);
+  assert.match(cluster.output, /simulating 3 hosts; preferred leader: node-1/);
   const machineOf = new Map(nodes.map(({ nodeId, machine }) => [nodeId, machine]));
   const held = new Map(nodes.map(({ nodeId }) => [nodeId, 0]));
   for (const { replicas } of tables[0]!.slots) {

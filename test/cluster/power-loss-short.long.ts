@@ -12,6 +12,6 @@ test('three power failures lose no acknowledged write', {
 }, async (context) => {
   const options = ['--nemesis', 'power', '--seed', '1', '--workload', 'set-counter'];
   const output = await faultRun(context, 18, ...options);
-  assert.match(output, /cut 3 \(cut-all\): \d+ keys read back, replicas compared/);
+  assert.match(output, /power failure 3 \(cut-all\): \d+ keys read back, replicas compared/);
   assert.match(output, /^PASS +disks /m);
 });

@@ -15,7 +15,7 @@ for (const workload of ['set-counter', 'register']) {
     timeout: 1_200_000,
   }, async (context) => {
     const output = await faultRun(context, 120, '--nemesis', 'power', '--seed', '2', '--workload', workload);
-    assert.match(output, /cut 20 \([a-z-]+\): \d+ keys read back/);
+    assert.match(output, /power failure 20 \([a-z-]+\): \d+ keys read back/);
     assert.match(output, /^PASS +disks /m);
     for (const line of output.split('\n').filter((text) => /^PASS|operations:/.test(text)))
       context.diagnostic(line);

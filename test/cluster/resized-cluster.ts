@@ -28,13 +28,16 @@ export class ResizedCluster extends BalancedCluster {
   /** Sets the desired replica count without waiting for the change. */
   async desired(replicas: number): Promise<void> {
     const said = await this.cluster.talusOutput('table', 'replicas', 'default', `${replicas}`);
-    assert.match(said, new RegExp(`${replicas} replicas desired, slots are being updated in the background`));
+    assert.match(
+      said,
+      new RegExp(`replica count set to ${replicas}; slots are being updated in the background`),
+    );
   }
 
   async changeTo(replicas: number): Promise<void> {
     const wait = ['--wait', '--timeout', `${WAIT_SECONDS}`];
     const said = await this.cluster.talusOutput('table', 'replicas', 'default', `${replicas}`, ...wait);
-    assert.match(said, new RegExp(`${replicas} replicas desired, all slots have been updated`));
+    assert.match(said, new RegExp(`replica count set to ${replicas}; all slots have been updated`));
   }
 
   /** Returns the number of replicas on each node. */

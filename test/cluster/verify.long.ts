@@ -88,7 +88,7 @@ test('verify succeeds on equal replicas, and rejects an unknown table', async ()
   assert.equal(code, 0, stderr);
   assert.match(stdout, /^checked 1 slot, 3066 rows \(1\.\d MiB\): all replicas are consistent\n$/);
   const unknown = await cluster.talus('verify', 'nothing');
-  assert.deepEqual([unknown.code, unknown.stderr], [1, 'talus: there is no table "nothing"\n']);
+  assert.deepEqual([unknown.code, unknown.stderr], [1, 'talus: table "nothing" does not exist\n']);
 });
 
 test('verify finds a changed row on a follower, and status shows it until the repair is confirmed', async () => {

@@ -81,7 +81,7 @@ test('a data directory that another process uses is rejected', async () => {
 test('the data directory of another node in the same cluster is rejected', async () => {
   await kill(3);
   await assertRejected(
-    /node-3 belongs to node node-3 \(id \d+ of cluster [0-9a-f]+\), this is node-2/,
+    /node-3 belongs to node node-3 \(id \d+ of cluster [0-9a-f]+\), but this node is named node-2/,
     directoryOf(3),
     () => start(3, '--name', 'node-2'),
   );
@@ -108,7 +108,7 @@ test('a data directory in a newer or an older format is rejected', async () => {
   ] as const) {
     await writeFile(file, text.replace('"format": 2', `"format": ${format}`));
     const message = new RegExp(
-      `is of format ${format}, this program reads format 2: ${versionText} version of Talus`,
+      `was written by ${versionText} version of Talus: it has format ${format}, but this version reads format 2`,
     );
     await assertRejected(message, directoryOf(3), () => start(3));
   }
@@ -132,10 +132,7 @@ test("an older copy of the node's own data directory is rejected, with and witho
   );
   // Without PM, the peers detect the rollback, and the node then stops itself.
   const outcome = await start(3, '--pm', '127.0.0.1:1');
-  assert.match(
-    outcome.stderr,
-    /node \d+ is running on an? (other|different|outdated)? ?copy|is running on an\w* (\w+ )?copy of its data directory/,
-  );
+  assert.match(outcome.stderr, /node \d+ is running on (an older|a different) copy of its data directory/);
   assert.notEqual(outcome.code, 0);
   await rm(directoryOf(3), { recursive: true });
   await cp(now, directoryOf(3), { recursive: true });
@@ -157,7 +154,7 @@ test('a node whose only replica of a slot is corrupt does not start, reports the
   await writeFile(segment, corrupted);
   const outcome = await runTalus(...config);
   assert.match(outcome.stderr, /only replica of slot 0 of table 0|no other replica; slot 0 of table 0/);
-  assert.match(outcome.stderr, /binlog\/00000001\.seg at \d+/);
+  assert.match(outcome.stderr, /binlog\/00000001\.seg at offset \d+/);
   assert.equal(outcome.code, 1);
   await writeFile(segment, intact);
   const current = join(directory, 'engine', 'CURRENT');
@@ -182,7 +179,7 @@ test('talus binlog reads the log of a running node and detects corruption in an 
   const talus = (...args: readonly string[]): Promise<Outcome> => runTalus('binlog', ...args);
   const verified = await talus('verify', directory);
   assert.equal(verified.code, 0, verified.stderr);
-  assert.match(verified.stdout, /\d+ segments, \d+ bytes, \d+ frames, 2 replicas: whole/);
+  assert.match(verified.stdout, /\d+ segments, \d+ bytes, \d+ frames, 2 replicas: no corruption found/);
   const client = await cluster.connect();
   assert.equal((await client.call('SET', 'dumped\u0001', 'a value')).kind, 'ok');
   client.close();

@@ -80,7 +80,7 @@ test('the page updates automatically when a replica moves, a node is drained and
   await page.getByRole('button', { name: 'Drain node-2' }).click();
   await page
     .getByRole('region', { name: 'Finished' })
-    .getByText('empty node')
+    .getByText(/drain node \d \(node-2\)/)
     .waitFor({ timeout: MOVES_MS_MAX });
   await node.getByText('draining').waitFor();
 

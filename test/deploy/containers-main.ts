@@ -104,7 +104,7 @@ async function waitUntilHealthy(at: number): Promise<void> {
 
 start(0);
 start(1);
-const third = `no answer from ${containers[2]!.dnsName}:9300"`;
+const third = `no reply from ${containers[2]!.dnsName}:9300"`;
 await until('the first waits for the third', () => running[0]!.stderr.includes(third));
 assert.doesNotMatch(running[0]!.stderr, /initialized a new cluster/);
 start(2);

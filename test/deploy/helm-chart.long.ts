@@ -97,7 +97,7 @@ test('upgrading an installation of the released chart changes none of its object
     assert.deepEqual(await renderIn(cluster, ...values), installed);
     await assert.rejects(
       renderIn(cluster, ...values, 'pm.enabled=false'),
-      /metadata of this release is with its PM/,
+      /this release stores its metadata in a standalone PM/,
     );
   }
   // Rendered without access to a cluster, as some tools do.
@@ -116,7 +116,7 @@ test('an installation keeps its PM mode, and a reinstallation finds the volume o
   assert.deepEqual(await renderIn(builtInCluster), installed);
   await assert.rejects(
     renderIn(builtInCluster, 'pm.config.metadata=etcd://etcd:2379'),
-    /nodes of this release carry it/,
+    /this release uses the built-in PM/,
   );
   assert.throws(() => render('pm.enabled=maybe'), /expected true, false or null/);
 });

@@ -84,8 +84,8 @@ assert.match(settingOf('talus', 'ExecStart')!, /\/home\/alice\/\.local/);
 // A service that could not start is not installed.
 shell('mkdir /home/bob/data; chown bob /home/bob/data');
 const inBobsHome = `${TALUS} init --service --name third --data-dir /home/bob/data`;
-assert.match(shell(inBobsHome, 1), /could not start.*has no access to \/home\/bob\/data/);
+assert.match(shell(inBobsHome, 1), /would fail to start.*cannot access \/home\/bob\/data/);
 shell('cp -a /var/lib/talus/. /home/bob/data; chown -R bob: /home/bob/data');
-assert.match(shell(inBobsHome, 1), /could not start.*cannot run \/home\/alice\/node/);
+assert.match(shell(inBobsHome, 1), /would fail to start.*cannot run \/home\/alice\/node/);
 assert.equal(shell(`ls ${UNITS}`), 'talus-second.service\ntalus.service\n');
 process.exit(0);

@@ -333,5 +333,8 @@ test('the import of a cluster fails if a key moves between its primaries', async
   await sendWithRetries(from.client, realEnv, [['MIGRATE', '127.0.0.1', to.port, 'b', 0, 60_000]]);
   const { code, stderr } = await running.done;
   assert.equal(code, 1);
-  assert.match(stderr, /after its resharding has finished; partial data remains in table 4: empty it/);
+  assert.match(
+    stderr,
+    /after its resharding has finished; partial data remains in table 4: delete the partial data/,
+  );
 });

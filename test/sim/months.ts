@@ -27,7 +27,7 @@ const REPORTS_ACTIVITY = { bytes: 0, ops: 0, busy: 0.5, slots: 100, commandMs: 0
 /** Collections that grow with the number of operations, and why that is acceptable. */
 const EXEMPT = [
   // At most DROPPED_TABLES_MAX (pm/model.ts).
-  /\.droppedTableIds$|^TopologyView\.dropped$/,
+  /\.droppedTableIds$/,
   // At most ENDED_MAX finished operations (pm/operations/operation.ts).
   /\.operations$/,
   // A removed replica leaves a small permanent tombstone, so that it is never recreated without its votes.
