@@ -52,6 +52,9 @@ test('a replica with lost writes is the first risk, and is not rebuilt', async (
   assert.equal(manager.state().cluster.epoch, cluster.epoch);
   const [lost, rolledBack] = manager.risks();
   assert.equal(lost?.kind, 'lost-writes');
-  assert.match(lost.text, /^table default: ACKNOWLEDGED WRITES WERE LOST in 1 of .* b \(2\) still has them/);
+  assert.match(
+    lost.text,
+    /^table default: ACKNOWLEDGED WRITES WERE LOST in 1 of .* b \(2\) still has those writes/,
+  );
   assert.deepEqual(rolledBack, { kind: 'rolled-back', text: 'c (3) was rolled back' });
 });

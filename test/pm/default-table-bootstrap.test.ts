@@ -20,11 +20,15 @@ test("nodes that bootstrap a cluster together wait for each other, then for the 
   };
   const pm = await harness.pm('a:9300', 3, undefined, undefined, storeOptions);
   const first = await harness.node(pm, 'a', 7000, builtInPm);
-  assert.equal(first.notice, 'table default is made when enough nodes are here: 1 of 3 (those listed in pm)');
+  assert.equal(
+    first.notice,
+    'the default table will be created when enough nodes have joined: 1 of 3 so far (see the nodes listed in the pm setting)',
+  );
   pm.manager.report(first.reportOf(() => 1));
   for (const name of ['b', 'c']) await harness.node(pm, name, 7000, builtInPm);
   await harness.clock.pass(1100);
-  const text = "table default is made when the manager's metadata has been copied to the other nodes";
+  const text =
+    "the default table will be created when the placement manager's metadata has been replicated to the other nodes";
   assert.deepEqual([first.notice, reasons(pm)], [text, [text]]);
 });
 
@@ -36,6 +40,9 @@ test('if all nodes are present but creating the table fails, that error is repor
   pm.manager.report({ ...first.reportOf(() => 0), epoch: 1000 });
   await harness.node(pm, 'b');
   await harness.clock.pass(1100);
-  assert.match(first.notice, /^table default could not be created yet: .* restored from an outdated backup$/);
+  assert.match(
+    first.notice,
+    /^the default table could not be created yet: .* restored from an outdated backup$/,
+  );
   assert.deepEqual(reasons(pm), [first.notice]);
 });

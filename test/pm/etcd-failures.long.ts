@@ -64,7 +64,7 @@ class PmProcess {
   async leads(): Promise<boolean> {
     const url = `http://127.0.0.1:${this.port + 1}/readyz`;
     return fetch(url, { signal: AbortSignal.timeout(1000) }).then(
-      async (response) => (await response.text()).includes('became PM leader'),
+      async (response) => (await response.text()).includes('this PM is the leader'),
       () => false,
     );
   }

@@ -241,7 +241,7 @@ test('a lagging follower PM does not permanently reject a node that registered i
   lagging.store.setReachable(false);
   const identity = await harness.register(leading, 'a');
   const again = { registrationKey: registrationKey('a'), address: address('a', 7000), ...identity };
-  await assert.rejects(lagging.manager.register(again), rejection('UNAVAILABLE', /does not lead/));
+  await assert.rejects(lagging.manager.register(again), rejection('UNAVAILABLE', /is not the leader/));
   const fromOtherCluster = { ...again, clusterId: 'other' };
   await assert.rejects(lagging.manager.register(fromOtherCluster), rejection('FAILED_PRECONDITION', /other/));
 });
@@ -331,9 +331,9 @@ test('if nodes have seen a later epoch than the store, the store was rolled back
   pm.manager.report({ ...node!.reportOf(() => 1), epoch: 999 });
   await assert.rejects(
     harness.clock.settle(pm.manager.createTable(TABLE_SPEC)),
-    rejection('FAILED_PRECONDITION', /older copy/),
+    rejection('FAILED_PRECONDITION', /outdated backup/),
   );
-  await assert.rejects(harness.register(pm, 'new'), rejection('FAILED_PRECONDITION', /older copy/));
+  await assert.rejects(harness.register(pm, 'new'), rejection('FAILED_PRECONDITION', /outdated backup/));
 });
 
 test("a node's new session ends its old one, and closing the old one has no further effect", async () => {
@@ -424,6 +424,6 @@ test('a leadership transfer is sent to the leader and completes when the reports
     for (const node of nodes) pm.manager.report(node.reportOf(() => 2, 2));
     await harness.clock.pass(999);
   }
-  await assert.rejects(harness.clock.settle(late), rejection('DEADLINE_EXCEEDED', /node 2 leads/));
+  await assert.rejects(harness.clock.settle(late), rejection('DEADLINE_EXCEEDED', /the leader is node 2/));
   await assert.rejects(pm.manager.transferLeader('default', 16, 2), rejection('INVALID_ARGUMENT', /0 to 15/));
 });

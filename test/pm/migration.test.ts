@@ -312,8 +312,8 @@ test('a destination with another cluster or an older copy of this one is rejecte
   const cluster = await Cluster.start();
   const state = cluster.pm.manager.state();
   for (const [change, reason] of [
-    [{ clusterId: 'other' }, /has metadata of cluster other/],
-    [{ epoch: 2 }, /has an older copy/],
+    [{ clusterId: 'other' }, /already contains the metadata of cluster other/],
+    [{ epoch: 2 }, /already contains an older copy/],
   ] as const) {
     const metadataStore = new SimMetadata(cluster.env);
     await cluster.run(
@@ -336,7 +336,7 @@ test('nodes that are outdated, have no built-in PM or are down are all reported 
   cluster.pm.manager.closeSession(cluster.nodes[2]!);
   await assert.rejects(
     cluster.toNodes(cluster.pm),
-    /older release \(node-1\): upgrade.*without manager: true \(node-1, node-2\): add it.*down \(node-3\): start/,
+    /older release \(node-1\): upgrade.*do not have manager: true \(node-1, node-2\): add it.*down \(node-3\): start/,
   );
   const metadataStore = cluster.newStore();
   await assert.rejects(

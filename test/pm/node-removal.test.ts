@@ -92,7 +92,8 @@ test('a new cluster reports how many nodes it is waiting for', async () => {
   const harness = new PmHarness();
   const pm = await harness.pm();
   const node = await harness.node(pm, 'a');
-  const text = 'table default is made when enough nodes are here: 1 of 3 (bootstrap-nodes)';
+  const text =
+    'the default table will be created when enough nodes have joined: 1 of 3 so far (see bootstrap-nodes)';
   assert.equal(node.notice, text, 'the node is notified, for its /readyz');
   assert.deepEqual(
     pm.manager.risks().map(({ kind, text }) => [kind, text]),
@@ -109,7 +110,7 @@ test('a node can be removed only when it is down and no slot depends on it', asy
   const { nodeChanges } = pm.manager;
   await assert.rejects(
     harness.clock.settle(nodeChanges.remove('b')),
-    rejection('FAILED_PRECONDITION', /lives/),
+    rejection('FAILED_PRECONDITION', /is still running/),
   );
   kill(cluster, 2);
   report(cluster);
@@ -147,7 +148,7 @@ test('a live node cannot be removed just because it has not reached the new PM y
   report({ harness, pm: next, nodes });
   const rejected = assert.rejects(
     next.manager.nodeChanges.remove('d'),
-    rejection('FAILED_PRECONDITION', /lives/),
+    rejection('FAILED_PRECONDITION', /is still running/),
   );
   await harness.clock.pass(500);
   nodes.push(await harness.node(next, 'd', 7030));
@@ -230,7 +231,7 @@ test('if two nodes share a name, the lost one is replaced by the live one', asyn
   kill(cluster, 3);
   assert.throws(
     () => pm.manager.nodeChanges.findNode('x', 'alive'),
-    rejection('NOT_FOUND', /there are a \(1\), b \(2\)/),
+    rejection('NOT_FOUND', /known nodes: a \(1\), b \(2\)/),
   );
 });
 
@@ -247,7 +248,10 @@ test('a node that stays down is replaced automatically, but not while several no
   );
   await assert.rejects(
     cluster.harness.clock.settle(cluster.pm.manager.nodeChanges.replace('c', '')),
-    rejection('FAILED_PRECONDITION', /1 of 3 copies: start b or c again, .* talus slot recover default/),
+    rejection(
+      'FAILED_PRECONDITION',
+      /1 of 3 replicas available\): restart b or c; .* talus slot recover default/,
+    ),
   );
   cluster.nodes.push(await cluster.harness.node(cluster.pm, 'c', 7020));
   await pass(cluster, 5);

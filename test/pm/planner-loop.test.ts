@@ -47,7 +47,7 @@ class Loop {
 test('a transient error is logged once, blocks no other planner, and the change is committed once the error clears', async () => {
   let isFailing = true;
   const failing = () => {
-    if (isFailing) throw new PmError('UNAVAILABLE', 'a node is away');
+    if (isFailing) throw new PmError('UNAVAILABLE', 'a node is down');
     return { change: {} };
   };
   const loop = new Loop(failing, () => ({ change: {} }));
@@ -63,7 +63,7 @@ test('a planner that violates an invariant is logged once with details and disab
   let calls = 0;
   const broken = () => {
     calls++;
-    invariant(false, 'a copy on no node', { groupId: 7 });
+    invariant(false, 'replica is on an unknown node', { groupId: 7 });
   };
   const brokenInCommit = () => (calls++ % 2 === 0 ? { change: {} } : broken());
   for (const planner of [broken, brokenInCommit]) {

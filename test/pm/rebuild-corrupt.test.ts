@@ -107,6 +107,6 @@ test('an older or cloned data directory is rejected, and each boot is published 
     registration(3, 'bb'),
     /node 1 \(a\) is an outdated copy: its boot counter is 3, but PM has already recorded boot 4/,
   );
-  await assert.rejects(registration(4, 'bb'), /is a different copy/);
+  await assert.rejects(registration(4, 'bb'), /is a duplicate of the original/);
   await registration(5, 'bb');
 });

@@ -101,7 +101,7 @@ test('invalid requests are rejected with the expected values', async () => {
     await assert.rejects(desired('default', replicas), rejection('INVALID_ARGUMENT', /1, 3, 5 or 7/));
   await assert.rejects(desired('nobody', 3), rejection('NOT_FOUND', /"nobody"/));
   pm.manager.report({ ...nodes[1]!.reportOf(() => 1), epoch: 999 });
-  await assert.rejects(desired('default', 1), rejection('FAILED_PRECONDITION', /older copy/));
+  await assert.rejects(desired('default', 1), rejection('FAILED_PRECONDITION', /outdated backup/));
 });
 
 test('a replica count above the number of machines is capped, and the requested count is remembered', async () => {

@@ -236,7 +236,7 @@ test('services can be listed and called through reflection, and the health servi
   const tables = await curl('-d', '{"table":"none"}', `${url}/talus.admin.v1.AdminService/ListSlots`).catch(
     String,
   );
-  assert.match(tables, /there is no table/);
+  assert.match(tables, /table \\"none\\" does not exist/);
   assert.match(await curl(`${url}/grpc.health.v1.Health/Check`), /SERVING/);
 });
 
@@ -246,7 +246,7 @@ test('the HTTP port serves only metrics, health, readiness and the dashboard', a
   const get = (path: string): Promise<Response> => fetch(`http://127.0.0.1:${pm.httpPort}${path}`);
   assert.match(await (await get('/metrics')).text(), /^talus_pm_leading 1$/m);
   assert.equal((await get('/healthz')).status, 200);
-  assert.deepEqual(await (await get('/readyz')).json(), { status: 'ok', reasons: ['became PM leader'] });
+  assert.deepEqual(await (await get('/readyz')).json(), { status: 'ok', reasons: ['this PM is the leader'] });
   assert.match((await get('/')).url, /\/board\/$/);
   assert.equal((await get('/elsewhere')).status, 404);
 });
@@ -257,11 +257,11 @@ test('PM is not ready and reports the reason until it has read the metadata', as
   const pm = await startTestPm(context, {}, store);
   const response = await fetch(`http://127.0.0.1:${pm.httpPort}/readyz`);
   assert.equal(response.status, 503);
-  const reasons = ['metadata not read yet', 'the metadata store is not responding'];
+  const reasons = ['the cluster metadata has not been loaded yet', store.unavailableReason];
   assert.deepEqual(await response.json(), { status: 'unavailable', reasons });
   await assert.rejects(
     pm.admin.listTables(),
-    rejection('UNAVAILABLE', /^the metadata store is not responding$/),
+    rejection('UNAVAILABLE', new RegExp(`^${store.unavailableReason}$`)),
   );
 });
 
@@ -272,16 +272,16 @@ test('an unreachable store is reported by status, by /readyz and by each failed 
   store.setReachable(false);
   await eventually('PM has lost leadership', () => !pm.leadership.isLeading);
   const { risks = [] } = await pm.admin.getCluster();
-  const text = 'the metadata store is not responding: data flows, but nothing can be changed';
+  const text = `${store.unavailableReason}; clients are still served, but the cluster's metadata (tables, users, replica placement) cannot be changed`;
   assert.deepEqual(risks[0], { kind: 'no-pm', text });
   const ready = await fetch(`http://127.0.0.1:${pm.httpPort}/readyz`);
   assert.deepEqual(await ready.json(), {
     status: 'ok',
-    reasons: ['the metadata store is not responding: reads only'],
+    reasons: [`${store.unavailableReason}; serving reads only`],
   });
   await assert.rejects(
     pm.admin.dropUser('x'),
-    rejection('UNAVAILABLE', /^nothing was changed: the metadata store is not responding$/),
+    rejection('UNAVAILABLE', new RegExp(`^nothing was changed: ${store.unavailableReason}$`)),
   );
   store.setReachable(true);
   await eventually(

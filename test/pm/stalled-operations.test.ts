@@ -60,7 +60,7 @@ const REQUESTS: Readonly<Record<string, [(manager: Manager, group: GroupInfo) =>
     ],
     'a change of the number of slots': [
       ({ operations }) => operations.setSlots('orders', 4),
-      /\(give table orders 4 slots\) has/,
+      /\(resize table orders to 4 slots\) has/,
     ],
     'a move': [
       ({ operations }, group) =>
@@ -69,7 +69,7 @@ const REQUESTS: Readonly<Record<string, [(manager: Manager, group: GroupInfo) =>
     ],
     'a drain': [
       ({ operations }, group) => operations.drain(`id:${lastMember(group)}`),
-      /\(empty node .*\) has/,
+      /\(drain node .*\) has/,
     ],
     'a change of the number of replicas': [
       (manager) => manager.setReplicas('orders', 1),

@@ -167,10 +167,7 @@ test('a missing record is reported by name, and no record is missing while a sta
   store.change(history, ['move']);
   for (const lost of ['meta/groups/0/1', 'meta/changes/0/1']) {
     const left = [...store.records.values()].filter(({ key }) => key !== lost);
-    assert.throws(
-      () => decodeState(left),
-      new RegExp(`table t0 is damaged, as its record ${lost} is missing`),
-    );
+    assert.throws(() => decodeState(left), new RegExp(`table t0 is corrupt \\(record ${lost} is missing\\)`));
   }
   const other = new Store(TABLE_CHANGES_LEVEL);
   for (const write of encodeState(store.state).slice(1)) {
@@ -189,7 +186,7 @@ test('while a record is missing, PM sends no topology and makes no changes', asy
     const { value } = (await harness.clock.settle(store.get(key)))!;
     await harness.clock.settle(store.txn([], [{ kind: 'delete', key }]));
     await harness.clock.pass(100);
-    await assert.rejects(change(), new RegExp(`nothing was changed: .* record ${key}`));
+    await assert.rejects(change(), new RegExp(`nothing was changed: .*[ (]record ${key} is missing`));
     assert.equal(manager.topology, topology);
     if (key !== 'meta/cluster') {
       const other = await harness.pm('pm-2:9300');

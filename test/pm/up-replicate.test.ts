@@ -99,9 +99,9 @@ test('a single-node cluster serves at once, and its tables gain replicas as node
   await cluster.create('cache', 1);
   assert.deepEqual(cluster.replicaCounts('orders'), [1, 1]);
   assert.deepEqual(cluster.risks(), [
-    'table default: 1 of 3 replicas healthy: add nodes on more machines',
-    'table orders: 1 of 3 replicas healthy: add nodes on more machines',
-    'table wide: 1 of 5 replicas healthy: add nodes on more machines',
+    'table default has only 1 of 3 requested replicas; add nodes on more machines',
+    'table orders has only 1 of 3 requested replicas; add nodes on more machines',
+    'table wide has only 1 of 5 requested replicas; add nodes on more machines',
   ]);
   const replicaCounts: (readonly [orders: number, wide: number])[] = [];
   for (let machines = 2; machines <= 5; machines++) {
@@ -127,7 +127,7 @@ test('a table created while most nodes are down gains its replicas when they ret
   assert.deepEqual(cluster.replicaCounts('orders'), [1, 1]);
   assert.match(
     cluster.risks().join('\n'),
-    /orders: 1 of 3 replicas healthy: start node-2 \(2\), node-3 \(3\), or add nodes on more machines/,
+    /orders has only 1 of 3 requested replicas; start node-2 \(2\), node-3 \(3\), or add nodes on more machines/,
   );
   for (const name of ['node-2', 'node-3']) {
     const at = Number(name.slice(-1));

@@ -55,7 +55,7 @@ test(
     newer.set('talus-protocol', String(PEER_PROTOCOL_VERSION + 1));
     assert.deepEqual(await rejection(newer), [
       status.FAILED_PRECONDITION,
-      `peer protocol ${PEER_PROTOCOL_VERSION + 1}, want ${PEER_PROTOCOL_VERSION}`,
+      `peer protocol version mismatch: got ${PEER_PROTOCOL_VERSION + 1}, expected ${PEER_PROTOCOL_VERSION}`,
     ]);
     const garbled = helloOf(token, 'test', 2);
     garbled.set('talus-connection', 'nonsense');

@@ -173,7 +173,7 @@ test('a truncated or corrupt segment header is invalid, and a newer version is r
   const newer = Buffer.from(bytes);
   newer.writeUInt32BE(2, 8);
   newer.writeUInt32BE(crc32c(newer.subarray(0, newer.length - 4)), newer.length - 4);
-  assert.throws(() => decodeSegmentHeader(newer, 7), /00000007\.seg: version 2/);
+  assert.throws(() => decodeSegmentHeader(newer, 7), /00000007\.seg: unsupported format version 2/);
 });
 
 test('segment names are zero-padded and parsed strictly', () => {

@@ -23,17 +23,17 @@ async function runScript(script: string): Promise<unknown> {
   const source = `
     import { readdirSync, readFileSync } from 'node:fs';
     import { openLevelEngine } from '${STORAGE}/engine/level-engine.js';
-    import { lowerCompaction, useUpMaps } from '${STORAGE}/engine/level-process.js';
+    import { lowerCompactionPriority, exhaustMmapLimit } from '${STORAGE}/engine/level-process.js';
     const aside = ${JSON.stringify(join(directory, 'aside'))};
-    /** Each table of an engine is read; answers how many of them are mapped. */
+    /** Reads every table of an engine, and returns the number of mapped tables. */
     const mappedTables = async () => {
       const engine = await openLevelEngine(${JSON.stringify(join(directory, 'engine'))}, { writeBufferBytes: 64 * 1024 });
       const keys = [0, 1, 2, 3, 4, 5].map((i) => Buffer.from('key ' + i));
       for (const key of keys) await engine.write([{ kind: 'put', key, value: Buffer.alloc(100_000) }], { sync: true });
-      for (const row of await engine.getMany(keys)) if (row?.length !== 100_000) throw new Error('a row is lost');
+      for (const row of await engine.getMany(keys)) if (row?.length !== 100_000) throw new Error('a row is missing');
       return readFileSync('/proc/self/maps', 'latin1').split('\\n').filter((line) => /engine\\/\\d+\\.ldb/.test(line)).length;
     };
-    /** Threads of a lower priority than the others: nice is field 19. */
+    /** Counts the threads with a lowered priority. The nice value is field 19. */
     const loweredThreads = () => readdirSync('/proc/self/task').filter((id) => {
       const stat = readFileSync('/proc/self/task/' + id + '/stat', 'latin1');
       return stat.slice(stat.lastIndexOf(')') + 2).split(' ')[16] === '10';
@@ -50,7 +50,7 @@ test('LevelDB memory-maps tables by default', { skip }, async () => {
   assert.ok(tables >= 3, `${tables} tables are mapped; if LevelDB maps none, the workaround can be removed`);
 });
 
-const UNMAPPED = 'await useUpMaps(aside); console.log(await mappedTables());';
+const UNMAPPED = 'await exhaustMmapLimit(aside); console.log(await mappedTables());';
 
 test('no table is mapped once the mmap budget is exhausted, including after a restart', {
   skip,
@@ -72,9 +72,9 @@ test('only the compaction thread gets a lower priority, and the mmap budget can 
   skip,
 }, async () => {
   const both = `
-    await lowerCompaction(aside);
+    await lowerCompactionPriority(aside);
     const tables = [loweredThreads()];
-    await useUpMaps(aside);
+    await exhaustMmapLimit(aside);
     tables.push(await mappedTables(), loweredThreads());
     console.log(JSON.stringify(tables));`;
   assert.deepEqual(await runScript(both), [1, 0, 1]);
@@ -83,15 +83,15 @@ test('only the compaction thread gets a lower priority, and the mmap budget can 
 test('the compaction thread is found in each of six starts', { skip }, async () => {
   const lowered: unknown[] = [];
   for (let start = 0; start < 6; start++)
-    lowered.push(await runScript('await lowerCompaction(aside); console.log(loweredThreads());'));
+    lowered.push(await runScript('await lowerCompactionPriority(aside); console.log(loweredThreads());'));
   assert.deepEqual(lowered, Array(6).fill(1));
 });
 
 test('an unusable scratch directory causes an error, and the engine still opens', { skip }, async () => {
   await writeFile(join(directory, 'file'), '');
   const script = `
-    const why = await lowerCompaction('${join(directory, 'file', 'aside')}').then(() => 'done', String);
-    const again = await useUpMaps(aside).then(() => 'done', String);
+    const why = await lowerCompactionPriority('${join(directory, 'file', 'aside')}').then(() => 'done', String);
+    const again = await exhaustMmapLimit(aside).then(() => 'done', String);
     console.log(JSON.stringify([why === 'done', again, await mappedTables()]));`;
   assert.deepEqual(await runScript(script), [false, 'done', 0]);
 });
