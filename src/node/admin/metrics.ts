@@ -252,7 +252,7 @@ function lostWriteMetrics(metric: AddMetric, node: Node): void {
   );
   metric(
     'async_writes_cut_total',
-    'Number of writes to async tables that were lost in slots that this node led',
+    'Number of lost writes to async tables, in slots led by this node',
     () => lostWriteStats.writes,
   );
   metric(
