@@ -108,7 +108,7 @@ test('a secret is read only from the environment or its own file, and never appe
   const inline = configError(() => loadConfig(schema, { file: `${directory}/inline.yaml` }));
   assert.match(inline, /use cluster-token-file or TALUS_CLUSTER_TOKEN/);
   const empty = configError(() => loadConfig(schema, { env: { ...base, TALUS_CLUSTER_TOKEN: '' } }));
-  assert.match(empty, /cluster-token \(from TALUS_CLUSTER_TOKEN\): its value is not valid/);
+  assert.match(empty, /cluster-token \(from TALUS_CLUSTER_TOKEN\): the value is not valid/);
   const names = addConfigOptions(new Command(), schema).options.map((option) => option.long);
   assert.ok(names.includes('--cluster-token-file') && !names.includes('--cluster-token'));
 });

@@ -36,17 +36,17 @@ const ADMIN_LINES: readonly Line[] = [
   ['top --json', /^\{/],
   [
     'doctor --json',
-    /^\[\{"kind":"look","text":"table default: 1 of 3 replicas healthy: add nodes on more machines"/,
+    /^\[\{"kind":"look","text":"table default has only 1 of 3 requested replicas; add nodes on more machines"/,
   ],
   ['verify default', /^skipped 2 slots with a single replica/],
   ['node list --json', /"name":"node-1"/],
   ['node drain node-1 --wait --timeout 1', /no other node can take/],
   ['node activate node-1', /can receive replicas again/],
   ['node replace node-1 --wait --timeout 1', /no live node can take over the replica/],
-  ['node remove node-1', /lives/],
+  ['node remove node-1', /is still running/],
   [
     'table create orders --slots 2 --replicas 1 --by hash --mode async --password-file PASSWORD',
-    /orders created: 2 slots x 1 replicas/,
+    /orders created: 2 slots x 1 replica\b/,
   ],
   ['table create other --password-prompt', /requires a terminal/],
   ['table list --json', /"name":"orders"/],
@@ -107,7 +107,7 @@ const LONG_RUNNING_LINES: readonly Line[] = [
  * The options of `talus node`, `pm` and `start` are settings, which config.test.ts covers.
  * init-and-join.test.ts covers the others.
  */
-const RUN_PROCESSES = ['start', 'node', 'pm', 'init', 'join', 'ticket'];
+const RUN_PROCESSES = ['start', 'node', 'pm', 'init', 'join', 'join-token'];
 /** The options for connecting to PM, which the other lines already depend on. */
 const COMMON = ['pm', 'cluster-token-file', 'tls-cert-file', 'tls-key-file', 'tls-ca-file'];
 

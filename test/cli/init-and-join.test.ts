@@ -88,7 +88,10 @@ test('SIGHUP makes a node reopen its log, and does not stop it', async () => {
     () => existsSync(log) && /reopened/.test(readFileSync(log, 'utf8')),
   );
   assert.equal((await fetch(`http://127.0.0.1:${port + 400}/readyz`)).status, 200);
-  assert.doesNotMatch(readFileSync(log, 'utf8') + readFileSync(`${log}.old`, 'utf8'), /node stops/);
+  assert.doesNotMatch(
+    readFileSync(log, 'utf8') + readFileSync(`${log}.old`, 'utf8'),
+    /node is shutting down/,
+  );
 });
 
 /** Sends a request to a node's dashboard over TLS, trusting only the cluster's CA. */
@@ -117,7 +120,10 @@ test('status and every dashboard show versions, certificate expiry dates and mis
     Date.parse(new X509Certificate(readFileSync(nodePaths(directoryOf(name)).nodePem)).validTo);
   const version = packageVersion();
   const { stdout } = await group.talus('second', 'status');
-  assert.match(stdout, /2 of 3 replicas healthy: add nodes on more machines[\s\S]*VERSION +CERT EXPIRES/);
+  assert.match(
+    stdout,
+    /has only 2 of 3 requested replicas; add nodes on more machines[\s\S]*VERSION +CERT EXPIRES/,
+  );
   assert.match(
     stdout,
     new RegExp(`second .* ${version} +${new Date(certificateExpiry('second')).toISOString().slice(0, 10)}\n`),
@@ -142,7 +148,9 @@ test('status and every dashboard show versions, certificate expiry dates and mis
       ['first', 'second'].map((name) => [name, 'up', version, certificateExpiry(name)]),
     );
     assert.ok(
-      risks.some((risk) => risk.text.endsWith('2 of 3 replicas healthy: add nodes on more machines')),
+      risks.some((risk) =>
+        risk.text.endsWith('has only 2 of 3 requested replicas; add nodes on more machines'),
+      ),
     );
   }
 });
@@ -155,7 +163,7 @@ test('setup errors are reported immediately, and nothing is written', async () =
     assert.equal(existsSync(directoryOf('third')), false);
   };
   await assertFails(
-    /RESP port: .*:\d+: the address is already in use .*: use a different --port/,
+    /RESP port: .*:\d+: the address is in use by another process .*: use a different --port/,
     'init',
     '--port',
     `${port}`,
@@ -170,12 +178,12 @@ test('setup errors are reported immediately, and nothing is written', async () =
   await assertFails(/no such address on this machine/, 'init', '--host', '203.0.113.1');
   await assertFails(
     /no node created by `talus init` or `talus join` was found on this machine/,
-    'ticket',
+    'join-token',
     '--hours',
     '1',
   );
   const free = ['--port', `${port + 2}`, '--manager-port', `${port + 504}`];
-  await assertFails(/join token is incomplete or malformed/, 'join', '127.0.0.1', 'ticket', ...free);
+  await assertFails(/join token is incomplete or malformed/, 'join', '127.0.0.1', 'token', ...free);
   await assertFails(/is not a valid address/, 'join', 'http://127.0.0.1', joinToken, ...free);
   await assertFails(
     /a running node is already named first/,

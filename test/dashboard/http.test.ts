@@ -53,7 +53,7 @@ test('the page is served, other origins can neither read nor frame it, and /metr
   assert.equal((await send(pm, '/')).headers.location, '/board/');
   const page = await send(pm, '/board/');
   assert.equal(page.status, 200);
-  assert.match(page.body, /<title>Talus<\/title>/);
+  assert.match(page.body, /<title>Talus Dashboard<\/title>/);
   assert.match(`${page.headers['content-security-policy']}`, /script-src 'self';.*frame-ancestors 'none'/);
   assert.equal(page.headers['access-control-allow-origin'], undefined);
   assert.equal((await send(pm, '/board/../package.json')).status, 404);
@@ -89,7 +89,7 @@ test('only a same-origin request with the session token can make changes', async
   );
   const body = { table: 'default', user: 1 };
   const keys = await send(pm, '/board/api/keys', { method: 'POST', headers, body });
-  assert.deepEqual([keys.status, keys.body], [400, '{"error":"user: expected text"}']);
+  assert.deepEqual([keys.status, keys.body], [400, '{"error":"user: expected a string"}']);
   const again = await create({});
   assert.equal(again.status, 409);
   assert.match(again.body, /table \\"orders\\" already exists/);

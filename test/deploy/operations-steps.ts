@@ -32,7 +32,7 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   'Check compatibility': 'conformance',
   'Versions and feature levels': 'cluster/upgrade.test.ts',
   Downgrading: 'cluster/upgrade.test.ts',
-  'Access control': 'cluster/secrets.long.ts',
+  'Access control': 'cluster/passwords-and-tokens.long.ts',
   Sizing: 'cluster/placement-options.long.ts',
 };
 

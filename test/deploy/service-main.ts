@@ -81,7 +81,7 @@ for (const _attempt of [1, 2])
 assert.equal(await runAndQuery(commandOf('talus-second'), 9222, 'exists owner'), '0');
 assert.match(settingOf('talus', 'ExecStart')!, /\/home\/alice\/\.local/);
 
-// A service that could not start is not installed.
+// A service that would fail to start is not installed.
 shell('mkdir /home/bob/data; chown bob /home/bob/data');
 const inBobsHome = `${TALUS} init --service --name third --data-dir /home/bob/data`;
 assert.match(shell(inBobsHome, 1), /would fail to start.*cannot access \/home\/bob\/data/);

@@ -173,7 +173,7 @@ test('an import that cannot start reports the reason and changes nothing', async
       /has data after the end of the RDB contents; it may be an append-only file/,
     ],
     [[`${file}.short`, ...into], /is truncated/],
-    [[`redis://bob:secret@127.0.0.1:${source.port}`, ...into], /refuses the password: WRONGPASS/],
+    [[`redis://bob:secret@127.0.0.1:${source.port}`, ...into], /rejected the password: WRONGPASS/],
     [['redis://127.0.0.1:1', ...into], /cannot connect to 127\.0\.0\.1:1: connection refused/],
   ];
   for (const [args, message] of cases) {

@@ -132,7 +132,10 @@ test('everything that would stop the import of a file is reported before it star
   assert.deepEqual([strict.keys, ...strict.tables], [2, 'shop']);
   assert.throws(
     () => strict.throwIfFailed('dump.rdb'),
-    /nothing was written: key "json" is of the module \w+, .*; key "array" is an array, .*; key "long" contains an element larger than the target's limit of 999 bytes$/,
+    /\(nothing was written\): key "json" is a value of module \w+, .*; key "array" is an array, .*; key "long" contains an element larger than the target's limit of 999 bytes$/,
   );
-  assert.throws(() => runCheck(check(true)).throwIfFailed('dump.rdb'), /nothing was written: key "long" has/);
+  assert.throws(
+    () => runCheck(check(true)).throwIfFailed('dump.rdb'),
+    /\(nothing was written\): key "long" contains/,
+  );
 });
