@@ -42,6 +42,7 @@ export interface BackupRequest {
   /** Takes a new snapshot of every slot. */
   readonly isFull: boolean;
   readonly progress: (done: BackupProgress) => void;
+  /** Receives a warning for each corrupt manifest that is skipped. */
   readonly note: WarningCallback;
 }
 
@@ -69,11 +70,18 @@ const LOG_BYTES_MIN = 64 * 1024 * 1024;
 const LOG_RANGES_MAX = 1000;
 
 const POLL_INTERVAL_MS = 2000;
+/**
+ * A snapshot whose fields are filled in later. `rows` locates its key-value pairs in the store, and `meta`
+ * has the index of its last log entry. It can be restored only to times from `usableFromMs` on, and only
+ * together with the log up to `settledIndex`. Both come from the first pass.
+ */
 const EMPTY_SNAPSHOT: BackupSnapshot = { usableFromMs: 0, settledIndex: 0, meta: '', rows: [] };
 
 interface LogReadResult {
   readonly slot: BackupSlot;
+  /** A lower bound on the timestamps of the entries that follow those that were read. */
   readonly throughMs: number;
+  /** An upper bound on the timestamps of the entries that were read. */
   readonly nowMs: number;
 }
 
@@ -86,7 +94,10 @@ export function backUp(request: BackupRequest): Promise<BackupResult> {
 }
 
 class BackupJob {
-  /** Writes the packs of the current attempt. */
+  /**
+   * Writes the *packs* of the current attempt: the objects in the store, each of which concatenates data from
+   * many slots. An `Extent` is a byte range in a pack.
+   */
   private packs: PackWriter;
   private slots = 0;
   private slotsDone = 0;
@@ -319,6 +330,7 @@ function selectTables(full: Topology, names: readonly string[]): Topology {
   return { ...topology, tables: topology.tables.filter(({ name }) => names.includes(name)) };
 }
 
+/** Returns true if any table has a planned split (`cuts`) or merge. */
 function hasPendingSplitOrMerge({ tables }: Topology): boolean {
   return tables.some(({ cuts = [], merges = [] }) => cuts.length + merges.length > 0);
 }

@@ -3,9 +3,9 @@
  * cross-slot transaction is partially restored.
  *
  * A point in time, or the ends of logs that were read one after another, can fall in the middle of a
- * two-phase commit (docs/internals/transactions.md). A participant's `finish` record requires the coordinator's `commit`
- * record, which in turn requires all of the transaction's `lock` records. If the cut includes a record but
- * not its prerequisites, it is extended until it includes them too.
+ * two-phase commit (docs/internals/transactions.md). A participant's `finish` record requires the
+ * coordinator's `commit` record, which in turn requires all of the transaction's `lock` records. If the cut
+ * includes a record but not its prerequisites, it is extended until it includes them too.
  *
  * The restored cluster then behaves as after a crash: it completes the transactions that were committed and
  * aborts the rest.
@@ -15,11 +15,18 @@ import { decodeEntry } from '../slot/model/log-entry.js';
 export interface TxnLogRecord {
   readonly groupId: number;
   readonly index: number;
+  /**
+   * `lock` is a participant's prepare record, `commit` is the coordinator's decision, and `finish` ends the
+   * transaction on a participant.
+   */
   readonly kind: 'lock' | 'commit' | 'finish';
   readonly txnId: string;
 }
 
-/** Yields the two-phase commit records in a log entry. */
+/**
+ * Yields the two-phase commit records in a log entry. They are internal commands, which have the kind
+ * `'step'`.
+ */
 export function* extractTxnRecords(groupId: number, index: number, data: Buffer): Iterable<TxnLogRecord> {
   for (const body of decodeEntry(data).bodies) {
     if (body.kind !== 'step') continue;

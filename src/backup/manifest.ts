@@ -9,7 +9,10 @@ import type { Topology } from '../cluster/topology.js';
 import { decodeMeta, type StateMeta } from '../slot/state/record-codec.js';
 import type { BackupStore } from './store.js';
 
-/** A byte range in a pack. `at` is its offset and `bytes` its length. */
+/**
+ * A byte range in a *pack*, an object in the store that concatenates data from many slots (shards). `at` is
+ * the range's offset and `bytes` its length.
+ */
 export interface Extent {
   readonly pack: string;
   readonly at: number;
@@ -32,6 +35,7 @@ export interface BackupSnapshot {
    * log entry.
    */
   readonly meta: string;
+  /** The snapshot's contents, which are key-value pairs of the storage engine. */
   readonly rows: readonly Extent[];
 }
 

@@ -55,7 +55,10 @@ export interface RestoreRequest {
   readonly progress: (slotsDone: number, slots: number) => void;
 }
 
-/** The maximum assumed difference between the clocks of two slots. */
+/**
+ * The maximum assumed difference between the clocks of two slots. Each slot (shard) stamps its log entries
+ * with its own clock.
+ */
 const CLOCK_SKEW_MS_MAX = 5 * 60_000;
 const NODE_ID = 1;
 const NODE_NAME = 'node-1';
@@ -67,6 +70,10 @@ const BINLOG_OPTIONS = {
   onPinned: () => {},
 };
 
+/**
+ * The snapshot (`state`) from which one slot is restored, and the index of the last log entry that it
+ * contains.
+ */
 interface SlotPlan {
   readonly slot: BackupSlot;
   readonly state: BackupSnapshot;
@@ -117,7 +124,14 @@ function planSlotRestore(slot: BackupSlot, toMs = Number.POSITIVE_INFINITY): Slo
   return { slot, state, snapshotIndex: decodeSnapshotMeta(state)?.appliedIndex ?? 0 };
 }
 
-/** Returns the last log index to restore for each Raft group. */
+/**
+ * Returns the last log index to restore for each Raft group.
+ *
+ * Without `toMs`, a slot is restored up to the `settledIndex` that the backup recorded for it. With `toMs`,
+ * it is restored up to its last entry at or before that time, but at least up to the `settledIndex` that its
+ * snapshot requires. Either cut may divide a cross-slot transaction. The two-phase commit records near or
+ * after the cut are therefore collected, and the cut is extended to include those that it depends on.
+ */
 async function computeConsistentCut(
   packs: PackReader,
   plans: readonly SlotPlan[],
@@ -163,7 +177,10 @@ class SlotWriter {
     private readonly engine: Engine,
     private readonly binlog: Binlog,
     private readonly descriptor: ReplicaDescriptor,
-    /** The ID of both the replica and its state. In a new directory, both are numbered from 1. */
+    /**
+     * The ID of both the replica and its *state*, the set of storage engine keys that holds the replica's
+     * data under a common prefix. In a new directory, both are numbered from 1.
+     */
     private readonly id: number,
   ) {}
 
@@ -238,7 +255,10 @@ async function* batchEntries(
   if (batch.length > 0) yield batch;
 }
 
-/** Returns a topology with the same tables and slots, all placed on the only node of a new cluster. */
+/**
+ * Returns a topology with the same tables and slots, all placed on the only node of a new cluster.
+ * `birthNodeIds` are a group's initial voters.
+ */
 function singleNodeTopology(topology: Topology, clusterId: string): Topology {
   const { removedNodeIds: _, nodes, tables, ...rest } = topology;
   const [{ boot: _boot, registeredEpoch: _epoch, machine: _machine, ...node }] = nodes as [

@@ -23,6 +23,10 @@ export class Candidate {
   readonly quiesced = false;
   private readonly state: RaftState;
   private readonly stage: 'preVote' | 'vote';
+  /**
+   * True if the leader requested this election to transfer leadership. Voters then disregard the leader's
+   * lease.
+   */
   private readonly transfer: boolean;
   private readonly votes = new Map<MemberId, boolean>();
 
@@ -41,7 +45,8 @@ export class Candidate {
 
   /**
    * Votes for this member and sends the vote requests. Returns the next role immediately if the member's own
-   * vote decides the election.
+   * vote decides the election. A member whose disk may have been rolled back has a `voteGuard`, and withholds
+   * its own vote until its log is known to be as up to date as those of all other voters.
    */
   start(): RoleTransition | undefined {
     const { id, log, configuration, voteGuard } = this.state;

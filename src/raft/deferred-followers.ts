@@ -22,7 +22,7 @@ import type { RaftState } from './state.js';
 
 /**
  * A follower is not counted toward the quorum while an acknowledgment has been outstanding for more than this
- * multiple of `spareSendMs`.
+ * multiple of `spareSendMs`, the setting for the longest time that an append may be deferred.
  */
 const LATE_ACK_FACTOR = 2;
 /**

@@ -1,7 +1,9 @@
 /**
- * The Raft follower role: appends the leader's entries, acknowledges them once they are durable, grants the
- * leader's lease, and campaigns if it hears nothing from the leader for an election timeout. A non-voter does
- * not campaign; it only forgets its leader.
+ * The Raft follower role: appends the leader's entries, acknowledges them once they are durable, and
+ * campaigns if it hears nothing from the leader for an election timeout. A non-voter does not campaign; it
+ * only forgets its leader. With each heartbeat reply, the follower makes a *lease promise* not to help elect
+ * another leader for `leaseMs`, on which the leader's lease rests. The *driver* is the code that performs the
+ * I/O for the Raft core.
  *
  * Invariants:
  * - The commit index advances only over entries that the leader's message has shown to match.
@@ -247,7 +249,8 @@ export class Follower {
 
   /**
    * Returns true if a committed entry of the leader's term is durable here. Such an entry follows every entry
-   * that earlier leaders committed.
+   * that earlier leaders committed. The `voteGuard`, which restricts the vote of a member whose disk may have
+   * been rolled back, is then no longer needed.
    */
   private hasCaughtUp(commit: Index): boolean {
     const { log, term } = this.state;

@@ -64,7 +64,10 @@ export class Leader {
    */
   private isTermDurable: boolean;
   private readonly quiescence: Quiescence;
-  /** See `RaftStatus.isFailover`. */
+  /**
+   * True if this leader was elected to replace a failed leader, as opposed to being the group's first leader
+   * or the target of a transfer.
+   */
   readonly isFailover: boolean;
 
   constructor(state: RaftState, isTransfer: boolean) {

@@ -36,7 +36,10 @@ export type MembershipChange =
       readonly autoLeave: boolean;
     }
   | { readonly kind: 'leaveJoint' }
-  /** Unsafe recovery (`Raft.forceSingleVoter`): `id` becomes the only member. Valid in any configuration. */
+  /**
+   * Unsafe recovery from loss of quorum (`Raft.forceSingleVoter`): `id` becomes the only member. Valid in any
+   * configuration.
+   */
   | { readonly kind: 'alone'; readonly id: MemberId };
 
 export type MembershipResult =
@@ -128,6 +131,12 @@ function toOperations(change: ConfigurationChange): MembershipOperation[] {
   ];
 }
 
+/**
+ * Selects the kind of change for the requested `transition`. `auto` uses a simple change if that is valid,
+ * and otherwise a joint configuration. `joint` always uses one, and `jointExplicit` also stays in it until an
+ * empty change is proposed. `confirm` is an empty simple change, whose entry proves that the preceding
+ * configuration is committed.
+ */
 function chooseMembershipChange(
   configuration: Configuration,
   operations: readonly MembershipOperation[],

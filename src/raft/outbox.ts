@@ -10,12 +10,20 @@ import type { EntryLoad, ReadState } from './ready.js';
 
 export class Outbox {
   messages: Message[] = [];
+  /** Messages that may be sent only after the `Ready` is durable, such as votes and append replies. */
   messagesAfterSave: Message[] = [];
   reads: ReadState[] = [];
+  /** Requests to read entries from disk, for followers that need entries that are no longer cached. */
   loads: EntryLoad[] = [];
   snapshotsNeeded: MemberId[] = [];
-  /** See `Ready.lostAckedIndex` and `Ready.conflictIndex`. */
+  /**
+   * Nonzero if the leader has seen this member acknowledge this index, but the log ends earlier. The disk has
+   * then lost entries, and the member must stop.
+   */
   lostAckedIndex: Index = 0;
+  /**
+   * Nonzero if the leader's entry at this index conflicts with a committed entry. The member must then stop.
+   */
   conflictIndex: Index = 0;
 
   get isEmpty(): boolean {

@@ -147,8 +147,8 @@ export class Raft implements RaftCore {
   }
 
   /**
-   * Starts a pre-vote. If a lease promise forbids that, the campaign starts when the promise expires instead
-   * of when the election timer fires.
+   * Starts a pre-vote. If this member's promise not to vote during the leader's lease forbids that, the
+   * campaign starts when the promise expires instead of when the election timer fires.
    */
   campaign(nowMs: number): void {
     const { state } = this;
@@ -327,8 +327,14 @@ export class Raft implements RaftCore {
   }
 
   /**
-   * Handles a vote or pre-vote request. The lease promise is checked first, even before the term. Otherwise a
-   * single disruptive member could depose the leader repeatedly (Raft thesis, section 4.2.3).
+   * Handles a vote or pre-vote request. A follower that replied to a heartbeat has promised not to vote for
+   * another member until the leader's lease expires. This *lease promise* is checked first, even before the
+   * term. Otherwise a single disruptive member could depose the leader repeatedly (Raft thesis, section
+   * 4.2.3).
+   *
+   * A request that passes this check is rejected if its term is stale, or if this member's disk may have been
+   * rolled back and the candidate is not known to be up to date (`voteGuard`). Otherwise the usual Raft rules
+   * decide.
    */
   private stepVoteRequest(message: VoteRequest): void {
     const { state } = this;

@@ -139,7 +139,8 @@ export class Replication {
   }
 
   /**
-   * Updates the follower's progress from its reply to an append. Returns true if its match index advanced.
+   * Updates the follower's progress from its reply to an append. Returns true if its match index advanced. A
+   * rejection of index 0 without a hint comes from a member that was created empty, and requests a snapshot.
    */
   handleAppendReply(message: Extract<Message, { kind: 'appendReply' }>): boolean {
     const progress = this.peers.get(message.from);
@@ -228,7 +229,9 @@ export class Replication {
 
   /**
    * Returns true if entries for this caught-up follower may be delayed, and schedules their send. Delayed
-   * entries are batched until the next timer that all groups of the node share.
+   * entries are batched until the next timer that all groups of the node share. `sendEveryMs` delays them for
+   * every follower, in groups whose clients do not wait for replication. `spareSendMs` delays them only for a
+   * follower that is not needed for a quorum.
    */
   private maybeDelay(id: MemberId, progress: Progress): boolean {
     const { log, settings } = this.state;

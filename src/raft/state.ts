@@ -57,6 +57,7 @@ export class RaftState {
   readonly random: Random;
   readonly log: RaftLog;
   readonly outbox = new Outbox();
+  /** This member's promise not to help elect another leader until the current leader's lease expires. */
   readonly leasePromise: LeasePromise;
   term: Term;
   votedFor: MemberId;
@@ -75,7 +76,10 @@ export class RaftState {
    * be stalled.
    */
   graceUntilMs = 0;
-  /** Set while the log may lack entries that this member has acknowledged. */
+  /**
+   * Restricts this member's vote. Set while the log may lack entries that this member has acknowledged,
+   * because its disk may have been rolled back.
+   */
   voteGuard: VoteGuard | undefined;
   private readonly isFirstMember: boolean;
   /**
@@ -175,8 +179,8 @@ export class RaftState {
    * not know which votes count.
    */
   get configurationPending(): boolean {
-    const isFirstMember = this.log.pendingConfigurations[0];
-    return isFirstMember !== undefined && isFirstMember <= this.log.commitIndex;
+    const firstIndex = this.log.pendingConfigurations[0];
+    return firstIndex !== undefined && firstIndex <= this.log.commitIndex;
   }
 
   /** Queues a message for immediate sending. It must depend only on state that is already durable. */

@@ -8,7 +8,8 @@
  * Invariants:
  * - Replies are sent in request order, regardless of the order in which the requests complete. Each request
  *   completes exactly once.
- * - While a request is on hold, the next request is not parsed.
+ * - If the handler returns `hold` for a request, as it does for AUTH, the next request is not parsed until
+ *   that request completes.
  * - At most `requestsInFlightMax` requests are in flight. Beyond the first request, their arguments are
  *   limited by `argumentsInFlightMax` and their expected reply size by `replyBytesExpectedMax`, because
  *   replies from other nodes arrive over streams that all clients share.

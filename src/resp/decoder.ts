@@ -2,9 +2,11 @@
  * A streaming decoder for RESP replies. It is used both for replies between nodes and for replies that Talus
  * receives as a client of another server.
  *
- * It reads RESP2, RESP3 and the encoder's `peer` dialect. Blob errors are decoded as ordinary errors.
- * Attributes are discarded, except those with which a peer marks a map as `pairs`, `keyed` or `either`. Big
- * numbers and streamed aggregates are rejected; Redis does not send them unless asked to.
+ * It reads RESP2, RESP3 and the encoder's `peer` dialect, which is RESP3 extended so that a node can
+ * re-encode another node's reply in either protocol. Blob errors are decoded as ordinary errors. Attributes
+ * are discarded, except those with which a peer marks a map as `pairs` (nested arrays in RESP3, a flat array
+ * in RESP2), `keyed` (a map in RESP3, nested arrays in RESP2) or `either` (a separate reply for each
+ * protocol). Big numbers and streamed aggregates are rejected; Redis does not send them unless asked to.
  *
  * Invariants:
  * - The result does not depend on how the input is split into chunks.

@@ -9,6 +9,11 @@
  * encoded. It distinguishes the two kinds of null, because the receiving node may have to re-encode the reply
  * as RESP2. `pairs` and `keyed` replies are sent as maps preceded by an attribute that names their kind.
  * Older versions ignore the attribute and treat them as maps.
+ *
+ * Three reply kinds have no RESP type of their own. `pairs` is an array of two-element arrays in RESP3 and a
+ * flat array in RESP2, as in ZRANGE WITHSCORES. `keyed` is a map in RESP3 and an array of two-element arrays
+ * in RESP2, as in XREAD. `either` holds a separate reply for each protocol. A *packed* reply is a large
+ * aggregate whose elements are already encoded in the `peer` dialect.
  */
 
 import { unreachable } from '../util/assert.js';
@@ -255,8 +260,7 @@ function writeVerbatim(format: string, bytes: Buffer, dialect: Dialect, out: Rep
 }
 
 // Incremental encoding of large replies. Other clients can run between increments, and the part that is not
-// yet encoded still shares its memory with the slot's state. The output is identical to that of
-// `encodeReply`.
+// yet encoded still shares its memory with the stored data. The output is identical to that of `encodeReply`.
 
 /** Size of one increment. Smaller replies are encoded all at once. */
 export const INCREMENT_BYTES = 32_768;
@@ -268,7 +272,7 @@ const BULK_CHUNK_BYTES = 262_144;
 
 /**
  * Encodes a reply, yielding after each increment. It yields either undefined or bytes that must be sent after
- * the writer's contents. Those bytes belong to the slot's state and must not be modified.
+ * the writer's contents. Those bytes may be shared with the stored data and must not be modified.
  *
  * The reply never ends at a yield, so a caller that sends it in parts can recognize the last part.
  */
@@ -314,6 +318,10 @@ function* encodeEach(
   }
 }
 
+/**
+ * Writes the elements of a packed reply. Its chunks are passed on unchanged if they are valid in `dialect`.
+ * Otherwise each element is decoded and encoded again.
+ */
 function* encodePacked(
   reply: PackedList | PackedEntries,
   dialect: Dialect,

@@ -33,9 +33,11 @@ export class FairScheduler {
   private requestsLeft: number;
   /** Time into the current iteration at which the clients' time slice started. */
   private sliceStartMs = 0;
+  /** Callbacks that run first in the next iteration, because they made no progress in this one. */
   private starved: (() => void)[] = [];
   private waiting: (() => void)[] = [];
   private pendingFlushes: (() => void)[] = [];
+  /** Callbacks of `runInOrder` that wait for a later iteration. */
   private orderedQueue: (() => void)[] = [];
   private orderedRunCount = 0;
   private isScheduled = false;

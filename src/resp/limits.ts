@@ -41,9 +41,9 @@ export interface ConnectionLimits {
   /** Maximum number of dispatched requests whose replies have not been written to the stream. */
   readonly requestsInFlightMax: number;
   /**
-   * No further request is dispatched while the requests in flight have more arguments than this. Dispatched
-   * requests run ahead of other clients' later requests in their slots, and take time in proportion to their
-   * arguments.
+   * No further request is dispatched while the requests in flight have more arguments than this. This keeps
+   * one client from delaying others, because a shard runs dispatched requests ahead of other clients' later
+   * ones, and they take time in proportion to their arguments.
    */
   readonly argumentsInFlightMax: number;
   readonly requestsPerIterationMax: number;

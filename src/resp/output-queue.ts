@@ -4,9 +4,9 @@
  * iteration, so small replies never wait for another client's large one.
  *
  * For a client that is reading, the stream buffers little more than `replyBytesSoft`. The remaining replies
- * wait unencoded, sharing their memory with the slot's state. A client that writes its entire pipeline first
- * is allowed more unread bytes the longer it does not read (resp/unread-allowance.ts). All of those are
- * encoded, because many small replies take less memory that way.
+ * wait unencoded, sharing their memory with the stored data. A client that writes its entire pipeline first
+ * is allowed more unread bytes the longer it does not read (resp/unread-allowance.ts). Its replies are
+ * encoded up to that allowance, because many small replies take less memory as bytes than as objects.
  *
  * This file only reports when a limit is exceeded. `Connection` then disconnects the client.
  */

@@ -5,6 +5,9 @@
  *
  * A packed reply can be used like any other reply of its kind. Accessing `items` or `entries` decodes all
  * elements at once.
+ *
+ * A *dialect* is an encoding of replies: RESP2, RESP3, or the extended RESP3 that nodes use between each
+ * other.
  */
 import { ReplyDecoder } from './decoder.js';
 import type { Reply } from './reply.js';
@@ -25,6 +28,10 @@ export interface PackedElements {
 }
 
 export type ListKind = 'array' | 'set';
+/**
+ * The reply kinds that consist of two-element entries. They differ only in how RESP2 and RESP3 nest the
+ * entries.
+ */
 export type MapKind = 'map' | 'pairs' | 'keyed';
 
 abstract class Packed {

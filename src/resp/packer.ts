@@ -1,7 +1,8 @@
 /**
  * Builds replies that may have very many elements, either while reading a collection or from the parts that
- * another node sends. Replies with at least `PACKED_MIN` elements are packed (resp/packed.ts), so that no
- * object is kept per element.
+ * another node sends. Replies with at least `PACKED_MIN` elements are *packed*: their elements are kept as
+ * encoded bytes, because one object per element would cause long garbage collection pauses (resp/packed.ts).
+ * The encoding is the `peer` dialect, the extended RESP3 that nodes use between each other.
  */
 import { FormatError } from '../util/bytes.js';
 import { DEFAULT_DECODER_LIMITS, ReplyDecoder } from './decoder.js';
@@ -22,8 +23,7 @@ import { ReplyWriter } from './writer.js';
 const CHUNK_BYTES = 65_536;
 const SLAB_BYTES = 4 * CHUNK_BYTES;
 /**
- * A longer string is not copied. It becomes a chunk of its own, which shares its memory with the slot's
- * state.
+ * A longer string is not copied. It becomes a chunk of its own, which shares its memory with the stored data.
  */
 const COPIED_BYTES_MAX = 4096;
 
@@ -89,6 +89,10 @@ class Packer {
   private readonly writer = new ReplyWriter(SLAB_BYTES);
   private readonly chunks: Buffer[] = [];
   private count = 0;
+  /**
+   * True while every element is a string or an integer, which RESP2, RESP3 and the `peer` dialect encode
+   * identically.
+   */
   private arePlain = true;
 
   add(element: Reply): void {

@@ -37,7 +37,11 @@ export class ProtocolError extends Error {
   }
 }
 
-/** The part of a request that the parser expects next. */
+/**
+ * The part of a request that the parser expects next: its first byte (`request`), the line of an inline
+ * request (`inline`), the `*` line with the number of arguments (`count`), the `$` line of an argument
+ * (`length`), or the argument's bytes (`bulk`). After an error or `clear`, the parser is `dead`.
+ */
 type Stage = 'request' | 'inline' | 'count' | 'length' | 'bulk' | 'dead';
 
 const CR = 13;

@@ -7,7 +7,10 @@
  * can work in parallel with the node.
  */
 
-/** Active clients are recounted after this many replies. */
+/**
+ * A *round* is this many replies. The number of distinct clients in one round decides whether the replies of
+ * the next round are batched.
+ */
 const REPLIES_PER_ROUND = 64;
 /** With fewer active clients than this, replies are sent immediately. */
 const BATCHING_CLIENTS_MIN = 8;

@@ -6,8 +6,8 @@
 export type Reply =
   | { readonly kind: 'simple'; readonly text: string }
   /**
-   * `text` is the entire line after `-`, such as `ERR syntax error`. `reason` is set for errors that Talus
-   * itself needs to recognize.
+   * `text` is the entire line after `-`, such as `ERR syntax error`. `why` is a machine-readable cause, which
+   * is set for errors that Talus itself needs to recognize.
    */
   | { readonly kind: 'error'; readonly text: string; readonly why?: ErrorKind }
   /** A signed 64-bit integer. It is a bigint only outside the safe integer range. */
@@ -37,8 +37,8 @@ export type Reply =
 
 export type ErrorKind =
   /**
-   * `foreignKeys` means that a script accessed keys of other slots, and has to run as a cross-slot
-   * transaction.
+   * `foreignKeys` means that a script accessed keys of other slots (shards), and has to run as a cross-slot
+   * transaction. `uncertain` means that a write may or may not have been applied.
    */
   'foreignKeys' | 'noScript' | 'noFunction' | 'uncertain' | 'wrongPassword';
 

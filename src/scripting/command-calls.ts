@@ -99,9 +99,10 @@ export class CommandCalls implements CommandExecutor {
   }
 
   /**
-   * Returns true if some replicas may not support a feature of this level. The script then receives the same
-   * error that those replicas return. Releases up to level 6 did not perform this check, so their log entries
-   * may use any feature of that level.
+   * Returns true if some replicas may not support a command or option of this *feature level*, a version
+   * number that the cluster raises once all nodes are upgraded. The script then receives the same error that
+   * those replicas return. Releases up to level 6 did not perform this check, so their log entries may use
+   * any feature of that level.
    */
   private isTooNew(level: number): boolean {
     const { environment } = this;

@@ -1,6 +1,9 @@
 /**
  * An LRU cache of compiled scripts and function libraries, keyed by their source code. An evicted entry is
  * recompiled when it is needed again.
+ *
+ * The compiled form is an `image`, a snapshot of the Lua VM's memory after compilation. The cache is limited
+ * by the total size of the sources and images.
  */
 
 const CACHE_BYTES_MAX = 33_554_432;
@@ -16,8 +19,8 @@ export class CompiledCache<Value extends CacheEntry> {
   private readonly entries = new Map<string, Value>();
   private bytes = 0;
   /**
-   * Memoized cache keys of long sources. They last as long as the source buffer, which a slot retains for its
-   * loaded scripts.
+   * Memoized cache keys of long sources. They last as long as the source buffer, which a shard retains for
+   * its loaded scripts.
    */
   private readonly cacheKeys = new WeakMap<Buffer, string>();
 

@@ -2,8 +2,9 @@
  * The global environment of Lua scripts, as in Redis: Lua's standard libraries without access to the outside
  * world, plus the libraries that Redis adds.
  *
- * The environment is built once, in a new VM. After that it is restored from a memory image
- * (`scripting/sandbox.ts`).
+ * The environment is built once, in a new VM. After that it is restored from a snapshot of the VM's memory
+ * before each run (`scripting/sandbox.ts`). A *host function* is a JavaScript function that Lua can call, and
+ * to *freeze* a table is to make it read-only.
  */
 import { invariant } from '../util/assert.js';
 import { bitLibrary } from './libraries/bit.js';

@@ -1,10 +1,10 @@
 /**
- * Compiles and runs EVAL scripts. A script is compiled once, and every run starts from the memory image that
- * was captured after compilation.
+ * Compiles and runs EVAL scripts. A script is compiled once, and every run starts from a *memory image*, a
+ * snapshot of the Lua VM's memory that was captured after compilation.
  *
- * A run depends only on the script's source and arguments, the slot's state, and the timestamp and random
- * seed of its log entry. The instruction budget is the same on all replicas, so they all abort a script at
- * the same step.
+ * Every replica runs the script, so a run must be deterministic. It depends only on the script's source and
+ * arguments, the shard's data, and the timestamp and random seed of its log entry. The instruction budget is
+ * the same on all replicas, so they all abort a script at the same step.
  */
 import { CommandError } from '../commands/core/command-spec.js';
 import type { ScriptFlag, ScriptInput } from '../commands/scripts/script-engine.js';

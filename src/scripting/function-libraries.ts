@@ -1,10 +1,10 @@
 /**
  * Redis Functions: loads Lua libraries (FUNCTION LOAD) and calls the functions that they register (FCALL).
  *
- * Every call starts from the memory image taken right after the library was loaded, so the library's
- * variables are reset to their initial values each time. In Redis they persist until a restart, but only on
- * the server that ran the call. Talus cannot allow that, because every replica runs each call at a different
- * time.
+ * Every call starts from a *memory image*, a snapshot of the Lua VM's memory taken right after the library
+ * was loaded, so the library's variables are reset to their initial values each time. In Redis they persist
+ * until a restart, but only on the server that ran the call. Talus cannot allow that, because replicas
+ * restart at different times, and would then hold different values and diverge.
  *
  * While a library is loading, its only global is `redis`, which it uses to register functions. Afterwards it
  * sees the same globals as a script.

@@ -54,8 +54,9 @@ export class LuaEngine implements ScriptEngine {
   }
 
   /**
-   * `flags` is undefined for a script that declares none. Such a script keeps the behavior that scripts had
-   * before flags were introduced.
+   * Creates the executor for the commands that one run calls. `flags` are the script's shebang flags, or
+   * undefined if it declares none. As in Redis, a read-only command such as EVAL_RO accepts a script without
+   * flags and fails only its writes, but rejects a script that declares flags without `no-writes`.
    */
   private createCommandCalls(
     environment: ScriptEnvironment,

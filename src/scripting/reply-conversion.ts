@@ -3,6 +3,9 @@
  *
  * A script receives replies in their RESP2 form unless it selects RESP3 with `redis.setresp`, regardless of
  * its client's protocol.
+ *
+ * Three reply kinds have no RESP type of their own. `pairs` is nested in RESP3 and flat in RESP2, `keyed` is
+ * a map in RESP3 and nested arrays in RESP2, and `either` holds a separate reply for each protocol.
  */
 import { formatDouble } from '../resp/number.js';
 import { array, error, integer, latin1, map, NULL, type Reply, simple } from '../resp/reply.js';

@@ -4,6 +4,10 @@
  * The reset makes scripts deterministic. On every replica, a script sees the same globals, addresses, `pairs`
  * order and memory usage, regardless of what ran before it. Scripts therefore cannot affect each other, and
  * tables are read-only only for compatibility with Redis.
+ *
+ * The reset restores a *memory image*, which is a snapshot of the VM's memory. The base image holds only the
+ * environment. The image of a compiled script also holds its code, and shares unchanged pages with the base
+ * image.
  */
 import { LuaEnvironment, type RedisProfile } from './environment.js';
 import type { CommandExecutor, LuaHost } from './lua-host.js';

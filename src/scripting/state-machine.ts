@@ -1,8 +1,8 @@
 /**
- * Creates the replicated state machine that a node's slots use, with the Lua engine attached.
+ * Creates the replicated state machine that a node's slots (shards) use, with the Lua engine attached.
  *
- * All slots in a process share the same VM. This is safe because scripts run synchronously and the VM is
- * reset before each run.
+ * All slots in a process share one VM for each supported Redis version. This is safe because scripts run
+ * synchronously and the VM is reset before each run.
  */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -19,8 +19,9 @@ const readLuaWasm = (): Uint8Array => readFileSync(createRequire(import.meta.url
 
 const runner = new ScriptRunner(readLuaWasm, { version: redisVersion, hasClock: true });
 /**
- * Runs log entries below `REDIS_74_LEVEL`. Replicas on older releases apply the same entries, so this VM's
- * memory must match theirs byte for byte.
+ * Runs log entries whose feature level (the cluster version that they were proposed with) is below
+ * `REDIS_74_LEVEL`. Replicas on older releases apply the same entries, so this VM's memory must match theirs
+ * byte for byte.
  */
 const legacyRunner = new ScriptRunner(readLuaWasm, { version: '7.2.6', hasClock: false });
 

@@ -1,7 +1,7 @@
 /**
  * Describes how a blocking command such as BLPOP or XREAD waits. The client's node (node/clients/blocked/)
- * and the slot's leader, which keeps the wait queues (`slot/blocked/blocked-clients.ts`), both use this
- * description.
+ * and the leader of the key's slot (a shard with its own Raft group), which keeps the wait queues
+ * (`slot/blocked/blocked-clients.ts`), both use this description.
  *
  * The command's handler never blocks. It returns a null reply if nothing is available, which is also the
  * command's behavior inside a transaction.

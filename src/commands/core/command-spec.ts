@@ -2,13 +2,15 @@
  * Command specs: the declarative definition of a command. Validation, routing, the state machine, COMMAND and
  * the generated docs all read the same spec.
  *
- * A spec has one of three handlers. `read` and `write` are synchronous functions that run against one slot
- * (see `slot/model/txn.ts` for the rules they must follow). `local` runs on the node that the client is
- * connected to. PUBLISH and SPUBLISH have both `local` and `write`, because a script or transaction runs them
- * as part of its log entry.
+ * A spec has one of three handlers. `read` and `write` are synchronous functions that run against one *slot*,
+ * which is a shard with its own Raft group and not a Redis hash slot (see `slot/model/txn.ts` for the rules
+ * they must follow). `local` runs on the node that the client is connected to. PUBLISH and SPUBLISH have both
+ * `local` and `write`, because a script or transaction runs them as part of its log entry.
  *
  * Arguments are passed as argv with the command name first, which is how Redis counts arity and key
  * positions.
+ *
+ * A *table* is a separate keyspace with its own slots, like a Redis database.
  */
 import type { ErrorKind, Reply } from '../../resp/reply.js';
 import type { ReadContext, Txn, View, WriteContext } from '../../slot/model/txn.js';
@@ -152,8 +154,8 @@ export interface CommandBase {
 }
 
 /**
- * A command that runs in a slot. All replicas must understand it, so it has a feature level
- * (`commands/core/feature-levels.ts`).
+ * A command that runs in a slot. All replicas must understand it, so it has a *feature level*: a version
+ * number that every node must support before the command is accepted (`commands/core/feature-levels.ts`).
  */
 export interface SlotCommand extends CommandBase {
   /**
@@ -190,8 +192,8 @@ export interface WriteCommand extends SlotCommand {
    */
   weight?(args: Args): number;
   /**
-   * Returns whether the call might not write anything. If so, it is first tried as a read
-   * (`slot/read-only-fast-path.ts`).
+   * Returns whether the call might not write anything. If so, the leader first tries it as a read, and logs
+   * it only if it attempts a write (`slot/read-only-fast-path.ts`).
    */
   mayOnlyRead?(args: Args): boolean;
   /**

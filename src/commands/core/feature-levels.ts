@@ -1,7 +1,11 @@
 /**
- * Feature level checks for commands (see `cluster/features.ts`). Every replica of a slot must understand a
- * command, or the replicas would diverge during a rolling upgrade. Each command spec declares its `level`,
- * plus an `optionsLevel` for options that were added later.
+ * Feature level checks for commands. A *feature level* is a version number for replicated behavior, like
+ * etcd's cluster version: the cluster uses a level only once all nodes support it, and each log entry records
+ * the level at which it was proposed (`cluster/features.ts`).
+ *
+ * Every replica of a slot (a shard) must understand a command, or the replicas would diverge during a rolling
+ * upgrade. Each command spec therefore declares its `level`, plus an `optionsLevel` for options that were
+ * added later.
  */
 import { FEATURE_LEVEL } from '../../cluster/features.js';
 import { error, type Reply } from '../../resp/reply.js';

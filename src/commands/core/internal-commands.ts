@@ -1,11 +1,22 @@
 /**
- * Executes internal commands against a slot. They implement cross-slot transactions (two-phase commit),
- * splits and merges, and updates to the placement manager's metadata. `slot/model/internal-commands.ts`
- * defines the commands, and docs/internals/transactions.md describes the transaction protocol.
+ * Executes internal commands against a slot (a shard with its own Raft group). They implement cross-slot
+ * transactions (two-phase commit), splits and merges, and updates to the placement manager's metadata.
+ * `slot/model/internal-commands.ts` defines the commands, and docs/internals/transactions.md describes the
+ * transaction protocol.
  *
  * Internal commands are logged and replied to like other commands, but clients cannot send them. None can
  * fail once a transaction has committed, because anything that could be rejected is rejected when the keys
  * are locked.
+ *
+ * A cross-slot transaction first locks its keys in each slot (`lock`). Its *coordinator*, the slot that runs
+ * the protocol, then logs `commit`, which also stores a *transaction record* with the *write set* (the
+ * encoded changes) of every other participant. Each participant applies its write set with `finish`, and
+ * `forget` then deletes the transaction record. A transaction can also read without locks. It then gets a
+ * *read version*, a token with which it later checks that the keys have not changed.
+ *
+ * A key's *record* holds its type, its expiry and a small value; a large value is stored in separate *pages*.
+ * A *row* is a record or a page as the storage engine encodes it. An *internal record* is a replicated value
+ * that clients cannot see, such as a lock.
  */
 import { array, bulk, error, integer, NULL, OK, type Reply } from '../../resp/reply.js';
 import {
@@ -43,6 +54,12 @@ const ABORTED = error('TRYAGAIN transaction aborted');
 /** The data that the transaction read may have changed since. */
 const CONFLICT = error('TRYAGAIN keys changed during the transaction');
 
+/**
+ * Executes an internal command that changes nothing. `readRows` and `confirm` first check that the
+ * transaction still holds its locks. `readKeys` and `listKeys` return data with a read version, which
+ * `compareKeys` and `compareSlot` validate. `isOpen` returns 1 if the transaction can still commit, or has
+ * committed and still has its transaction record.
+ */
 export function readInternalCommand(view: View, command: InternalCommand): Reply {
   switch (command.kind) {
     case 'readRows':
@@ -72,6 +89,13 @@ export function readInternalCommand(view: View, command: InternalCommand): Reply
   }
 }
 
+/**
+ * Applies a logged internal command. An `interval` is the key range that the slot owns. In a merge, the
+ * target slot logs `expectMerge`, the source slot logs `leave` to hand over its keys, and the target logs
+ * `merge` to take them. `generationOffset` keeps the ids under which the target stores new large values from
+ * colliding with those of the source. `transact` updates the placement manager's metadata, and `digest`
+ * starts a replica consistency check.
+ */
 export function applyInternalCommand(txn: Txn, command: InternalCommand): Reply {
   switch (command.kind) {
     case 'lock':
@@ -83,7 +107,8 @@ export function applyInternalCommand(txn: Txn, command: InternalCommand): Reply 
     case 'forget':
       return putInternalRecords(txn, { [txnRecordName(command.txnId)]: undefined });
     case 'copyPages':
-      // Copying a key onto itself gives it its own pages.
+      // RENAME leaves the pages of a large value where the old key name put them, so a split could separate
+      // the key from its pages. Copying the key onto itself stores the pages with the key.
       for (const key of command.keys) txn.copy(key, key);
       return OK;
     case 'initialRange':
@@ -149,8 +174,9 @@ function compareKeys(view: View, { readSets, rows }: CompareKeysCommand): Reply 
 }
 
 /**
- * Lists keys for a transaction that reads the whole slot. With a count of 0, only the number of keys is
- * returned.
+ * Lists keys for a transaction that reads the whole slot. The reply holds a read version, the slot's key
+ * count, the point at which to continue, and then each key with its type. With a count of 0, no keys are
+ * listed.
  */
 function listKeys(view: View, { txnId = '', from, count }: ListKeysCommand): Reply {
   const readVersion = view.takeReadVersion([]);

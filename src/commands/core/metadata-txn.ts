@@ -3,6 +3,11 @@
  * (`cluster/metadata-slot.ts`). Either all writes are applied, or none if a compare fails.
  *
  * Deleting a missing key is not a change, and the revision advances only if something changes.
+ *
+ * The PM is the service that decides where replicas live, like TiKV's PD. The built-in PM keeps its metadata
+ * in a slot (a shard with its own Raft group), in internal records that clients cannot see. As in an etcd
+ * transaction, each record has the revision of its last change, and a compare checks that revision. The reply
+ * is the store's revision after the transaction, or `COMPARE_FAILED`.
  */
 import {
   COMPARE_FAILED,

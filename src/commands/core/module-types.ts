@@ -2,8 +2,8 @@
  * The value types that Redis implements in modules (`util/module-kinds.ts`). Each type provides its memory
  * usage and its serialized form, which DUMP, RESTORE, RDB files and imports share.
  *
- * Each value is stored as a header plus either rows or a long byte array. TYPE, SCAN, COPY, expiry, snapshots
- * and splits work on that generic layout and need no type-specific code.
+ * Each value is stored as a header plus either a sorted map of key-value pairs or a long byte array. TYPE,
+ * SCAN, COPY, expiry, snapshots and splits work on that generic layout and need no type-specific code.
  */
 import type { ModuleKind } from '../../util/module-kinds.js';
 import { jsonType } from '../json/serialization.js';

@@ -1,7 +1,7 @@
 /**
  * Restricts commands that affect all clients of a node to operators, that is, clients that can act as the
- * default user. A client that has authenticated only with a table's password must not be able to see or
- * disrupt other clients.
+ * default user. A client that has authenticated only with the password of a table (one tenant's keyspace)
+ * must not be able to see or disrupt other clients.
  */
 
 import type { Session } from '../server/session.js';

@@ -1,13 +1,13 @@
 /**
- * The replicated state machine that each slot runs. It executes commands against the slot's keys: `read` for
- * reads, and `apply` for logged commands.
+ * The replicated state machine that each slot (a shard with its own Raft group) runs. It executes commands
+ * against the slot's keys: `read` for reads, and `apply` for logged commands.
  *
  * A command can end in five ways:
  * - It returns a reply. Its writes are kept, even if it is a script that ended in an error.
  * - It throws a `CommandError` (a client error). The result is an error reply with `failed` set, and its
  *   writes are dropped.
- * - It throws a `PageFault`. The exception propagates, and the slot loads the missing data and runs the
- *   command again.
+ * - It throws a `PageFault`, because it needs data that is not in memory. The exception propagates, and the
+ *   slot loads the missing data and runs the command again.
  * - It throws an `InvariantError`. The exception propagates and stops the process.
  * - It throws anything else (a bug). The result is `ERR internal error` with `failed` set, and its writes are
  *   dropped. This happens identically on every replica, so a log entry cannot crash its Raft group on every
@@ -54,7 +54,12 @@ export interface Outcome {
 }
 
 export interface CommandStateMachine {
+  /**
+   * Runs a read-only *internal command*: a request that nodes send, for example in two-phase commit, and that
+   * clients cannot.
+   */
   readInternal(view: View, step: InternalCommand): Reply;
+  /** Applies a logged internal command. */
   applyInternal(txn: Txn, step: InternalCommand): Reply;
   read(view: View, argv: Args, ctx: ReadContext): Reply;
   /**
@@ -69,7 +74,13 @@ export interface CommandStateMachine {
   keys(argv: Args): readonly Buffer[];
   /** Returns the keys that the command reads but does not change. */
   keysRead(argv: Args): readonly Buffer[];
+  /**
+   * For a write that may change nothing, such as a script, returns a name that identifies it. The leader
+   * first tries such a command as a read, and backs off per name if the attempts turn out to write. Returns
+   * undefined for other commands.
+   */
   fastPathKey(argv: Args): string | undefined;
+  /** Returns whether a write command may also return data that it has read, as a script does. */
   returnsData(argv: Args): boolean;
   /** Returns the cost of the command, measured in arguments. */
   weight(argv: Args): number;
@@ -84,7 +95,11 @@ export function mayNeedSpace(argv: Args): boolean {
   return spec?.mayNeedSpace?.(argv) ?? spec?.flags.includes('denyoom') ?? true;
 }
 
-/** The callbacks that a slot's leader uses to manage blocked clients. */
+/**
+ * The callbacks that a slot's leader uses to manage blocked clients. `targetOf` describes what a command
+ * waits for: its keys, the `queue` in which it competes with other clients, and `popCount`, the maximum
+ * number of elements that it removes. `emptyReply` is the reply of a command that found nothing.
+ */
 const waiting = {
   targetOf(argv: Args) {
     const { spec, keys } = resolveCommand(argv) as Request;
@@ -103,8 +118,9 @@ const waiting = {
 };
 
 /**
- * Creates the state machine. `engineFor` selects the script engine for a command's feature level. It is
- * injected because scripts in turn run commands.
+ * Creates the state machine. `engineFor` selects the script engine for a command's feature level (the version
+ * of behavior that all nodes supported when the command was proposed). It is injected because scripts in turn
+ * run commands.
  */
 export function createStateMachine(
   engineFor: (ctx: ReadContext) => ScriptEngine,
@@ -204,6 +220,10 @@ function keysRead(argv: Args): readonly Buffer[] {
   );
 }
 
+/**
+ * Implements `fastPathKey`. A script is identified by the command and its first argument, and any other
+ * command by its name.
+ */
 function mayOnlyRead(argv: Args): string | undefined {
   const request = resolveCommand(argv);
   if (request.kind === 'rejected' || !isWrite(request.spec)) return undefined;

@@ -17,6 +17,11 @@ import { logarithm } from './logarithm.js';
 import { mod64 } from './mod64.js';
 import { filterBytesMax } from './size-limits.js';
 
+/**
+ * RedisBloom's option bits. `exactBits` means that a link's size is not rounded up to a power of two,
+ * `wideHash` selects 64-bit hashes instead of 32-bit ones, and `fixed` marks a filter that never adds a link
+ * (NONSCALING).
+ */
 const OPTIONS = { exactBits: 1, isLog: 2, wideHash: 4, fixed: 8 } as const;
 const ALL_OPTIONS = 15;
 const HEADER_BYTES = 20;
@@ -36,6 +41,7 @@ const LINK_OFFSETS = {
 /** These constants must match Redis' values exactly, although they are not the closest doubles. */
 const LN2 = 693147180559945e-15;
 const LN2_SQUARED = 0.480453013918201;
+/** The factor by which the error rate shrinks from one link to the next. */
 const TIGHTENING = 0.5;
 const WORD_BITS = 64;
 const BYTE_BITS = 8;
@@ -47,11 +53,13 @@ const NARROW_SEED = 0x9747b28c;
 export interface Link {
   readonly bytes: number;
   readonly bits: number;
+  /** The number of elements added to this link. */
   readonly size: number;
   readonly error: number;
   readonly bitsPerElement: number;
   readonly hashes: number;
   readonly capacity: number;
+  /** If not 0, bit positions are reduced modulo 2^log instead of modulo `bits`. */
   readonly log: number;
 }
 

@@ -3,6 +3,9 @@
  *
  * A Bloom filter tests whether an element has been added before. It uses a few bits per element and has a
  * known false positive rate.
+ *
+ * A filter grows by adding sub-filters. The code calls each sub-filter a *link*, and the whole filter a
+ * *chain*. The value is stored as a header and a sparse byte array that holds the bits of all links.
  */
 import {
   array,
@@ -306,6 +309,10 @@ const debug = {
   },
 } as const satisfies ReadCommand;
 
+/**
+ * BF.SCANDUMP. Cursor 0 returns the header. Any other cursor is the byte offset of the next chunk plus 1, and
+ * a chunk never spans two links. BF.LOADCHUNK receives each chunk with the cursor that was returned with it.
+ */
 const scandump = {
   ...READ_SPEC,
   name: 'bf.scandump',

@@ -1,6 +1,7 @@
 /**
- * Serializes Bloom filters in Redis' RDB module format: the fields of the chain, followed by each link and
- * its bit array.
+ * Serializes Bloom filters in Redis' RDB module format, for DUMP, RESTORE and RDB files. A scalable Bloom
+ * filter is a *chain* of sub-filters, called *links*. The format has the fields of the chain, followed by
+ * each link and its bit array.
  */
 
 import { MalformedValue } from '../../rdb/input.js';

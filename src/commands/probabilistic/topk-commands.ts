@@ -3,6 +3,9 @@
  *
  * The algorithm is randomized. The random generator is seeded from the log entry, so all replicas compute the
  * same list.
+ *
+ * A list is stored like a stream, as a header and a sorted map of key-value pairs, which is why the commands
+ * use `stream` and `editStream`.
  */
 import {
   array,

@@ -5,6 +5,10 @@
  * - cell: u32 fingerprint | u32 count
  * - heap entry: u32 fingerprint | u32 length | u64 pointer (unused) | u32 count | u32 padding
  * - element: its bytes followed by a zero byte. An empty heap entry has only the zero byte.
+ *
+ * A *cell* is one counter of the HeavyKeeper sketch, and the heap holds the k most frequent elements. Talus
+ * stores a list like a stream, as a sorted map of key-value pairs called *rows*: first one row for each
+ * non-empty cell, then one for each heap entry, and then one for each element, which gives its heap index.
  */
 
 import { MalformedValue } from '../../rdb/input.js';

@@ -3,7 +3,8 @@
  * has a table of counter *cells* and a min-heap of the k elements with the highest counts. When another
  * element hashes to an occupied cell, the cell's count decays with some probability.
  *
- * The value is a header plus three kinds of rows, distinguished by the first byte of the row key:
+ * The value is stored like a stream (hence the `Stream` type), as a header and a sorted map of key-value
+ * pairs called *rows*. The first byte of a row's key gives its kind:
  * - header: u32 k | u32 width | u32 depth | f64 decay
  * - 0, u32 cell index -> u32 fingerprint | u32 count (only for non-empty cells)
  * - 1, u32 heap index -> u32 fingerprint | u32 count | element
@@ -18,7 +19,9 @@ import { murmur32 } from '../util/murmur.js';
 export interface TopKHeader {
   readonly k: number;
   readonly width: number;
+  /** The number of hash functions. Each one selects one of its own `width` cells. */
   readonly depth: number;
+  /** A colliding element decrements a cell's count with probability `decay` to the power of that count. */
   readonly decay: number;
 }
 

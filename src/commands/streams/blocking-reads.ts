@@ -87,6 +87,10 @@ function readsOnlyNew({ after }: ReadOptions): boolean {
   return after.every((id) => isKeyword(id, '>'));
 }
 
+/**
+ * Describes how XREADGROUP waits. Each group has its own wait queue. A missing group reports an infinite
+ * number of available entries, which wakes all of its consumers so that they get an error.
+ */
 export const groupReadBlockingSpec: BlockingSpec = {
   timeoutMs(args) {
     const options = parseReadOptions(args, 'xreadgroup');

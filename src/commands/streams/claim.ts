@@ -82,7 +82,12 @@ class Claim {
     this.stream.write([...this.edits.changes(), groupRow(group), consumer]);
   }
 
-  /** The delivery time can be in the future if slot time has been set back. */
+  /**
+   * Returns whether the entry has been idle for long enough. The delivery time can be in the future if the
+   * clock that leaders stamp on log entries has been set back, and the idle time then counts as 0. Log
+   * entries whose feature level (cluster version) is below `CLUSTER_CLOCK_LEVEL` keep the older behavior, in
+   * which the idle time is negative, so that all replicas agree.
+   */
   private hasIdled(pending: PendingState, minIdleMs: number): boolean {
     const { nowMs, featureLevel } = this;
     return hasIdled(

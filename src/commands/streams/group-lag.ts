@@ -4,6 +4,10 @@
  * IDs are not consecutive, so each group keeps its own `entriesRead` counter. The counter is accurate as long
  * as no entry ahead of the group has been deleted. Otherwise the count can still be derived at either end of
  * the stream, and is unknown in between until the group reaches the end.
+ *
+ * The counter is replicated, so all replicas must compute it in the same way during a rolling upgrade.
+ * `featureLevel` is the version of behavior recorded in the log entry. From `STREAMS_8_LEVEL` on, the counter
+ * follows the rules of Redis 8.8.
  */
 import { STREAMS_8_LEVEL } from '../../cluster/features.js';
 import type { Stream } from '../../slot/model/txn.js';
@@ -11,6 +15,7 @@ import { type ConsumerGroup, UNKNOWN_ENTRIES_READ } from './group-rows.js';
 import type { StreamId } from './id.js';
 import { entryCount, firstId, readStreamHeader, type StreamHeader } from './storage-format.js';
 
+/** A stream's header together with its current length (`count`) and first ID. */
 export interface StreamExtent extends StreamHeader {
   readonly count: bigint;
   /** The ID of the first entry, or 0 if the stream is empty. */
@@ -67,6 +72,7 @@ export function clampEntriesRead(
   return featureLevel >= STREAMS_8_LEVEL && entriesRead > entriesAdded ? entriesAdded : entriesRead;
 }
 
+/** Returns whether an entry with this ID or a later one may have been deleted. */
 function hasDeletedFrom({ maxDeletedId }: StreamExtent, id: StreamId): boolean {
   return maxDeletedId !== 0n && id <= maxDeletedId;
 }

@@ -2,6 +2,10 @@
  * The storage format of a stream's consumer groups, consumers and pending entries lists (PELs). The format is
  * persisted, so it may be extended but never changed.
  *
+ * A stream is stored as a sorted map of key-value pairs, called *rows*, and the first byte of a row's key
+ * gives its kind. A row's *rank* is its index in key order. The kinds in this file, written as key -> value,
+ * are:
+ *
  * - group: u8 1 | name -> u128 last delivered ID | i64 entries read (-1 if unknown)
  * - consumer: u8 2 | u32 length, group | name -> i64 seen time in ms | i64 active time in ms (-1 if never)
  * - pending: u8 3 | u32 length, group | u128 ID -> i64 delivery time in ms (-1 if released) | i64 delivery
@@ -57,6 +61,10 @@ export interface PendingState {
 
 const RELEASED_MS = -1;
 
+/**
+ * Returns the state of a *released* entry: an entry that XNACK has left pending without a consumer, so that
+ * any consumer can claim it immediately.
+ */
 export function releasedEntry(deliveries: bigint): PendingState {
   return { consumer: EMPTY, deliveredMs: RELEASED_MS, deliveries };
 }
@@ -76,6 +84,9 @@ export function hasIdled(pending: PendingState, minIdleMs: number, nowMs: number
 /**
  * Returns the delivery count after one more delivery. The count saturates at the maximum, which XNACK FATAL
  * uses to mark an entry.
+ *
+ * A log entry whose `featureLevel` (the version of behavior that it was proposed with) is below
+ * `STREAMS_8_LEVEL` does not saturate.
  */
 export function countDelivery(deliveries: bigint, featureLevel: number): bigint {
   return deliveries === INT64_MAX && featureLevel >= STREAMS_8_LEVEL ? deliveries : deliveries + 1n;

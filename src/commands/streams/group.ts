@@ -145,7 +145,8 @@ const destroy = {
   write(txn, args) {
     const stream = editExistingStream(txn, args[2]!);
     if (findGroup(stream, args[3]!) === undefined) return integer(0);
-    // Delete the ranges from last to first, so that the ranks of the remaining ranges stay valid.
+    // A stream is stored as a sorted map of rows, and these ranges are row indexes. Delete them from last to
+    // first, so that the indexes of the remaining ranges stay valid.
     for (const { from, to } of groupRowRanges(stream, args[3]!).toReversed()) stream.deleteRange(from, to);
     stream.write([{ key: groupKey(args[3]!), value: undefined }]);
     return integer(1);

@@ -1,6 +1,10 @@
 /**
  * Idempotent producers, as in Redis 8.6: the options IDMP and IDMPAUTO of XADD, and the commands XCFGSET and
  * XIDMPRECORD.
+ *
+ * A producer that retries XADD after a lost reply must not create a second entry. It therefore identifies
+ * each message by a producer ID and an idempotent ID. The stream remembers that pair for a limited time, and
+ * a repeated XADD returns the ID of the original entry.
  */
 import { OK } from '../../resp/reply.js';
 import type { EditableStream, Txn } from '../../slot/model/txn.js';

@@ -13,7 +13,10 @@ import { findGroup, PendingEdits, releasedEntry } from './group-rows.js';
 import { idArgument, type StreamId } from './id.js';
 import { entryKey, openStream } from './storage-format.js';
 
-/** Computes an entry's delivery count after the release. */
+/**
+ * Computes an entry's delivery count after the release. SILENT takes back the last delivery, FAIL keeps the
+ * count, and FATAL sets it to the maximum.
+ */
 type Recount = (deliveries: bigint) => bigint;
 
 const MODES: readonly (readonly [name: string, recount: Recount])[] = [

@@ -3,6 +3,10 @@
  * idempotent ID), and the stream remembers that name for a limited time and for a limited number of messages.
  * The format is persisted, so it may be extended but never changed.
  *
+ * A stream is stored as a sorted map of key-value pairs, called *rows*, and the first byte of a row's key
+ * gives its kind. Each message is indexed three times: by name to detect a duplicate, by producer to enforce
+ * the limit per producer, and by age to delete expired messages. The rows, written as key -> value, are:
+ *
  * - limits: u8 5 -> u32 seconds | u32 messages per producer
  * - by name: u8 6 | u32 length, producer | name -> u128 entry ID
  * - by producer: u8 7 | u32 length, producer | u128 entry ID | name -> empty
@@ -123,6 +127,7 @@ function liveRange(stream: Stream, nowMs: number): RowRange {
   return { from, to: rangeOfKinds(stream, BY_AGE, BY_AGE).to };
 }
 
+/** Returns the range of row indexes that covers the row kinds `first` through `last`. */
 function rangeOfKinds({ rows }: Stream, first: number, last: number): RowRange {
   return { from: rows.countBelow(Buffer.of(first)), to: rows.countBelow(Buffer.of(last + 1)) };
 }

@@ -1,5 +1,10 @@
 /**
- * Converts streams between their stored rows and Redis' RDB serialization (src/rdb), for DUMP and RESTORE.
+ * Converts streams between Talus' storage format, a sorted map of key-value pairs called rows, and Redis' RDB
+ * serialization (src/rdb), for DUMP and RESTORE.
+ *
+ * An entry that XNACK has *released* is pending but has no consumer, which Redis 7 cannot load. Such entries
+ * are serialized with a delivery time of 0 under a *placeholder* consumer that has an empty name, and are
+ * turned back into released entries on RESTORE.
  */
 
 import { STREAMS_8_LEVEL } from '../../cluster/features.js';
@@ -84,6 +89,9 @@ function readDeliveries(stream: Stream, group: Buffer): Pick<StreamGroup, 'pendi
 /**
  * Stores a deserialized stream. Returns false if the data is inconsistent, in which case the caller must
  * discard the writes.
+ *
+ * `featureLevel` is the version of behavior recorded in the log entry. Below `STREAMS_8_LEVEL`, idempotent
+ * producers are dropped and the placeholder is stored as an ordinary consumer, as older replicas do.
  */
 export function storeStream(
   txn: Txn,

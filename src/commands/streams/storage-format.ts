@@ -1,11 +1,12 @@
 /**
- * The storage format of a stream: a header, and one ordered set of rows in which the first byte of a row's
- * key gives its kind. The format is persisted, so it may be extended but never changed.
+ * The storage format of a stream: a header, and a sorted map of key-value pairs, called *rows*, in which the
+ * first byte of a row's key gives its kind. The format is persisted, so it may be extended but never changed.
  *
  * - header: u128 last ID | u128 highest ID ever deleted | u64 entries ever added
  * - entry: u8 9 | u128 ID -> the entry's fields and values, each prefixed with its length as a varint
  *
- * Entries sort last, so appending leaves full pages behind. They are preceded by the rows of consumer groups
+ * A large stream keeps its rows in a B+tree. Entries sort last, so that XADD always appends at the end of the
+ * tree and the earlier pages stay full. The entries are preceded by the rows of consumer groups
  * (`group-rows.ts`) and idempotent producers (`producer-rows.ts`).
  */
 
@@ -58,7 +59,10 @@ export function entryKey(id: StreamId): Buffer {
   return key;
 }
 
-/** Returns the entry ID at the end of a row's key. Entry, pending and owned rows all end with one. */
+/**
+ * Returns the entry ID at the end of a row's key. This works for entry rows and for the rows that index
+ * pending entries by group and by consumer.
+ */
 export function rowEntryId({ key }: Pair): StreamId {
   return readId(key, key.length - ID_BYTES);
 }
@@ -81,7 +85,7 @@ export function entryReply(row: Pair): Reply {
   return array([bulk(formatId(rowEntryId(row))), array(decodeEntryFields(row.value).map(bulk))]);
 }
 
-/** A half-open range of row ranks. */
+/** A half-open range of row ranks. A row's *rank* is its index in key order. */
 export interface RowRange {
   readonly from: number;
   readonly to: number;

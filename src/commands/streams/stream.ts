@@ -2,8 +2,12 @@
  * Basic stream commands: XADD, XLEN, XRANGE, XREVRANGE, XDEL and XTRIM. Consumer groups are in
  * `commands/streams/group.ts`.
  *
- * A generated ID is based on the slot time of the log entry, so all replicas generate the same ID. Where
- * Redis checks the key's type before the IDs, the IDs are not validated before dispatch.
+ * A generated ID is based on the timestamp that the leader put in the log entry, so all replicas generate the
+ * same ID. Most arguments are checked by `validate`, before the command is logged. XDEL parses its IDs only
+ * when it is applied, because Redis checks the key's type first.
+ *
+ * A stream is stored as a sorted map of key-value pairs, called *rows*, with one row for each entry. A row's
+ * *rank* is its index in key order.
  */
 
 import { array, bulk, EMPTY_ARRAY, integer, NULL, NULL_ARRAY, type Reply } from '../../resp/reply.js';
@@ -79,7 +83,7 @@ interface AddOptions {
   readonly onlyExisting: boolean;
   readonly trim: TrimSpec | undefined;
   readonly idempotence: Idempotence | undefined;
-  /** The feature level that these options need. */
+  /** The feature level (cluster version) that all nodes must support for these options. */
   readonly level: number;
 }
 

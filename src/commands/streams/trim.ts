@@ -4,6 +4,9 @@
  * In Redis, approximate trimming (`~`) removes only whole radix tree nodes, which hold 100 entries by
  * default. Talus has no such nodes, but removes entries in the same groups of 100, so both keep the same
  * number of entries as long as entries are small.
+ *
+ * A stream is stored as a sorted map of key-value pairs, called *rows*, with one row for each entry. A
+ * `RowRange` is a half-open range of row indexes.
  */
 
 import type { Change, EditableStream } from '../../slot/model/txn.js';
@@ -106,6 +109,10 @@ function parseNonNegative(bytes: Buffer, name: string): number {
   return value;
 }
 
+/**
+ * Parses the options of XTRIM. `level` is the feature level (cluster version) that all nodes must support for
+ * them.
+ */
 export function parseTrimOptions(args: Args): TrimSpec & { readonly level: number } {
   const options = new TrimOptionsParser();
   for (let at = 2; at < args.length; ) {
@@ -120,7 +127,14 @@ export function parseTrimOptions(args: Args): TrimSpec & { readonly level: numbe
   return { ...trim, level: options.references === undefined ? 2 : 7 };
 }
 
-/** Trims a stream and returns the number of entries removed. */
+/**
+ * Trims a stream and returns the number of entries removed.
+ *
+ * `surplus` is the number of entries that exact trimming would remove, and `trimCount` is that number after
+ * applying the limit and rounding for `~`. KEEPREF and DELREF then delete that many of the oldest entries.
+ * ACKED skips entries that a group still needs, so with MAXLEN it searches the whole stream for entries to
+ * delete.
+ */
 export function trimStream(
   stream: EditableStream,
   { keep, isApproximate, limit, references }: TrimSpec,

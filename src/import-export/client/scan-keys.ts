@@ -1,4 +1,7 @@
-/** Iterates over all keys of a table with SCAN. */
+/**
+ * Iterates with SCAN over all keys of a table (a Talus keyspace, which a client selects like a Redis
+ * database).
+ */
 import type { Env } from '../../runtime/env.js';
 import { type CommandRunner, sendWithRetries } from './command-runner.js';
 import { parseScanReply } from './reply-accessors.js';

@@ -1,6 +1,10 @@
 /**
  * Reads a large value in chunks for export, so that it is never entirely in memory. The read is atomic: WATCH
  * detects a concurrent modification, and the value is then read again.
+ *
+ * RDB stores a value's length before its elements, and the length is known only at the end. The encoded
+ * elements therefore go to the *spool*, a temporary file, and the caller writes the returned header followed
+ * by the spool's contents.
  */
 
 import { writeLength } from '../../rdb/strings.js';

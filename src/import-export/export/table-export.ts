@@ -1,6 +1,7 @@
 /**
- * Exports a table as a stream of RDB bytes, for `talus export` and for the SYNC command. Each key is read
- * atomically, but different keys are read at different times, so the result is not a point-in-time snapshot.
+ * Exports a table (a Talus keyspace, comparable to a Redis database) as a stream of RDB bytes, for `talus
+ * export` and for the SYNC command. Each key is read atomically, but different keys are read at different
+ * times, so the result is not a point-in-time snapshot.
  */
 
 import { decodeDumpPayload } from '../../rdb/dump-payload.js';

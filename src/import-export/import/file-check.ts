@@ -10,6 +10,10 @@ import type { DatabaseToTable } from '../source/command-translator.js';
 import { describeUnsupportedKey } from './rdb-loader.js';
 
 export interface FileCheckDeps {
+  /**
+   * Maps a Redis database number to the Talus table (keyspace) that receives its keys, or to undefined if the
+   * database is not imported.
+   */
   readonly tableOf: DatabaseToTable;
   readonly skipsModules: boolean;
   /** The maximum size of a command argument that the target accepts. */

@@ -1,6 +1,9 @@
 /**
  * The core of `talus import`: imports a Redis server, all masters of a Redis Cluster, or an RDB file into
  * Talus tables. The command-line handling is in `cli/data-transfer/import.ts`.
+ *
+ * A *table* is a Talus keyspace, comparable to a Redis database, and the *target* is the Talus cluster that
+ * receives the data. A *live* import follows a running server as its replica.
  */
 import { randomBytes } from 'node:crypto';
 import { createReadStream } from 'node:fs';
@@ -25,9 +28,14 @@ import { RdbLoader } from './rdb-loader.js';
 
 export interface ImportOptions {
   readonly to: ServerAddress;
+  /**
+   * Maps a Redis database number to the table that receives its keys, or to undefined if the database is not
+   * imported.
+   */
   readonly tableOf: DatabaseToTable;
   /** The table that receives the function libraries if the source has no keys. */
   readonly firstTable: string;
+  /** If true, the tables may already contain keys (`--merge`). */
   readonly mayMerge: boolean;
   readonly skipsModules: boolean;
   /** True if the source is a running server that keeps changing during the import. */
@@ -118,7 +126,11 @@ export class Importer {
     return `partial data remains in ${tables.length === 1 ? 'table' : 'tables'} ${tables.join(', ')}: ${advice}`;
   }
 
-  /** Completes the import: flushes the remaining writes and restores the real expiries. */
+  /**
+   * Completes the import and flushes the remaining writes. A live import has shifted all expiries into the
+   * far future, so that keys do not expire in Talus before the source deletes them. This method restores the
+   * real expiries.
+   */
   async finish(): Promise<void> {
     const { target, tables, env } = this.deps;
     await tables.prepareForFunctions(this.options.firstTable);

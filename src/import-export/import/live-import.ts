@@ -1,6 +1,11 @@
 /**
  * Runs a live import from one or more Redis masters in parallel, from the initial full sync until clients can
  * cut over to Talus.
+ *
+ * A `Replicator` follows each master as a Redis replica and writes its changes to the *target*, the Talus
+ * cluster. A `MasterMonitor` polls the master's replication offset to measure the lag. The import is
+ * *finalized* at the end, which removes its bookkeeping keys and restores the expiries that were postponed
+ * while it ran.
  */
 
 import type { Env, Timer } from '../../runtime/env.js';
@@ -12,6 +17,9 @@ import { type Replicator, ReshardingDetected } from '../source/replicator.js';
 import type { Importer } from './importer.js';
 
 export interface LiveProgress {
+  /**
+   * True once the full sync of every master has completed, and the import follows their replication streams.
+   */
   readonly isStreaming: boolean;
   readonly keys: number;
   readonly bytes: number;

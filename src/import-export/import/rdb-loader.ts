@@ -1,6 +1,10 @@
 /**
  * Loads the items of an RDB file or full sync into the target tables, by converting each value to ordinary
  * write commands.
+ *
+ * An *item* is one event from the streaming RDB parser. A key arrives as `key`, then its value in `part`
+ * items, and then `valueEnd`. A *table* is a Talus keyspace; `tableOf` maps each Redis database number to a
+ * table, or to undefined if the database is not imported.
  */
 import { formatKey, type RdbItem } from '../../rdb/file-reader.js';
 import { type Argv, argToBuffer } from '../client/command-encoding.js';

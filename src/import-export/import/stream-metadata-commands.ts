@@ -33,6 +33,11 @@ export function* streamMetadataCommands(
   for (const group of groups) yield* consumerGroupCommands(key, group);
 }
 
+/**
+ * Yields the commands that recreate one group. XCLAIM with FORCE recreates each pending entry. An entry that
+ * XNACK has released has no consumer; the RDB data lists it under a placeholder consumer with a delivery time
+ * of 0, and it is recreated with XNACK.
+ */
 function* consumerGroupCommands(key: Buffer, group: StreamGroup): Generator<Argv> {
   const { name, lastId, entriesRead, pending, consumers } = group;
   const entriesReadArgs = entriesRead === undefined ? [] : ['ENTRIESREAD', String(entriesRead)];

@@ -2,7 +2,7 @@
  * Converts the values of an RDB file into the commands that recreate them.
  *
  * Collections are written in chunks of limited size, so a collection of any size needs little memory. All
- * commands for a key go to the same slot, in order.
+ * commands for a key go to the same shard, in order.
  *
  * Small streams are written with RESTORE, which is the only way to preserve all consumer group state. Large
  * streams use the commands that Redis writes to its append-only file, which lose each consumer's last-seen
@@ -42,6 +42,10 @@ interface ModulePart extends Extract<ValuePart, { kind: 'module' }> {
   readonly elements: ModuleElement[];
 }
 
+/**
+ * Converts one key at a time. Call `begin`, then `add` for each part of the value as the RDB parser produces
+ * it, and then `end`. Each call yields the commands to send next.
+ */
 export class ValueCommands {
   private key: Buffer = Buffer.alloc(0);
   private expireAtMs: number | undefined;

@@ -1,10 +1,11 @@
 /**
- * Translates the commands in a master's replication stream into actions on the import target.
+ * Translates the commands in a master's replication stream into actions on the import target, which is the
+ * Talus cluster that receives the data. Each imported Redis database maps to a *table*, a Talus keyspace.
  *
- * Transactions are split into their commands. This is safe because the target needs no ordering across slots
- * during an import, and the import only stops between transactions. Pub/Sub messages are ignored. A command
- * that cannot be reproduced, because it involves a database that is not imported or swaps two databases,
- * triggers a new full sync.
+ * Transactions are split into their commands. This is safe because the target needs no ordering across its
+ * shards during an import, and the import only stops between transactions. Pub/Sub messages are ignored. A
+ * command that cannot be reproduced, because it involves a database that is not imported or swaps two
+ * databases, triggers a new full sync.
  */
 import type { Argv } from '../client/command-encoding.js';
 import type { Write } from '../target/import-target.js';

@@ -1,6 +1,9 @@
 /**
  * Translates commands that Redis and Valkey accept only from their master into equivalent commands that an
  * ordinary client can send.
+ *
+ * A live import receives the master's replication stream, but writes to Talus as an ordinary client, so it
+ * cannot forward these commands unchanged.
  */
 import type { Argv } from '../client/command-encoding.js';
 import { commandName } from '../target/key-finder.js';
@@ -28,6 +31,7 @@ interface StreamOptions {
   readonly trim: Argv;
   /** IDMP or IDMPAUTO with its arguments. */
   readonly idempotence: Argv;
+  /** True if NOMKSTREAM was given. */
   readonly needsStream: boolean;
   /** The index of the first argument that is not an option. */
   readonly end: number;

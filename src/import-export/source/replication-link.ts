@@ -1,6 +1,7 @@
 /**
  * The connection to a Redis master, from the replica's side. It performs the replication handshake, requests
- * a sync with PSYNC, and then delivers the items that the master sends.
+ * a sync with PSYNC, and then delivers what the master sends as *items*: the parsed pieces of the RDB file
+ * during a full sync, and then the replicated commands.
  */
 import type { Socket } from 'node:net';
 import { type Argv, encodeCommands } from '../client/command-encoding.js';

@@ -33,6 +33,10 @@ const LIMITS = {
   unauthenticatedBulkBytesMax: 0,
 };
 
+/**
+ * The input that the parser expects next: handshake replies (`lines`), the `$` line before the RDB file
+ * (`header`), the file itself (`data`), the EOF marker after it if there is one (`mark`), or `commands`.
+ */
 type Stage = 'lines' | 'header' | 'data' | 'mark' | 'commands';
 
 export class ReplicationParser {

@@ -1,6 +1,6 @@
 /**
- * Replicates one Redis master into the import target by acting as its replica: first a full sync, then the
- * stream of commands, until `stop` is called.
+ * Replicates one Redis master into the import target (the Talus cluster) by acting as its replica: first a
+ * full sync, then the stream of commands, until `stop` is called.
  *
  * After a lost connection, replication resumes with a partial resync. If the master no longer has the missing
  * commands, or the full sync had not completed, the replicator reports this and starts a new full sync.
@@ -26,7 +26,7 @@ export interface ReplicatorDeps extends RdbLoaderDeps {
   readonly lag: ReplicationLag;
   /** Returns true if the key belongs to this master. */
   owns(key: Buffer): boolean;
-  /** True if other masters of the same cluster are being imported at the same time. */
+  /** True if other masters of the same Redis Cluster are being imported at the same time. */
   readonly hasSiblings: boolean;
 }
 
@@ -69,6 +69,10 @@ export class Replicator {
   appliedOffset = 0;
   /** The monotonic time of the last write by a client of the source. */
   lastWriteAtMs: number;
+  /**
+   * The master's replication id and the offset from which a partial resync can continue. Undefined while a
+   * full sync is needed or in progress.
+   */
   private position: ReplicationPosition | undefined;
   private link: ReplicationLink | undefined;
   private readonly translator: CommandTranslator;
@@ -78,6 +82,10 @@ export class Replicator {
   private resyncReason = SYNC_INCOMPLETE;
   private stopOffset = Number.POSITIVE_INFINITY;
   private isClosed = false;
+  /**
+   * One sample per tick, oldest first. Once the target has applied a sample's `count` commands, its `offset`
+   * becomes `appliedOffset`.
+   */
   private readonly submitted: SubmittedOffset[] = [];
 
   constructor(

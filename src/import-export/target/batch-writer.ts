@@ -1,11 +1,12 @@
 /**
- * Writes batches of commands to the import target in order and exactly once, despite node and connection
- * failures.
+ * Writes batches of commands to the import target (the Talus cluster) in order and exactly once, despite node
+ * and connection failures.
  *
- * Each batch is a MULTI/EXEC transaction that also stores the batch's ID in the writer's marker key. The
- * transaction watches that key, so it runs only if the marker has not changed. After an unknown outcome, the
- * marker shows whether the batch was applied. A duplicate of a batch that arrives late finds that the marker
- * has changed, and has no effect.
+ * Each batch is a MULTI/EXEC transaction that also stores the batch's ID in the writer's *marker key*, a
+ * bookkeeping key in the table (the Talus keyspace) that the batch writes to. The transaction watches that
+ * key, so it runs only if the marker has not changed. After an unknown outcome, the marker shows whether the
+ * batch was applied. A duplicate of a batch that arrives late finds that the marker has changed, and has no
+ * effect.
  */
 
 import type { Reply } from '../../resp/reply.js';
@@ -24,7 +25,10 @@ export interface TargetDeps {
    * match.
    */
   readonly runId: string;
-  /** If true, keys expire only when the source says so (`deferred-expiries.ts`). */
+  /**
+   * If true, expiry times are shifted into the far future during the import, so that keys expire only when
+   * the source deletes them (`deferred-expiries.ts`).
+   */
   readonly defersExpiries: boolean;
   /**
    * If true, keys of unsupported module types were skipped, so replicated commands may refer to missing keys.

@@ -1,10 +1,12 @@
 /**
- * The write pipeline of an import. It queues commands in order and sends them to the Talus cluster in rounds
- * (`rounds.ts`).
+ * The write pipeline of an import. It queues commands in order and sends them to the Talus cluster in
+ * *rounds*. A round is a set of commands that are sent in parallel while the commands on each key stay in
+ * order, and it completes before the next round starts (`rounds.ts`).
  *
- * The hash slots are divided among a fixed number of writers, each with its own connection and marker key.
- * Within a round, all writers run in parallel. One additional writer handles commands whose keys span several
- * writers.
+ * The Redis hash slots are divided among a fixed number of writers, each with its own connection and *marker
+ * key*. A writer stores the ID of each batch in its marker key, in the same transaction, so that a retried
+ * batch is applied exactly once. One additional writer handles commands whose keys span several writers. A
+ * *table* is a Talus keyspace, comparable to a Redis database.
  */
 
 import { isUnsupportedPayload } from '../../rdb/dump-payload.js';
@@ -24,8 +26,8 @@ export interface Write {
 }
 
 /**
- * With 64 writers, each writer's hash slots fall within a single slot of any table that has 1, 2, 4, ... or
- * 64 slots.
+ * With 64 writers, each writer's hash slots fall within a single shard of any table that has 1, 2, 4, ... or
+ * 64 shards. Its batches then need no two-phase commit.
  */
 const WRITERS = 64;
 const MARKER_PREFIX = 'talus:import:';
@@ -37,7 +39,10 @@ export class ImportTarget {
   commandsAdded = 0;
   /** The number of added commands that have been applied. It advances one round at a time. */
   commandsDone = 0;
-  /** True if any hash field has a deferred expiry that must be restored at the end. */
+  /**
+   * True if the expiry of any hash field has been *deferred*, that is, shifted into the far future so that
+   * only the source expires it. Such expiries must be restored at the end.
+   */
   hasDeferredFieldExpiries = false;
   private queue: RoutedWrite[] = [];
   private queuedBytes = 0;

@@ -1,9 +1,11 @@
 /**
- * Groups the queued writes of an import into rounds, within which several writers can work in parallel.
+ * Groups the queued writes of an import into rounds, within which several writers can work in parallel. A
+ * *writer* is a connection to the Talus cluster that handles one range of Redis hash slots.
  *
  * Only commands on the same keys have to stay in order. A command whose keys all belong to one writer is sent
- * by that writer. A command with keys of several writers needs a cross-slot transaction, which is much more
- * expensive. Only the commands that share keys with it take the same path, and all others run in parallel.
+ * by that writer. A command with keys of several writers may need a two-phase commit across shards, which is
+ * much more expensive. Only the commands that share keys with it take the same path, and all others run in
+ * parallel.
  */
 import { type Argv, estimateCommandBytes } from '../client/command-encoding.js';
 
@@ -37,6 +39,11 @@ export interface Round {
 const BATCH_BYTES = 1024 * 1024;
 const BATCH_COMMANDS = 512;
 
+/**
+ * Splits the writes into rounds, in order. A command that has no keys, or whose keys are unknown, may
+ * conflict with any other, so it gets a round of its own as a `barrier`. The commands between two barriers
+ * form one round.
+ */
 export function* planRounds(writes: readonly RoutedWrite[]): Generator<Round> {
   let from = 0;
   for (let at = 0; at <= writes.length; at++) {

@@ -1,7 +1,8 @@
 /**
- * Manages the tables that an import writes to. Each table is checked before its first write, and a non-empty
- * table is rejected unless `--merge` is set. Function libraries are global in Redis, so they are loaded into
- * every table.
+ * Manages the tables that an import writes to. A *table* is a Talus keyspace, comparable to a Redis database,
+ * and `database` parameters name one. Each table is checked before its first write, and a non-empty table is
+ * rejected unless `--merge` is set. Function libraries are global in Redis, so they are loaded into every
+ * table.
  */
 import type { Env } from '../../runtime/env.js';
 import { plural } from '../../util/plural.js';

@@ -1,10 +1,15 @@
 /**
- * Builds and processes the payload of node heartbeats: the node's free disk space, whether it is shutting
- * down or about to stall, and the slot time of its replicas (the clock that drives key expiry).
+ * Builds and processes the payload of the heartbeats that nodes exchange, which are separate from Raft's
+ * heartbeats. The payload has the node's free disk space, whether it is shutting down or about to stall, and
+ * the *slot time* of its replicas. Slot time is the clock of one slot (a shard): the leader stamps it on log
+ * entries, and it drives key expiry.
  *
- * Slot time is included because a freshly started process does not know it, and a node whose clock has
- * stopped or drifted has the wrong value (`slot/model/slot-clock.ts`). It is sent when a peer connects and
- * every `SLOT_TIMES_INTERVAL_MS`, and only for slots that have keys with an expiry.
+ * All replicas must keep slot time, so that keys expire neither early nor late after a leader change
+ * (`slot/model/slot-clock.ts`). A freshly started process does not know it, and a node whose clock has
+ * stopped or drifted has the wrong value. The Raft log cannot supply it, because the last entry of an idle
+ * slot may be arbitrarily old, so its timestamp is only a lower bound. A heartbeat carries the current value
+ * without a log write. Slot time is sent when a peer connects and every `SLOT_TIMES_INTERVAL_MS`, and only
+ * for slots that have keys with an expiry.
  */
 
 import { encodeHeartbeat, type HeartbeatFrame, type SlotTime } from '../../rpc/codec/heartbeat-codec.js';
@@ -22,6 +27,10 @@ export class HeartbeatContent {
   constructor(
     private readonly env: Pick<Env, 'monotonicMs'>,
     private readonly replicas: Pick<Replicas, 'all' | 'get' | 'diskPressure' | 'peerUp' | 'peerBusy'>,
+    /**
+     * Returns the factor by which work takes longer because the process has to share its CPU. It has no unit:
+     * 1 means no contention, and 2 means twice as long.
+     */
     private readonly cpuContention = () => 1,
   ) {}
 
@@ -32,7 +41,8 @@ export class HeartbeatContent {
 
   /**
    * Encodes the next heartbeat. `workMs` is how long a command is expected to prevent the node from sending
-   * another one.
+   * another one. It is scaled by the CPU contention and announced as `busyMs`, so that peers do not mistake
+   * the silence for a failure.
    */
   encodeNext(stopping: boolean, workMs: number): Buffer {
     const { localSpace: space } = this.replicas.diskPressure;

@@ -3,13 +3,19 @@
  * SCAN cursor advances from one slot to the next. The client sees a single cursor for the whole table, so any
  * node must be able to derive the slot from the cursor alone.
  *
- * Each slot owns an interval of positions. A key's position is its hash slot in a hash-partitioned table, and
- * its name in a range-partitioned table. Slots are visited in the order of their intervals, not of their slot
- * numbers. A cursor is 0 at the start and the end of a scan, and otherwise has one of three forms:
+ * A table is divided into slots either by Redis Cluster hash slot (*hash-partitioned*) or by key order
+ * (*range-partitioned*). A key's `Position` is its hash slot in the first case and its name in the second,
+ * and each slot owns an interval of positions. Slots are visited in the order of their intervals, not of
+ * their slot numbers. A cursor is 0 at the start and the end of a scan, and otherwise has one of three forms:
  * - In a hash-partitioned table, it is `hashSlot * 2^32`, plus a 32-bit hash of the next key, plus one.
  * - In a range-partitioned table, a numeric cursor encodes the slot's Raft group and refers to a key name
  *   that only the issuing replica remembers.
  * - A range-partitioned table also accepts a named cursor, `[name`, which contains the next key name itself.
+ *
+ * A slot may be split or merged while a SCAN is on its way to it. The command is then rerouted to the new
+ * owner of the keys (`node/routing/reroute.ts`), but its sender still expects a reply that covers the
+ * original slot. `clampScanCursor` and `clampScanReply` therefore restrict the scan to the original slot's
+ * interval.
  */
 import type { Args } from '../../commands/core/command-spec.js';
 import { inclusiveBound, intervalForPattern } from '../../commands/keys/key-intervals.js';
@@ -38,7 +44,9 @@ import { isCursorOfGroup, startCursorOf } from '../../slot/state/scan/cursors.js
 import { outcomeToReply } from './error-replies.js';
 import type { RouteOutcome } from './route.js';
 
-/** Number of cursor values per hash slot (2^32). */
+/**
+ * Number of cursor values per hash slot (2^32). "Positions" in this name are cursor values, not `Position`s.
+ */
 const POSITIONS_PER_HASH = 4294967296;
 
 /**
@@ -63,7 +71,13 @@ export function slotsInRange(table: TableSlots, range?: Interval): readonly numb
   return slots;
 }
 
-/** Returns the slot in which a SCAN with this cursor continues. */
+/**
+ * Returns the slot in which a SCAN with this cursor continues.
+ *
+ * The local `position` is not a `Position`. It is the numeric cursor minus one (or 0 for cursor 0), as
+ * `parseScanCursor` returns it, which removes the "plus one" of a hash-partitioned cursor. `isCursorOfGroup`
+ * expects the cursor as the client sent it, so the one is added back.
+ */
 export function findCursorSlot(table: TableSlots, argv: Args): number {
   const name = nameInCursor(argv[1]!);
   // A cursor that contains a key name is invalid in a hash-partitioned table. Send it to slot 0, which
@@ -104,7 +118,7 @@ function cursorAt(table: TableSlots, from: Position): number {
 
 /**
  * Converts a slot's SCAN reply into the reply for the whole table: at the end of the slot, the cursor points
- * to the next slot.
+ * to the next slot. In every other case, it returns the same `reply` object.
  */
 export function toTableScanReply(reply: Reply, slot: number, table: TableSlots, argv: Args): Reply {
   if (reply.kind !== 'array') return reply;
@@ -120,7 +134,10 @@ export function toTableScanReply(reply: Reply, slot: number, table: TableSlots, 
   return array([bulk(first), keys!]);
 }
 
-/** Advances a SCAN's cursor to the start of the range if it is before the range. */
+/**
+ * Advances a rerouted SCAN's cursor to the start of the original slot's interval if it is before that
+ * interval. After a merge, the new owner also has earlier keys, which the scan must skip.
+ */
 export function clampScanCursor(table: TableSlots, { from }: Interval, argv: Args): Args {
   const [scan, cursor, ...options] = argv as [Buffer, Buffer, ...Buffer[]];
   const position = cursorPosition(cursor, isByRange(table));
@@ -133,7 +150,10 @@ export function clampScanCursor(table: TableSlots, { from }: Interval, argv: Arg
   return [scan, first, ...options];
 }
 
-/** Restricts a slot's SCAN reply to the keys in `range`. At the end of the range, the cursor is 0. */
+/**
+ * Restricts the reply to a rerouted SCAN to the keys in `range`, the original slot's interval. At the end of
+ * the range, the cursor is 0.
+ */
 export function clampScanReply(reply: Reply, range: Interval): Reply {
   const [cursor, page] = reply.kind === 'array' ? reply.items : [];
   if (cursor?.kind !== 'bulk' || page?.kind !== 'array') return reply;
@@ -150,8 +170,9 @@ export function clampScanReply(reply: Reply, range: Interval): Reply {
 const END_CURSOR = bulk('0');
 
 /**
- * Returns the position of a cursor. Returns undefined for a numeric cursor in a range-partitioned table,
- * which only a replica can resolve.
+ * Returns the `Position` (hash slot or key name) at which a cursor continues. `byName` is true for a
+ * range-partitioned table. Returns undefined for a numeric cursor in such a table, which only a replica can
+ * resolve.
  */
 function cursorPosition(cursor: Buffer, byName: boolean): Position | undefined {
   const name = nameInCursor(cursor);
@@ -178,7 +199,8 @@ const EMPTY_SLOTS_MAX = 64;
 export interface ScannedTable {
   readonly table: TableSlots;
   /**
-   * Returns whether the scan includes the slot. On the cluster port, a scan covers only some of the slots.
+   * Returns whether the scan includes the slot. On the port that speaks the Redis Cluster protocol, clients
+   * scan each node separately, so a scan normally covers only the slots that this node leads.
    */
   includesSlot(slot: number): boolean;
   send(slot: number, argv: Args, done: (outcome: RouteOutcome) => void): void;
@@ -187,6 +209,10 @@ export interface ScannedTable {
 /**
  * Runs a SCAN starting at slot `first`. It continues past empty slots, so that the client does not need a
  * round trip for each of them.
+ *
+ * `reply === tableReply` means that `toTableScanReply` did not move the cursor to another slot: this slot has
+ * more keys, it is the last one, or the reply is an error. The reply is then returned to the client, as it is
+ * if it contains keys or if `slotsLeft` is used up.
  */
 export function scanFrom(
   first: number,

@@ -1,6 +1,7 @@
 /**
  * The messages and the client of talus.placement.v1.MoveService. `talus pm move` uses it to migrate the
- * metadata of the placement manager (PM) from one store to another.
+ * metadata of the placement manager (PM) between the store of a standalone PM and the Raft group of the PM
+ * that is built into the nodes. `PmHome` describes a standalone store that is the target of a migration.
  */
 
 import type { ServiceDefinition } from '@grpc/grpc-js';

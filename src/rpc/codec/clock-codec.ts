@@ -1,7 +1,8 @@
 /**
  * The wire encoding of the messages with which nodes measure the offsets between their wall clocks
- * (`node/peers/cluster-clock.ts`). They travel on the control stream, and are sent from feature level 7
- * onward.
+ * (`node/peers/cluster-clock.ts`). They travel on the control stream, which also carries heartbeats and
+ * votes. They are sent once the cluster's feature level, the version of behavior that all of its nodes
+ * support, is at least 7.
  *
  * Each message starts with `u8 0x50 | u8 kind`. A `probe` adds `u64 sentMs`, the sender's monotonic clock. A
  * `reply` echoes `u64 sentMs` and adds `u64 wallMs`. A `changed` message has no fields, and announces that

@@ -17,6 +17,10 @@ import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 
 const HEARTBEAT_TAG = 0;
 
+/**
+ * The current time of one slot (a shard), which is identified by its Raft group. Each slot has its own clock
+ * for key expiry, and its replicas exchange that time so that they agree on it after a leader change.
+ */
 export interface SlotTime {
   readonly groupId: number;
   readonly timeMs: number;

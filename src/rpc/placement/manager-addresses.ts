@@ -1,5 +1,6 @@
 /**
- * Helpers that compute the addresses of the built-in placement managers (PMs), which run inside the nodes.
+ * Helpers that compute the addresses of the built-in placement managers (PMs). PM is the cluster's control
+ * plane. It runs either as a standalone process, or built into the nodes that have a `managerPort`.
  */
 import { isManagerTable } from '../../cluster/manager-table.js';
 import type { NodeInfo, Topology } from '../../cluster/topology.js';
@@ -37,8 +38,9 @@ export function reachableHost(host: string): string {
 }
 
 /**
- * Returns the addresses of the nodes' built-in PMs. Returns none while a standalone PM manages the cluster,
- * even if nodes have `manager: true`.
+ * Returns the addresses of the nodes' built-in PMs. They keep their metadata in a special table. If the
+ * topology lacks that table, a standalone PM manages the cluster, and no addresses are returned even if nodes
+ * have `manager: true`.
  */
 export function builtInPmAddresses(topology: Topology | undefined): readonly string[] {
   return topology?.tables.some(isManagerTable) ? managerAddresses(topology.nodes) : [];

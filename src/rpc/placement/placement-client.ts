@@ -55,8 +55,8 @@ export interface PlacementClientOptions {
    */
   readonly leaderAddress?: () => string | undefined;
   /**
-   * The built-in PM of this process, if it also listens on loopback. Loopback keeps working if the machine
-   * loses its address.
+   * The addresses of the PM that runs inside this process (a *built-in* PM), if it also listens on loopback.
+   * Loopback keeps working if the machine loses its address.
    */
   readonly ownManager?: { readonly address: string; readonly loopback: string };
   readonly security: Security;
@@ -163,9 +163,9 @@ export class GrpcPlacementClient implements PlacementClient {
   }
 
   /**
-   * Handles an address announced by the PM leader, along with the epoch of its metadata. The address is tried
-   * next, and then in rotation with the configured ones. A session with a PM that has older metadata is
-   * closed, because that PM has missed a migration or a recovery.
+   * Handles an address announced by the PM leader, along with the epoch (version number) of its metadata. The
+   * address is tried next, and then in rotation with the configured ones. A session with a PM that has older
+   * metadata is closed, because that PM has missed a migration or a recovery.
    */
   follow(address: string, epoch = 0): void {
     if (this.closed || (this.isUp && (address === this.sessionAddress || epoch <= this.topology!.epoch)))

@@ -1,6 +1,11 @@
 /**
- * The messages and the service definition of the placement service. Also converts node reports to and from
- * the types in `cluster/topology.ts`. The topology itself is converted in `topology-wire.ts`.
+ * The messages and the service definition of the placement service, through which nodes register with the
+ * placement manager (PM), send it status reports and receive the topology. Also converts node reports to and
+ * from the types in `cluster/topology.ts`. The topology itself is converted in `topology-wire.ts`.
+ *
+ * Some field names are fixed by the protocol. `damaged` lists the node's corrupt replicas, each with its
+ * reason in `why`. `keysOf` is a replica's key range as text, `cutAt` is the split key that a leader
+ * suggests, and `goneGroupIds` are the Raft groups whose replicas were removed since the previous report.
  */
 
 import type { ServiceDefinition } from '@grpc/grpc-js';

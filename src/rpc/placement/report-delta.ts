@@ -57,6 +57,10 @@ export class ReportDeltaDecoder {
   }
 }
 
+/**
+ * Compares two reports of a replica. `keys` is its number of keys, `keysOf` is its key range as text, and
+ * `cutAt` is the split key that it suggests.
+ */
 function isSameReplicaReport(a: ReplicaReport, b: ReplicaReport | undefined): boolean {
   if (a === b) return true;
   return (

@@ -1,7 +1,11 @@
 /**
  * The wire form of a topology delta, as proto-loader produces and accepts it, and its conversion to and from
- * `TopologyChange`. Some lists are wrapped in their own messages, so that an unchanged list (absent) can be
- * distinguished from an empty one.
+ * `TopologyChange`. The placement manager sends deltas so that nodes need not receive the entire topology
+ * after each change. A delta turns the topology with the version `fromEpoch` into the one with the version
+ * `epoch`, and its `gone` fields list the items to delete.
+ *
+ * Some lists are wrapped in their own messages, so that an unchanged list (absent) can be distinguished from
+ * an empty one.
  */
 
 import type { TableChange } from '../../cluster/table-change.js';
@@ -63,6 +67,10 @@ export function decodeTopologyChange(wire: WireTopologyChange): TopologyChange {
   };
 }
 
+/**
+ * Encodes the changes to one table. `groups` assigns Raft groups to slots (shards), and `starts` gives the
+ * hash slot or key at which a slot's range begins.
+ */
 function encodeTableChange({ settings, goneSlots, groups, starts }: TableChange): WireTableChange {
   return {
     settings: encodeTable(settings),

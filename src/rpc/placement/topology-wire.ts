@@ -1,9 +1,16 @@
 /**
  * The wire form of the cluster topology, as proto-loader produces and accepts it, and its conversion to and
- * from the types in `cluster/topology.ts`.
+ * from the types in `cluster/topology.ts`. The topology lists the nodes, users and tables, and the Raft group
+ * of each slot (shard) of a table. Protobuf represents an absent field as 0 or empty, whereas those types
+ * omit it. `toSmi` keeps decoded integers in V8's small-integer representation.
  *
- * Some field names are fixed by the protocol: `cuts` are planned splits, `sisterId` is the right-hand side of
- * a split, `guestId` is the source of a merge, and `birthNodeIds` are a group's initial voters.
+ * Some field names are fixed by the protocol:
+ * - `starts` and `startKeys` are the hash slots or keys at which the slots' ranges begin.
+ * - `cuts` are planned splits, `sisterId` is the right-hand side of a split, and `guestId` is the source of a
+ *   merge.
+ * - `birthNodeIds` are a group's initial voters, and `givenUp` are the members that an unsafe recovery
+ *   abandoned.
+ * - `movedIn` marks a metadata table of the placement manager that `talus pm move` created.
  */
 
 import type {

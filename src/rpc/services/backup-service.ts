@@ -15,10 +15,17 @@ import { GrpcClient, grpcErrorMessage } from '../grpc/grpc-client.js';
 import { loadProto, serviceDefinition } from '../grpc/proto.js';
 import type { Security } from '../security/credentials.js';
 
-/** One chunk of a slot's state. The first chunk has `meta`. */
+/**
+ * One chunk of a snapshot of a slot (a shard). `rows` holds key-value pairs of the storage engine. The first
+ * chunk has `meta`, which states the log entries that the snapshot covers.
+ */
 export type StatePart = Partial<ReadStateResponse>;
 
-/** One chunk of a slot's log. The first chunk has `lastIndex`, `throughMs` and `nowMs`. */
+/**
+ * One chunk of a slot's Raft log. The first chunk has `lastIndex`, the last entry of the stream, and two
+ * times. `throughMs` is a lower bound on the timestamps of all later entries, and `nowMs` is an upper bound
+ * on those up to `lastIndex`.
+ */
 export type LogPart = Partial<ReadLogResponse>;
 
 /** The slot cannot be read from this node. */

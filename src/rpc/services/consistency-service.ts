@@ -1,6 +1,9 @@
 /**
  * The client and server of talus.consistency.v1.ConsistencyService, through which the placement manager (PM)
- * asks a slot's leader to run a consistency check on its replicas.
+ * asks the leader of a slot (a shard) to check that its replicas hold the same data.
+ *
+ * A *pass* is one such check of an entire slot. It may take long, so each call advances it only briefly and
+ * returns its progress as a `Pass`, which the caller sends back with the next call.
  */
 import type { handleUnaryCall, ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js';
 import { status } from '@grpc/grpc-js';
@@ -19,8 +22,8 @@ export type ContinuePass = (request: PassRequest) => Promise<Pass | undefined>;
 /** The call deadline. A call runs for half a second, plus one step that may wait for a lagging replica. */
 const CALL_MS_MAX = 20_000;
 /**
- * `pass.row` is a storage engine key without its data set prefix. It always starts with the two bytes that
- * identify its key range.
+ * `pass.row` is the last storage engine key that was compared, without the prefix that identifies the
+ * replica's data. It always starts with the two bytes that identify its key range.
  */
 const ROW_BYTES_MIN = 2;
 

@@ -62,6 +62,10 @@ export class Discovery {
     this.timer?.cancel();
   }
 
+  /**
+   * Serves an exchange that another process started. Any caller learns this node's identity, but addresses
+   * are exchanged only within the same cluster.
+   */
   readonly handle: ExchangeHandler = (request) => {
     const { clusterId, bootId, ownLocation } = this.options;
     const identity = { clusterId, nodeId: ownLocation.nodeId, bootId };

@@ -28,7 +28,10 @@ export function topologyHandlers(
   security: Security,
   topology: () => Topology | undefined,
   followPm: (address: string, epoch: number) => void = () => {},
-  /** Starts the node's built-in PM with the given topology. Rejects with the reason if it cannot. */
+  /**
+   * Starts the PM that is built into this node. The given topology contains a new Raft group (the *metadata
+   * slot*) in which that PM stores its metadata. Rejects with the reason if it cannot.
+   */
   beginManager: (topology: Topology) => Promise<void> = async () => {
     throw new Error('the node does not run a built-in PM');
   },
@@ -43,6 +46,10 @@ export function topologyHandlers(
       callback({ code: status.UNAVAILABLE, details: 'the node has no topology yet' });
     else callback(null, { topology: encodeTopology(current) });
   };
+  /**
+   * Directs the node to the PM at `address`, whose metadata has the version `epoch`. A wildcard host is
+   * replaced with the address from which the call came.
+   */
   const handleFollowPm: handleUnaryCall<FollowPmRequest, object> = (call, callback) => {
     const { address, clusterId, epoch } = call.request;
     if (!security.isAuthorized(call.metadata))

@@ -37,6 +37,10 @@ export interface AcceptedPeersOptions {
   readonly identity: PeerIdentity;
   readonly security: Security;
   readonly limits: TransportLimits;
+  /**
+   * The latest known boot (process start) of each peer, used to reject peers with a stale or cloned data
+   * directory.
+   */
   readonly boots: KnownBoots;
   readonly runMarks: RunMarks | undefined;
   /** Called with the Hello of each new connection, before any of its frames are delivered. */
@@ -190,9 +194,10 @@ class AcceptedConnection {
   }
 
   /**
-   * Sends this node's latest run mark (`run-marks.ts`). Peers that announce no address run a release that
-   * does not support run marks. The mark is skipped while the stream is blocked, because the next one
-   * supersedes it.
+   * Sends this node's latest *run mark*, a version number of its data directory. The peer echoes the mark in
+   * later handshakes, which lets this node detect that its disk was rolled back (`run-marks.ts`). Peers that
+   * announce no address run a release that does not support run marks. The mark is skipped while the stream
+   * is blocked, because the next one supersedes it.
    */
   sendRunMark(): void {
     const mark = this.options.runMarks?.own;

@@ -40,8 +40,17 @@ export interface DialedPeerOptions {
   readonly identity: PeerIdentity;
   readonly security: Security;
   readonly limits: TransportLimits;
+  /**
+   * The latest known boot (process start) of each peer, used to reject peers with a stale or cloned data
+   * directory.
+   */
   readonly boots: KnownBoots;
   readonly hostNames: Pick<DnsCache, 'resolve'>;
+  /**
+   * Stores the peer's *run marks*, the version numbers of its data directory, which arrive as responses on
+   * the Control stream. The last one is echoed in each Hello, so that the peer can detect a rollback of its
+   * disk.
+   */
   readonly runMarks: RunMarks | undefined;
   /** Called with the peer's Hello when the connection comes up. */
   readonly onHello: (hello: Hello) => void;

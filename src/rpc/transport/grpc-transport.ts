@@ -48,6 +48,10 @@ export interface GrpcTransportOptions {
   /** Called when a peer proves that this node's data directory is a stale copy. The node must then stop. */
   readonly onOutdated?: (reason: string) => void;
   readonly addressBook?: AddressBook;
+  /**
+   * The *run marks*, or data directory versions, of this node and its peers. A peer's handshake echoes the
+   * last mark that it saw from this node, which reveals a rollback of this node's disk.
+   */
   readonly runMarks?: RunMarks;
   readonly hostNames?: Pick<DnsCache, 'resolve'>;
 }
@@ -64,6 +68,10 @@ export class GrpcTransport implements PeerTransport {
    */
   private readonly processToken: string;
   private connectionCount = 0;
+  /**
+   * The latest known boot (process start) of each peer, used to reject peers with a stale or cloned data
+   * directory.
+   */
   private readonly boots = new KnownBoots((nodeId) => this.acceptedPeers.connectedBoot(nodeId));
   private readonly addressBook: AddressBook;
   /** The peers to dial, each with its address in the topology if it has one. */

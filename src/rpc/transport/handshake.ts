@@ -39,7 +39,10 @@ export interface ConnectionId {
 
 export interface Hello extends PeerIdentity {
   readonly connection: ConnectionId;
-  /** The callee's latest run mark that the caller has seen. */
+  /**
+   * The callee's latest run mark that the caller has seen. A run mark is an increasing version of a node's
+   * data directory, so a callee whose disk has only an earlier mark was rolled back.
+   */
   readonly lastSeenRunMark?: RunMark;
 }
 
@@ -89,6 +92,10 @@ export function createHelloReply(identity: PeerIdentity, hello: Hello): Metadata
 /**
  * Returns the caller's Hello, or the reason for rejecting it. The token is checked first, so that an
  * unauthenticated caller learns nothing else.
+ *
+ * The caller's boot is checked last. If an earlier boot of the same node is still connected, the caller may
+ * be a clone, and must retry (`UNAVAILABLE`). If its boot is outdated or the node was removed, it must stop
+ * (`DATA_LOSS`).
  */
 export function validateCallerHello(
   metadata: Metadata,

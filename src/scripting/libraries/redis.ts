@@ -11,8 +11,8 @@ import { pushError, pushReply } from '../reply-conversion.js';
 import { type LuaState, TYPE } from '../vm/lua-vm.js';
 
 /**
- * The steps charged to the instruction budget for each command call, in addition to the cost of its
- * arguments.
+ * The steps charged for each command call, in addition to the cost of its arguments. A step is the unit of
+ * the instruction budget, which limits how long a script runs.
  */
 const CALL_STEPS = 500;
 const ARGUMENT_STEPS = 50;
@@ -132,7 +132,8 @@ function callCommand(host: LuaHost, state: LuaState, raises: boolean): number {
 
 /**
  * Returns true if `redis.call` must raise the reply as an error. A module command can fail in only one of the
- * RESP versions. Log entries below `REDIS_74_LEVEL` return such an error instead of raising it.
+ * RESP versions. Log entries whose feature level (cluster version) is below `REDIS_74_LEVEL` return such an
+ * error instead of raising it, as older replicas do.
  */
 function isError(reply: Reply, { protocol }: LuaHost, { context }: CommandExecutor): boolean {
   if (reply.kind !== 'either' || !usesRedis74Behavior(context)) return reply.kind === 'error';

@@ -1,13 +1,16 @@
 /**
  * Applies one Raft log entry to the state of a slot (a shard). An entry holds a timestamp and a list of
  * *request bodies*. A body is a pipeline of client commands (`'pipelined'`), a transaction (`'atomic'`), or
- * one internal command (`'step'`). The entry also has a *feature level*, the version of the command behavior
- * that every replica must use for it.
+ * one internal command (`'step'`), such as a split or a phase of a two-phase commit. The phase name
+ * `'groups'` and the log field `group` also refer to request bodies, whereas `groupId` is the slot's Raft
+ * group. The entry also has a *feature level*, the version of the command behavior that every replica must
+ * use for it.
  *
  * The execution is resumable, because only part of the state is in memory, and an access to any other part
  * throws a `PageFault`. `resume` runs as far as the data in memory allows and returns what is missing. After
- * the load it is called again, and restarts the interrupted command from its beginning. Commands that have
- * already published their changes to the state are not repeated.
+ * the load it is called again, and restarts the interrupted command from its beginning. A command buffers its
+ * changes in a `WriteTxn`, and *publishes* them to the state only when it completes. Commands that have
+ * already published their changes are not repeated.
  *
  * The result depends only on the entry and the state, so every replica reaches the same state.
  */
@@ -61,6 +64,12 @@ export class EntryExecution<R> {
   readonly notices: Notice[] = [];
   /** The session that sent the current commands, if `beforeBody` has set it. */
   writer = '';
+  /**
+   * Tracks the loads of the current command across its restarts. A command that reads many collection
+   * elements blocks the event loop, so the node first announces the stall to its peers. `announcedEntries` is
+   * the number of elements that the announcement covers. It is reset to 0 after each command or transaction,
+   * so that the next long read makes its own announcement.
+   */
   readonly progress = new LoadProgress();
   /** Number of expired keys that were removed. */
   expiredKeys = 0;
@@ -87,7 +96,9 @@ export class EntryExecution<R> {
   private commandsBefore = 0;
   /**
    * Allocates the generations that this entry creates. A generation identifies one incarnation of a large
-   * key, from creation to deletion, and is part of the storage key of each of its pages.
+   * key, from creation to deletion, and is part of the storage key of each of its pages. It is derived from
+   * the entry's log index plus `generationOffset`. A merge raises that offset, so that new generations cannot
+   * collide with those that the merged slot derived from its own log.
    */
   private readonly generations: GenerationCounter;
   /** The replies of the current pipelined batch so far. */
@@ -171,8 +182,11 @@ export class EntryExecution<R> {
 
   /**
    * Removes an expired key. If only some hash fields have expired, it removes as many as this entry's limit
-   * allows, and the rest remain due. The removal does not count as a change for WATCH, because the watch
-   * token already contains the expiry time (`slot/state/watches.ts`).
+   * allows, and the rest remain due. `record` is the key's stored value, and `record.body` holds the fields
+   * of a hash; it is unrelated to request bodies.
+   *
+   * `commit(false)` publishes the removal without counting it as a change for WATCH, because the state that
+   * WATCH compares already contains the expiry time (`slot/state/watches.ts`).
    */
   private expireKey(due: ExpiryEntry): void {
     const { name } = due;

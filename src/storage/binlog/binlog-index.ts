@@ -1,7 +1,27 @@
 /**
- * The in-memory index of the binlog: the list of segments and, for each replica, its metadata records and the
- * location of its entries. Every record is applied here, both when it is written and when it is replayed, so
- * recovery rebuilds the same state that the running process had.
+ * The in-memory index of the binlog, the write-ahead log that all Raft replicas on a node share. The binlog
+ * is a sequence of numbered *segment* files, in which each record is stored as one checksummed *frame*. The
+ * replicas' frames are interleaved, so an index is needed to find one replica's entries. Every record is
+ * applied here, both when it is written and when it is replayed, so recovery rebuilds the same state that the
+ * running process had.
+ *
+ * For each replica, the index holds the locations of its log entries and the latest *metadata record* of each
+ * kind:
+ * - `'birth'` is the stored name of the *descriptor record*, which creates the replica. The descriptor names
+ *   the replica's Raft group, table, shard, member ID and initial voters. The binlog treats it as opaque
+ *   bytes.
+ * - `'hardState'` holds Raft's term, vote and commit index.
+ * - `'snapshot'` records that a snapshot was installed, so that the log starts after its index.
+ * - `'logStart'` records that the entries up to an index were discarded.
+ * - `'led'` lists the terms in which the replica was the leader. With asynchronous replication, a leader
+ *   acknowledges writes before a quorum has them. The list lets it count, even after a restart, how many of
+ *   those writes a later leader overwrote.
+ * - `'tombstone'` records that the replica was permanently deleted.
+ *
+ * *Purge* reclaims disk space by deleting the oldest segment. It first appends the records of that segment
+ * that are still needed to the end of the log, marked as `copied`. Such a record is said to be *copied
+ * forward*. It holds old data at a new location, so it must not truncate the entries that were written before
+ * it, as an ordinary append of the same indexes would.
  */
 import { invariant } from '../../util/assert.js';
 import type { BinlogRecord, ReplicaId } from './binlog.js';
@@ -25,7 +45,7 @@ export class BinlogIndex {
   newestSegment = 0;
   /** The number of the log's first segment when it was opened, even if that segment is missing. */
   oldestSegment = 1;
-  /** The segments that have a segment index file. */
+  /** The segments that have a segment index file, a summary that recovery can read instead of the segment. */
   readonly indexedSegments = new Set<number>();
   /** The segments that were recovered from their index files, and whose frames have not been verified yet. */
   readonly unverifiedSegments: number[] = [];
@@ -74,6 +94,10 @@ export class BinlogIndex {
   }
 }
 
+/**
+ * Applies a metadata record to a replica that has not been deleted. A snapshot record keeps the entries after
+ * its index only if `keepsSuffix` is set, which means that the log contained the snapshot's last entry.
+ */
 function applyToLiveReplica(
   log: ReplicaLog,
   record: Exclude<MetadataRecord, { kind: 'birth' | 'tombstone' }>,
@@ -106,8 +130,9 @@ function applyToLiveReplica(
 
 /**
  * Returns those of a replica's latest metadata records that are stored in `segment`, so that they can be
- * rewritten elsewhere. `start` is the `logStart` record to include, if any. It must follow the snapshot
- * record, because both set the start of the log on replay and `start` may be the later one.
+ * copied forward or written to the segment's index file. `start` is the `logStart` record to include, if any.
+ * It must follow the snapshot record, because both set the start of the log on replay and `start` may be the
+ * later one.
  */
 export function metadataRecordsIn(
   log: ReplicaLog,
@@ -209,8 +234,8 @@ function checkSnapshot(log: ReplicaLog, index: number): void {
 // bound both the size of a read and the number of regions.
 //
 // Invariants: `compactedIndex < regions[0].first`, and `region.first <= region.last < next.first`. An intact
-// log has no gaps between regions. During replay there may be a temporary gap, until a frame that purge
-// copied forward fills it.
+// log has no gaps between regions. During replay there may be a temporary gap, because entries that were
+// copied forward come later in the binlog than the entries that follow them in the Raft log.
 
 const REGION_SPAN_BYTES = 512 * 1024;
 const REGION_REPLICA_BYTES = 128 * 1024;
@@ -269,16 +294,18 @@ export interface LogExtent {
 }
 
 export class ReplicaLog {
+  /** The encoded descriptor, from the replica's `'birth'` record. */
   descriptor: Located<Buffer> | undefined;
   hardState: Located<HardStateValue> | undefined;
   snapshot: Located<SnapshotValue> | undefined;
   tombstone: Located<Buffer> | undefined;
+  /** The terms in which this replica was the leader, from its latest `'led'` record. */
   led: Located<readonly number[]> | undefined;
   /** Set if a `logStart` record determines `compactedIndex`. */
   logStart: Located<undefined> | undefined;
   /**
-   * The reason why this replica's log cannot be trusted, if it is corrupt. A corrupt replica pins every
-   * segment until its tombstone is written.
+   * The reason why this replica's log cannot be trusted, if it is corrupt. Purge then deletes no segment
+   * until the replica's tombstone is written.
    */
   corruptionReason: string | undefined;
 
@@ -286,8 +313,8 @@ export class ReplicaLog {
   compactedIndex = 0;
   compactedTerm = 0;
   /**
-   * Entries up to this index are no longer needed and may be purged. It is not persisted, so after a restart
-   * all retained entries are needed again.
+   * Entries up to this index are *released*: the replica no longer needs them, so purge need not copy them
+   * forward. It is not persisted, so after a restart all retained entries are needed again.
    */
   releasedIndex = 0;
   /**

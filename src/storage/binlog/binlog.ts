@@ -2,6 +2,10 @@
  * The binlog interface. The binlog is a node's write-ahead log: a single append-only log on disk that stores
  * the Raft logs of all of the node's replicas, so that they share writes and syncs (group commit).
  *
+ * The log is a sequence of *segment* files, in which each record is stored as one checksummed *frame*. Space
+ * is reclaimed by *purge*, which deletes the oldest segments. Records that are still needed are first *copied
+ * forward*, that is, appended to the log again.
+ *
  * `openBinlog` (`storage/binlog/recovery.ts`) replays the segment files, and returns a `Binlog` together with
  * the recovered state of each replica.
  */
@@ -39,8 +43,9 @@ export type BinlogRecord =
       readonly commit: number;
     }
   /**
-   * The descriptor record, which creates the replica. It must be synced before the replica sends any message.
-   * `descriptor` is opaque to the binlog.
+   * The descriptor record (stored as `'birth'`), which creates the replica. It must be synced before the
+   * replica sends any message. `descriptor` names the replica's Raft group and initial voters, and is opaque
+   * to the binlog.
    */
   | { readonly kind: 'birth'; readonly replicaId: ReplicaId; readonly descriptor: Buffer }
   /**
@@ -55,8 +60,9 @@ export type BinlogRecord =
       readonly metadata: Buffer;
     }
   /**
-   * The terms in which this replica was the leader and whose entries may still be truncated. Used to
-   * attribute lost async writes (see `slot/async/lost-writes.ts`).
+   * The terms in which this replica was the leader and whose entries may still be truncated. With
+   * asynchronous replication, a leader acknowledges writes before a quorum has them. The terms let it count
+   * those that a later leader overwrote (`slot/async/lost-writes.ts`).
    */
   | { readonly kind: 'led'; readonly replicaId: ReplicaId; readonly terms: readonly number[] }
   /**
@@ -184,6 +190,7 @@ export interface BinlogOptions {
    * (`storage/disk-space.ts`).
    */
   readonly freeBytesMin: number;
+  /** Called by `purge` for a replica whose unreleased entries keep the oldest segment from being deleted. */
   readonly onPinned: (replicaId: ReplicaId) => void;
   /**
    * A log up to this size is scanned in full when it is opened. A larger log is mostly recovered from its

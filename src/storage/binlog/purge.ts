@@ -1,14 +1,18 @@
 /**
- * Binlog purge (garbage collection): deletes the oldest segments, one at a time, when the log exceeds
- * `binlogBytesMax`.
+ * Garbage collection for the binlog, the write-ahead log that all Raft replicas on a node share. Purge
+ * deletes the oldest segment files, one at a time, when the log exceeds `binlogBytesMax`. A replica
+ * *releases* log entries once they are durable in the storage engine and no follower needs them. Its
+ * unreleased entries *pin* their segment.
  *
  * A segment is deleted in three steps, and a crash between any two of them leaves an equivalent log:
- * - First, its live records are appended again and synced, as copied frames that never imply a truncation.
- *   The live records are descriptors, tombstones, unreleased entries, and each replica's latest hard state,
- *   snapshot, `logStart` and `led` records.
- * - Second, purge verifies that the index has nothing left in the segment.
- * - Third, the bounds file is advanced past the segment, the file is deleted, and the deletion is synced.
- *   Only then is the next segment considered, so there is never a gap between segments.
+ * - First, its live records are *copied forward*: they are appended again and synced, with a flag that keeps
+ *   them from truncating later entries. The live records are unreleased entries, descriptors (which create
+ *   replicas), tombstones, and each replica's latest hard state, snapshot record, `logStart` record (where
+ *   its log begins) and `led` record (the terms in which it was the leader).
+ * - Second, purge verifies that the in-memory index has nothing left in the segment.
+ * - Third, the bounds file, which names the oldest and the newest segment, is advanced past the segment. The
+ *   segment's file is then deleted, and the deletion is synced. Only then is the next segment considered, so
+ *   there is never a gap between segments.
  *
  * Copying entries is the last resort. Replicas with unreleased entries in a segment that is due are first
  * reported to `onPinned`, so that they can checkpoint and release them. A later run copies the entries
@@ -41,7 +45,10 @@ export interface PurgeDeps {
   diskState(): DiskState;
 }
 
-/** A replica's unreleased entries in a segment, which keep that segment from being deleted. */
+/**
+ * A replica's unreleased entries in a segment, which keep that segment from being deleted. Each region is a
+ * run of consecutive entries and the byte range that holds them.
+ */
 interface Pin {
   readonly log: ReplicaLog;
   readonly regions: readonly Region[];

@@ -1,6 +1,11 @@
 /**
- * Reads Raft log entries back from the binlog's segments, for followers that need entries that are no longer
- * cached, and for purge.
+ * Reads Raft log entries back from the binlog, the write-ahead log that all replicas on a node share. It
+ * serves followers that need entries that are no longer cached, and purge, which copies live entries out of a
+ * segment file before deleting it.
+ *
+ * The in-memory index locates entries by *region*: a byte range of one segment that holds consecutive entries
+ * of one replica and term. The range also contains other replicas' frames (checksummed records), which are
+ * skipped.
  *
  * The checksum of every frame is verified. If an indexed entry is not found on disk, the read fails instead
  * of returning fewer entries.
@@ -41,7 +46,11 @@ export class BinlogReader {
     }
   }
 
-  /** Reads the entries of a region whose index is at least `from`. */
+  /**
+   * Reads the entries of a region whose index is at least `from`. If a frame is corrupt, it deletes the
+   * segment's index file before it fails, so that the next recovery reads the segment itself and finds the
+   * corruption.
+   */
   async readRegion(replicaId: ReplicaId, requestedRegion: Region, from: number): Promise<BinlogEntry[]> {
     const region = { ...requestedRegion };
     await this.waitUntilWritten(region);

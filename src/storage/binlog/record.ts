@@ -51,6 +51,11 @@ export type StoredRecord = (
 export type MetadataRecord = Exclude<StoredRecord, { kind: 'entries' }>;
 export type StoredKind = StoredRecord['kind'];
 
+/**
+ * The stored code of each kind of record. `birth` is the descriptor record, which creates a replica and names
+ * its Raft group. `led` lists the terms in which a replica was the leader, and `tombstone` marks a replica as
+ * deleted.
+ */
 const KIND_CODES: Readonly<Record<StoredKind, number>> = {
   entries: 1,
   hardState: 2,
@@ -71,6 +76,10 @@ const KINDS: readonly (StoredKind | undefined)[] = [
   'led',
 ];
 const STARTS_BATCH = 0x80;
+/**
+ * Marks a frame that purge, the binlog's garbage collection, appended again so that it could delete the
+ * segment with the original.
+ */
 const COPIED = 0x40;
 const HEADER_PLACEHOLDER = Buffer.alloc(FRAME_HEADER_BYTES);
 

@@ -1,13 +1,18 @@
 /**
- * Binlog crash recovery: replays all segments into the in-memory index, detects corruption, truncates a torn
- * tail, and reads the entries that the storage engine has not applied yet. A node runs it at startup through
- * `openBinlog`.
+ * Crash recovery for the binlog, the write-ahead log that all Raft replicas on a node share. It replays all
+ * segment files into the in-memory index, detects corruption, truncates a torn tail, and reads the entries
+ * that the storage engine has not applied yet. A node runs it at startup through `openBinlog`.
+ *
+ * Each record is stored as one checksummed *frame*. A replica's first record is its *descriptor record*
+ * (`'birth'`), and its `led` record lists the terms in which it was the leader. A frame is `copied` if
+ * garbage collection appended it again before deleting its original segment, so a copied descriptor does not
+ * mark a new replica.
  *
  * - Replay makes one pass over the segments in order, and a second pass over those that hold unapplied
  *   entries.
- * - In a large log, closed segments are recovered from their segment indexes and verified after startup. If
- *   that finds any inconsistency, recovery starts over and reads every frame. Corruption is only ever
- *   reported from the frames themselves.
+ * - In a large log, closed segments are recovered from their *segment indexes*, which are summary files, and
+ *   verified after startup. If the indexes reveal any inconsistency, recovery starts over and reads every
+ *   frame. Corruption is only ever reported from the frames themselves.
  * - Only the tail of the last segment is ever truncated, and the truncation is durable before anything is
  *   appended.
  * - Corruption anywhere else is reported per replica. If the lost frames cannot be attributed, every replica
@@ -395,6 +400,10 @@ function hasUnappliedEntriesIn(
   return log.regions.some((region) => region.segment === segment && region.last > from);
 }
 
+/**
+ * Adds the frame's unapplied entries to `into`, provided that the index locates them in this frame. Any other
+ * entry was truncated or copied to a later frame.
+ */
 function collectLiveEntries(
   frame: ValidFrame,
   segment: number,

@@ -45,10 +45,11 @@ export interface SegmentIndex {
   readonly header: SegmentHeader;
   readonly endBytes: number;
   readonly lastReplicaId: ReplicaId;
+  /** For each replica, where its log begins and ends, and which of its entries this segment holds. */
   readonly logs: ReadonlyMap<ReplicaId, LogExtent>;
   /**
-   * The latest metadata record of each kind per replica that is stored in this segment, encoded as frames of
-   * this segment.
+   * The latest metadata record (any record other than log entries, such as the hard state) of each kind per
+   * replica that is stored in this segment, encoded as frames of this segment.
    */
   readonly metadataRecords: Buffer;
 }
@@ -91,6 +92,10 @@ function logStartRecordIn(log: ReplicaLog, segment: number): StoredRecord | unde
   return log.logStart?.segment === segment ? { kind: 'logStart', replicaId, index, term } : undefined;
 }
 
+/**
+ * Writes a replica's regions. A region is a run of consecutive entries of one term, and the byte range of the
+ * segment that holds them.
+ */
 function writeRegions(out: ByteWriter, regions: readonly Region[]): void {
   out.varint(regions.length);
   for (const { first, last, term, offset, endOffset, replicaBytes } of regions) {

@@ -1,10 +1,11 @@
 /**
- * The binlog writer, with group commit: collects the records of all replicas on a node, and writes those that
- * arrive together with one write and one sync.
+ * The writer of the binlog, the write-ahead log that all Raft replicas on a node share. It implements group
+ * commit: records that arrive together are written with one write and one sync.
  *
  * One batch is in flight at a time, and records appended in the meantime form the next batch. Records are
- * applied to the index in append order when their batch is encoded. The records that purge copies forward are
- * also selected at that moment, so a copy can never resurrect an older vote or a truncated entry.
+ * applied to the in-memory index in append order when their batch is encoded. Purge, which deletes old
+ * segment files, first appends their live records again (`copied`). Those records are also selected when
+ * their batch is encoded, so a copy can never resurrect an older vote or a truncated entry.
  *
  * A failed write or sync is fatal, because the contents of the disk are then unknown. Nothing is retried, and
  * all pending and future appends are rejected. The exception is a full disk: the segment is truncated to its
@@ -14,9 +15,11 @@
  * A batch never spans segments. A new segment's header and directory entry are synced before a batch is
  * written to it.
  *
- * Unsynced appends accumulate until the next sync, which happens when another append needs one, when `sync`
- * is called, when too much is unsynced, or before the segment is closed. They all become durable together,
- * and are acknowledged before later appends.
+ * There are three kinds of append. An ordinary append is written and synced at once. A *lazy* append stays in
+ * the queue until another append triggers a write. An *unsynced* append is written at once, but waits for the
+ * next sync. That happens when another append needs one, when `sync` is called, when too much is unsynced, or
+ * before the segment is closed. Unsynced appends all become durable together, and are acknowledged before
+ * later appends.
  */
 import { invariant } from '../../util/assert.js';
 import { pushAll } from '../../util/lists.js';
@@ -190,7 +193,7 @@ export class SegmentedBinlog implements Binlog {
 
   /**
    * Reserves the IDs of new replicas immediately, so that two replicas created in the same event loop
-   * iteration cannot get the same ID.
+   * iteration cannot get the same ID. A `'birth'` record is the descriptor record that creates a replica.
    */
   private reserveReplicaIds(records: readonly BinlogRecord[]): void {
     for (const { kind, replicaId } of records) {
