@@ -85,7 +85,7 @@ test('adding nodes extends the bootstrap list without restarting running pods', 
   assert.deepEqual(setOf(five, 'shop-talus-node').template, setOf(three, 'shop-talus-node').template);
 });
 
-test('upgrading an installation of the released chart changes none of its objects', async (context) => {
+test('upgrading an installation of the released chart changes only the version in its objects', async (context) => {
   const chart = releasedChart(temporaryDirectory(context));
   if (chart === undefined) return context.skip('the released version is not in this clone');
   for (const values of [

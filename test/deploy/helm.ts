@@ -3,7 +3,7 @@
  * MB, cached for later runs).
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { chmodSync, existsSync, mkdirSync } from 'node:fs';
+import { chmodSync, copyFileSync, existsSync, mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
@@ -48,14 +48,17 @@ export async function renderIn(
 }
 
 /**
- * Extracts the released chart into `directory` and returns its path. Returns undefined if the release is not
- * in the Git history.
+ * Extracts the released chart into `directory`, gives it the current version number, and returns its path.
+ * Returns undefined if the release is not in the Git history.
  */
 export function releasedChart(directory: string): string | undefined {
   const { status, stdout } = spawnSync('git', ['-C', packageRoot(), 'archive', RELEASED, 'deploy/helm']);
   if (status !== 0) return undefined;
   execFileSync('tar', ['x', '-C', directory], { input: stdout });
-  return join(directory, 'deploy', 'helm', 'talus');
+  const chart = join(directory, 'deploy', 'helm', 'talus');
+  // Labels and the image tag contain the version, which changes with every release.
+  copyFileSync(join(CHART, 'Chart.yaml'), join(chart, 'Chart.yaml'));
+  return chart;
 }
 
 function templateArgs(chart: string, values: readonly string[]): readonly string[] {
