@@ -14,7 +14,7 @@ import { requireDebian } from '../testkit/debian.js';
 import { isSelfContained, writeBatches } from './batches.js';
 
 const UNIT_DIRECTORIES = ['.', 'commands', 'raft', 'resp', 'slot'];
-const TIMING_SENSITIVE = ['async-failover', 'drain', 'hostile', 'kill', 'snapshot'].map(
+const TIMING_SENSITIVE = ['async-failover', 'hostile', 'kill', 'snapshot'].map(
   (name) => `cluster/${name}.test.js`,
 );
 

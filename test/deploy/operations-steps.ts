@@ -30,8 +30,8 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   'An async table failed over': 'cluster/async-failover.test.ts',
   'A node runs out of memory': 'cluster/memory.long.ts',
   'Check compatibility': 'conformance',
-  'Versions and feature levels': 'cluster/upgrade.test.ts',
-  Downgrading: 'cluster/upgrade.test.ts',
+  'Versions and feature levels': 'cluster/upgrade-first-release.long.ts',
+  Downgrading: 'cluster/upgrade-first-release.long.ts',
   'Access control': 'cluster/passwords-and-tokens.long.ts',
   Sizing: 'cluster/placement-options.long.ts',
 };
@@ -362,7 +362,7 @@ const MAINTENANCE = [
     readGreeting(1),
   ),
   ...section('Stop and restart a node', stop('node-1'), readGreeting(2), startNode(1, INIT), awaitHealthy()),
-  // cluster/upgrade.test.ts changes the version as well.
+  // cluster/upgrade-first-release.long.ts changes the version as well.
   ...section(
     'Rolling upgrade',
     [2, 3].flatMap((machine) => [stop(`node-${machine}`), startNode(machine), awaitHealthy()]),
