@@ -49,7 +49,10 @@ for (const [signal, command, hasPm] of [
     for (const manager of [true, false])
       assert.equal(usesBuiltInPm(data, { manager }), !hasPm, 'the next start keeps the PM mode');
     if (!hasPm)
-      assert.throws(() => usesBuiltInPm(data, { manager: true, metadata: 'embedded' }), /with built-in PM/);
+      assert.throws(
+        () => usesBuiltInPm(data, { manager: true, metadata: 'embedded' }),
+        /run the built-in PM/,
+      );
   });
 
 test('npm start stops its nodes when its terminal closes', async (context) => {

@@ -143,8 +143,8 @@ function checkConsistency(pmAddresses: readonly string[], nodes: readonly NodeCo
   const foreign = nodes.flatMap((node) => node.pm).find(isForeign);
   if (foreign !== undefined)
     throw new Error(
-      `the nodes would join the cluster of the placement manager at ${foreign}, but \`talus start\` runs its own at ` +
-        `${pmAddresses[0]}: unset TALUS_PM, or use \`talus node\` to add a node to an existing cluster`,
+      `the nodes are configured to use the placement manager at ${foreign}, but \`talus start\` runs its own ` +
+        `placement manager at ${pmAddresses[0]}: unset TALUS_PM, or use \`talus node\` to add a node to an existing cluster`,
     );
   if (new Set(nodes.map(({ name }) => name)).size < nodes.length)
     throw new Error(`all nodes would be named ${nodes[0]!.name}: unset TALUS_NAME`);

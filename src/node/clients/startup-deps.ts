@@ -104,8 +104,8 @@ export class StartupSessionDeps implements SessionDeps {
   }
 
   /**
-   * Returns the node, or throws LOADING if it has not loaded its data yet. This also applies to commands with
-   * the flag `loading`.
+   * Returns the node, or throws LOADING if it has not loaded its data yet. Even a command with the
+   * flag `loading` gets this error if it needs the node.
    */
   private get loadedNode(): SessionDeps {
     if (this.node === undefined) throw new CommandError(LOADING.text);

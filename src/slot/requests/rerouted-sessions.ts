@@ -29,13 +29,23 @@ export class ReroutedSessions {
     private readonly peers: { featureLevel(): number },
   ) {}
 
+  /**
+   * Records that one of the session's requests was rejected. Does nothing while the cluster has older nodes,
+   * because they do not always send `expectedRange`, which marks a request as re-sent.
+   */
   add(session: string): void {
     if (this.peers.featureLevel() < EXPECTED_RANGE_LEVEL) return;
     this.untilMs.set(session, this.env.monotonicMs() + RETENTION_MS);
     this.scheduleCleanup();
   }
 
-  /** Returns true if the request must also be rejected, regardless of where its keys are. */
+  /**
+   * Returns true if the request must be rejected to keep the session's order, even if its keys are in this slot.
+   *
+   * `expectedRange` is the key range that the sender believes this slot has, like a region epoch in TiKV. If it
+   * is current, the sender has learned of the split or merge and has re-sent its requests in order. Internal
+   * commands (`kind: 'step'`), such as those of a transaction coordinator, are never rejected here.
+   */
   mustReject(ownership: KeyOwnership, { session, body, expectedRange }: RoutedRequest): boolean {
     if (this.untilMs.size === 0 || body.kind === 'step') return false;
     return (
