@@ -177,7 +177,7 @@ test('setup errors are reported immediately, and nothing is written', async () =
   await assertFails(/port \(from --port\): "x" is not valid/, 'init', '--port', 'x');
   await assertFails(/no such address on this machine/, 'init', '--host', '203.0.113.1');
   await assertFails(
-    /no node created by `talus init` or `talus join` was found on this machine/,
+    /no node owned by the current user was found on this machine/,
     'join-token',
     '--hours',
     '1',

@@ -148,7 +148,7 @@ test('doctor reports no problems in a healthy cluster', async () => {
   const lines = (await cluster.talusOutput('doctor')).trimEnd().split('\n');
   assert.equal(lines.length, 4);
   assert.ok(
-    lines.every((line) => line.startsWith('ok ')),
+    lines.every((line) => line.startsWith('OK ')),
     lines.join('; '),
   );
 });

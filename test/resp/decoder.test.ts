@@ -165,12 +165,12 @@ test('nesting depth, line length and reply size are limited', () => {
   const limits = { ...DEFAULT_DECODER_LIMITS, nestingMax: 4, lineBytesMax: 20, replyBytesMax: 400 };
   const nested = (depth: number): Buffer => Buffer.from(`${'*1\r\n'.repeat(depth)}:1\r\n`);
   assert.equal(decodeAll([nested(4)], limits).error, undefined);
-  assert.match(decodeAll([nested(5)], limits).error!, /nested/);
+  assert.match(decodeAll([nested(5)], limits).error!, /nesting exceeds 4 levels/);
   assert.match(decodeAll([Buffer.from(`+${'a'.repeat(30)}`)], limits).error!, /line/);
-  assert.match(decodeAll([Buffer.from(`$${401}\r\n`)], limits).error!, /beyond 400/);
+  assert.match(decodeAll([Buffer.from(`$${401}\r\n`)], limits).error!, /size exceeds 400/);
   assert.match(
     decodeAll([encoded(array(Array.from({ length: 50 }, () => bulk(''))), 3)], limits).error!,
-    /beyond 400/,
+    /size exceeds 400/,
   );
 });
 

@@ -27,7 +27,7 @@ export function registerJoinToken(program: Command): void {
       const cluster = await findLocalMembership();
       if (cluster === undefined)
         throw new Error(
-          'no node created by `talus init` or `talus join` was found on this machine, or it belongs to another user: run this command on a cluster node, as the owner of its data directory',
+          'no node owned by the current user was found on this machine; run this command on a node created by `talus init` or `talus join`, as the owner of its data directory',
         );
       const ttlHours = hours === undefined ? DEFAULT_TTL_HOURS : integerOption('hours', 1)(hours);
       process.stdout.write(`${formatJoinCommand(cluster, ttlHours)}\n`);

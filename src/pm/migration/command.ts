@@ -60,7 +60,7 @@ export function moveIntoNodes(source: AdminClientOptions, dryRun: boolean): Prom
     } catch (error) {
       const ports = `${peerAddress(node)} and ${managerAddress(node)}`;
       throw new Error(
-        `nothing was changed: this command must be able to reach ${node.name} at ${ports}: ${grpcErrorMessage(error)}`,
+        `nothing was changed: failed to reach ${node.name} at ${ports}: ${grpcErrorMessage(error)}`,
       );
     }
   };
