@@ -230,7 +230,7 @@ export const nodeConfigSchema = z.object({
     .describe(
       'Maximum number of snapshots that this node sends concurrently. The same limit applies separately to the snapshots that it receives.',
     ),
-  verifyBytesPerSecond: bytes(0, MIB / 8).describe(
+  verifyBytesPerSecond: bytes(0, 48 * 1024).describe(
     'Rate limit for the background consistency check, which compares the replicas of the slots that this node leads. 0 disables the background check. Can be changed with CONFIG SET.',
   ),
   verifyIntervalSeconds: z

@@ -40,7 +40,7 @@ export class LiveSettings {
   timeout = 0;
   subscriberOutputBufferMax = 32 * MIB;
   snapshotBytesPerSecond = 64 * MIB;
-  verifyBytesPerSecond = MIB / 8;
+  verifyBytesPerSecond = 48 * 1024;
   poolBytes = 1024 * MIB;
   protectedMode = true;
   clusterSlotStatsEnabled = false;
