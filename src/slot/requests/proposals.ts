@@ -158,8 +158,13 @@ export class Proposals<R> implements ClockEntryProposer {
    */
   private append(timeMs: number, bodies: readonly RequestBody[]): ReturnType<Raft['propose']> {
     const { peers, raft, state } = this.slot;
-    const { isLogged, initialInterval: interval } = state.ownership;
-    const isRangeUnlogged = !isLogged && interval !== undefined && this.rangeProposedInTerm !== raft.term;
+    const { isLogged, mergeTarget, initialInterval: interval } = state.ownership;
+    // A completed merge empties the source slot, including its range record. That slot owns no keys any more.
+    const isRangeUnlogged =
+      !isLogged &&
+      mergeTarget === undefined &&
+      interval !== undefined &&
+      this.rangeProposedInTerm !== raft.term;
     if (isRangeUnlogged && peers.featureLevel() >= RANGE_CHECK_LEVEL) {
       const result = this.appendEntry(timeMs, [internalBatch({ kind: 'initialRange', interval })]);
       if (result.kind !== 'accepted') return result;
