@@ -4,17 +4,16 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { keyWithoutState, metaKey, nodeAreaRange, stateRange } from '../src/slot/model/key-encoding.js';
-import { openChecksumEngine } from '../src/storage/engine/checksum-engine.js';
 import type { Engine } from '../src/storage/engine/engine.js';
-import { openLevelEngine } from '../src/storage/engine/level-engine.js';
 import { readAllRows } from '../src/storage/engine/rows.js';
+import { openStoppedEngine } from '../testkit/stopped-engine.js';
 
 /**
  * Returns one digest for each replica state in the engine at `path`. Throws if any row belongs to no such
  * state.
  */
 export async function readEngineDigests(path: string): Promise<readonly string[]> {
-  const engine = await openChecksumEngine(await openLevelEngine(path));
+  const engine = await openStoppedEngine(path);
   try {
     const stateIds = (await readAllRows(engine, nodeAreaRange('state'))).map(([, value]) =>
       value.readUInt32BE(),

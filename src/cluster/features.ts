@@ -19,7 +19,7 @@
  *   transactions; probabilistic data types; JSON documents; tables are sent and stored as deltas; PM's
  *   metadata can be stored in a slot.
  * - Level 7: the commands and options of Redis 7.4; replica consistency checks; range checks when an entry is
- *   applied.
+ *   applied; the value log.
  */
 export const FEATURE_LEVEL = 7;
 
@@ -73,6 +73,8 @@ export const CONSISTENCY_CHECK_LEVEL = 7;
  * decrease.
  */
 export const CLUSTER_CLOCK_LEVEL = 7;
+/** Nodes below this level cannot read a value log, so none is created while a node may still be downgraded. */
+export const VALUE_LOG_LEVEL = 7;
 /** Nodes below this level do not accept the flag that marks a request as traced. */
 export const TRACES_LEVEL = 4;
 /** Nodes below this level ignore ACL users and give every client full permissions. */

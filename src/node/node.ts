@@ -253,7 +253,13 @@ export class Node implements SessionDeps {
   ): Promise<Node> {
     const { env, fatal } = runtime;
     const observers = withManagerNotifications(observer, () => node.manager);
-    const { engine, states, notes: corruptionLog } = await openNodeEngine(runtime);
+    // The engine does not ask for the level before its first write, by which time `node` exists.
+    const featureLevel = (): number => node.topologyView.featureLevel;
+    const {
+      engine,
+      states,
+      notes: corruptionLog,
+    } = await openNodeEngine(runtime, settings.valueLog, featureLevel);
     const checkpointer = new Checkpointer(env, engine, settings.checkpoint, states.lastStateId, fatal);
     const binlogOptions = { ...settings.binlog, onPinned: (): void => void checkpointer.runRound() };
     const recovery = await openNodeBinlog(runtime, binlogOptions, appliedIndexLookup(states));
@@ -292,7 +298,7 @@ export class Node implements SessionDeps {
       wakeClient: (groupId, waiter) => node.forwarder.wakeClient(groupId, waiter),
       isDown: (nodeId) => nodeId !== node.nodeId && !node.isReachable(nodeId),
       announceBusy: (forMs) => node.sendHeartbeat(forMs),
-      featureLevel: () => node.topologyView.featureLevel,
+      featureLevel,
       clusterTime: (atMs) => node.clusterClock.timeAt(atMs),
       intervalOf: (groupId) => node.topologyView.intervalOf(groupId),
       rollbackGuard: runtime.rollbackGuard,

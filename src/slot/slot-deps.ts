@@ -87,7 +87,10 @@ export interface SlotScheduler<S> {
 export interface SlotStorage<S> {
   readonly binlog: Binlog;
   readonly engine: Engine;
-  readonly checkpointer: Pick<Checkpointer, 'shouldStallWrites' | 'isUncommittedFull' | 'exclusive'>;
+  readonly checkpointer: Pick<
+    Checkpointer,
+    'shouldStallWrites' | 'writePressure' | 'isUncommittedFull' | 'exclusive'
+  >;
   /** `rejects` returns true if the disks of the slot's Raft group are too full for this write. */
   readonly pressure: { rejects(slot: S, body: RequestBody): boolean };
 }

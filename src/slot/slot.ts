@@ -409,6 +409,10 @@ export class Slot<R>
     return this.disks.checkpointer.shouldStallWrites(this);
   }
 
+  writePressure(): number {
+    return this.disks.checkpointer.writePressure(this);
+  }
+
   shouldYield(): boolean {
     return isLoopBudgetSpent(this.env);
   }

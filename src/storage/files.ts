@@ -1,5 +1,5 @@
 /**
- * The file system interface used by the binlog and by a node's metadata files. It is injected so that the
+ * The file system interface used by the binlog, the value log and a node's metadata files. It is injected so that the
  * simulator can replace the real file system. Paths are relative to the root directory of the `Files`
  * instance.
  *
@@ -40,6 +40,8 @@ export interface Files {
     length: number,
     allocate?: (lengthBytes: number) => Buffer,
   ): Promise<Buffer>;
+  /** Opens an existing file for many reads, which may overlap with each other and with appends. */
+  openForReading(path: string): Promise<ReadFile>;
   /** Returns the contents of a file, or undefined if the file does not exist. */
   readFile(path: string): Promise<Buffer | undefined>;
   /**
@@ -51,6 +53,13 @@ export interface Files {
   syncDirectory(directory: string): Promise<void>;
   /** Returns the free space of the file system. */
   freeBytes(): Promise<number>;
+}
+
+export interface ReadFile {
+  /** Reads a byte range. Returns fewer than `length` bytes only at the end of the file. */
+  read(offset: number, length: number): Promise<Buffer>;
+  /** Must not be called while a read is in flight. */
+  close(): Promise<void>;
 }
 
 export interface AppendFile {

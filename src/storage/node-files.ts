@@ -19,7 +19,7 @@
  * The zeros never overwrite appended data. They start at or after the end of the append in progress, and an
  * append that would reach into zeros that are still being written waits for them.
  */
-import { constants, write, writeSync } from 'node:fs';
+import { constants, read, write, writeSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { toSmi } from '../util/bytes.js';
@@ -66,6 +66,13 @@ export function nodeFiles(root: string, options: NodeFilesOptions = {}): Files {
     create: (path) => openToAppend(path, constants.O_CREAT | constants.O_EXCL),
     open: (path) => openToAppend(path, 0),
     read: (path, offset, length, allocate) => readRange(resolvePath(path), offset, length, allocate),
+    openForReading: async (path) => {
+      const handle = await open(resolvePath(path), 'r');
+      return {
+        read: (offset, length) => readFully(handle, offset, Buffer.allocUnsafe(length)),
+        close: () => handle.close(),
+      };
+    },
     readFile: (path) => undefinedIfMissing(readRange(resolvePath(path), 0, Number.POSITIVE_INFINITY)),
     writeFileAtomic: (path, bytes) => replaceFile(resolvePath(path), bytes),
     remove: (path) => unlink(resolvePath(path)),
@@ -256,15 +263,22 @@ async function readRange(
   }
 }
 
-/** Reads into `buffer` until it is full or the file ends, and returns the filled part. */
-async function readFully(handle: FileHandle, offset: number, buffer: Buffer): Promise<Buffer> {
-  let filled = 0;
-  while (filled < buffer.length) {
-    const { bytesRead } = await handle.read(buffer, filled, buffer.length - filled, offset + filled);
-    if (bytesRead === 0) break;
-    filled += bytesRead;
-  }
-  return buffer.subarray(0, filled);
+/**
+ * Reads into `buffer` until it is full or the file ends, and returns the filled part. Uses the callback API for
+ * the same reason as `writeChunk`.
+ */
+function readFully({ fd }: FileHandle, offset: number, buffer: Buffer): Promise<Buffer> {
+  return new Promise((resolve, reject) => {
+    const next = (filled: number): void => {
+      if (filled === buffer.length) return resolve(buffer);
+      read(fd, buffer, filled, buffer.length - filled, offset + filled, (failure, bytesRead) => {
+        if (failure !== null) reject(failure);
+        else if (bytesRead === 0) resolve(buffer.subarray(0, filled));
+        else next(filled + bytesRead);
+      });
+    };
+    next(0);
+  });
 }
 
 /** Matches the temporary files that `replaceFile` has not renamed yet. */

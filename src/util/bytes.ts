@@ -35,6 +35,9 @@ export function u32(value: number): Buffer {
   return out;
 }
 
+/** Text up to this length is copied in a loop, which is faster than a call into Node.js' native code. */
+const SHORT_TEXT_BYTES = 32;
+
 export class ByteWriter {
   private buffer: Buffer;
   private used = 0;
@@ -105,7 +108,10 @@ export class ByteWriter {
   /** Like `raw`, but for a Latin-1 string (one character per byte). */
   rawLatin1(value: string): this {
     this.reserve(value.length);
-    this.used += this.buffer.write(value, this.used, 'latin1');
+    const { buffer, used } = this;
+    if (value.length > SHORT_TEXT_BYTES) buffer.write(value, used, 'latin1');
+    else for (let at = 0; at < value.length; at++) buffer[used + at] = value.charCodeAt(at);
+    this.used += value.length;
     return this;
   }
 
@@ -191,7 +197,10 @@ export class ByteReader {
 
   /** Like `bytes`, but returns a Latin-1 string (one character per byte). */
   latin1(): string {
-    return toLatin1(this.bytes());
+    const length = this.varint();
+    this.ensureAvailable(length);
+    this.position += length;
+    return this.buffer.toString('latin1', this.position - length, this.position);
   }
 
   text(): string {
@@ -248,5 +257,9 @@ export function toArgs(...values: readonly (string | Buffer)[]): Buffer[] {
 
 /** Converts a Latin-1 string back to bytes. This is the inverse of `toLatin1`. */
 export function fromLatin1(text: string): Buffer {
-  return text.length === 0 ? NO_BYTES : Buffer.from(text, 'latin1');
+  if (text.length === 0) return NO_BYTES;
+  if (text.length > SHORT_TEXT_BYTES) return Buffer.from(text, 'latin1');
+  const bytes = Buffer.allocUnsafe(text.length);
+  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);
+  return bytes;
 }

@@ -230,6 +230,7 @@ export const FAULT_FREE_SCENARIO: Scenario = {
       readBytesMax: 1024 * KIB,
       campaignStaggerMs: 20,
     },
+    valueLog: { valueBytesMin: 8, blockBytes: 64, fileBytes: 256, sampleBytes: 32, stepBytes: 128 },
     checkpoint: {
       checkpointIntervalMs: 100_000,
       checkpointBytesMax: 1024 * KIB,

@@ -133,7 +133,7 @@ export function generateScenario(seed: number, form: Form = 'long'): Scenario {
   // Settings that were added later use separate random sources, so that existing seeds keep their values.
   const later = seededRandom(seed, 0x1a7e5);
   const hasSuspends = machines >= 3 && seededRandom(seed, 0x51ee9).below(6) === 0;
-  const node = nodeSettings(random, later, settings, hasSuspends);
+  const node = { ...nodeSettings(random, later, settings, hasSuspends), valueLog: valueLogSettings(seed) };
   const activity = activitySettings(random, settings);
   const bursts = planBursts(random, activity, runDurationUs);
   return {
@@ -314,7 +314,12 @@ function withSlotChanges(
   return [...faults, ...changes, ...misrouting];
 }
 
-function nodeSettings(random: Random, later: Random, form: FormSettings, hasSuspends: boolean): NodeSettings {
+function nodeSettings(
+  random: Random,
+  later: Random,
+  form: FormSettings,
+  hasSuspends: boolean,
+): Omit<NodeSettings, 'valueLog'> {
   const electionTimeoutMs = pick(random, form.electionTimeoutMs);
   const heartbeatMs = Math.floor(electionTimeoutMs / pick(random, form.heartbeatsPerElection));
   const leaseMs = Math.floor(electionTimeoutMs / pick(random, [1, 2, 3]));
@@ -409,6 +414,19 @@ export interface CoverageMinimums {
 export function coverageMinimums(form: Form): CoverageMinimums {
   const { repliesMin: replies, faultsMin: faults, dataLossFractionMin: dataLossFraction } = FORMS[form];
   return { replies, faults, dataLossFraction };
+}
+
+/** With the small sizes, most values go to the log, and its files are collected many times in one run. */
+function valueLogSettings(seed: number): NodeSettings['valueLog'] {
+  const random = seededRandom(seed, 0x7109);
+  const fileBytes = pick(random, [512, 4 * KIB, 64 * KIB]);
+  return {
+    valueBytesMin: pick(random, [4, 24, 512]),
+    blockBytes: pick(random, [64, KIB]),
+    fileBytes,
+    sampleBytes: fileBytes / 8,
+    stepBytes: pick(random, [256, 4 * KIB]),
+  };
 }
 
 function checkpointSettings(random: Random): CheckpointSettings {

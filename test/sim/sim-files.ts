@@ -19,7 +19,7 @@
  */
 
 import type { Random } from '../../src/runtime/random.js';
-import type { AppendFile, Files } from '../../src/storage/files.js';
+import type { AppendFile, Files, ReadFile } from '../../src/storage/files.js';
 import { invariant } from '../../src/util/assert.js';
 
 export type Schedule = (label: string, run: () => void) => void;
@@ -150,6 +150,17 @@ export class SimFiles implements Files {
     return this.effect(`read ${path}`, () =>
       Buffer.from(this.inode(path).cached.subarray(offset, offset + length)),
     );
+  }
+
+  openForReading(path: string): Promise<ReadFile> {
+    return this.effect(`openForReading ${path}`, () => {
+      const inode = this.inode(path);
+      return {
+        read: (offset, length) =>
+          this.effect(`read ${path}`, () => Buffer.from(inode.cached.subarray(offset, offset + length))),
+        close: () => this.effect(`closeReader ${path}`, () => {}),
+      };
+    });
   }
 
   readFile(path: string): Promise<Buffer | undefined> {

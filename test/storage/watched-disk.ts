@@ -50,6 +50,7 @@ export function watchedFiles(files: Files, listen: Listener): Files {
     },
     open: async (path) => wrap(path, await files.open(path)),
     read: (path, offset, length) => files.read(path, offset, length),
+    openForReading: (path) => files.openForReading(path),
     readFile: (path) => files.readFile(path),
     writeFileAtomic: (path, bytes) =>
       withFailpoint(listen, path === BOUNDS_FILE ? 'bounds' : undefined, () =>

@@ -11,7 +11,9 @@ import { boundedDefaults } from '../../runtime/config.js';
 import { ADDRESS_PATTERN, HOST_PATTERN } from '../../runtime/config-parsing.js';
 import { memoryLimits } from '../../runtime/memory-limit.js';
 import { type CheckpointSettings, GC_STEPS_MAX } from '../../slot/checkpoint/checkpointer.js';
+import { CHECKPOINT_DUE_FILL } from '../../slot/checkpoint/write-pressure.js';
 import { SNAPSHOT_CHUNK_BYTES_MAX } from '../../slot/snapshot/codec.js';
+import { VALUE_LOG_SETTINGS } from '../../storage/values/options.js';
 import { memoryDefaults } from './memory-defaults.js';
 import type { NodeSettings } from './settings.js';
 
@@ -267,7 +269,7 @@ export const nodeConfigSchema = z.object({
   checkpointIntervalMs: ms(10, 5000).describe(
     'Interval between checkpoints while the amount of dirty data is below dirty-bytes-target.',
   ),
-  checkpointBytesMax: bytes(64 * 1024, 16 * MIB).describe(
+  checkpointBytesMax: bytes(64 * 1024, 32 * MIB).describe(
     'Maximum size of one checkpoint write batch. A batch that contains a single slot may be as large as dirty-bytes-target.',
   ),
   outstandingRequestsMax: z
@@ -396,7 +398,7 @@ function toCheckpointSettings(config: NodeConfig): CheckpointSettings {
   const dirtyBytesTarget = Math.min(config.dirtyBytesTarget, config.poolBytes / 4);
   return {
     ...{ checkpointIntervalMs, checkpointBytesMax, dirtyBytesTarget },
-    slotDirtyBytesMax: Math.max(checkpointBytesMax, dirtyBytesTarget),
+    slotDirtyBytesMax: Math.max(checkpointBytesMax, dirtyBytesTarget / CHECKPOINT_DUE_FILL),
     dirtyBytesMax: dirtyBytesLimit(config),
     gcPauseMs: checkpointIntervalMs / GC_STEPS_MAX / 2,
   };
@@ -436,6 +438,7 @@ export function toNodeSettings(config: NodeConfig): NodeSettings {
       stepBytes: VERIFY_STEP_BYTES,
     },
     checkpoint: toCheckpointSettings(config),
+    valueLog: VALUE_LOG_SETTINGS,
     binlog: {
       segmentBytes: config.segmentBytes,
       binlogBytesMax: config.binlogBytesMax,

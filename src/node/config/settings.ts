@@ -7,12 +7,14 @@ import type { CheckpointSettings } from '../../slot/checkpoint/checkpointer.js';
 import type { SlotSettings } from '../../slot/slot.js';
 import type { SnapshotSettings } from '../../slot/snapshot/sender.js';
 import type { BinlogOptions } from '../../storage/binlog/binlog.js';
+import type { ValueLogSettings } from '../../storage/values/options.js';
 
 export interface NodeSettings {
   readonly nodeHeartbeat: NodeHeartbeatSettings;
   readonly router: RouterSettings;
   readonly slot: SlotSettings;
   readonly checkpoint: CheckpointSettings;
+  readonly valueLog: ValueLogSettings;
   readonly snapshot: SnapshotSettings;
   readonly verify: VerifySettings;
   readonly binlog: Omit<BinlogOptions, 'onPinned' | 'yieldToEventLoop'>;

@@ -10,11 +10,15 @@
  * the node fails to start.
  */
 
+import { VALUE_LOG_LEVEL } from '../../cluster/features.js';
 import { readStoredStates, type StoredStates } from '../../slot/checkpoint/stored-states.js';
 import { RangeMappedEngine } from '../../slot/engine/range-mapped-engine.js';
+import { ROW_LAYOUT } from '../../slot/state/row-layout.js';
 import { isCorruption } from '../../storage/corruption.js';
 import { openChecksumEngine } from '../../storage/engine/checksum-engine.js';
 import type { Engine } from '../../storage/engine/engine.js';
+import type { ValueLogDeps, ValueLogSettings } from '../../storage/values/options.js';
+import { openValueLogEngine } from '../../storage/values/value-log-engine.js';
 import { plural } from '../../util/plural.js';
 import { IDENTITY_FILE, type Identity } from '../identity/data-directory.js';
 import { readJson } from '../identity/json-files.js';
@@ -31,15 +35,28 @@ export interface OpenedEngine {
   readonly notes: CorruptionLog;
 }
 
-export async function openNodeEngine(runtime: NodeRuntime): Promise<OpenedEngine> {
+/** `featureLevel` returns the cluster's current feature level. */
+export async function openNodeEngine(
+  runtime: NodeRuntime,
+  settings: ValueLogSettings,
+  featureLevel: () => number,
+): Promise<OpenedEngine> {
   const notes = new CorruptionLog(runtime.files);
   await notes.load();
-  return { ...(await openOrReplace(runtime)), notes };
+  const { env, files } = runtime;
+  const mayCreate = (): boolean => featureLevel() >= VALUE_LOG_LEVEL;
+  return {
+    ...(await openOrReplace(runtime, { env, files, settings, layout: ROW_LAYOUT, mayCreate })),
+    notes,
+  };
 }
 
-async function openOrReplace(runtime: NodeRuntime): Promise<Omit<OpenedEngine, 'notes'>> {
+async function openOrReplace(
+  runtime: NodeRuntime,
+  values: ValueLogDeps,
+): Promise<Omit<OpenedEngine, 'notes'>> {
   try {
-    return await openAndRead(() => runtime.openEngine());
+    return await openAndRead(() => runtime.openEngine(), values);
   } catch (error) {
     if (!isCorruption(error) || runtime.replaceEngine === undefined) throw error;
     await requireNoSoleReplicas(runtime, error);
@@ -47,17 +64,21 @@ async function openOrReplace(runtime: NodeRuntime): Promise<Omit<OpenedEngine, '
     runtime.env.log.error('the storage engine is corrupt; replacing it with an empty one', {
       damage: error.message,
     });
-    return openAndRead(() => replaceEngine());
+    return openAndRead(() => replaceEngine(), values);
   }
 }
 
-async function openAndRead(open: () => Promise<Engine>): Promise<Omit<OpenedEngine, 'notes'>> {
-  const raw = await open();
+async function openAndRead(
+  open: () => Promise<Engine>,
+  values: ValueLogDeps,
+): Promise<Omit<OpenedEngine, 'notes'>> {
+  let opened = await open();
   try {
-    const engine = await RangeMappedEngine.open(await openChecksumEngine(raw));
+    opened = await openValueLogEngine(await openChecksumEngine(opened), values);
+    const engine = await RangeMappedEngine.open(opened);
     return { engine, states: await readStoredStates(engine) };
   } catch (error) {
-    await raw.close();
+    await opened.close();
     throw error;
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Checkpoints and write backpressure. The checkpointer flushes dirty in-memory state to the storage engine,
- * off the request path, so that the binlog can be compacted. It also decides when a slot must stall because
- * too much data is dirty (`shouldStallWrites`).
+ * off the request path, so that the binlog can be compacted. When too much data is dirty, it first makes
+ * leaders slow down (`writePressure`), and as a last resort stalls a slot (`shouldStallWrites`).
  *
  * A slot is a shard, and the binlog is the Raft log that all slots of the node share. Each key has a
  * *record*, and a large value is stored in separate *pages*. *Freezing* a slot captures its dirty data as an
@@ -15,14 +15,15 @@
  * synced, because LevelDB may lose an unsynced batch while keeping a later one.
  *
  * Write stalls limit the size of a batch. A slot stops applying entries until it is frozen once it has
- * `checkpointBytesMax` of dirty records, or `slotDirtyBytesMax` of dirty records and pages. Pages get the
+ * `checkpointBytesMax` of dirty records, or `slotDirtyBytesMax` of dirty records and pages, and its
+ * checkpoint is due at half of that. Pages get the
  * larger allowance because the longer a page stays dirty, the more changes share a single write. Slots share
  * a batch up to `checkpointBytesMax`. A larger slot gets its own batch, and its new pages are written ahead
  * of it (`slot/checkpoint/checkpoint-batch.ts`).
  *
  * A *round* checkpoints all slots and then runs some garbage collection: it deletes abandoned states
- * (`slot/checkpoint/state-gc.ts`) and unused pages (`slot/checkpoint/page-gc.ts`). If disk space is low, it
- * finally has the engine compact the deleted rows (`slot/checkpoint/space-reclaimer.ts`).
+ * (`slot/checkpoint/state-gc.ts`) and unused pages (`slot/checkpoint/page-gc.ts`). Finally, it lets the
+ * engine free the space of the deleted rows in the background (`slot/checkpoint/space-reclaimer.ts`).
  */
 
 import { type Env, pause, type Timer, yieldToEventLoop } from '../../runtime/env.js';
@@ -38,6 +39,7 @@ import { PageGc, type PageGcTarget } from './page-gc.js';
 import { SpaceReclaimer } from './space-reclaimer.js';
 import { StateGc } from './state-gc.js';
 import { StateIds } from './state-ids.js';
+import { CHECKPOINT_DUE_FILL, WritePressure } from './write-pressure.js';
 
 /** Checkpoint timing, and the dirty data limits that cause write stalls. */
 export interface CheckpointSettings {
@@ -80,9 +82,9 @@ export interface CheckpointTarget {
  */
 export const GC_STEPS_MAX = 50;
 /**
- * While disk space is low, garbage collection is urgent: a round runs up to this many steps, without pauses.
+ * While disk space is low or an operator is waiting, garbage collection is urgent: a round runs up to this many steps, without pauses.
  */
-const LOW_DISK_GC_STEPS_MAX = 500;
+const URGENT_GC_STEPS_MAX = 500;
 /**
  * While disk space is low, a read view (a point-in-time scan) expires once its undo rows, which hold the old
  * values of rows changed since it was opened, exceed this size. A stalled backup thus cannot keep deleted
@@ -143,11 +145,10 @@ export class Checkpointer {
    * must not be collected yet.
    */
   private readonly reserved = new Set<number>();
-  /**
-   * True while the dirty bytes of all slots, excluding slots with uncommitted changes, exceed
-   * `dirtyBytesMax`. No slot may apply entries then.
-   */
-  private isNodeStalled = false;
+  /** Number of `compact` calls that are waiting for garbage collection. */
+  private compactions = 0;
+  /** True if the last round had to leave garbage collection unfinished. */
+  private hasGcBacklog = false;
   /**
    * True while async slots have so many uncommitted changes that no more entries may be applied before they
    * commit.
@@ -155,6 +156,12 @@ export class Checkpointer {
   isUncommittedFull = false;
   /** Number of calls to `shouldStallWrites`. */
   private stallChecks = 0;
+  /** The node's committed dirty bytes as a fraction of `dirtyBytesMax`, when they were last summed. */
+  private nodeFill = 0;
+  private readonly pressure: WritePressure;
+  private readonly stalled = new WeakSet<CheckpointTarget>();
+  /** Number of times that a slot had to stop applying entries. */
+  writeStalls = 0;
 
   constructor(
     private readonly env: Env,
@@ -166,7 +173,8 @@ export class Checkpointer {
     this.pageGc = new PageGc(engine);
     this.stateGc = new StateGc(engine, this.reserved);
     this.ids = new StateIds(lastStateId);
-    this.space = new SpaceReclaimer(env, engine);
+    this.pressure = new WritePressure(env, engine);
+    this.space = new SpaceReclaimer(env, engine, settings.checkpointIntervalMs, fatal);
   }
 
   /**
@@ -296,22 +304,62 @@ export class Checkpointer {
    */
   shouldStallWrites = (slot: CheckpointTarget): boolean => {
     if ((this.missedRounds.get(slot) ?? 0) >= MISSED_ROUNDS_MAX) this.freezeBetweenEntries(slot);
-    if (this.isOverDirtyLimit(slot)) {
-      void this.runRound();
-      return true;
-    }
+    const fill = this.fillOf(slot);
+    if (fill >= CHECKPOINT_DUE_FILL) void this.runRound();
     // Summing over all slots for every entry would cost more than applying the entry, and exceeding the limit
     // by a few entries is harmless.
     const isSumDue = ++this.stallChecks % (DIRTY_SUM_INTERVAL + (this.slots.size >> 2)) === 0;
-    if (!isSumDue && !this.isNodeStalled && !this.isUncommittedFull) return false;
+    if (isSumDue || this.nodeFill > 1 || this.isUncommittedFull) this.sumDirtyBytes();
+    const mustStall = fill >= 1 || this.nodeFill > 1;
+    if (!mustStall) this.stalled.delete(slot);
+    else if (!this.stalled.has(slot)) {
+      this.stalled.add(slot);
+      this.writeStalls++;
+    }
+    return mustStall;
+  };
+
+  /** Returns the pressure by which the slot's leader paces its proposals (`slot/checkpoint/write-pressure.ts`). */
+  writePressure(slot: CheckpointTarget): number {
+    const fill = this.fillOf(slot);
+    // A leader that holds back its writes applies no entries, so nothing else would do this.
+    if (fill >= CHECKPOINT_DUE_FILL && !this.missedRounds.has(slot)) void this.runRound();
+    if (this.nodeFill > CHECKPOINT_DUE_FILL) this.sumDirtyBytes();
+    return this.pressure.at(Math.max(fill, this.nodeFill));
+  }
+
+  /** The highest write pressure of any slot. */
+  get highestWritePressure(): number {
+    let fill = (this.dirtyBytes - this.uncommittedBytes) / this.settings.dirtyBytesMax;
+    for (const slot of this.slots) fill = Math.max(fill, this.fillOf(slot));
+    return this.pressure.at(fill);
+  }
+
+  /**
+   * Frees as much disk space as possible: checkpoints all slots, deletes the data of dropped keys and replicas
+   * without pauses, and runs a full compaction. Resolves when that is done, or the node shuts down.
+   */
+  async compact(): Promise<void> {
+    this.compactions++;
+    try {
+      // The first round may have been running already, and may lack the latest changes.
+      await this.runRound();
+      do await this.runRound();
+      while (this.hasGcBacklog && !this.closed);
+    } finally {
+      this.compactions--;
+    }
+    await this.space.compactAll();
+  }
+
+  private sumDirtyBytes(): void {
     const { dirtyBytes, uncommittedBytes } = this;
     const { dirtyBytesTarget, dirtyBytesMax } = this.settings;
-    if (dirtyBytes > dirtyBytesTarget) void this.runRound();
     // Uncommitted data has a separate limit, so that a group without a quorum cannot stall the other groups.
     this.isUncommittedFull = uncommittedBytes > dirtyBytesTarget;
-    this.isNodeStalled = dirtyBytes - uncommittedBytes > dirtyBytesMax;
-    return this.isNodeStalled;
-  };
+    this.nodeFill = (dirtyBytes - uncommittedBytes) / dirtyBytesMax;
+    if (dirtyBytes > dirtyBytesTarget || this.nodeFill > CHECKPOINT_DUE_FILL) void this.runRound();
+  }
 
   /**
    * Freezes a slot that rounds keep missing. Under load, every round may find the slot in the middle of an
@@ -334,9 +382,9 @@ export class Checkpointer {
     this.running ??= this.exclusive(() => this.writeAll()).then(
       () => {
         this.running = undefined;
-        // A slot may have stalled after the round finished writing. No other event would start another round
+        // A slot may have become due after the round finished writing. No other event would start another round
         // for it.
-        if (this.stalledSlots().some((slot) => !this.missedRounds.has(slot))) void this.runRound();
+        if (this.dueSlots().some((slot) => !this.missedRounds.has(slot))) void this.runRound();
       },
       (error) => {
         this.closed = true;
@@ -352,6 +400,7 @@ export class Checkpointer {
     this.closed = true;
     await this.running;
     await this.lockTail;
+    await this.space.close();
   }
 
   private async writeAll(): Promise<void> {
@@ -359,20 +408,22 @@ export class Checkpointer {
     const previouslyMissed = this.missedRounds;
     this.missedRounds = new Map();
     for (let batchNumber = 0; remaining.size > 0; batchNumber++) {
-      // Stalled slots block writers, so they go first, even if this round has already written them. The other
+      // Slots that are due slow down writers, so they go first, even if this round has already written them. The other
       // slots go first in every second batch.
-      const stalled = this.stalledSlots();
-      const order = new Set(batchNumber % 2 === 0 ? [...stalled, ...remaining] : [...remaining, ...stalled]);
+      const due = this.dueSlots();
+      const order = new Set(batchNumber % 2 === 0 ? [...due, ...remaining] : [...remaining, ...due]);
       const frozenSlots = this.freezeBatch(order, remaining, previouslyMissed);
       if (frozenSlots.length > 0) await this.write(frozenSlots);
     }
     try {
+      this.hasGcBacklog = false;
       this.gcSteps = 0;
       await this.stateGc.collect(() => this.acquireGcStep());
       this.gcSteps = 0;
       const states = [...this.slots].map(({ state }) => state);
       await this.pageGc.runRound(states, () => this.acquireGcStep());
-      if (!this.closed) await this.space.runRound(() => !this.hasUrgentWork);
+      this.hasGcBacklog ||= this.pageGc.hasBacklog;
+      this.space.wake();
     } catch (error) {
       // The engine was reopened after the disk filled up. The next round does the remaining work.
       if (!(error instanceof EngineReopened)) throw error;
@@ -398,14 +449,18 @@ export class Checkpointer {
     return frozenSlots;
   }
 
-  private isOverDirtyLimit({ state }: CheckpointTarget): boolean {
+  /** Returns the slot's unfrozen data as a fraction of the amount at which it stalls. */
+  private fillOf({ state }: CheckpointTarget): number {
     const { unfrozenBytes, pages } = state;
     const { checkpointBytesMax, slotDirtyBytesMax } = this.settings;
-    return unfrozenBytes >= slotDirtyBytesMax || unfrozenBytes - pages.unfrozenBytes >= checkpointBytesMax;
+    return Math.max(
+      unfrozenBytes / slotDirtyBytesMax,
+      (unfrozenBytes - pages.unfrozenBytes) / checkpointBytesMax,
+    );
   }
 
-  private stalledSlots(): CheckpointTarget[] {
-    return [...this.slots].filter((slot) => this.isOverDirtyLimit(slot));
+  private dueSlots(): CheckpointTarget[] {
+    return [...this.slots].filter((slot) => this.fillOf(slot) >= CHECKPOINT_DUE_FILL);
   }
 
   private async write(
@@ -446,20 +501,25 @@ export class Checkpointer {
    * collection is not urgent and clients need the CPU.
    */
   private async acquireGcStep(): Promise<boolean> {
-    const gcPauseMs = this.space.isDiskLow ? 0 : this.settings.gcPauseMs;
+    const gcPauseMs = this.isGcUrgent ? 0 : this.settings.gcPauseMs;
     if (this.gcSteps > 0 && gcPauseMs > 0 && this.mayRunGc) await pause(this.env, gcPauseMs);
     const { mayRunGc } = this;
     if (mayRunGc) this.gcSteps++;
+    else this.hasGcBacklog = true;
     return mayRunGc;
   }
 
+  private get isGcUrgent(): boolean {
+    return this.space.isDiskLow || this.compactions > 0;
+  }
+
   private get mayRunGc(): boolean {
-    const stepsMax = this.space.isDiskLow ? LOW_DISK_GC_STEPS_MAX : GC_STEPS_MAX;
+    const stepsMax = this.isGcUrgent ? URGENT_GC_STEPS_MAX : GC_STEPS_MAX;
     return this.gcSteps === 0 || (this.gcSteps < stepsMax && !this.hasUrgentWork);
   }
 
   private get hasUrgentWork(): boolean {
     const { closed, queued, dirtyBytes, settings } = this;
-    return closed || queued > 0 || dirtyBytes > settings.dirtyBytesTarget || this.stalledSlots().length > 0;
+    return closed || queued > 0 || dirtyBytes > settings.dirtyBytesTarget || this.dueSlots().length > 0;
   }
 }

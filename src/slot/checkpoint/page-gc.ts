@@ -66,12 +66,16 @@ export class PageGc {
    */
   private stoppedAt: PageGcTarget | undefined;
 
+  /** True if the last round reached its limit of scans. */
+  hasBacklog = false;
+
   constructor(private readonly engine: Engine) {}
 
   /** Deletes pages for as long as `mayContinue`, which is called before each step, allows. */
   async runRound(states: readonly PageGcTarget[], mayContinue: () => Promise<boolean>): Promise<void> {
     const first = this.stoppedAt === undefined ? 0 : states.indexOf(this.stoppedAt) + 1;
     this.stoppedAt = undefined;
+    this.hasBacklog = false;
     let scans = 0;
     for (const state of [...states.slice(first), ...states.slice(0, first)]) {
       while (state.pages.mayHaveReclaimRows && scans++ < SCANS_PER_ROUND_MAX) {
@@ -80,6 +84,7 @@ export class PageGc {
         return;
       }
     }
+    this.hasBacklog = scans > SCANS_PER_ROUND_MAX;
   }
 
   /** Runs `reclaimSome`. If that throws, marks the state to be scanned again. */

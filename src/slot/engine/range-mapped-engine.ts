@@ -24,14 +24,16 @@
  */
 
 import { RANGE_MAPPED_VERSION_ROW } from '../../storage/engine/checksum-engine.js';
-import type {
-  Engine,
-  EngineBatch,
-  EngineIterator,
-  EngineRange,
-  EngineWrite,
-  ReclaimScope,
-  WriteOptions,
+import {
+  EMPTY_ENGINE_STATS,
+  type Engine,
+  type EngineBatch,
+  type EngineIterator,
+  type EngineRange,
+  type EngineStats,
+  type EngineWrite,
+  type ReclaimScope,
+  type WriteOptions,
 } from '../../storage/engine/engine.js';
 import { ReadViews, type UndoSpace, type ViewableEngine } from '../../storage/engine/read-view.js';
 import { readAllRows } from '../../storage/engine/rows.js';
@@ -170,6 +172,10 @@ export class RangeMappedEngine implements ViewableEngine {
 
   async reclaimSpace(scope: ReclaimScope): Promise<boolean> {
     return (await this.engine.reclaimSpace?.(scope)) ?? false;
+  }
+
+  stats(): EngineStats {
+    return this.engine.stats?.() ?? EMPTY_ENGINE_STATS;
   }
 
   stopWaiting(): void {

@@ -235,22 +235,20 @@ function areaKey(stateId: number, area: number): Buffer {
   return out;
 }
 
+// Keys are usually short, so loops are faster here than calls to `indexOf` and `copy`.
+
 function countZeros(key: Buffer): number {
   let zeros = 0;
-  for (let at = key.indexOf(0); at >= 0; at = key.indexOf(0, at + 1)) zeros++;
+  for (let at = 0; at < key.length; at++) if (key[at] === 0) zeros++;
   return zeros;
 }
 
 function escapeInto(out: Buffer, start: number, key: Buffer): void {
   let to = start;
-  let from = 0;
-  for (let zero = key.indexOf(0); zero >= 0; zero = key.indexOf(0, zero + 1)) {
-    to += key.copy(out, to, from, zero);
-    out[to++] = 0;
-    out[to++] = 0xff;
-    from = zero + 1;
+  for (let at = 0; at < key.length; at++) {
+    out[to++] = key[at]!;
+    if (key[at] === 0) out[to++] = 0xff;
   }
-  to += key.copy(out, to, from);
   out[to++] = 0;
   out[to] = 1;
 }

@@ -23,6 +23,7 @@ import type { ClockEntryProposer } from '../state/expiry/active-expiry.js';
 import type { PendingWrite } from './pending-request.js';
 import type { RequestTracker } from './request-tracker.js';
 import type { ServedSlot } from './served-slot.js';
+import { WriteThrottle } from './write-throttle.js';
 
 /**
  * No more commands are added to an entry once it has this many arguments. Its commands are acknowledged only
@@ -41,11 +42,16 @@ export class Proposals<R> implements ClockEntryProposer {
   private newestIndex = 0;
   /** The term in which this leader proposed the slot's initial range. */
   private rangeProposedInTerm = 0;
+  private readonly throttle: WriteThrottle;
+  /** The size of the batch that `takeBatch` returned last. */
+  private readonly batchSize = { bytes: 0, argumentCount: 0 };
 
   constructor(
     private readonly slot: ServedSlot<R>,
     private readonly requests: RequestTracker<R>,
-  ) {}
+  ) {
+    this.throttle = new WriteThrottle(slot);
+  }
 
   get hasWork(): boolean {
     return this.requests.queuedCount > 0 || this.needsClockEntry;
@@ -81,25 +87,30 @@ export class Proposals<R> implements ClockEntryProposer {
   becomeFollower(): void {
     this.needsClockEntry = false;
     this.sweepIndex = 0;
+    this.throttle.reset();
   }
 
   proposeAll(): void {
     if (this.sweepIndex === Number.POSITIVE_INFINITY && !this.propose([])) return;
-    while (this.hasWork && this.propose(this.takeBatch()));
+    while (this.requests.queuedCount > 0 && this.throttle.admits())
+      if (!this.propose(this.takeBatch())) return;
+    // Reads may be waiting for this entry, so it is not throttled.
+    if (this.needsClockEntry) this.propose([]);
   }
 
   private takeBatch(): PendingWrite<R>[] {
     const { entryBytesTarget, raft } = this.slot.settings;
-    let bytes = ENTRY_HEADER_BYTES_MAX;
-    let argumentCount = 0;
+    const size = this.batchSize;
+    size.bytes = ENTRY_HEADER_BYTES_MAX;
+    size.argumentCount = 0;
     return this.requests.takeQueued(({ body }) => {
       const bodyBytes = maxEncodedBytes(body);
-      const isFull = bytes >= entryBytesTarget || argumentCount >= ENTRY_ARGUMENTS_TARGET;
+      const isFull = size.bytes >= entryBytesTarget || size.argumentCount >= ENTRY_ARGUMENTS_TARGET;
       // Stay within Raft's size limit, so that one large command does not get the other commands in its entry
       // rejected.
-      if (argumentCount > 0 && (isFull || bytes + bodyBytes > raft.proposalBytesMax)) return false;
-      bytes += bodyBytes;
-      argumentCount += Math.max(1, argumentCountOf(body));
+      if (size.argumentCount > 0 && (isFull || size.bytes + bodyBytes > raft.proposalBytesMax)) return false;
+      size.bytes += bodyBytes;
+      size.argumentCount += Math.max(1, argumentCountOf(body));
       return true;
     });
   }
@@ -119,7 +130,9 @@ export class Proposals<R> implements ClockEntryProposer {
       this.needsClockEntry = false;
       this.newestIndex = result.index;
       if (batch.length === 0) this.sweepIndex = result.index;
-      if (writes.length > 0) this.requests.onAppended(result.index, result.term, writes);
+      if (writes.length === 0) return true;
+      this.requests.onAppended(result.index, result.term, writes);
+      this.throttle.onProposed(result.index, this.batchSize.bytes, this.batchSize.argumentCount);
       return true;
     }
     if (result.reason === 'tooLarge') {

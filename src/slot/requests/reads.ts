@@ -17,7 +17,8 @@
  */
 import { type Random, seededRandom } from '../../runtime/random.js';
 import type { EntryExecution } from '../apply/entry-execution.js';
-import type { CommandBatch, RequestBody } from '../model/request-body.js';
+import { toKeyName } from '../model/key-encoding.js';
+import { type CommandBatch, keysOfBody, type RequestBody } from '../model/request-body.js';
 import { PageFault, type PageNeed, type ReadContext, type ScriptUser, WriteAttempted } from '../model/txn.js';
 import { ReadOnlyTxn } from '../state/read-only-txn.js';
 import { LoadProgress, type ReadonlyLoadProgress } from '../state/scan/scan-index-loader.js';
@@ -54,6 +55,7 @@ export class Reads<R> {
    * read must wait; the caller must then queue it.
    */
   tryNow(body: RequestBody): readonly R[] | undefined {
+    if (this.uncachedRecords(body) !== undefined) return undefined;
     const nowMs = this.slot.clock.coarseNowMs();
     try {
       const replies = this.execute(body, nowMs, NO_PROGRESS, { seed: undefined });
@@ -173,6 +175,8 @@ export class Reads<R> {
       return this.requests.settleRead(read, { kind: 'done', replies: read.unconfirmedReplies });
     if (this.lockQueue.blocksAdmittedRead(read.request)) return this.rejectForRetry(read);
     read.nowMs = Math.min(read.nowMs ?? Number.POSITIVE_INFINITY, this.slot.clock.nowMs());
+    const uncached = read.progress === undefined ? this.uncachedRecords(read.request.body) : undefined;
+    if (uncached !== undefined) return this.onPageFault(read, uncached);
     try {
       const replies = this.execute(read.request.body, read.nowMs, read.progress ?? NO_PROGRESS, read);
       if (read.leased && !this.leaseHolds()) this.confirmLeadership(read, replies);
@@ -181,6 +185,22 @@ export class Reads<R> {
       if (!(error instanceof PageFault)) throw error;
       this.onPageFault(read, error.needs);
     }
+  }
+
+  /**
+   * Returns the records of the body's keys that must be loaded, if there are any. Finding them before the read
+   * runs loads them all at once, and avoids throwing a page fault, which costs more than a small read.
+   */
+  private uncachedRecords(body: RequestBody): PageNeed[] | undefined {
+    const { state, stateMachine } = this.slot;
+    if (state.isFullyCached || body.kind === 'step') return undefined;
+    let needs: PageNeed[] | undefined;
+    for (const key of keysOfBody(body, stateMachine)) {
+      if (state.find(toKeyName(key)) !== undefined) continue;
+      needs ??= [];
+      needs.push({ kind: 'record', key });
+    }
+    return needs;
   }
 
   /**

@@ -17,14 +17,17 @@ import { MODULE_KINDS } from '../../util/module-kinds.js';
 import { decodeList } from '../model/list-codec.js';
 import type { KeyRecord } from '../model/txn.js';
 import { isCollection, type LongString } from '../model/value-body.js';
-import type { CompactRecord } from './pool/cached-record.js';
+import { type CompactRecord, minDefined } from './pool/cached-record.js';
 import {
   decodeAfterHead,
   decodeBody,
+  decodeFieldExpiry,
   decodeLongString,
   encodeBody,
   encodeBytes,
   encodeLongString,
+  FIELD_EXPIRY_BYTES_MAX,
+  isExpiringForm,
 } from './values/body-codec.js';
 
 const VERSION = 1;
@@ -93,8 +96,7 @@ export function decodeRecord(bytes: Buffer): KeyRecord {
   const input = new ByteReader(bytes);
   expectVersion(input);
   const type = input.u8();
-  const kind = type === LONG_STRING ? 'string' : TYPES[type];
-  if (kind === undefined) throw new FormatError(`unknown record type ${type}`);
+  const kind = kindOfType(type);
   const expireAtMs = input.u8() === 1 ? input.u64() : undefined;
   if (type === LONG_STRING) return { kind: 'string', value: decodeLongString(input), expireAtMs };
   if (kind === 'string') return { kind, value: input.raw(input.remaining), expireAtMs };
@@ -107,6 +109,34 @@ export function decodeRecord(bytes: Buffer): KeyRecord {
   const content = decodeAfterHead(input, kind);
   input.end();
   return { kind, head, ...content, expireAtMs } as KeyRecord;
+}
+
+/** Returns the length of the part of an encoded record that `decodeRecordHead` needs. */
+export function recordHeadBytes(bytes: Buffer): number {
+  const headerBytes = bytes[2] === 1 ? 11 : 3;
+  const hasFieldExpiry = TYPES[bytes[1]!] === 'hash' && isExpiringForm(bytes[headerBytes]);
+  if (hasFieldExpiry) return headerBytes + FIELD_EXPIRY_BYTES_MAX;
+  return TYPES[bytes[1]!] === 'hash' ? headerBytes + 1 : headerBytes;
+}
+
+/** Decodes a record's type and the time at which its key expires (see `expiryOf`), from its first bytes. */
+export function decodeRecordHead(bytes: Buffer): {
+  readonly kind: KeyRecord['kind'];
+  readonly expireAtMs: number | undefined;
+} {
+  const input = new ByteReader(bytes);
+  expectVersion(input);
+  const kind = kindOfType(input.u8());
+  const keyMs = input.u8() === 1 ? input.u64() : undefined;
+  const fieldsMs =
+    kind === 'hash' && isExpiringForm(input.u8()) ? decodeFieldExpiry(input).lastMs : undefined;
+  return { kind, expireAtMs: minDefined(keyMs, fieldsMs) };
+}
+
+function kindOfType(type: number): KeyRecord['kind'] {
+  const kind = type === LONG_STRING ? 'string' : TYPES[type];
+  if (kind === undefined) throw new FormatError(`unknown record type ${type}`);
+  return kind;
 }
 
 export function encodeMeta(meta: StateMeta): Buffer {

@@ -12,8 +12,6 @@
  * - `cachedRecords` holds every key whose current version is not in the engine. Those records are either
  *   `dirty` (changed since the last freeze) or `frozen` (being written by a checkpoint), and are never
  *   evicted.
- * - While `complete` is true, a key without a cached record does not exist. This holds for a state that
- *   starts empty, until the first eviction.
  * - `keys`, `expiry` and the cached records change together, and never while a handler is running (see
  *   `slot/state/view.ts`).
  * - Clearing the state switches to a new `stateId` in memory immediately. The next checkpoint switches the
@@ -41,7 +39,6 @@ import { KeyOwnership } from './key-ownership.js';
 import {
   type CachedRecord,
   type CompactRecord,
-  cachedBytes,
   generationOf,
   nextExpiryOf,
   toCompactRecord,
@@ -49,6 +46,7 @@ import {
 import { DirtyRecords } from './pool/dirty-records.js';
 import { type FrozenPages, type PageId, PagePool, type PinSet } from './pool/page-pool.js';
 import type { EvictionResult } from './pool/pool-stats.js';
+import { RecordCache } from './pool/record-cache.js';
 import { RecordOrder } from './pool/record-order.js';
 import { emptyResidentState, loadResidentState, type ResidentState } from './pool/resident.js';
 import { decodeRecord } from './record-codec.js';
@@ -74,6 +72,9 @@ const DEFAULT_OPTIONS: StateOptions = {
   groupId: 0,
 };
 
+/** An eviction pass ends after passing this many records for each one that it may evict, without evicting any. */
+const SCAN_FACTOR = 5;
+
 /** The changes that one checkpoint writes for this state. */
 export interface FrozenState {
   readonly stateId: number;
@@ -93,7 +94,7 @@ export class SlotState {
   readonly longestLived = new LongestLivedKey();
   readonly order: RecordOrder;
   readonly scanIndex: ScanIndex;
-  readonly cachedRecords = new Map<string, CachedRecord>();
+  readonly cachedRecords: RecordCache;
   private dirty: DirtyRecords;
   private frozen: FrozenState | undefined;
   /** The state ids that `clear` has replaced since the last freeze. */
@@ -104,10 +105,10 @@ export class SlotState {
   usesExpiry = false;
   /** The internal records: replicated bookkeeping, such as locks, that clients cannot see. */
   internal: InternalRecords;
-  private complete: boolean;
   /** Number of keys in the slot, whether or not they are cached. */
   keys: number;
-  private recordsBytes = 0;
+  /** Number of records that the eviction hand has passed since it last evicted one. */
+  private scannedSinceEviction = 0;
   /** Incremented whenever the engine's content may have changed, which invalidates loads in flight. */
   engineVersion = 0;
   /**
@@ -130,7 +131,7 @@ export class SlotState {
     this.scanIndex = new ScanIndex(isByRange);
     this.dirty = new DirtyRecords(isByRange);
     ({ expiry: this.expiry, internal: this.internal } = emptyResidentState(expiryWindowSize));
-    this.complete = existing === undefined || existing.keys === 0;
+    this.cachedRecords = new RecordCache(existing === undefined || existing.keys === 0);
     this.keys = existing?.keys ?? 0;
   }
 
@@ -151,12 +152,12 @@ export class SlotState {
   }
 
   get poolBytes(): number {
-    return this.recordsBytes + this.pages.bytes + this.scanIndex.bytes;
+    return this.cachedRecords.bytes + this.pages.bytes + this.scanIndex.bytes;
   }
 
   /** Whether every existing key has a cached record, so that no record needs to be loaded. */
   get isFullyCached(): boolean {
-    return this.complete;
+    return this.cachedRecords.isComplete;
   }
 
   get hasUnwritten(): boolean {
@@ -191,11 +192,10 @@ export class SlotState {
   replace(stateId: number, keys: number, resident: ResidentState): void {
     invariant(this.frozen === undefined, 'state was replaced while frozen', { stateId });
     this.watches.clear();
-    this.clearCaches();
+    this.clearCaches(keys === 0);
     this.abandoned = [];
     this.stateId = stateId;
     this.keys = keys;
-    this.complete = keys === 0;
     this.setResident(resident);
   }
 
@@ -205,8 +205,9 @@ export class SlotState {
    */
   find(name: string): CachedRecord | 'absent' | undefined {
     const cached = this.cachedRecords.get(name);
-    if (cached !== undefined) return cached.record === undefined ? 'absent' : cached;
-    return this.complete ? 'absent' : undefined;
+    if (cached === undefined) return this.cachedRecords.isKnownAbsent(name) ? 'absent' : undefined;
+    cached.wasRecentlyUsed = true;
+    return cached.record === undefined ? 'absent' : cached;
   }
 
   /**
@@ -221,9 +222,8 @@ export class SlotState {
     liveGenerations: ReadonlySet<string> = NO_NAMES,
   ): void {
     const previous = this.cachedRecords.get(name);
-    invariant(previous !== undefined || this.complete, 'wrote a key whose record has not been loaded', {
-      name,
-    });
+    if (previous === undefined && !this.cachedRecords.isKnownAbsent(name))
+      invariant(false, 'wrote a key whose record has not been loaded', { name });
     if (previous?.record === undefined && record === undefined) return;
     if (this.watches.trackedKeys.isInUse) this.watches.trackedKeys.invalidate(name);
     const generation = generationOf(previous?.record);
@@ -242,8 +242,7 @@ export class SlotState {
       this.usesExpiry = true;
       this.expiry.add({ expireAtMs: dueMs, name });
     }
-    this.recordsBytes += cachedBytes(cached) - (previous ? cachedBytes(previous) : 0);
-    this.cachedRecords.set(name, cached);
+    this.cachedRecords.put(cached, previous);
     this.dirty.put(cached, previous);
     if (this.scanIndex.bytes > 0) this.scanIndex.onKeyChanged(cached, previous);
     this.ownership.splitKeyCounter?.onKeyChanged(previous, cached);
@@ -255,9 +254,8 @@ export class SlotState {
     this.abandoned.push(this.stateId);
     this.stateId = this.newStateId();
     this.watches.onFlush((name) => this.find(name) === 'absent');
-    this.clearCaches();
+    this.clearCaches(true);
     this.keys = 0;
-    this.complete = true;
     this.expiry.clear();
     this.longestLived.clear();
     this.internal.markAllDirty();
@@ -270,22 +268,20 @@ export class SlotState {
   classifyExpiry = ({ name, expireAtMs }: ExpiryEntry): ExpiryStatus => {
     if (this.locks.isHeld(name)) return 'stale';
     const cached = this.cachedRecords.get(name);
-    if (cached === undefined) return this.complete ? 'stale' : 'unknown';
+    if (cached === undefined) return this.cachedRecords.isKnownAbsent(name) ? 'stale' : 'unknown';
     return nextExpiryOf(cached.record) === expireAtMs ? 'due' : 'stale';
   };
 
   /** Loads records from the engine. A key that was cached in the meantime is not overwritten. */
-  async load(keys: readonly Buffer[]): Promise<void> {
-    const stateId = this.stateId;
-    const engineVersion = this.engineVersion;
-    const missing = keys.filter((key) => !this.cachedRecords.has(toKeyName(key)));
-    const engineKeys = missing.map((key) => recordKey(stateId, this.order.hashesOf(key), key));
-    const values = await this.engine.getMany(engineKeys);
+  async load(keys: readonly Buffer[], names: readonly string[] = keys.map(toKeyName)): Promise<void> {
+    const { stateId, engineVersion } = this;
+    const values = await this.engine.getMany(
+      keys.map((key) => recordKey(stateId, this.order.hashesOf(key), key)),
+    );
     // If a checkpoint completed or the state was replaced during the read, the result may be older than a
     // record that has since been written and evicted.
     if (stateId !== this.stateId || engineVersion !== this.engineVersion) return;
-    missing.forEach((key, i) => {
-      const name = toKeyName(key);
+    names.forEach((name, i) => {
       if (this.cachedRecords.has(name)) return;
       const record = values[i] && decodeRecord(values[i]);
       this.cacheLoaded(name, record && toCompactRecord(record), nextExpiryOf(record));
@@ -346,13 +342,15 @@ export class SlotState {
     this.pages.thaw();
     if (frozen.stateId !== this.stateId) return;
     for (const written of frozen.cachedRecords) {
+      this.cachedRecords.onClean(written);
       // Most writes do not change the expiry, so the lookup can be skipped.
       if (written.record !== undefined && written.storedExpireAtMs === nextExpiryOf(written.record)) continue;
       const current = this.cachedRecords.get(written.name);
       if (current === undefined) continue;
       current.storedExpireAtMs = nextExpiryOf(written.record);
       // A tombstone is unnecessary while the cache is complete.
-      if (current === written && written.record === undefined && this.complete) this.drop(current);
+      if (current === written && written.record === undefined && this.isFullyCached)
+        this.cachedRecords.drop(current);
     }
   }
 
@@ -365,23 +363,30 @@ export class SlotState {
     const pagesBytes = Math.floor((this.pages.bytes * bytes) / this.poolBytes);
     this.scanIndex.evict(Math.floor((this.scanIndex.bytes * bytes) / this.poolBytes), pinned);
     const { pages, hasMore } = this.pages.evict(pagesBytes, pinned, limit);
+    if (hasMore) return { records: 0, pages, hasMore };
+    const { cachedRecords } = this;
+    cachedRecords.shrinkFilter();
     let records = 0;
-    let remaining = hasMore ? 0 : this.cachedRecords.size;
-    for (const cached of this.cachedRecords.values()) {
-      // Stop when no clean record is left. Otherwise every load would scan all records for nothing.
-      const cleanBytes = this.recordsBytes - this.unwrittenRecordBytes;
-      if (this.poolBytes <= bytes || pages + records >= limit || cleanBytes <= 0 || remaining-- === 0) break;
-      if (pinned.has(cached.name) || this.dirty.has(cached) || this.frozen?.cachedRecords.has(cached)) {
-        // Move the record to the end of the map, so that the next eviction does not examine it again.
-        this.cachedRecords.delete(cached.name);
-        this.cachedRecords.set(cached.name, cached);
-        continue;
-      }
-      this.drop(cached);
+    // Stop when no clean record is left. Otherwise every load would scan all records for nothing.
+    while (this.poolBytes > bytes && cachedRecords.recordBytes > this.unwrittenRecordBytes) {
+      // Two full revolutions found nothing to evict, so all clean records are pinned.
+      if (this.scannedSinceEviction > 2 * cachedRecords.size) break;
+      if (pages + records >= limit || ++this.scannedSinceEviction % (SCAN_FACTOR * limit) === 0)
+        return { records, pages, hasMore: true };
+      const cached = cachedRecords.advanceHand();
+      const { wasRecentlyUsed } = cached;
+      cached.wasRecentlyUsed = false;
+      if (wasRecentlyUsed || this.isUnwritten(cached) || pinned.has(cached.name)) continue;
+      cachedRecords.drop(cached);
       records++;
-      if (cached.record !== undefined) this.complete = false;
+      this.scannedSinceEviction = 0;
     }
-    return { records, pages, hasMore: hasMore || pages + records >= limit };
+    this.scannedSinceEviction = 0;
+    return { records, pages, hasMore: pages + records >= limit };
+  }
+
+  private isUnwritten(cached: CachedRecord): boolean {
+    return this.dirty.has(cached) || this.frozen?.cachedRecords.has(cached) === true;
   }
 
   private get unwrittenRecordBytes(): number {
@@ -432,11 +437,10 @@ export class SlotState {
     this.locks.reload(internal);
   }
 
-  private clearCaches(): void {
+  private clearCaches(isEmptyState: boolean): void {
     this.ownership.splitKeyCounter?.cancel();
-    this.cachedRecords.clear();
+    this.cachedRecords.reset(isEmptyState);
     this.dirty = new DirtyRecords(this.order.isByRange);
-    this.recordsBytes = 0;
     this.scanIndex.clear();
     this.pages.clear();
     this.engineVersion++;
@@ -447,17 +451,10 @@ export class SlotState {
     record: CompactRecord | undefined,
     storedExpireAtMs: number | undefined,
   ): void {
-    if (this.complete && record === undefined) return;
+    if (record === undefined && this.isFullyCached) return;
     const cached = this.order.createRecord(name, record, storedExpireAtMs);
-    this.cachedRecords.set(name, cached);
-    this.recordsBytes += cachedBytes(cached);
-  }
-
-  private drop(cached: CachedRecord): void {
-    if (this.dirty.has(cached))
-      invariant(false, 'dropped a dirty record from the buffer pool', { name: cached.name });
-    this.cachedRecords.delete(cached.name);
-    this.recordsBytes -= cachedBytes(cached);
+    this.cachedRecords.put(cached, undefined);
+    this.cachedRecords.onClean(cached);
   }
 }
 

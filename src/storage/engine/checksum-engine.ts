@@ -12,14 +12,16 @@
 import { crc32c } from '@node-rs/crc32';
 import { u32 } from '../../util/bytes.js';
 import { CorruptionError } from '../corruption.js';
-import type {
-  Engine,
-  EngineBatch,
-  EngineIterator,
-  EngineRange,
-  EngineWrite,
-  ReclaimScope,
-  WriteOptions,
+import {
+  EMPTY_ENGINE_STATS,
+  type Engine,
+  type EngineBatch,
+  type EngineIterator,
+  type EngineRange,
+  type EngineStats,
+  type EngineWrite,
+  type ReclaimScope,
+  type WriteOptions,
 } from './engine.js';
 
 const CHECKSUM_BYTES = 4;
@@ -31,6 +33,8 @@ export const ROWS_VERSION = 2;
  * (`slot/engine/range-mapped-engine.ts`). Earlier releases would not find those rows.
  */
 const RANGE_MAPPED_ROWS_VERSION = 3;
+/** The same as version 3, except that rows may point into the value log (`storage/values/tree-rows.ts`). */
+const VALUE_LOG_ROWS_VERSION = 4;
 /**
  * The key of the format version. It is in the key range reserved for the node, which this layer does not
  * otherwise use.
@@ -43,6 +47,13 @@ export const RANGE_MAPPED_VERSION_ROW: EngineWrite = {
   value: u32(RANGE_MAPPED_ROWS_VERSION),
 };
 
+/** Raises the format version. Must be written in the same batch as the first pointers. */
+export const VALUE_LOG_VERSION_ROW: EngineWrite = {
+  kind: 'put',
+  key: VERSION_KEY,
+  value: u32(VALUE_LOG_ROWS_VERSION),
+};
+
 /**
  * Wraps an engine with checksums, and writes the format version if the engine is empty. Rejects with a
  * message for the operator if the existing format is unsupported.
@@ -52,8 +63,7 @@ export async function openChecksumEngine(engine: Engine): Promise<Engine> {
   const stored = await checksumEngine.get(VERSION_KEY);
   if (stored !== undefined) {
     const version = stored.readUInt32BE();
-    if (version !== ROWS_VERSION && version !== RANGE_MAPPED_ROWS_VERSION)
-      throw unsupportedVersionError(version);
+    if (version < ROWS_VERSION || version > VALUE_LOG_ROWS_VERSION) throw unsupportedVersionError(version);
     return checksumEngine;
   }
   const rows = engine.iterate({ from: Buffer.from([0]), to: Buffer.alloc(6, 0xff) });
@@ -70,9 +80,9 @@ export function withChecksums(engine: Engine): Engine {
 }
 
 function unsupportedVersionError(found: number): Error {
-  const writer = found > RANGE_MAPPED_ROWS_VERSION ? 'a newer version of Talus' : 'an older version of Talus';
+  const writer = found > VALUE_LOG_ROWS_VERSION ? 'a newer version of Talus' : 'an older version of Talus';
   return new Error(
-    `the storage engine has row format ${found}, written by ${writer}; this version supports only formats ${ROWS_VERSION} and ${RANGE_MAPPED_ROWS_VERSION}`,
+    `the storage engine has row format ${found}, written by ${writer}; this version supports only formats ${ROWS_VERSION} to ${VALUE_LOG_ROWS_VERSION}`,
   );
 }
 
@@ -109,6 +119,10 @@ class ChecksumEngine implements Engine {
 
   async reclaimSpace(scope: ReclaimScope): Promise<boolean> {
     return (await this.engine.reclaimSpace?.(scope)) ?? false;
+  }
+
+  stats(): EngineStats {
+    return this.engine.stats?.() ?? EMPTY_ENGINE_STATS;
   }
 
   stopWaiting(): void {
@@ -149,7 +163,7 @@ class ChecksumBatch implements EngineBatch {
 
 function appendChecksum(key: Buffer, value: Buffer): Buffer {
   const bytes = Buffer.allocUnsafe(value.length + CHECKSUM_BYTES);
-  value.copy(bytes);
+  bytes.set(value);
   bytes.writeUInt32BE(crc32c(value, hashKey(key)), value.length);
   return bytes;
 }

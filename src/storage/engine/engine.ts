@@ -34,10 +34,12 @@ export interface Engine {
   /** Returns the approximate size of a range. Recent writes may not be counted. */
   readonly approximateSize?: (range: EngineRange) => Promise<number>;
   /**
-   * Compacts one slice of the ranges in which rows were deleted, to free their disk space. Resolves with
-   * false if there is nothing to do.
+   * Runs one bounded step of the background work that frees the disk space of overwritten and deleted rows.
+   * Resolves with false if there is nothing more to do for now.
    */
   readonly reclaimSpace?: (scope: ReclaimScope) => Promise<boolean>;
+  /** Returns the engine's state as of its latest write or background step. */
+  readonly stats?: () => EngineStats;
   /**
    * Rejects current and future writes that are blocked on a full disk with `DiskFull`. Called during
    * shutdown.
@@ -47,11 +49,46 @@ export interface Engine {
 }
 
 /**
- * Selects the ranges that `reclaimSpace` compacts. `scheduled` continues the work that earlier calls
- * scheduled. `deleted` first schedules all ranges in which rows were deleted since the engine was opened.
- * `all` also schedules the entire store, to cover earlier deletions.
+ * Selects the work that `reclaimSpace` schedules before its step.
+ * - `scheduled`: none; it continues the work of earlier calls.
+ * - `worthwhile`: the ranges in which a large share of the rows has been deleted.
+ * - `deleted`: all ranges in which rows were deleted since the engine was opened. Used when disk space is low.
+ * - `all`: a *full compaction* of the entire store, which also covers earlier deletions.
  */
-export type ReclaimScope = 'scheduled' | 'deleted' | 'all';
+export type ReclaimScope = 'scheduled' | 'worthwhile' | 'deleted' | 'all';
+
+export interface EngineStats {
+  readonly tableBytes: number;
+  readonly tableFiles: number;
+  readonly level0Files: number;
+  /** The bytes by which the levels of the tree exceed their target sizes. */
+  readonly compactionDebtBytes: number;
+  readonly valueLogBytes: number;
+  readonly valueLogFiles: number;
+  /** The estimated bytes of overwritten and deleted values in the value log. */
+  readonly garbageBytes: number;
+  /** The total size of the value log files that garbage collection has deleted since the engine was opened. */
+  readonly collectedBytes: number;
+  /** How close LevelDB is to blocking writes until its compactions catch up, from 0 to 1. */
+  readonly compactionPressure: number;
+  /** How far the value log's garbage collection has fallen behind the writes, from 0 to 1. */
+  readonly garbagePressure: number;
+  readonly isFullCompactionRunning: boolean;
+}
+
+export const EMPTY_ENGINE_STATS: EngineStats = {
+  tableBytes: 0,
+  tableFiles: 0,
+  level0Files: 0,
+  compactionDebtBytes: 0,
+  valueLogBytes: 0,
+  valueLogFiles: 0,
+  garbageBytes: 0,
+  collectedBytes: 0,
+  compactionPressure: 0,
+  garbagePressure: 0,
+  isFullCompactionRunning: false,
+};
 
 export interface WriteOptions {
   readonly sync: boolean;
@@ -78,6 +115,8 @@ export interface EngineRange {
   readonly to: Buffer;
   /** Allows the engine to omit the values, so that code that deletes rows does not fail on corrupt values. */
   readonly keysOnly?: true;
+  /** Allows the engine to return only the head of a large value (`RowLayout` in `storage/values/options.ts`). */
+  readonly headsOnly?: true;
   /** Iterates in descending key order. */
   readonly isBackwards?: true;
 }

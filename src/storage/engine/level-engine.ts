@@ -23,11 +23,20 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ClassicLevel } from 'classic-level';
 import { syncDirectory } from '../../util/sync-directory.js';
 import { isDiskFull } from '../disk-full.js';
-import type { Engine, EngineBatch, EngineIterator, EngineRange, ReclaimScope } from './engine.js';
+import {
+  EMPTY_ENGINE_STATS,
+  type Engine,
+  type EngineBatch,
+  type EngineIterator,
+  type EngineRange,
+  type EngineStats,
+  type ReclaimScope,
+} from './engine.js';
 import { isFailedCompaction, LevelFiles, LOG_FILE_BYTES_MAX } from './level-files.js';
 import { DeletedRanges } from './level-reclaim.js';
 import { markRepaired, repairKeys, type SuspectKey } from './level-repair.js';
 import { LevelSnapshots } from './level-snapshots.js';
+import { parseLevelStats } from './level-stats.js';
 import { ReadBatcher } from './read-batcher.js';
 import { rangeAfter } from './rows.js';
 
@@ -127,6 +136,7 @@ class LevelEngine implements Engine {
   /** Set while the database is closed in order to be reopened. Reads wait for it. */
   private reopening: Promise<void> | undefined;
   private isClosing = false;
+  private levelStats = EMPTY_ENGINE_STATS;
 
   constructor(
     private readonly database: Database,
@@ -188,7 +198,9 @@ class LevelEngine implements Engine {
   reclaimSpace(scope: ReclaimScope): Promise<boolean> {
     return this.runExclusive(async () => {
       if (scope === 'all') this.deleted.addUnknown({ first: FIRST_KEY, last: LAST_KEY });
-      if (scope !== 'scheduled') this.deleted.startPasses();
+      if (scope === 'worthwhile') await this.deleted.startWorthwhilePasses(this.approximateSize);
+      else if (scope !== 'scheduled') this.deleted.startPasses();
+      this.refreshStats();
       if (!this.deleted.hasPasses || !(await this.hasSpaceToFlush())) return false;
       const { first, last } = await this.deleted.takeSlice(this.approximateSize);
       // `compactRange` decides which levels to visit before it flushes the memtable, and would miss the table
@@ -198,6 +210,17 @@ class LevelEngine implements Engine {
       await this.checkFiles();
       return true;
     });
+  }
+
+  stats(): EngineStats {
+    // Writers are being slowed down, so the next write may be a long time away.
+    if (this.levelStats.compactionPressure > 0) this.refreshStats();
+    return { ...this.levelStats, isFullCompactionRunning: this.deleted.hasUnknown };
+  }
+
+  private refreshStats(): void {
+    if (this.database.status === 'open')
+      this.levelStats = parseLevelStats(this.database.getProperty('leveldb.stats'));
   }
 
   async close(): Promise<void> {
@@ -230,6 +253,7 @@ class LevelEngine implements Engine {
       await operation();
     } finally {
       this.snapshots.retire();
+      this.refreshStats();
     }
   }
 

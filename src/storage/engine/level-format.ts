@@ -9,7 +9,7 @@
  */
 import { crc32c } from '@node-rs/crc32';
 import { CorruptionError } from '../corruption.js';
-import { decompressSnappy } from './snappy.js';
+import { decompressSnappy } from '../snappy.js';
 
 export const LOG_BLOCK_BYTES = 32_768;
 export const HEADER_BYTES = 7;

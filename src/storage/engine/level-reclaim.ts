@@ -3,8 +3,8 @@
  * rows.
  *
  * LevelDB frees a deleted row only when a compaction merges the deletion with the row, and only new writes
- * cause such compactions. A full disk accepts no new writes, so the engine remembers where rows were deleted
- * and compacts those ranges in slices.
+ * cause such compactions. Until then, the row takes up space and every scan has to skip it. The engine
+ * therefore remembers where rows were deleted, and compacts those ranges in slices.
  *
  * A *pass* is one sweep over the span of deleted keys under one key prefix. A *slice* is the part of a pass
  * that a single `compactRange` call handles.
@@ -12,10 +12,22 @@
 import type { EngineRange } from './engine.js';
 
 /**
- * Keys that share this many leading bytes are tracked as one range. The prefix identifies one replica's data
- * set (docs/internals/key-layout.md).
+ * Keys that share their first four bytes and the top two bits of the fifth are tracked as one range. That
+ * prefix identifies the records, the pages or the remaining rows of one replica (docs/internals/key-layout.md).
  */
-const PREFIX_BYTES = 4;
+function prefixOf(key: Buffer): number {
+  return key.length < 5 ? 0 : key.readUInt32BE() * 4 + (key[4]! >> 6);
+}
+
+/** The prefix of the pass that covers the entire database. */
+const EVERYTHING = -1;
+/**
+ * A range is worth compacting once it has at least `rowsMin` deleted rows, and no more than `bytesPerRow` of
+ * data for each. This limits the bytes that are rewritten for each deletion. The limits are more generous once
+ * the deletions have stopped, because waiting would then not make the compaction any more effective.
+ */
+const WHILE_DELETING = { rowsMin: 100_000, bytesPerRow: 256 };
+const AFTER_DELETING = { rowsMin: 5000, bytesPerRow: 1024 };
 const PREFIXES_MAX = 4096;
 /** The weight of a deletion halves each time this much is written. */
 const HALF_LIFE_BYTES = 256 * 1024 * 1024;
@@ -33,6 +45,9 @@ export interface KeySpan {
 interface Deletions {
   /** The number of deleted rows, with old deletions counting less. The heaviest prefix is compacted first. */
   weight: number;
+  /** The number of deleted rows that no pass covers yet, now and at the previous `startWorthwhilePasses`. */
+  recentRows: number;
+  reviewedRows: number;
   /** Spans the deletions that no pass covers yet. */
   recent: KeySpan | undefined;
   /** The remainder of the current pass. Later deletions do not extend it, so every pass ends. */
@@ -47,8 +62,9 @@ export class DeletedRanges {
 
   /** Records the deletion of a key. */
   add(key: Buffer): void {
-    const deletions = this.getOrCreateDeletions(key.length < PREFIX_BYTES ? 0 : key.readUInt32BE());
+    const deletions = this.getOrCreateDeletions(prefixOf(key));
     deletions.weight++;
+    deletions.recentRows++;
     const { recent } = deletions;
     if (recent === undefined) deletions.recent = { first: Buffer.from(key), last: Buffer.from(key) };
     else if (Buffer.compare(key, recent.last) > 0) recent.last = Buffer.from(key);
@@ -57,7 +73,7 @@ export class DeletedRanges {
 
   /** Records that the span may hold deletions from before the database was opened. It is compacted last. */
   addUnknown(span: KeySpan): void {
-    this.getOrCreateDeletions(-1).recent = span;
+    this.getOrCreateDeletions(EVERYTHING).recent = span;
   }
 
   /**
@@ -75,12 +91,25 @@ export class DeletedRanges {
     return [...this.prefixes.values()].some(({ pass }) => pass !== undefined);
   }
 
+  /** True until the spans from `addUnknown` have been compacted. */
+  get hasUnknown(): boolean {
+    return this.prefixes.has(EVERYTHING);
+  }
+
   /** Schedules a pass over each prefix that has new deletions and no pass yet. */
   startPasses(): void {
-    for (const deletions of this.prefixes.values()) {
-      if (deletions.pass !== undefined) continue;
-      deletions.pass = deletions.recent;
-      deletions.recent = undefined;
+    for (const deletions of this.prefixes.values()) startPass(deletions);
+  }
+
+  /** Like `startPasses`, but only where a large share of the rows has been deleted. Called periodically. */
+  async startWorthwhilePasses(approximateSize: SizeEstimator): Promise<void> {
+    for (const deletions of [...this.prefixes.values()]) {
+      const { recent, recentRows, reviewedRows } = deletions;
+      deletions.reviewedRows = recentRows;
+      const { rowsMin, bytesPerRow } = recentRows === reviewedRows ? AFTER_DELETING : WHILE_DELETING;
+      if (recent === undefined || recentRows < rowsMin) continue;
+      const bytes = await approximateSize({ from: recent.first, to: recent.last });
+      if (bytes <= recentRows * bytesPerRow) startPass(deletions);
     }
   }
 
@@ -94,7 +123,10 @@ export class DeletedRanges {
     const slice = { first: pass.first, last: await findSliceEnd(pass, approximateSize) };
     if (!slice.last.equals(pass.last)) pass.first = slice.last;
     else if (deletions.recent === undefined) this.prefixes.delete(prefix);
-    else deletions.pass = undefined;
+    else {
+      deletions.pass = undefined;
+      if (prefix === EVERYTHING) startPass(deletions);
+    }
     return slice;
   }
 
@@ -102,7 +134,7 @@ export class DeletedRanges {
     let deletions = this.prefixes.get(prefix);
     if (deletions !== undefined) return deletions;
     if (this.prefixes.size >= PREFIXES_MAX) this.forgetLighterHalf();
-    deletions = { weight: 0, recent: undefined, pass: undefined };
+    deletions = { weight: 0, recentRows: 0, reviewedRows: 0, recent: undefined, pass: undefined };
     this.prefixes.set(prefix, deletions);
     return deletions;
   }
@@ -111,6 +143,13 @@ export class DeletedRanges {
     const byWeight = [...this.prefixes].sort(([, a], [, b]) => a.weight - b.weight);
     for (const [prefix] of byWeight.slice(0, PREFIXES_MAX / 2)) this.prefixes.delete(prefix);
   }
+}
+
+function startPass(deletions: Deletions): void {
+  if (deletions.pass !== undefined) return;
+  deletions.pass = deletions.recent;
+  deletions.recent = undefined;
+  deletions.recentRows = 0;
 }
 
 /**

@@ -16,14 +16,16 @@
 import type { Env } from '../../runtime/env.js';
 import { invariant } from '../../util/assert.js';
 import { DiskFull, isDiskFull } from '../disk-full.js';
-import type {
-  Engine,
-  EngineBatch,
-  EngineIterator,
-  EngineRange,
-  EngineWrite,
-  ReclaimScope,
-  WriteOptions,
+import {
+  EMPTY_ENGINE_STATS,
+  type Engine,
+  type EngineBatch,
+  type EngineIterator,
+  type EngineRange,
+  type EngineStats,
+  type EngineWrite,
+  type ReclaimScope,
+  type WriteOptions,
 } from './engine.js';
 
 export interface ReopeningEngineDeps {
@@ -126,6 +128,8 @@ class ReopeningEngine implements Engine {
         return false;
       }
     });
+
+  readonly stats = (): EngineStats => this.engine.stats?.() ?? EMPTY_ENGINE_STATS;
 
   readonly stopWaiting = (): void => {
     this.closed = true;

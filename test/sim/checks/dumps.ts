@@ -24,7 +24,7 @@ export async function compareReplicas(
   const groups = new Map<number, ReadonlyMap<string, string>>();
   for (const machine of sim.machines) {
     for (const slot of machine.node!.replicas.all) {
-      const rows = await settle(sim, rowsOf(machine.engine, slot), 'a dump');
+      const rows = await settle(sim, rowsOf(machine.node!.engine, slot), 'a dump');
       const { groupId } = slot.descriptor;
       sim.counted('pages compared', [...rows.keys()].filter(isPage).length);
       const before = groups.get(groupId);
@@ -57,7 +57,7 @@ async function checkpointAll(machine: SimMachine): Promise<void> {
 async function rowsOf(engine: Engine, slot: NodeSlot): Promise<Map<string, string>> {
   const { stateId } = slot.state;
   const rows = new Map<string, string>();
-  for (const [key, value] of await read(engine, stateRange(stateId))) {
+  for (const [key, value] of await readAllRows(engine, stateRange(stateId))) {
     // The metadata row records the replica's own progress, so it may differ between replicas.
     if (!key.equals(metaKey(stateId)))
       rows.set(key.subarray(STATE_ID_BYTES).toString('hex'), value.toString('hex'));
@@ -89,6 +89,7 @@ async function assertNoOrphanRows(machine: SimMachine): Promise<void> {
   }
 }
 
+/** Reads rows as the tree stores them, with pointers in place of the values in the value log. */
 async function read(engine: Engine, range: EngineRange): Promise<(readonly [Buffer, Buffer])[]> {
   return readAllRows(await RangeMappedEngine.open(withChecksums(engine)), range);
 }

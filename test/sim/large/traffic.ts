@@ -76,6 +76,7 @@ export class CountedFiles implements Files {
   createDirectory = (path: string) => this.files.createDirectory(path);
   list = (directory: string) => this.files.list(directory);
   read: Files['read'] = (path, offset, length, room) => this.files.read(path, offset, length, room);
+  openForReading = (path: string) => this.files.openForReading(path);
   readFile = (path: string) => this.files.readFile(path);
   remove = (path: string) => this.files.remove(path);
   syncDirectory = (directory: string) => this.files.syncDirectory(directory);

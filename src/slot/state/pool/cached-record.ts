@@ -37,6 +37,10 @@ export interface CachedRecord {
    * (`slot/state/pool/dirty-records.ts`).
    */
   dirtyIndex: number | undefined;
+  /** True if the record was used since the eviction hand last passed it, which gives it a second chance. */
+  wasRecentlyUsed: boolean;
+  /** True if the record is dropped as soon as it is not needed (`slot/state/pool/record-cache.ts`). */
+  isTransient: boolean;
 }
 
 /**
@@ -60,7 +64,7 @@ export interface CompactString {
  * Longer values are stored as Buffers. Copying them on every read would cost more, and unlike strings,
  * Buffers do not count toward the heap limit.
  */
-const TEXT_BYTES_MAX = 256;
+const TEXT_BYTES_MAX = 2048;
 
 export function toCompactRecord(record: KeyRecord): CompactRecord {
   if (record.kind !== 'string' || !Buffer.isBuffer(record.value)) return record;
@@ -111,7 +115,7 @@ export function nextExpiryOf(record: CompactRecord | undefined): number | undefi
   return record.kind === 'hash' ? minDefined(expireAtMs, fieldExpiryOf(record.body)?.firstMs) : expireAtMs;
 }
 
-function minDefined(a: number | undefined, b: number | undefined): number | undefined {
+export function minDefined(a: number | undefined, b: number | undefined): number | undefined {
   if (a === undefined || b === undefined) return a ?? b;
   return Math.min(a, b);
 }
@@ -138,7 +142,16 @@ export function createCachedRecord(
   previous?: CachedRecord,
 ): CachedRecord {
   const hash14 = previous?.hash14 ?? initialHash;
-  return { name, record, hash14, hash32: previous?.hash32 ?? 0, storedExpireAtMs, dirtyIndex: undefined };
+  return {
+    name,
+    record,
+    hash14,
+    hash32: previous?.hash32 ?? 0,
+    storedExpireAtMs,
+    dirtyIndex: undefined,
+    wasRecentlyUsed: false,
+    isTransient: false,
+  };
 }
 
 /** Returns the key's hash slot, computing it on first use and storing it in the cached record. */

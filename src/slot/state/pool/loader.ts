@@ -25,8 +25,9 @@ import type { PageNeed } from '../../model/txn.js';
 import { scanPinName } from '../scan/scan-index.js';
 import { type LoadProgress, loadScanRange } from '../scan/scan-index-loader.js';
 import type { SlotState } from '../slot-state.js';
-import { pagePinName } from './page-pool.js';
+import { type PageId, pagePinName } from './page-pool.js';
 import type { PoolStats } from './pool-stats.js';
+import { RecordLoads } from './record-loads.js';
 import type { PoolMember, SharedPool } from './shared-pool.js';
 
 /**
@@ -60,7 +61,8 @@ export class Loader {
   private retryEvictionAtBytes = 0;
   private retryEvictionBelowPins = 0;
   private shrinking = false;
-  private readonly inFlight = new ChurnMap<string, Promise<void>>();
+  private readonly records: RecordLoads;
+  private readonly pagesInFlight = new ChurnMap<string, Promise<void>>();
   /**
    * The one read that may currently exceed the slot's share of the pool. Other oversized reads wait for it to
    * finish.
@@ -79,6 +81,11 @@ export class Loader {
     private readonly state: SlotState,
   ) {
     this.member = deps.shared.pool.join(() => deps.env.defer(() => this.trim()));
+    state.cachedRecords.policy = this.member;
+    this.records = new RecordLoads((keys, names) => {
+      deps.shared.stats.recordsLoaded += keys.length;
+      return state.load(keys, names);
+    });
   }
 
   /** Releases the slot's share of the buffer pool. */
@@ -90,31 +97,42 @@ export class Loader {
    * Loads the missing data, and resolves when `owner` may be retried. Never rejects, because an engine read
    * failure is fatal.
    */
-  async load(needs: readonly PageNeed[], progress: LoadProgress, owner: object): Promise<void> {
-    this.pins.add(owner, needs);
+  load(needs: readonly PageNeed[], progress: LoadProgress, owner: object): Promise<void> {
+    const names = needs.map(pinNameOf);
+    this.pins.add(owner, names);
     this.deps.shared.stats.faults++;
     // Evict before the load rather than after it, because the owner needs the loaded data.
     this.trim();
-    try {
-      await this.loadAll(needs, progress, owner);
-    } catch (error) {
-      // If the engine was reopened, the next attempt requests the missing data again.
-      if (!(error instanceof EngineReopened)) this.deps.fatal(error);
-    }
+    const [first] = needs;
+    const isOneRecord = needs.length === 1 && first!.kind === 'record';
+    const loading = isOneRecord
+      ? this.records.load(first!.key, names[0]!)
+      : this.loadAll(needs, names, progress, owner);
+    return loading.catch(this.onLoadFailed);
   }
+
+  /** If the engine was reopened, the next attempt requests the missing data again. */
+  private readonly onLoadFailed = (error: unknown): void => {
+    if (!(error instanceof EngineReopened)) this.deps.fatal(error);
+  };
 
   /**
    * Like `load`, for an owner that can wait. Only one owner that exceeds the slot's share of the pool
    * proceeds at a time.
    */
-  async loadThrottled(needs: readonly PageNeed[], progress: LoadProgress, owner: object): Promise<void> {
+  loadThrottled(needs: readonly PageNeed[], progress: LoadProgress, owner: object): Promise<void> {
+    const isSmall = this.bytesLoadedFor(owner) <= this.member.shareBytes && !needs.some(isStallAnnouncement);
+    return isSmall ? this.load(needs, progress, owner) : this.loadInTurn(needs, progress, owner);
+  }
+
+  private async loadInTurn(needs: readonly PageNeed[], progress: LoadProgress, owner: object): Promise<void> {
     if (this.bytesLoadedFor(owner) > this.member.shareBytes) {
       while (this.oversizedOwner !== undefined && this.oversizedOwner !== owner) {
         await new Promise<void>((resolve) => this.oversizedWaiters.push(resolve));
       }
       this.oversizedOwner = owner;
     }
-    if (!needs.some(({ kind }) => kind === 'announceStall')) return this.load(needs, progress, owner);
+    if (!needs.some(isStallAnnouncement)) return this.load(needs, progress, owner);
     // Announce long reads one at a time. Otherwise they would all run back to back, with no other work in
     // between.
     this.longRead = this.longRead.then(() => this.load(needs, progress, owner));
@@ -139,6 +157,9 @@ export class Loader {
   }
 
   trim(): void {
+    const { cachedRecords } = this.state;
+    if (cachedRecords.hasTransientsToDrop)
+      this.deps.shared.stats.recordsEvicted += cachedRecords.dropTransients((name) => this.pins.has(name));
     const { cleanBytes } = this;
     const budgetBytes = this.member.reportUsage(cleanBytes);
     if (cleanBytes <= budgetBytes || this.shrinking) return;
@@ -171,20 +192,25 @@ export class Loader {
     });
   }
 
-  private async loadAll(needs: readonly PageNeed[], progress: LoadProgress, owner: object): Promise<void> {
+  private async loadAll(
+    needs: readonly PageNeed[],
+    names: readonly string[],
+    progress: LoadProgress,
+    owner: object,
+  ): Promise<void> {
     const { state } = this;
-    const { stats } = this.deps.shared;
     const { engine } = this.deps.disks;
-    const keys = needs.flatMap((need) => (need.kind === 'record' ? [need.key] : []));
-    const pages = needs.flatMap((need) => (need.kind === 'page' ? [need] : []));
-    await this.loadDeduplicated(keys, toKeyName, (batch) => {
-      stats.recordsLoaded += batch.length;
-      return state.load(batch);
-    });
-    await this.loadDeduplicated(pages, pagePinName, async (batch) => {
-      stats.pagesLoaded += batch.length;
-      this.loadedBytes.set(owner, this.bytesLoadedFor(owner) + (await state.loadPages(batch)));
-    });
+    for (let from = 0; from < needs.length; from += LOAD_BATCH_SIZE) {
+      const loads = new Set<Promise<void>>();
+      for (let at = from; at < Math.min(needs.length, from + LOAD_BATCH_SIZE); at++) {
+        const need = needs[at]!;
+        if (need.kind === 'record' && !state.cachedRecords.has(names[at]!))
+          loads.add(this.records.load(need.key, names[at]!));
+      }
+      await Promise.all(loads);
+    }
+    const pages = needs.filter((need) => need.kind === 'page');
+    if (pages.length > 0) await this.loadPages(pages, owner);
     for (const need of needs) {
       if (need.kind === 'expiries') await state.loadExpiries();
       if (need.kind === 'range') await loadScanRange(engine, state, need.scanRange, progress);
@@ -195,32 +221,47 @@ export class Loader {
     }
   }
 
-  /** Loads the items, except those that another owner is already loading. Waits for those loads instead. */
-  private async loadDeduplicated<Item>(
-    items: readonly Item[],
-    nameOfItem: (item: Item) => string,
-    load: (batch: readonly Item[]) => Promise<void>,
-  ): Promise<void> {
-    const { inFlight } = this;
+  /** Loads the pages, except those that another owner is already loading. Waits for those loads instead. */
+  private async loadPages(pages: readonly PageId[], owner: object): Promise<void> {
+    const { pagesInFlight } = this;
     const otherLoads = new Set<Promise<void>>();
-    const toLoad = items.filter((item) => {
-      const existingLoad = inFlight.get(nameOfItem(item));
+    const toLoad = pages.filter((page) => {
+      const existingLoad = pagesInFlight.get(pagePinName(page));
       if (existingLoad !== undefined) otherLoads.add(existingLoad);
       return existingLoad === undefined;
     });
     for (const batch of batches(toLoad)) {
-      const loading = load(batch);
-      for (const item of batch) inFlight.set(nameOfItem(item), loading);
+      const loading = this.loadPageBatch(batch, owner);
+      const names = batch.map(pagePinName);
+      for (const name of names) pagesInFlight.set(name, loading);
       try {
         await loading;
       } finally {
-        for (const item of batch) {
-          if (inFlight.get(nameOfItem(item)) === loading) inFlight.delete(nameOfItem(item));
-        }
+        for (const name of names) if (pagesInFlight.get(name) === loading) pagesInFlight.delete(name);
       }
     }
     await Promise.all(otherLoads);
   }
+
+  private async loadPageBatch(batch: readonly PageId[], owner: object): Promise<void> {
+    this.deps.shared.stats.pagesLoaded += batch.length;
+    const bytes = await this.state.loadPages(batch);
+    this.loadedBytes.set(owner, this.bytesLoadedFor(owner) + bytes);
+  }
+}
+
+/** Returns the name under which the needed data is pinned. Needs that load nothing evictable have `NO_PIN`. */
+function pinNameOf(need: PageNeed): string {
+  if (need.kind === 'record') return toKeyName(need.key);
+  if (need.kind === 'page') return pagePinName(need);
+  return need.kind === 'range' ? scanPinName(need.scanRange) : NO_PIN;
+}
+
+/** No key, page or scan range has this name. */
+const NO_PIN = '\u{1ff}';
+
+function isStallAnnouncement({ kind }: PageNeed): boolean {
+  return kind === 'announceStall';
 }
 
 function* batches<Item>(items: readonly Item[]): Iterable<readonly Item[]> {
@@ -228,7 +269,8 @@ function* batches<Item>(items: readonly Item[]): Iterable<readonly Item[]> {
 }
 
 interface OwnerPins {
-  readonly names: Set<string>;
+  /** A name occurs once for each time that the owner has pinned it. */
+  readonly names: string[];
   loads: number;
 }
 
@@ -242,7 +284,7 @@ interface OwnerPins {
  */
 class Pins {
   private readonly byOwner = new ChurnMap<object, OwnerPins>();
-  /** Number of owners that pin each name. */
+  /** Number of pins on each name. */
   private readonly pinCounts = new ChurnMap<string, number>();
 
   /** Number of distinct pinned names. */
@@ -255,17 +297,17 @@ class Pins {
   }
 
   /** Pins the needed data for an owner, which is identified by object identity. */
-  add(owner: object, needs: readonly PageNeed[]): void {
+  add(owner: object, names: readonly string[]): void {
     let pinned = this.byOwner.get(owner);
     if (pinned === undefined) {
-      pinned = { names: new Set(), loads: 0 };
+      pinned = { names: [], loads: 0 };
       this.byOwner.set(owner, pinned);
     }
     pinned.loads++;
-    for (const need of needs) {
-      if (need.kind === 'record') this.pin(pinned, toKeyName(need.key));
-      if (need.kind === 'page') this.pin(pinned, pagePinName(need));
-      if (need.kind === 'range') this.pin(pinned, scanPinName(need.scanRange));
+    for (const name of names) {
+      if (name === NO_PIN) continue;
+      pinned.names.push(name);
+      this.pinCounts.set(name, (this.pinCounts.get(name) ?? 0) + 1);
     }
   }
 
@@ -282,11 +324,5 @@ class Pins {
       else this.pinCounts.set(name, remaining);
     }
     this.byOwner.delete(owner);
-  }
-
-  private pin({ names }: OwnerPins, name: string): void {
-    if (names.has(name)) return;
-    names.add(name);
-    this.pinCounts.set(name, (this.pinCounts.get(name) ?? 0) + 1);
   }
 }

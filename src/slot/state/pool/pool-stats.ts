@@ -8,6 +8,9 @@ export interface PoolStats {
   pagesLoaded: number;
   recordsEvicted: number;
   pagesEvicted: number;
+  /** Number of times that a leader held back its writes under backpressure, and for how long in total. */
+  writeDelays: number;
+  writeDelayMs: number;
   /** Number of reads that were rejected for exceeding the memory limit of a single read. */
   readsRejected: number;
   /** Keyspace hits and misses of reads. */
@@ -40,6 +43,8 @@ export function emptyPoolStats(): PoolStats {
     pagesLoaded: 0,
     recordsEvicted: 0,
     pagesEvicted: 0,
+    writeDelays: 0,
+    writeDelayMs: 0,
     readsRejected: 0,
     keysFound: 0,
     keysMissed: 0,

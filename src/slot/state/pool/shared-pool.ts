@@ -10,6 +10,8 @@
  * Dirty data has a separate limit (see `Checkpointer`), and `slot/state/slot-state.ts` chooses which records
  * to evict.
  */
+import { Doorkeeper } from './doorkeeper.js';
+import type { CachePolicy } from './record-cache.js';
 
 /**
  * The fraction of the pool that is kept free for new loads while slots above their share give memory back.
@@ -18,7 +20,13 @@
  */
 const RESERVE_RATIO = 1 / 64;
 
+/** From this usage on, the pool admits only keys that have missed before. Eviction never goes below it. */
+const FULL_RATIO = 0.85;
+/** The fraction of a slot's share that its key filter may use. */
+const FILTER_RATIO = 0.25;
+
 export class SharedPool {
+  private readonly doorkeeper = new Doorkeeper();
   private readonly members = new Set<PoolMember>();
   private heldBytes = 0;
   /** Slots above their share are not asked to shrink again until `heldBytes` reaches this value. */
@@ -43,6 +51,11 @@ export class SharedPool {
     const member = new PoolMember(this, shrink);
     this.members.add(member);
     return member;
+  }
+
+  /** Called when a key enters the pool. Returns true if it should stay there after it has been used. */
+  admits(name: string): boolean {
+    return this.heldBytes < FULL_RATIO * this.bytesMax || this.doorkeeper.isRepeatedMiss(name, this.bytesMax);
   }
 
   leave(member: PoolMember): void {
@@ -72,7 +85,7 @@ export class SharedPool {
 }
 
 /** One slot's membership in the pool. */
-export class PoolMember {
+export class PoolMember implements CachePolicy {
   /** The usage that this member last reported. */
   heldBytes = 0;
 
@@ -83,6 +96,14 @@ export class PoolMember {
 
   get shareBytes(): number {
     return this.pool.shareBytes;
+  }
+
+  get filterBytesMax(): number {
+    return FILTER_RATIO * this.shareBytes;
+  }
+
+  admits(name: string): boolean {
+    return this.pool.admits(name);
   }
 
   reportUsage(heldBytes: number): number {

@@ -21,8 +21,7 @@ import {
 } from '../../model/key-encoding.js';
 import { isBefore } from '../../model/position.js';
 import type { ScanPosition, ScanRange } from '../../model/txn.js';
-import { expiryOf } from '../pool/cached-record.js';
-import { decodeRecord } from '../record-codec.js';
+import { decodeRecordHead } from '../record-codec.js';
 import type { SlotState } from '../slot-state.js';
 import type { LoadedRange } from './scan-index.js';
 import type { ScanEntry } from './scan-index-block.js';
@@ -53,8 +52,7 @@ export class LoadProgress {
 export type ReadonlyLoadProgress = Partial<Readonly<LoadProgress>>;
 
 /**
- * Loads the first part of a missing scan range, without separating keys that share a position. The records'
- * values may be large, so they are discarded immediately.
+ * Loads the first part of a missing scan range, without separating keys that share a position.
  */
 export async function loadScanRange(
   engine: Engine,
@@ -84,7 +82,7 @@ async function readForward(
   { from, to, count }: ScanRange,
 ): Promise<LoadedRange> {
   const end = to === undefined ? recordRangeEnd(stateId) : recordRangeStart(stateId, to);
-  const cursor = engine.iterate({ from: recordRangeStart(stateId, from), to: end });
+  const cursor = engine.iterate({ from: recordRangeStart(stateId, from), to: end, headsOnly: true });
   const parseEntry = typeof from === 'string' ? parseNameOrderedEntry : parseHashOrderedEntry;
   // Read one extra row to detect whether there are more.
   const rows = await readNextRows(cursor, count + 1, parseEntry);
@@ -108,7 +106,12 @@ async function readBackward(
   { from, to, count }: ScanRange,
 ): Promise<LoadedRange> {
   const end = to === undefined ? recordRangeEnd(stateId) : recordRangeStart(stateId, to);
-  const cursor = engine.iterate({ from: recordRangeStart(stateId, from), to: end, isBackwards: true });
+  const cursor = engine.iterate({
+    from: recordRangeStart(stateId, from),
+    to: end,
+    headsOnly: true,
+    isBackwards: true,
+  });
   const rows = await readNextRows(cursor, count + 1, parseNameOrderedEntry);
   await cursor.close();
   const entries = rows.slice(0, count).reverse();
@@ -126,6 +129,6 @@ function parseNameOrderedEntry(bytes: Buffer, value: Buffer): ScanEntry {
 }
 
 function toScanEntry(position: ScanPosition, key: Buffer, value: Buffer): ScanEntry {
-  const record = decodeRecord(value);
-  return { position, key, kind: record.kind, expireAtMs: expiryOf(record) };
+  const { kind, expireAtMs } = decodeRecordHead(value);
+  return { position, key, kind, expireAtMs };
 }

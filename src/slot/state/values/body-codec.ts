@@ -47,6 +47,13 @@ const PAGED_EXPIRING = 3;
 const SHORT_BYTES = 4;
 const LONG_BYTES = 5;
 
+/** The maximum length of the form and the two expiry times with which an "expiring" body starts. */
+export const FIELD_EXPIRY_BYTES_MAX = 17;
+
+export function isExpiringForm(form: number | undefined): boolean {
+  return form === INLINE_EXPIRING || form === PAGED_EXPIRING;
+}
+
 export function encodeBody(out: ByteWriter, kind: BodyKind, body: Body): void {
   if (body.form === 'paged') return encodePaged(out, body);
   if (body.form === 'expiring') {
@@ -126,7 +133,7 @@ function encodeFieldExpiry(out: ByteWriter, { firstMs, lastMs }: FieldExpirySumm
   out.varint(firstMs).varint(lastMs ?? 0);
 }
 
-function decodeFieldExpiry(input: ByteReader): FieldExpirySummary {
+export function decodeFieldExpiry(input: ByteReader): FieldExpirySummary {
   return { firstMs: input.varint(), lastMs: input.varint() || undefined };
 }
 

@@ -1,0 +1,42 @@
+/**
+ * Turns the backlog of a node's storage into *write pressure*, a number from 0 to 1 by which leaders pace their
+ * proposals (`slot/requests/write-throttle.ts`). There are three backlogs, and the worst one counts: the dirty
+ * data that awaits a checkpoint, LevelDB's pending compactions, and the garbage in the value log.
+ */
+import type { Env } from '../../runtime/env.js';
+import type { Engine } from '../../storage/engine/engine.js';
+
+/**
+ * The *fill* is the dirty data as a fraction of the limit at which a slot stops applying entries. A checkpoint
+ * is due at the first of these fills, writes are slowed down from the second, and held back at the third. The
+ * remainder is for the entries that are already in the log.
+ */
+export const CHECKPOINT_DUE_FILL = 0.5;
+const THROTTLED_FILL = 0.55;
+const STOPPED_FILL = 0.85;
+/** The engine's backlog only slows writes down. They stop if it also delays checkpoints. */
+const ENGINE_PRESSURE_MAX = 0.98;
+const ENGINE_SAMPLE_INTERVAL_MS = 100;
+
+export class WritePressure {
+  private enginePressure = 0;
+  private nextSampleMs = 0;
+
+  constructor(
+    private readonly env: Pick<Env, 'cachedMonotonicMs'>,
+    private readonly engine: Pick<Engine, 'stats'>,
+  ) {}
+
+  at(fill: number): number {
+    const nowMs = this.env.cachedMonotonicMs();
+    if (nowMs >= this.nextSampleMs) {
+      this.nextSampleMs = nowMs + ENGINE_SAMPLE_INTERVAL_MS;
+      const { compactionPressure = 0, garbagePressure = 0 } = this.engine.stats?.() ?? {};
+      this.enginePressure = ENGINE_PRESSURE_MAX * Math.max(compactionPressure, garbagePressure);
+    }
+    return Math.min(
+      1,
+      Math.max(this.enginePressure, (fill - THROTTLED_FILL) / (STOPPED_FILL - THROTTLED_FILL)),
+    );
+  }
+}

@@ -1,0 +1,89 @@
+/**
+ * A Bloom filter of the keys that a slot has evicted from the buffer pool. A key that is neither cached nor in
+ * the filter does not exist, so inserting a new key needs no read from the storage engine.
+ *
+ * The filter grows by adding stages, each larger than the last (a scalable Bloom filter). A key sets eight bits
+ * within one 32-byte block of a stage, so a lookup costs one cache miss per stage.
+ */
+const BLOCK_WORDS = 8;
+const BLOCK_BYTES = 4 * BLOCK_WORDS;
+/** This gives a false positive rate of about 0.5% per stage. */
+const BITS_PER_KEY = 12;
+const FIRST_STAGE_BYTES = 32 * 1024;
+const GROWTH = 3;
+/** Odd multipliers that derive the bit of each word from one hash. */
+const SALTS = Int32Array.from({ length: BLOCK_WORDS }, (_, word) => mix(word + 1) | 1);
+
+export class KeyFilter {
+  private readonly stages: Int32Array[] = [];
+  /** The number of keys that still fit into the last stage. */
+  private room = 0;
+  bytes = 0;
+
+  /** Returns false, without adding the key, if the filter would have to grow beyond `bytesMax`. */
+  add(name: string, bytesMax: number): boolean {
+    const hashes = hashName(name);
+    if (this.contains(hashes)) return true;
+    if (this.room === 0 && !this.grow(bytesMax)) return false;
+    this.room--;
+    const stage = this.stages.at(-1)!;
+    const block = blockOf(stage, hashes[0]!);
+    for (let word = 0; word < BLOCK_WORDS; word++) stage[block + word]! |= bitOf(hashes[1]!, word);
+    return true;
+  }
+
+  mayContain(name: string): boolean {
+    return this.stages.length > 0 && this.contains(hashName(name));
+  }
+
+  private contains(hashes: Int32Array): boolean {
+    for (const stage of this.stages) {
+      const block = blockOf(stage, hashes[0]!);
+      let word = 0;
+      while (word < BLOCK_WORDS && (stage[block + word]! & bitOf(hashes[1]!, word)) !== 0) word++;
+      if (word === BLOCK_WORDS) return true;
+    }
+    return false;
+  }
+
+  private grow(bytesMax: number): boolean {
+    const lastBytes = this.stages.at(-1)?.byteLength ?? 0;
+    const bytes = Math.min(Math.max(FIRST_STAGE_BYTES, GROWTH * lastBytes), bytesMax - this.bytes);
+    if (bytes < Math.max(BLOCK_BYTES, lastBytes / 2)) return false;
+    const stage = new Int32Array(Math.floor(bytes / BLOCK_BYTES) * BLOCK_WORDS);
+    this.stages.push(stage);
+    this.bytes += stage.byteLength;
+    this.room = Math.floor((8 * stage.byteLength) / BITS_PER_KEY);
+    return true;
+  }
+}
+
+const HASHES = new Int32Array(2);
+
+/** Returns two independent hashes of a key name, in an array that the next call overwrites. */
+export function hashName(name: string): Int32Array {
+  let first = 0x811c9dc5 | 0;
+  let second = name.length;
+  for (let at = 0; at < name.length; at++) {
+    const byte = name.charCodeAt(at);
+    first = Math.imul(first ^ byte, 0x01000193);
+    second = Math.imul(second + byte, 0x2c1b3c6d) ^ (second >>> 15);
+  }
+  HASHES[0] = mix(first);
+  HASHES[1] = mix(second);
+  return HASHES;
+}
+
+function mix(value: number): number {
+  const once = Math.imul(value ^ (value >>> 16), 0x7feb352d);
+  const twice = Math.imul(once ^ (once >>> 15), 0x846ca68b);
+  return twice ^ (twice >>> 16);
+}
+
+function blockOf(stage: Int32Array, hash: number): number {
+  return ((hash >>> 1) % (stage.length / BLOCK_WORDS)) * BLOCK_WORDS;
+}
+
+function bitOf(hash: number, word: number): number {
+  return 1 << (Math.imul(hash, SALTS[word]!) >>> 27);
+}

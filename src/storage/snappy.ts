@@ -1,0 +1,145 @@
+/**
+ * The Snappy compression format. The value log compresses its blocks with it, and the integrity check needs
+ * it to read the index of a LevelDB table file. docs/internals/decisions.md explains why Talus does not use a
+ * native binding.
+ *
+ * A compressed block is a varint with the decompressed length, followed by elements. Each element starts with
+ * a tag byte, whose two low bits select a literal (0) or a copy of earlier output (1, 2 or 3).
+ */
+import { CorruptionError } from './corruption.js';
+
+const MATCH_BYTES_MIN = 4;
+const COPY_BYTES_MAX = 64;
+const COPY_DISTANCE_MAX = 0xffff;
+/** A literal up to this length stores its length in the tag. */
+const SHORT_LITERAL_BYTES_MAX = 60;
+/** Shorter runs are copied in a loop, which is faster than creating a view of them. */
+const BULK_COPY_BYTES_MIN = 48;
+const HASH_BITS = 12;
+/** The compressor's step grows by one byte after this many attempts without a match. */
+const SKIP_BITS = 4;
+/** No element decompresses to more than this multiple of its own size. */
+const EXPANSION_MAX = 22;
+
+/** The latest input position for each hash of four bytes. */
+const positions = new Int32Array(1 << HASH_BITS);
+
+/** Returns the space that `compressSnappy` may need for an input of this size. */
+export function compressedBytesMax(inputBytes: number): number {
+  return 32 + inputBytes + Math.ceil(inputBytes / 6);
+}
+
+/** Compresses `input` into `out` at offset `start`, and returns the offset after the result. */
+export function compressSnappy(input: Buffer, out: Buffer, start: number): number {
+  let to = start;
+  let length = input.length;
+  for (; length >= 128; length >>>= 7) out[to++] = length | 128;
+  out[to++] = length;
+  positions.fill(0);
+  const words = new DataView(input.buffer, input.byteOffset, input.length);
+  const lastWord = input.length - MATCH_BYTES_MIN;
+  let literalFrom = 0;
+  for (let at = 1, misses = 0; at <= lastWord; ) {
+    const word = words.getInt32(at, true);
+    const hash = Math.imul(word, 0x1e35a7bd) >>> (32 - HASH_BITS);
+    let distance = at - positions[hash]!;
+    positions[hash] = at;
+    if (distance > COPY_DISTANCE_MAX || words.getInt32(at - distance, true) !== word) distance = 0;
+    if (distance === 0) {
+      at += 1 + (misses++ >> SKIP_BITS);
+      continue;
+    }
+    let end = at + MATCH_BYTES_MIN;
+    while (end <= lastWord && words.getInt32(end, true) === words.getInt32(end - distance, true)) end += 4;
+    while (end < input.length && input[end] === input[end - distance]) end++;
+    // Large steps may have skipped the beginning of the match.
+    while (at > literalFrom && at > distance && input[at - 1] === input[at - 1 - distance]) at--;
+    to = writeCopy(distance, end - at, out, writeLiteral(input, literalFrom, at, out, to));
+    at = end;
+    literalFrom = end;
+    misses = 0;
+  }
+  return writeLiteral(input, literalFrom, input.length, out, to);
+}
+
+function writeLiteral(input: Buffer, from: number, end: number, out: Buffer, start: number): number {
+  const length = end - from;
+  if (length === 0) return start;
+  let to = start + 1;
+  if (length <= SHORT_LITERAL_BYTES_MAX) out[start] = (length - 1) << 2;
+  else {
+    for (let rest = length - 1; rest > 0; rest >>>= 8) out[to++] = rest;
+    out[start] = (SHORT_LITERAL_BYTES_MAX + to - start - 2) << 2;
+  }
+  copyBytes(input, from, length, out, to);
+  return to + length;
+}
+
+function writeCopy(distance: number, length: number, out: Buffer, start: number): number {
+  let to = start;
+  for (let rest = length; rest > 0; rest -= COPY_BYTES_MAX) {
+    if (rest >= MATCH_BYTES_MIN && rest < 12 && distance < 2048) {
+      out[to++] = 1 | ((rest - MATCH_BYTES_MIN) << 2) | ((distance >> 8) << 5);
+      out[to++] = distance;
+    } else {
+      out[to++] = 2 | ((Math.min(rest, COPY_BYTES_MAX) - 1) << 2);
+      out[to++] = distance;
+      out[to++] = distance >> 8;
+    }
+  }
+  return to;
+}
+
+/**
+ * Decompresses `input`, and throws `CorruptionError` if it is invalid. With `prefixBytes`, it stops early and
+ * returns at least that many bytes. `allocate` supplies the output buffer, which may be larger than requested.
+ */
+export function decompressSnappy(
+  input: Buffer,
+  prefixBytes = Number.POSITIVE_INFINITY,
+  allocate: (bytes: number) => Buffer = Buffer.allocUnsafe,
+): Buffer {
+  let at = 0;
+  let total = 0;
+  do {
+    assertValid(at < Math.min(5, input.length));
+    total += (input[at]! & 127) * 128 ** at;
+  } while (input[at++]! >= 128);
+  assertValid(total <= input.length * EXPANSION_MAX);
+  const out = allocate(total);
+  let filled = 0;
+  while (at < input.length && filled < prefixBytes) {
+    const tag = input[at++]!;
+    const kind = tag & 3;
+    let length = kind === 1 ? MATCH_BYTES_MIN + ((tag >> 2) & 7) : 1 + (tag >> 2);
+    const operandBytes = kind === 0 ? Math.max(0, length - SHORT_LITERAL_BYTES_MAX) : 1 << (kind - 1);
+    assertValid(at + operandBytes <= input.length);
+    let operand = 0;
+    for (let i = operandBytes - 1; i >= 0; i--) operand = operand * 256 + input[at + i]!;
+    at += operandBytes;
+    if (kind === 0) {
+      if (operandBytes > 0) length = 1 + operand;
+      assertValid(at + length <= input.length && filled + length <= total);
+      copyBytes(input, at, length, out, filled);
+      at += length;
+    } else {
+      const from = filled - (kind === 1 ? (tag >> 5) * 256 + operand : operand);
+      assertValid(from >= 0 && from < filled && filled + length <= total);
+      // Copy byte by byte, because the source may overlap the destination.
+      for (let i = 0; i < length; i++) out[filled + i] = out[from + i]!;
+    }
+    filled += length;
+  }
+  assertValid(filled === total || filled >= prefixBytes);
+  return out.subarray(0, filled);
+}
+
+function copyBytes(input: Buffer, from: number, length: number, out: Buffer, to: number): void {
+  if (length >= BULK_COPY_BYTES_MIN)
+    out.set(new Uint8Array(input.buffer, input.byteOffset + from, length), to);
+  else for (let i = 0; i < length; i++) out[to + i] = input[from + i]!;
+}
+
+function assertValid(isValid: boolean): asserts isValid {
+  if (!isValid) throw new CorruptionError('Snappy block is corrupt');
+}

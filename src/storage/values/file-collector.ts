@@ -1,0 +1,87 @@
+/**
+ * Garbage collection of one value log file, as in WiscKey: reads the file in steps, looks up each key in the
+ * tree, writes the values that are still live again, and finally deletes the file.
+ *
+ * A value is live if its key's pointer refers to its block. The rewrite is an ordinary write, made while no
+ * other write is in progress and only if the pointer is still the same, so it never undoes a newer change. The
+ * file's row is deleted after all rewrites are durable, and the file last. A crash at any point leaves every
+ * pointer valid, and the collection starts over.
+ */
+import type { Engine, EngineWrite } from '../engine/engine.js';
+import type { Block } from './block.js';
+import { fileKey, parsePointer, pointsInto, type ValueFile } from './tree-rows.js';
+import type { ValueFiles } from './value-files.js';
+import type { ValueWriter } from './value-writer.js';
+
+/** Keys are looked up in groups of this size, so that clients' reads can run in between. */
+const LOOKUP_KEYS = 128;
+
+/** A row of the file. */
+interface Candidate {
+  readonly block: Block;
+  readonly index: number;
+}
+
+export class FileCollector {
+  private offset = 0;
+  isDone = false;
+
+  constructor(
+    private readonly tree: Engine,
+    private readonly files: ValueFiles,
+    private readonly writer: ValueWriter,
+    readonly file: ValueFile,
+  ) {}
+
+  /** Processes about `bytes` of the file. Returns false if the disk is too full to make progress. */
+  async step(bytes: number): Promise<boolean> {
+    const { files, writer, file } = this;
+    if (files.active === file) await writer.exclusive(async () => files.active === file && files.seal());
+    if (this.offset >= file.lengthBytes) return this.deleteFile();
+    const { blocks, end } = await files.readBlocks(file, this.offset, bytes);
+    const { version } = writer;
+    // A dead value never becomes live again, so most of the lookups need not block writers.
+    const live = await this.filterLive(
+      blocks.flatMap((block) => block.keys.map((_, index) => ({ block, index }))),
+    );
+    const rewrite = async (): Promise<boolean> =>
+      writer.tryWrite(toWrites(version === writer.version ? live : await this.filterLive(live)));
+    if (live.length > 0 && !(await writer.exclusive(rewrite))) return false;
+    this.offset = end;
+    return true;
+  }
+
+  private async filterLive(candidates: readonly Candidate[]): Promise<readonly Candidate[]> {
+    const live: Candidate[] = [];
+    for (let from = 0; from < candidates.length; from += LOOKUP_KEYS) {
+      const group = candidates.slice(from, from + LOOKUP_KEYS);
+      const stored = await this.tree.getMany(group.map(({ block, index }) => block.keys[index]!));
+      for (const [at, candidate] of group.entries()) {
+        const isInBlock = pointsInto(stored[at], candidate.block.location);
+        if (isInBlock && parsePointer(stored[at])!.index === candidate.index) live.push(candidate);
+      }
+    }
+    return live;
+  }
+
+  private async deleteFile(): Promise<boolean> {
+    const { files, writer, file } = this;
+    // The file is removed under the lock as well, so that the survey cannot write its row again.
+    return writer.exclusive(async () => {
+      this.isDone = await writer.tryWrite([{ kind: 'delete', key: fileKey(file.number) }]);
+      if (this.isDone) await files.remove(file);
+      return this.isDone;
+    });
+  }
+}
+
+function toWrites(live: readonly Candidate[]): readonly EngineWrite[] {
+  const indexesByBlock = new Map<Block, number[]>();
+  for (const { block, index } of live)
+    indexesByBlock.set(block, [...(indexesByBlock.get(block) ?? []), index]);
+  return [...indexesByBlock].flatMap(([block, indexes]) =>
+    block
+      .values(indexes)
+      .map((value, at): EngineWrite => ({ kind: 'put', key: block.keys[indexes[at]!]!, value })),
+  );
+}

@@ -1,0 +1,87 @@
+/**
+ * Reads from the files of the value log, through a cache of open file descriptors.
+ *
+ * Reads share libuv's thread pool with the binlog's writes, so only a few run at a time, and the rest wait
+ * here in order.
+ */
+import { Queue } from '../../util/queue.js';
+import type { Files, ReadFile } from '../files.js';
+import { valueFilePath } from './block.js';
+
+const CONCURRENT_READS_MAX = 8;
+/** With the default file size, this covers 128 GiB. In a larger log, some reads have to open their file. */
+const OPEN_FILES_MAX = 2048;
+
+interface OpenFile {
+  readonly opening: Promise<ReadFile>;
+  handle: ReadFile | undefined;
+  /** The number of reads that are queued or in flight. */
+  reads: number;
+  onIdle: (() => void) | undefined;
+}
+
+export class ValueFileReader {
+  /** The open files, in the order in which they were opened. */
+  private readonly open = new Map<number, OpenFile>();
+  /** The files that are waiting for their last reads to finish. */
+  private readonly closing = new Set<Promise<void>>();
+  private readonly waiting = new Queue<() => void>();
+  private inFlight = 0;
+
+  constructor(private readonly files: Files) {}
+
+  /** Returns fewer than `length` bytes only at the end of the file. */
+  async read(number: number, offset: number, length: number): Promise<Buffer> {
+    const file = this.open.get(number) ?? this.openFile(number);
+    file.reads++;
+    if (this.inFlight < CONCURRENT_READS_MAX) this.inFlight++;
+    else await new Promise<void>((resolve) => this.waiting.push(resolve));
+    try {
+      file.handle ??= await file.opening;
+      return await file.handle.read(offset, length);
+    } finally {
+      const next = this.waiting.shift();
+      if (next === undefined) this.inFlight--;
+      else next();
+      if (--file.reads === 0) file.onIdle?.();
+    }
+  }
+
+  /** Closes a file, and resolves when no earlier call to `read` can still need it. */
+  async release(number: number): Promise<void> {
+    this.startClosing(number);
+    await Promise.all(this.closing);
+  }
+
+  async close(): Promise<void> {
+    for (const number of [...this.open.keys()]) this.startClosing(number);
+    await Promise.all(this.closing);
+  }
+
+  private openFile(number: number): OpenFile {
+    if (this.open.size >= OPEN_FILES_MAX) this.startClosing(this.open.keys().next().value!);
+    const opening = this.files.openForReading(valueFilePath(number));
+    const file: OpenFile = { opening, handle: undefined, reads: 0, onIdle: undefined };
+    // The waiting reads receive the error. Later reads try to open the file again.
+    opening.catch(() => this.open.get(number) === file && this.open.delete(number));
+    this.open.set(number, file);
+    return file;
+  }
+
+  private startClosing(number: number): void {
+    const file = this.open.get(number);
+    if (file === undefined) return;
+    this.open.delete(number);
+    const closed: Promise<void> = closeWhenIdle(file).then(() => void this.closing.delete(closed));
+    this.closing.add(closed);
+  }
+}
+
+/** Never rejects, because failing to close a read-only file loses nothing. */
+async function closeWhenIdle(file: OpenFile): Promise<void> {
+  if (file.reads > 0)
+    await new Promise<void>((resolve) => {
+      file.onIdle = resolve;
+    });
+  await file.opening.then((handle) => handle.close()).catch(() => {});
+}

@@ -1,0 +1,114 @@
+/**
+ * Estimates how much of each value log file is garbage, by sampling.
+ *
+ * Exact accounting would require reading a row's old pointer before every write. Instead, the writer records
+ * one *sample* for each `sampleBytes` of the log. The survey cycles through the samples and looks up their
+ * keys. If a key no longer points to its sample's block, the sample is deleted, and the bytes that it stands
+ * for are added to its file's garbage. The estimate only decides what to collect; it never decides what is
+ * deleted.
+ *
+ * The samples are sorted by key, so they also show how much of the log belongs to a key range.
+ */
+import type { Engine, EngineRange, EngineWrite } from '../engine/engine.js';
+import { rangeAfter, readFirstRows } from '../engine/rows.js';
+import type { ValueLogSettings } from './options.js';
+import {
+  fileRow,
+  parseSampleRow,
+  pointsInto,
+  SAMPLE_ROWS,
+  type Sample,
+  sampleKey,
+  sampleRange,
+  type ValueFile,
+} from './tree-rows.js';
+import type { ValueFiles } from './value-files.js';
+import { readOneStep } from './value-reader.js';
+import type { ValueWriter } from './value-writer.js';
+
+const SAMPLES_PER_STEP = 128;
+/** One sample is checked for each this many rows written, which limits the survey to 3% more lookups. */
+const ROWS_PER_CHECK = 32;
+/** Large values are few, so each new sample also earns this many checks. */
+const CHECKS_PER_NEW_SAMPLE = 8;
+/** Above this many samples, the size of a range is derived from the size of its sample rows. */
+const COUNTED_SAMPLES_MAX = 1024;
+
+export class GarbageSurvey {
+  /** The samples that the current cycle has not reached, or undefined between cycles. */
+  private unchecked: EngineRange | undefined;
+  /** The number of rows that had been written when the latest cycle began. A restart forces one cycle. */
+  private rowsAtCycleStart = -1;
+  private checksSpent = 0;
+
+  constructor(
+    private readonly settings: ValueLogSettings,
+    private readonly tree: Engine,
+    private readonly files: ValueFiles,
+    private readonly writer: ValueWriter,
+  ) {}
+
+  /** True if rows may have changed since their samples were checked. */
+  get isOutdated(): boolean {
+    const mayHaveChanged = this.unchecked !== undefined || this.rowsAtCycleStart !== this.writer.written.rows;
+    return mayHaveChanged && this.writer.hasLog;
+  }
+
+  /** True if enough has been written to justify another step. */
+  get isDue(): boolean {
+    return this.isOutdated && this.checksEarned - this.checksSpent >= SAMPLES_PER_STEP;
+  }
+
+  private get checksEarned(): number {
+    const { rows, logBytes } = this.writer.written;
+    return rows / ROWS_PER_CHECK + (logBytes / this.settings.sampleBytes) * CHECKS_PER_NEW_SAMPLE;
+  }
+
+  /** Makes the next step start a new cycle. */
+  restart(): void {
+    this.unchecked = undefined;
+  }
+
+  /** Checks the next samples. Returns true if the cycle has more. */
+  async step(): Promise<boolean> {
+    if (this.unchecked === undefined) this.rowsAtCycleStart = this.writer.written.rows;
+    const range = this.unchecked ?? SAMPLE_ROWS;
+    const rows = await readOneStep(this.tree, range, SAMPLES_PER_STEP);
+    this.checksSpent = Math.min(this.checksEarned, this.checksSpent + SAMPLES_PER_STEP);
+    this.unchecked = rows.length === 0 ? undefined : rangeAfter(range, rows.at(-1)![0]);
+    if (rows.length === 0) return false;
+    const samples = rows.map(([key, value]) => parseSampleRow(key, value));
+    const stored = await this.tree.getMany(samples.map(({ key }) => key));
+    const dead = samples.filter((sample, at) => !pointsInto(stored[at], sample));
+    if (dead.length > 0) await this.writer.exclusive(() => this.recordGarbage(dead));
+    return true;
+  }
+
+  /** Estimates the bytes in the log that belong to a key range, including garbage that has not been found. */
+  async logBytesOf(range: EngineRange): Promise<number> {
+    const { tree, files } = this;
+    if (files.byNumber.size === 0) return 0;
+    const liveBytes = files.totalBytes - files.garbageBytes;
+    const countedBytesMax = COUNTED_SAMPLES_MAX * this.settings.sampleBytes;
+    if (liveBytes > countedBytesMax && tree.approximateSize !== undefined) {
+      const share =
+        (await tree.approximateSize(sampleRange(range))) / (await tree.approximateSize(SAMPLE_ROWS));
+      if (share * liveBytes > countedBytesMax) return Math.round(Math.min(1, share) * liveBytes);
+    }
+    const samples = await readFirstRows(tree, sampleRange(range), Number.POSITIVE_INFINITY, parseSampleRow);
+    return samples.reduce((sum, { file, bytes }) => sum + (files.byNumber.has(file) ? bytes : 0), 0);
+  }
+
+  private async recordGarbage(dead: readonly Sample[]): Promise<void> {
+    const garbage = new Map<ValueFile, number>();
+    for (const { file: number, bytes } of dead) {
+      const file = this.files.byNumber.get(number);
+      if (file !== undefined) garbage.set(file, (garbage.get(file) ?? 0) + bytes);
+    }
+    const batch = dead.map((sample): EngineWrite => ({ kind: 'delete', key: sampleKey(sample) }));
+    for (const [file, bytes] of garbage)
+      batch.push(fileRow({ ...file, garbageBytes: Math.min(file.lengthBytes, file.garbageBytes + bytes) }));
+    if (!(await this.writer.tryWrite(batch))) return;
+    for (const [file, bytes] of garbage) this.files.addGarbage(file, bytes);
+  }
+}

@@ -1,0 +1,184 @@
+/**
+ * Schedules the background work of the value log, one bounded step at a time. In order of priority:
+ *
+ * 1. The survey estimates each file's garbage (`storage/values/garbage-survey.ts`).
+ * 2. Garbage collection rewrites the file with the highest share of garbage (`storage/values/file-collector.ts`).
+ * 3. Migration moves large values out of the tree, where earlier releases stored them.
+ * 4. The scrub verifies, once, the files that were written before the process started.
+ */
+import type { Engine, EngineWrite, ReclaimScope } from '../engine/engine.js';
+import { keyAfter } from '../engine/rows.js';
+import { FileCollector } from './file-collector.js';
+import type { GarbageSurvey } from './garbage-survey.js';
+import type { ValueLogDeps } from './options.js';
+import { isMarked, progressRow, type ValueFile } from './tree-rows.js';
+import type { ValueFiles } from './value-files.js';
+import { readOneStep } from './value-reader.js';
+import type { ValueWriter } from './value-writer.js';
+
+/**
+ * Files are collected while this share of the log is garbage. Waiting lets more of a file's values die, so a
+ * higher share means less rewriting and more disk space.
+ */
+const GARBAGE_SHARE_TARGET = 0.25;
+/** A file with this share of garbage is collected in any case, because little of it has to be rewritten. */
+const MOSTLY_GARBAGE_SHARE = 0.85;
+/** The share of garbage from which a file is collected when disk space is low. */
+const LOW_DISK_GARBAGE_SHARE = 0.2;
+/** Writers are slowed down the most once the log has grown by this share while it had too much garbage. */
+const GROWTH_SHARE_MAX = 0.25;
+/** Less garbage than this fraction of a full file is ignored, unless disk space is low. */
+const GARBAGE_FILES_MIN = 1 / 8;
+const MIGRATION_STEP_ROWS = 1000;
+/** After this many steps, the migration saves its position, and has the tree compact the rows that it replaced. */
+const MIGRATION_STEPS_PER_SAVE = 512;
+const BEYOND_ALL_KEYS = Buffer.alloc(16, 0xff);
+
+const garbageShareOf = ({ garbageBytes, lengthBytes }: ValueFile): number => garbageBytes / lengthBytes;
+
+export class ValueLogMaintenance {
+  collectedBytes = 0;
+  /** The smallest size that the log has had since its garbage last exceeded the target. */
+  private baselineBytes: number;
+  private migrationSteps = 0;
+  private hasUncompactedMigration = false;
+  private collector: FileCollector | undefined;
+  /** Set during a full compaction, which surveys everything and then collects these files if they have garbage. */
+  private compaction: { isSurveyed: boolean; readonly lastFile: number } | undefined;
+  /** The remaining part of each file that the scrub has to verify. */
+  private readonly unverified: { readonly file: ValueFile; offset: number }[];
+
+  constructor(
+    private readonly deps: ValueLogDeps,
+    private readonly tree: Engine,
+    private readonly files: ValueFiles,
+    private readonly writer: ValueWriter,
+    private readonly survey: GarbageSurvey,
+    unverified: readonly ValueFile[],
+  ) {
+    this.unverified = unverified.map((file) => ({ file, offset: 0 }));
+    this.baselineBytes = files.totalBytes;
+  }
+
+  /**
+   * How far garbage collection has fallen behind the writers, from 0 to 1. It measures growth rather than the
+   * share of garbage, because a mass deletion is no reason to slow down writers.
+   */
+  get writePressure(): number {
+    if (!this.isOverTarget) return 0;
+    const { fileBytes } = this.deps.settings;
+    const growthBytes = this.files.totalBytes - this.baselineBytes - fileBytes;
+    return Math.max(0, Math.min(1, growthBytes / (GROWTH_SHARE_MAX * this.baselineBytes + fileBytes)));
+  }
+
+  get isCompacting(): boolean {
+    return this.compaction !== undefined;
+  }
+
+  private get isOverTarget(): boolean {
+    return this.files.garbageBytes >= GARBAGE_SHARE_TARGET * this.files.totalBytes;
+  }
+
+  /** Runs one step of the survey or of garbage collection. Returns true if another should follow soon. */
+  async reclaimStep(scope: ReclaimScope): Promise<boolean> {
+    const { survey, files } = this;
+    this.baselineBytes = this.isOverTarget
+      ? Math.min(this.baselineBytes, files.totalBytes)
+      : files.totalBytes;
+    if (scope === 'all') {
+      this.compaction = { isSurveyed: false, lastFile: this.writer.progress.nextFile - 1 };
+      survey.restart();
+    }
+    if (this.compaction?.isSurveyed === false) {
+      const { compaction } = this;
+      compaction.isSurveyed = !(await survey.step());
+      return true;
+    }
+    const isDiskLow = scope === 'deleted';
+    if (survey.isDue) await survey.step();
+    if (await this.collectStep(isDiskLow)) return true;
+    if (!survey.isOutdated) return false;
+    // Even a few writes may have made many bytes garbage, so the survey always advances slowly.
+    const { garbageBytes } = this.files;
+    const hasMore = await survey.step();
+    return survey.isDue || this.files.garbageBytes > garbageBytes || (hasMore && isDiskLow);
+  }
+
+  /** Runs one step of the migration. Returns false if there is nothing to do, or the disk is full. */
+  async migrateStep(): Promise<boolean> {
+    const { writer } = this;
+    if (writer.progress.migrateFrom === undefined || !writer.isSeparating) return false;
+    const mustSave = ++this.migrationSteps % MIGRATION_STEPS_PER_SAVE === 0;
+    const hasAdvanced = await writer.exclusive(() => this.migrateRows(mustSave));
+    if (this.hasUncompactedMigration && (mustSave || writer.progress.migrateFrom === undefined)) {
+      this.hasUncompactedMigration = false;
+      await this.tree.reclaimSpace?.('deleted');
+    }
+    return hasAdvanced;
+  }
+
+  private async migrateRows(mustSave: boolean): Promise<boolean> {
+    const { progress } = this.writer;
+    const { settings, layout } = this.deps;
+    const rows = await readOneStep(
+      this.tree,
+      { from: progress.migrateFrom!, to: BEYOND_ALL_KEYS },
+      MIGRATION_STEP_ROWS,
+    );
+    const batch: EngineWrite[] = [];
+    for (const [key, value] of rows) {
+      if (value.length < settings.valueBytesMin || isMarked(value) || !layout.isSeparable(key)) continue;
+      // The deletion changes no data. It makes the tree track the range for compaction.
+      batch.push({ kind: 'delete', key }, { kind: 'put', key, value });
+    }
+    if (batch.length > 0 && !(await this.writer.tryWrite(batch))) return false;
+    this.hasUncompactedMigration ||= batch.length > 0;
+    progress.migrateFrom = rows.length === 0 ? undefined : keyAfter(rows.at(-1)![0]);
+    if (mustSave || rows.length === 0) await this.writer.tryWrite([progressRow(progress)]);
+    return true;
+  }
+
+  /** Verifies a part of one file. Returns false if there is nothing to do. */
+  async scrubStep(): Promise<boolean> {
+    const [next] = this.unverified;
+    if (next === undefined) return false;
+    const { file } = next;
+    if (this.files.byNumber.has(file.number) && next.offset < file.lengthBytes)
+      next.offset = (await this.files.readBlocks(file, next.offset, this.deps.settings.stepBytes)).end;
+    else this.unverified.shift();
+    if (this.unverified.length === 0)
+      this.deps.env.log.info('value log scrub finished; all files are intact');
+    return true;
+  }
+
+  private async collectStep(isDiskLow: boolean): Promise<boolean> {
+    const { tree, files, writer } = this;
+    if (this.collector === undefined) {
+      const file = this.chooseFile(isDiskLow);
+      if (file === undefined) {
+        this.compaction = undefined;
+        return false;
+      }
+      this.collector = new FileCollector(tree, files, writer, file);
+    }
+    const { collector } = this;
+    const hasAdvanced = await collector.step(this.deps.settings.stepBytes);
+    if (collector.isDone) this.collectedBytes += collector.file.lengthBytes;
+    // On a full disk, another file may by now be collectable without rewriting anything.
+    if (collector.isDone || !hasAdvanced) this.collector = undefined;
+    return hasAdvanced;
+  }
+
+  private chooseFile(isDiskLow: boolean): ValueFile | undefined {
+    const { files, compaction } = this;
+    let worst: ValueFile | undefined;
+    for (const file of files.byNumber.values()) {
+      if (file.garbageBytes === 0 || file.number > (compaction?.lastFile ?? file.number)) continue;
+      if (worst === undefined || garbageShareOf(file) > garbageShareOf(worst)) worst = file;
+    }
+    if (worst === undefined || compaction !== undefined) return worst;
+    if (isDiskLow) return garbageShareOf(worst) >= LOW_DISK_GARBAGE_SHARE ? worst : undefined;
+    if (files.garbageBytes < GARBAGE_FILES_MIN * this.deps.settings.fileBytes) return undefined;
+    return this.isOverTarget || garbageShareOf(worst) >= MOSTLY_GARBAGE_SHARE ? worst : undefined;
+  }
+}

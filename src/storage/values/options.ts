@@ -1,0 +1,47 @@
+/** The settings and dependencies of the value log (`storage/values/value-log-engine.ts`). */
+import type { Env } from '../../runtime/env.js';
+import type { Files } from '../files.js';
+
+export interface ValueLogSettings {
+  /** Values of at least this size are stored in the log. */
+  readonly valueBytesMin: number;
+  /** A block is closed once its values reach this size. Reading one value costs reading its whole block. */
+  readonly blockBytes: number;
+  /** The log continues in a new file once the current one reaches this size. */
+  readonly fileBytes: number;
+  /** One row is sampled for each this many bytes of the log. */
+  readonly sampleBytes: number;
+  /** The amount of data that one step of background work reads. */
+  readonly stepBytes: number;
+}
+
+export const VALUE_LOG_SETTINGS: ValueLogSettings = {
+  valueBytesMin: 512,
+  blockBytes: 4000,
+  fileBytes: 64 * 1024 * 1024,
+  sampleBytes: 256 * 1024,
+  stepBytes: 256 * 1024,
+};
+
+/** What the value log must know about the rows of the layers above it. */
+export interface RowLayout {
+  /**
+   * Returns true if the row's value may be stored in the log. Such a row must never have held a value that
+   * starts with 0xff before the value log existed, because that byte marks a pointer.
+   */
+  isSeparable(key: Buffer): boolean;
+  /** Returns how many leading bytes of the value to keep in the tree, for scans with `headsOnly`. */
+  headBytes(key: Buffer, value: Buffer): number;
+}
+
+export interface ValueLogDeps {
+  readonly env: Pick<Env, 'defer' | 'log'>;
+  readonly files: Files;
+  readonly settings: ValueLogSettings;
+  readonly layout: RowLayout;
+  /**
+   * Returns true if the log may be created. Earlier releases cannot read it, so a node keeps all values in the
+   * tree while it may still be downgraded.
+   */
+  mayCreate(): boolean;
+}

@@ -1,0 +1,156 @@
+/**
+ * The rows that the value log stores in the tree (docs/internals/value-log.md). They are written in the same
+ * atomic batches as the data, so they always agree with it.
+ *
+ * A *pointer* takes the place of a value that is in the log. It ends with the value's *head*, the first few
+ * bytes, which are all that a key scan needs. A value that starts like a pointer is escaped.
+ *
+ *   pointer  u8 0xff | u8 1 | u32 file | u32 block offset | u32 block length | u8 index | u32 value length | head
+ *   escaped  u8 0xff | u8 0 | value
+ *
+ * The bookkeeping rows are in the key range that is reserved for the node:
+ *
+ *   file      u32 0 | u8 0xf0 | u32 file                    ->  varint length | varint garbage bytes
+ *   progress  u32 0 | u8 0xf1 | u32 0                       ->  varint next file | next key to migrate, if any
+ *   sample    u32 0 | u8 0xf2 | key | u32 file | u32 offset ->  varint bytes that the sample represents
+ */
+import { ByteReader, ByteWriter, u32 } from '../../util/bytes.js';
+import type { EngineRange, EngineWrite } from '../engine/engine.js';
+import type { BlockLocation } from './block.js';
+
+const MARKER = 0xff;
+const POINTER = 1;
+const ESCAPE = Buffer.from([MARKER, 0]);
+export const POINTER_BYTES = 19;
+export const BLOCK_ROWS_MAX = 256;
+
+export interface ValuePointer extends BlockLocation {
+  readonly blockBytes: number;
+  /** The value's index within its block. */
+  readonly index: number;
+  readonly valueBytes: number;
+}
+
+export function writePointer(pointer: ValuePointer, out: Buffer, at: number): void {
+  out[at] = MARKER;
+  out[at + 1] = POINTER;
+  out.writeUInt32BE(pointer.file, at + 2);
+  out.writeUInt32BE(pointer.offset, at + 6);
+  out.writeUInt32BE(pointer.blockBytes, at + 10);
+  out[at + 14] = pointer.index;
+  out.writeUInt32BE(pointer.valueBytes, at + 15);
+}
+
+/** Decodes a stored value if it is a pointer. */
+export function parsePointer(stored: Buffer | undefined): ValuePointer | undefined {
+  if (stored === undefined || stored[0] !== MARKER || stored[1] !== POINTER) return undefined;
+  return {
+    file: stored.readUInt32BE(2),
+    offset: stored.readUInt32BE(6),
+    blockBytes: stored.readUInt32BE(10),
+    index: stored[14]!,
+    valueBytes: stored.readUInt32BE(15),
+  };
+}
+
+/** Returns true if the stored value is a pointer into the given block. */
+export function pointsInto(stored: Buffer | undefined, { file, offset }: BlockLocation): boolean {
+  const pointer = parsePointer(stored);
+  return pointer?.file === file && pointer.offset === offset;
+}
+
+/** Returns true if the stored value is a pointer or an escaped value. */
+export function isMarked(stored: Buffer): boolean {
+  return stored[0] === MARKER;
+}
+
+export function escapeValue(value: Buffer): Buffer {
+  return isMarked(value) ? Buffer.concat([ESCAPE, value]) : value;
+}
+
+/** Returns the part of a value that is in the tree: the head for a pointer, and otherwise the whole value. */
+export function inlinePart(stored: Buffer): Buffer {
+  if (!isMarked(stored)) return stored;
+  return stored.subarray(stored[1] === POINTER ? POINTER_BYTES : ESCAPE.length);
+}
+
+const bookkeepingPrefix = (area: number): Buffer => Buffer.from([0, 0, 0, 0, area]);
+const FILE_PREFIX = bookkeepingPrefix(0xf0);
+const PROGRESS_PREFIX = bookkeepingPrefix(0xf1);
+const SAMPLE_PREFIX = bookkeepingPrefix(0xf2);
+
+export const FILE_ROWS: EngineRange = { from: FILE_PREFIX, to: PROGRESS_PREFIX };
+export const SAMPLE_ROWS: EngineRange = { from: SAMPLE_PREFIX, to: bookkeepingPrefix(0xf3) };
+export const PROGRESS_KEY = Buffer.concat([PROGRESS_PREFIX, u32(0)]);
+
+/** What is known about one file of the log. */
+export interface ValueFile {
+  readonly number: number;
+  /** The number of bytes that are durable and may be referred to. */
+  lengthBytes: number;
+  /** An estimate of the bytes that belong to overwritten or deleted rows (`storage/values/garbage-survey.ts`). */
+  garbageBytes: number;
+}
+
+export function fileKey(file: number): Buffer {
+  return Buffer.concat([FILE_PREFIX, u32(file)]);
+}
+
+export function fileRow({ number, lengthBytes, garbageBytes }: ValueFile): EngineWrite {
+  const value = new ByteWriter(16).varint(lengthBytes).varint(garbageBytes).finish();
+  return { kind: 'put', key: fileKey(number), value };
+}
+
+export function parseFileRow(key: Buffer, value: Buffer): ValueFile {
+  const input = new ByteReader(value);
+  const number = key.readUInt32BE(FILE_PREFIX.length);
+  return { number, lengthBytes: input.varint(), garbageBytes: input.varint() };
+}
+
+export interface Progress {
+  /** File numbers are never reused, because samples may outlive their file. */
+  nextFile: number;
+  /** The first key that may still have a large value in the tree, or undefined if there is none. */
+  migrateFrom: Buffer | undefined;
+}
+
+export function progressRow({ nextFile, migrateFrom }: Progress): EngineWrite {
+  const out = new ByteWriter(16).varint(nextFile);
+  if (migrateFrom !== undefined) out.raw(migrateFrom);
+  return { kind: 'put', key: PROGRESS_KEY, value: out.finish() };
+}
+
+export function parseProgress(value: Buffer): Progress {
+  const input = new ByteReader(value);
+  const nextFile = input.varint();
+  return { nextFile, migrateFrom: input.remaining === 0 ? undefined : input.raw(input.remaining) };
+}
+
+/** One row of the log, which stands for the `bytes` that were written since the previous sample. */
+export interface Sample extends BlockLocation {
+  readonly key: Buffer;
+  readonly bytes: number;
+}
+
+export function sampleKey({ key, file, offset }: Sample): Buffer {
+  return Buffer.concat([SAMPLE_PREFIX, key, u32(file), u32(offset)]);
+}
+
+export function sampleRow(sample: Sample): EngineWrite {
+  return { kind: 'put', key: sampleKey(sample), value: new ByteWriter(8).varint(sample.bytes).finish() };
+}
+
+export function parseSampleRow(row: Buffer, value: Buffer): Sample {
+  const end = row.length - 8;
+  return {
+    key: row.subarray(SAMPLE_PREFIX.length, end),
+    file: row.readUInt32BE(end),
+    offset: row.readUInt32BE(end + 4),
+    bytes: new ByteReader(value).varint(),
+  };
+}
+
+/** Returns the range of the samples whose keys are in the given range. */
+export function sampleRange({ from, to }: EngineRange): EngineRange {
+  return { from: Buffer.concat([SAMPLE_PREFIX, from]), to: Buffer.concat([SAMPLE_PREFIX, to]) };
+}

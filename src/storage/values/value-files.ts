@@ -1,0 +1,198 @@
+/**
+ * The files of the value log: recovers them at startup, appends to the newest, reads blocks, and deletes
+ * files that have been garbage collected.
+ *
+ * The tree is the authority on which files exist and how long they are. A file without a row, and the bytes
+ * beyond a file's recorded length, were left by a crash, and nothing refers to them.
+ */
+import { CorruptionError, isCorruption } from '../corruption.js';
+import { isDiskFull } from '../disk-full.js';
+import type { AppendFile, Files } from '../files.js';
+import {
+  BLOCK_HEADER_BYTES,
+  Block,
+  type BlockLocation,
+  blockLengthAt,
+  corruptBlock,
+  parseValueFileName,
+  VALUES_DIRECTORY,
+  valueFilePath,
+} from './block.js';
+import { ValueFileReader } from './file-reader.js';
+import type { ValueFile } from './tree-rows.js';
+
+/**
+ * Names the file in which a read found corruption. The next startup verifies that file, so that the engine is
+ * replaced instead of failing again at the same read.
+ */
+const SUSPECT_PATH = `${VALUES_DIRECTORY}/SUSPECT`;
+const VERIFY_STEP_BYTES = 1024 * 1024;
+
+export class ValueFiles {
+  readonly byNumber = new Map<number, ValueFile>();
+  /** The file that receives new blocks. If there is none, the next append creates one. */
+  active: ValueFile | undefined;
+  totalBytes = 0;
+  garbageBytes = 0;
+  /** The number of files that have been deleted. */
+  removals = 0;
+  private appender: AppendFile | undefined;
+  private readonly reader: ValueFileReader;
+  private suspectWritten: Promise<void> | undefined;
+
+  constructor(private readonly files: Files) {
+    this.reader = new ValueFileReader(files);
+  }
+
+  /**
+   * Adopts the files that the tree lists, in ascending order, and deletes all others. Rejects with a
+   * `CorruptionError` if a listed file is missing or too short, or if the suspect file is corrupt.
+   */
+  async recover(listed: readonly ValueFile[]): Promise<void> {
+    for (const file of listed) this.add(file);
+    const names = await this.files.list(VALUES_DIRECTORY);
+    const present = new Set(names.flatMap((name) => parseValueFileName(name) ?? []));
+    for (const { number } of listed)
+      if (!present.has(number)) throw new CorruptionError(`${valueFilePath(number)} is missing`);
+    this.active = listed.at(-1);
+    if (this.active !== undefined) await this.read(this.active.number, this.active.lengthBytes - 1, 1);
+    if (names.length === 0) return;
+    await this.verifySuspect();
+    for (const number of present)
+      if (!this.byNumber.has(number)) await this.files.remove(valueFilePath(number));
+  }
+
+  /**
+   * Appends the chunks durably to the active file, or to a new file with the given number if there is none.
+   * Returns that file, or undefined if the disk is full.
+   */
+  async append(number: number, chunks: readonly Buffer[]): Promise<ValueFile | undefined> {
+    const file = this.active ?? { number, lengthBytes: 0, garbageBytes: 0 };
+    try {
+      this.appender ??= await (this.active === undefined ? this.create(number) : this.openActive());
+      if (this.appender.lengthBytes !== file.lengthBytes) await this.appender.truncate(file.lengthBytes);
+      await this.appender.append(chunks, { syncLater: chunks.length > 1 });
+    } catch (error) {
+      if (!isDiskFull(error)) throw error;
+      await this.appender?.truncate(file.lengthBytes);
+      return undefined;
+    }
+    await this.appender.sync();
+    if (this.active === undefined) this.add(file);
+    this.active = file;
+    this.totalBytes += this.appender.lengthBytes - file.lengthBytes;
+    file.lengthBytes = this.appender.lengthBytes;
+    return file;
+  }
+
+  /** Stops appending to the active file. */
+  async seal(): Promise<void> {
+    const { appender } = this;
+    this.active = undefined;
+    this.appender = undefined;
+    await appender?.close();
+  }
+
+  addGarbage(file: ValueFile, bytes: number): void {
+    const added = Math.min(bytes, file.lengthBytes - file.garbageBytes);
+    file.garbageBytes += added;
+    this.garbageBytes += added;
+  }
+
+  /** Deletes a file to which the tree no longer refers, after the reads in flight have finished. */
+  async remove(file: ValueFile): Promise<void> {
+    this.byNumber.delete(file.number);
+    this.removals++;
+    this.totalBytes -= file.lengthBytes;
+    this.garbageBytes -= file.garbageBytes;
+    await this.reader.release(file.number);
+    // The directory need not be synced, because `recover` deletes the file if it reappears.
+    await this.files.remove(valueFilePath(file.number));
+  }
+
+  async readBlock(location: BlockLocation, blockBytes: number): Promise<Block> {
+    try {
+      return new Block(await this.reader.read(location.file, location.offset, blockBytes), location);
+    } catch (error) {
+      throw await this.markSuspect(location.file, error);
+    }
+  }
+
+  /** Reads the blocks in about `bytes` of a file, and returns them with the offset of the next block. */
+  async readBlocks(
+    { number, lengthBytes }: ValueFile,
+    from: number,
+    bytes: number,
+  ): Promise<{ readonly blocks: readonly Block[]; readonly end: number }> {
+    try {
+      let data = await this.read(number, from, Math.min(bytes, lengthBytes - from));
+      const blocks: Block[] = [];
+      let at = 0;
+      do {
+        const location = { file: number, offset: from + at };
+        const length = data.length - at < BLOCK_HEADER_BYTES ? 0 : blockLengthAt(data, at);
+        if (location.offset + length > lengthBytes) throw corruptBlock(location, 'invalid block length');
+        if (at + length > data.length) {
+          if (at > 0) break;
+          data = await this.read(number, from, length);
+        }
+        blocks.push(new Block(data.subarray(at, at + length), location));
+        at += length;
+      } while (at + BLOCK_HEADER_BYTES <= data.length);
+      return { blocks, end: from + at };
+    } catch (error) {
+      throw await this.markSuspect(number, error);
+    }
+  }
+
+  /** Verifies the checksums of all blocks in a file. */
+  async verify(file: ValueFile): Promise<void> {
+    for (let at = 0; at < file.lengthBytes; ) at = (await this.readBlocks(file, at, VERIFY_STEP_BYTES)).end;
+  }
+
+  async close(): Promise<void> {
+    await this.seal();
+    await this.reader.close();
+  }
+
+  private add(file: ValueFile): void {
+    this.byNumber.set(file.number, file);
+    this.totalBytes += file.lengthBytes;
+    this.garbageBytes += file.garbageBytes;
+  }
+
+  private async read(file: number, offset: number, length: number): Promise<Buffer> {
+    const bytes = await this.reader.read(file, offset, length);
+    if (bytes.length < length) throw corruptBlock({ file, offset }, 'the file is truncated');
+    return bytes;
+  }
+
+  private openActive(): Promise<AppendFile> {
+    return this.files.open(valueFilePath(this.active!.number));
+  }
+
+  private async create(number: number): Promise<AppendFile> {
+    await this.files.createDirectory(VALUES_DIRECTORY);
+    const file = await this.files.create(valueFilePath(number));
+    await this.files.syncDirectory(VALUES_DIRECTORY);
+    await this.files.syncDirectory(VALUES_DIRECTORY.slice(0, VALUES_DIRECTORY.lastIndexOf('/')));
+    return file;
+  }
+
+  /** Returns `error`, after recording the file if the error is corruption. */
+  private async markSuspect(file: number, error: unknown): Promise<unknown> {
+    if (!isCorruption(error)) return error;
+    // If the marker cannot be written, the corruption is detected again after the restart.
+    this.suspectWritten ??= this.files.writeFileAtomic(SUSPECT_PATH, Buffer.from(`${file}`)).catch(() => {});
+    await this.suspectWritten;
+    return error;
+  }
+
+  private async verifySuspect(): Promise<void> {
+    const marker = await this.files.readFile(SUSPECT_PATH);
+    if (marker === undefined) return;
+    const file = this.byNumber.get(Number(marker.toString()));
+    if (file !== undefined) await this.verify(file);
+    await this.files.remove(SUSPECT_PATH);
+  }
+}

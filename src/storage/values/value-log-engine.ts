@@ -1,0 +1,127 @@
+/**
+ * Key-value separation, as in WiscKey and RocksDB's BlobDB: an `Engine` wrapper that stores large values in an
+ * append-only *value log*, and only pointers to them in the underlying engine (the *tree*). Compactions then
+ * rewrite pointers instead of values, and the tree stays small enough for the page cache. Callers see the rows
+ * as they wrote them. See docs/internals/value-log.md.
+ */
+import type {
+  Engine,
+  EngineBatch,
+  EngineIterator,
+  EngineRange,
+  EngineStats,
+  ReclaimScope,
+  WriteOptions,
+} from '../engine/engine.js';
+import { EMPTY_ENGINE_STATS } from '../engine/engine.js';
+import { readAllRows } from '../engine/rows.js';
+import { GarbageSurvey } from './garbage-survey.js';
+import { ValueLogMaintenance } from './maintenance.js';
+import type { ValueLogDeps } from './options.js';
+import {
+  FILE_ROWS,
+  PROGRESS_KEY,
+  type Progress,
+  parseFileRow,
+  parseProgress,
+  type ValueFile,
+} from './tree-rows.js';
+import { ValueFiles } from './value-files.js';
+import { ValueReader } from './value-reader.js';
+import { FIRST_KEY, ValueWriter } from './value-writer.js';
+
+/** A log up to this size is verified before the engine opens. A larger one is verified in the background. */
+const VERIFIED_AT_START_BYTES = 128 * 1024 * 1024;
+
+/** Recovers the value log of `tree`. Rejects with a `CorruptionError` that names a missing or corrupt file. */
+export async function openValueLogEngine(tree: Engine, deps: ValueLogDeps): Promise<Engine> {
+  const stored = await tree.get(PROGRESS_KEY);
+  const progress = stored === undefined ? { nextFile: 1, migrateFrom: FIRST_KEY } : parseProgress(stored);
+  const listed = (await readAllRows(tree, FILE_ROWS)).map(([key, value]) => parseFileRow(key, value));
+  const files = new ValueFiles(deps.files);
+  try {
+    await files.recover(listed);
+    if (files.totalBytes > VERIFIED_AT_START_BYTES)
+      return new ValueLogEngine(deps, tree, files, progress, listed);
+    for (const file of listed) await files.verify(file);
+    return new ValueLogEngine(deps, tree, files, progress, []);
+  } catch (error) {
+    await files.close();
+    throw error;
+  }
+}
+
+class ValueLogEngine implements Engine {
+  private readonly reader: ValueReader;
+  private readonly writer: ValueWriter;
+  private readonly survey: GarbageSurvey;
+  private readonly maintenance: ValueLogMaintenance;
+
+  constructor(
+    deps: ValueLogDeps,
+    private readonly tree: Engine,
+    private readonly files: ValueFiles,
+    progress: Progress,
+    unverified: readonly ValueFile[],
+  ) {
+    this.reader = new ValueReader(deps, tree, files);
+    this.writer = new ValueWriter(deps, tree, files, progress);
+    this.survey = new GarbageSurvey(deps.settings, tree, files, this.writer);
+    this.maintenance = new ValueLogMaintenance(deps, tree, files, this.writer, this.survey, unverified);
+  }
+
+  async get(key: Buffer): Promise<Buffer | undefined> {
+    return (await this.reader.getMany([key]))[0];
+  }
+
+  getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
+    return this.reader.getMany(keys);
+  }
+
+  write(batch: EngineBatch, options: WriteOptions): Promise<void> {
+    return this.writer.exclusive(() => this.writer.write(batch, options));
+  }
+
+  iterate(range: EngineRange): EngineIterator {
+    return this.reader.iterate(range);
+  }
+
+  async approximateSize(range: EngineRange): Promise<number> {
+    return ((await this.tree.approximateSize?.(range)) ?? 0) + (await this.survey.logBytesOf(range));
+  }
+
+  /** Calls must not overlap. */
+  async reclaimSpace(scope: ReclaimScope): Promise<boolean> {
+    const { maintenance } = this;
+    // The log goes first, because it holds most of the space and its garbage collection writes to the tree.
+    const hasLogWork = await maintenance.reclaimStep(scope);
+    if (hasLogWork && scope === 'scheduled') return true;
+    const hasTreeWork = (await this.tree.reclaimSpace?.(scope)) ?? false;
+    if (hasLogWork || hasTreeWork || scope === 'deleted') return hasLogWork || hasTreeWork;
+    return (await maintenance.migrateStep()) || maintenance.scrubStep();
+  }
+
+  stats(): EngineStats {
+    const { files, maintenance } = this;
+    const tree = this.tree.stats?.() ?? EMPTY_ENGINE_STATS;
+    return {
+      ...tree,
+      valueLogBytes: files.totalBytes,
+      valueLogFiles: files.byNumber.size,
+      garbageBytes: files.garbageBytes,
+      collectedBytes: maintenance.collectedBytes,
+      garbagePressure: maintenance.writePressure,
+      isFullCompactionRunning: tree.isFullCompactionRunning || maintenance.isCompacting,
+    };
+  }
+
+  stopWaiting(): void {
+    this.tree.stopWaiting?.();
+  }
+
+  async close(): Promise<void> {
+    this.stopWaiting();
+    await this.writer.exclusive(() => this.files.close());
+    await this.tree.close();
+  }
+}

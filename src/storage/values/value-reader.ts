@@ -1,0 +1,146 @@
+/**
+ * The read path of the value log: reads rows from the tree, and replaces each pointer with its value.
+ *
+ * Garbage collection may delete a file between the two steps. The tree then has a newer pointer, so the read
+ * starts over.
+ */
+import { CorruptionError } from '../corruption.js';
+import type { Engine, EngineIterator, EngineRange } from '../engine/engine.js';
+import { rangeAfter } from '../engine/rows.js';
+import { corruptBlock, valueFilePath } from './block.js';
+import type { ValueLogDeps } from './options.js';
+import { inlinePart, isMarked, parsePointer, type ValuePointer } from './tree-rows.js';
+import type { ValueFiles } from './value-files.js';
+
+/** One step of a scan ends after this many bytes of values. */
+const STEP_BYTES = 256 * 1024;
+/** Pointers beyond `STEP_BYTES` are read in vain, so a step that may find pointers requests few rows. */
+const STEP_ROWS_MAX = 256;
+/** Blocks are identified by one number: the file number times this, plus the offset. */
+const FILE_BYTES_LIMIT = 2 ** 32;
+
+type Row = readonly [key: Buffer, value: Buffer];
+type Values = (Buffer | undefined)[];
+
+/** The values that one request needs from one block. */
+interface BlockRead {
+  readonly pointer: ValuePointer;
+  /** The positions of the values in the request, and their indexes in the block. */
+  readonly positions: number[];
+  readonly indexes: number[];
+}
+
+export class ValueReader {
+  constructor(
+    private readonly deps: Pick<ValueLogDeps, 'layout'>,
+    private readonly tree: Engine,
+    private readonly files: ValueFiles,
+  ) {}
+
+  async getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
+    for (;;) {
+      const { removals } = this.files;
+      const stored = await this.tree.getMany(keys);
+      if (!stored.some((value) => value !== undefined && isMarked(value))) return stored;
+      const values = await this.resolve(keys, stored, removals);
+      if (values !== undefined) return values;
+    }
+  }
+
+  iterate(range: EngineRange): EngineIterator {
+    if (range.keysOnly) return this.tree.iterate(range);
+    let unread: EngineRange | undefined = range;
+    return {
+      next: async (count) => {
+        if (unread === undefined) return [];
+        const rows = await this.readStep(unread, count);
+        unread = rows.length === 0 ? undefined : rangeAfter(range, rows.at(-1)![0]);
+        return rows;
+      },
+      close: async () => {
+        unread = undefined;
+      },
+    };
+  }
+
+  private async readStep(range: EngineRange, count: number): Promise<readonly Row[]> {
+    const { layout } = this.deps;
+    const mayReadBlocks = !range.headsOnly && this.files.byNumber.size > 0;
+    for (;;) {
+      const { removals } = this.files;
+      const all = await readOneStep(this.tree, range, mayReadBlocks ? Math.min(count, STEP_ROWS_MAX) : count);
+      if (!all.some(([, value]) => isMarked(value))) return all;
+      if (range.headsOnly)
+        return all.map(([key, value]) => [key, layout.isSeparable(key) ? inlinePart(value) : value]);
+      const rows = all.slice(0, this.rowsPerStep(all));
+      const keys = rows.map(([key]) => key);
+      const stored = rows.map(([, value]) => value);
+      const values = await this.resolve(keys, stored, removals);
+      if (values !== undefined) return keys.map((key, at) => [key, values[at]!]);
+    }
+  }
+
+  private rowsPerStep(rows: readonly Row[]): number {
+    let [count, bytes] = [0, 0];
+    for (const [key, value] of rows) {
+      const pointer = this.deps.layout.isSeparable(key) ? parsePointer(value) : undefined;
+      bytes += pointer?.valueBytes ?? value.length;
+      count++;
+      if (bytes >= STEP_BYTES) break;
+    }
+    return count;
+  }
+
+  /**
+   * Returns the values for what the tree has stored, or undefined if a file has been deleted since the tree
+   * was read. `removals` is the number of files that had been deleted before.
+   */
+  private async resolve(
+    keys: readonly Buffer[],
+    stored: Readonly<Values>,
+    removals: number,
+  ): Promise<Values | undefined> {
+    const values = stored.slice();
+    const reads = new Map<number, BlockRead>();
+    for (const [position, value] of stored.entries()) {
+      if (value === undefined || !isMarked(value) || !this.deps.layout.isSeparable(keys[position]!)) continue;
+      const pointer = parsePointer(value);
+      if (pointer === undefined) {
+        values[position] = inlinePart(value);
+        continue;
+      }
+      if (!this.files.byNumber.has(pointer.file)) {
+        if (removals !== this.files.removals) return undefined;
+        throw new CorruptionError(`a row refers to ${valueFilePath(pointer.file)}, which does not exist`);
+      }
+      const id = pointer.file * FILE_BYTES_LIMIT + pointer.offset;
+      const read = reads.get(id) ?? { pointer, positions: [], indexes: [] };
+      read.positions.push(position);
+      read.indexes.push(pointer.index);
+      reads.set(id, read);
+    }
+    // All reads are requested before anything is awaited, which keeps their files from being deleted.
+    await Promise.all([...reads.values()].map((read) => this.readValues(read, keys, values)));
+    return values;
+  }
+
+  private async readValues(read: BlockRead, keys: readonly Buffer[], values: Values): Promise<void> {
+    const { pointer, positions, indexes } = read;
+    const block = await this.files.readBlock(pointer, pointer.blockBytes);
+    block.values(indexes).forEach((value, at) => {
+      const position = positions[at]!;
+      if (!block.keys[indexes[at]!]!.equals(keys[position]!))
+        throw corruptBlock(pointer, 'the block holds a different key than its pointer');
+      values[position] = value;
+    });
+  }
+}
+
+export async function readOneStep(tree: Engine, range: EngineRange, count: number): Promise<readonly Row[]> {
+  const iterator = tree.iterate(range);
+  try {
+    return await iterator.next(count);
+  } finally {
+    await iterator.close();
+  }
+}

@@ -1,0 +1,134 @@
+/**
+ * The write path of the value log. A batch is written in two steps: its large values are appended to the log
+ * and synced, and then its pointers and small rows are written to the tree in one atomic batch. A crash in
+ * between leaves only unreferenced bytes at the end of the log.
+ *
+ * Every batch is synced, even if the caller does not ask for that. Otherwise a power failure could undo an
+ * overwrite after garbage collection had deleted the old value.
+ */
+import { yieldToEventLoop } from '../../runtime/env.js';
+import { isDiskFull } from '../disk-full.js';
+import { VALUE_LOG_VERSION_ROW } from '../engine/checksum-engine.js';
+import type { Engine, EngineBatch, EngineWrite, WriteOptions } from '../engine/engine.js';
+import type { ValueLogDeps } from './options.js';
+import { type LogTail, SeparatedBatch } from './separated-batch.js';
+import { fileRow, type Progress, progressRow } from './tree-rows.js';
+import type { ValueFiles } from './value-files.js';
+
+/** The event loop runs after this many rows or bytes have been encoded, which takes about a millisecond. */
+const SLICE_ROWS = 256;
+const SLICE_BYTES = 128 * 1024;
+/** No row has a smaller key. */
+export const FIRST_KEY = Buffer.from([0]);
+
+export class ValueWriter {
+  /** The number of rows and of log bytes written since the engine was opened. */
+  readonly written = { rows: 0, logBytes: 0 };
+  /** Incremented each time a batch has been written to the tree. */
+  version = 0;
+  private unsampledBytes = 0;
+  private lockTail: Promise<unknown> = Promise.resolve();
+
+  constructor(
+    private readonly deps: ValueLogDeps,
+    private readonly tree: Engine,
+    private readonly files: ValueFiles,
+    readonly progress: Progress,
+  ) {}
+
+  /** True if large values are written to the log. */
+  get isSeparating(): boolean {
+    return this.hasLog || this.deps.mayCreate();
+  }
+
+  /** True if a log file has ever been written. */
+  get hasLog(): boolean {
+    return this.progress.nextFile > 1;
+  }
+
+  /** Runs `work` while no other write is in progress. */
+  exclusive<Result>(work: () => Promise<Result>): Promise<Result> {
+    const result = this.lockTail.then(work);
+    this.lockTail = result.catch(() => {});
+    return result;
+  }
+
+  /** Writes a batch. Must be called within `exclusive`. */
+  async write(batch: EngineBatch, options: Omit<WriteOptions, 'sync'>): Promise<void> {
+    const logged = this.isSeparating ? await this.appendValues(batch) : undefined;
+    const rows = logged ?? (await this.keepValuesInTree(batch));
+    // The range-mapped engine writes an older format version, which must not replace this one.
+    if (this.hasLog) rows.addToTree(VALUE_LOG_VERSION_ROW);
+    try {
+      await this.tree.write(rows, { ...options, sync: true });
+    } finally {
+      this.version++;
+    }
+    this.written.rows += rows.rowCount;
+  }
+
+  /**
+   * Writes a batch for background work, which gives up when the disk is full. It then returns false. Must be
+   * called within `exclusive`.
+   */
+  async tryWrite(batch: readonly EngineWrite[]): Promise<boolean> {
+    const rows = await this.appendValues(batch);
+    if (rows === undefined) return false;
+    if (this.hasLog) rows.addToTree(VALUE_LOG_VERSION_ROW);
+    try {
+      await this.tree.write(rows, { sync: true, whenFull: 'reject' });
+      return true;
+    } catch (error) {
+      if (isDiskFull(error)) return false;
+      throw error;
+    } finally {
+      this.version++;
+    }
+  }
+
+  /** Appends the large values to the log, and returns the rows for the tree, or undefined if the disk is full. */
+  private async appendValues(batch: EngineBatch): Promise<SeparatedBatch | undefined> {
+    const { files, progress } = this;
+    if ((files.active?.lengthBytes ?? 0) >= this.deps.settings.fileBytes) await files.seal();
+    const offset = files.active?.lengthBytes ?? 0;
+    const unsampledBytes = offset === 0 ? 0 : this.unsampledBytes;
+    const tail: LogTail = { file: files.active?.number ?? progress.nextFile, offset, unsampledBytes };
+    const rows = await this.separate(batch, tail);
+    const blocks = rows.finishBlocks();
+    if (blocks.length === 0) return rows;
+    const file = await files.append(tail.file, blocks);
+    if (file === undefined) return undefined;
+    this.unsampledBytes = tail.unsampledBytes;
+    this.written.logBytes += tail.offset - offset;
+    progress.nextFile = Math.max(progress.nextFile, file.number + 1);
+    rows.addToTree(fileRow(file));
+    rows.addToTree(progressRow(progress));
+    return rows;
+  }
+
+  /**
+   * Prepares a batch without using the log. The tree knows how to wait for free disk space, and the background
+   * migration moves the values later.
+   */
+  private async keepValuesInTree(batch: EngineBatch): Promise<SeparatedBatch> {
+    const rows = await this.separate(batch, undefined);
+    if (!rows.hasLargeValues || this.progress.migrateFrom?.equals(FIRST_KEY)) return rows;
+    this.progress.migrateFrom = FIRST_KEY;
+    rows.addToTree(progressRow(this.progress));
+    return rows;
+  }
+
+  private async separate(batch: EngineBatch, tail: LogTail | undefined): Promise<SeparatedBatch> {
+    const { env, settings, layout } = this.deps;
+    const rows = new SeparatedBatch(settings, layout, tail);
+    let [sliceRows, sliceBytes] = [0, 0];
+    for (const write of batch) {
+      rows.add(write);
+      if (write.kind === 'put') sliceBytes += write.value.length;
+      if (++sliceRows < SLICE_ROWS && sliceBytes < SLICE_BYTES) continue;
+      [sliceRows, sliceBytes] = [0, 0];
+      await yieldToEventLoop(env);
+    }
+    return rows;
+  }
+}
