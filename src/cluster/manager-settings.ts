@@ -25,18 +25,22 @@ function tableSettings() {
       .min(1)
       .max(SLOTS_MAX)
       .default(1)
-      .describe('initial (and minimum) number of slots of the default table'),
+      .describe(
+        'Initial number of slots in the default table. Automatic merging never reduces the table below this number.',
+      ),
     defaultTableReplicas: z
       .int()
       .min(1)
       .max(REPLICAS_MAX)
       .default(3)
-      .describe('number of replicas of the default table; it has fewer until enough nodes have joined'),
+      .describe(
+        'Number of replicas per slot in the default table. The table has fewer replicas until enough nodes have joined.',
+      ),
     defaultTablePassword: z
       .string()
       .min(1)
       .optional()
-      .describe('password of the default table')
+      .describe('File that contains the password of the default table.')
       .meta({ secret: true }),
   };
 }
@@ -49,7 +53,7 @@ function repairSettings({ replaceAfterSeconds }: ManagerDefaults) {
       .max(31_536_000)
       .default(replaceAfterSeconds)
       .describe(
-        "rebuild a node's replicas on other nodes after it has been down for this many seconds; 0 disables automatic replacement",
+        "Rebuild a node's replicas on other nodes after it has been down for this many seconds. 0 disables automatic replacement.",
       ),
   };
 }
@@ -61,7 +65,7 @@ function splitSettings() {
       .min(0)
       .default(8 * GIB)
       .describe(
-        'split a slot that grows beyond this size, and merge slots again when they are small and idle; 0 disables size-based splitting',
+        'Split a slot that grows beyond this size. Slots are merged again when they are small and idle. 0 disables size-based splitting.',
       )
       .meta({ unit: 'bytes' }),
     splitBusy: z
@@ -70,21 +74,21 @@ function splitSettings() {
       .max(100)
       .default(75)
       .describe(
-        "split a slot that uses more than this percentage of its leader's event loop for 30 seconds, if another node has spare capacity; 0 disables this",
+        "Split a slot that uses more than this percentage of its leader's event loop for 30 seconds, if another node has spare capacity. 0 disables splitting based on utilization.",
       ),
     splitOps: z
       .int()
       .min(0)
       .default(0)
       .describe(
-        'split a slot that serves more than this many commands per second, averaged over several minutes; 0 disables this',
+        'Split a slot that serves more than this many commands per second, averaged over several minutes. 0 disables splitting based on command rate.',
       ),
     splitSlotsMax: z
       .int()
       .min(1)
       .max(SLOTS_MAX)
       .default(1000)
-      .describe('maximum number of slots that automatic splitting may give a table'),
+      .describe('Stop splitting slots automatically once a table has this many.'),
   };
 }
 
@@ -93,18 +97,18 @@ function leaderSettings() {
     balanceLeaders: z
       .boolean()
       .default(true)
-      .describe('keep slot leaders evenly distributed across the nodes'),
+      .describe('Keep slot leaders evenly distributed across the nodes.'),
     preferredLeader: z
       .string()
       .min(1)
       .max(64)
       .optional()
       .describe(
-        'name of a node that should lead every slot it has a replica of, instead of distributing leaders evenly',
+        'Name of the preferred leader node. If set, this node leads every slot for which it has a replica, and leaders are not distributed evenly.',
       ),
     adminTokenRequired: z
       .boolean()
       .default(false)
-      .describe('require the cluster token for admin calls even when listening on a loopback address'),
+      .describe('Require the cluster token for admin calls, even when listening on a loopback address.'),
   };
 }

@@ -13,63 +13,78 @@ export const pmConfigSchema = z.object({
     .string()
     .min(1)
     .default('./data/pm-1')
-    .describe('directory for the pid file, the log and the embedded metadata store'),
+    .describe('Directory for the embedded metadata store, the log files and the pid file.'),
   host: z
     .string()
-    .regex(HOST_PATTERN, 'a host name or IP address, without a port')
+    .regex(HOST_PATTERN, 'a hostname or IP address without a port')
     .default('127.0.0.1')
-    .describe('address to listen on'),
-  port: port.default(9300).describe('gRPC port for the admin and placement APIs'),
-  httpPort: port.optional().describe('port for /metrics, /healthz and /readyz (default port + 1)'),
+    .describe('Hostname or IP address to listen on.'),
+  port: port.default(9300).describe('gRPC port for admin commands and for connections from nodes.'),
+  httpPort: port
+    .optional()
+    .describe('HTTP port for the dashboard, /metrics, /healthz and /readyz. Defaults to port + 1.'),
   advertise: z
     .string()
     .regex(ADDRESS_PATTERN, 'host:port')
     .optional()
-    .describe('host:port at which other PMs can reach this PM (default: the host and port settings)'),
+    .describe(
+      'Address (host:port) that other PMs use to reach this PM. Defaults to the values of host and port.',
+    ),
   metadata: z
     .string()
     .regex(/^(embedded|etcds?:\/\/[^/\s]+(\/\S*)?)$/, '"embedded" or "etcd://host:port,host:port/prefix"')
     .default('embedded')
-    .describe('metadata store: embedded, or etcd://host:port,.../prefix'),
-  etcdUsername: z.string().optional().describe('user name for etcd authentication'),
-  etcdPassword: z.string().optional().describe('password for etcd authentication').meta({ secret: true }),
+    .describe(
+      'Where to store the cluster metadata: in data-dir (embedded) or in etcd (etcd://host:port,.../prefix).',
+    ),
+  etcdUsername: z.string().optional().describe('Username for etcd authentication.'),
+  etcdPassword: z
+    .string()
+    .optional()
+    .describe('File that contains the password for etcd authentication.')
+    .meta({ secret: true }),
   etcdPasswordFile: z.string().optional(),
   bootstrapNodes: z
     .int()
     .min(1)
     .max(1000)
     .default(3)
-    .describe('number of nodes to wait for before creating the default table'),
+    .describe('Number of nodes to wait for before creating the default table.'),
   ...managerSettings({ replaceAfterSeconds: 0 }),
   clusterToken: z
     .string()
     .min(1)
     .optional()
-    .describe('secret shared by all processes in the cluster')
+    .describe(
+      'File that contains the cluster token, a shared secret that all processes in the cluster use to authenticate to each other.',
+    )
     .meta({ secret: true }),
   clusterTokenFile: z.string().optional(),
   tlsCertFile: z
     .string()
     .optional()
     .describe(
-      'PEM certificate of this process; enables mutual TLS together with tls-key-file and tls-ca-file',
+      'PEM certificate that this process presents on gRPC connections. Set it together with tls-key-file and tls-ca-file to enable mutual TLS.',
     ),
-  tlsKeyFile: z.string().optional().describe('PEM private key of this process'),
-  tlsCaFile: z.string().optional().describe("PEM certificate of the cluster's certificate authority (CA)"),
+  tlsKeyFile: z.string().optional().describe('PEM private key for tls-cert-file.'),
+  tlsCaFile: z
+    .string()
+    .optional()
+    .describe("PEM certificate of the cluster's certificate authority (CA), used to verify other processes."),
   tlsCaKeyFile: z
     .string()
     .optional()
     .describe(
-      "PEM private key of the cluster's CA; allows this process to renew its own certificate and to admit new nodes",
+      "PEM private key of the cluster's CA. It allows this process to renew its own certificate and to admit new nodes.",
     ),
   logTo: z
     .enum(['file', 'stderr'])
     .default('file')
-    .describe('log destination: the file <data-dir>/log, or standard error'),
+    .describe('Where to write the log: to <data-dir>/log (file) or to standard error (stderr).'),
   logLevel: z
     .enum(['debug', 'info', 'warn', 'error'])
     .default('info')
-    .describe('minimum severity of logged messages'),
+    .describe('Minimum severity of the messages to log.'),
 });
 
 export type PmConfig = z.output<typeof pmConfigSchema>;

@@ -306,8 +306,7 @@ function describeExpected(info: KeyInfo): string | undefined {
 
 function describe(info: KeyInfo): string {
   const fallback = [info.default ?? ''].flat().join(',');
-  const secret = info.secret ? 'path of a file that contains: ' : '';
-  return `${secret}${info.description ?? ''}${fallback === '' ? '' : ` (default ${fallback})`}`;
+  return `${info.description ?? ''}${fallback === '' ? '' : ` (default ${fallback})`}`;
 }
 
 function helpPlaceholder(key: string, info: KeyInfo): string {

@@ -91,10 +91,7 @@ function settingsOf(schema: z.ZodObject): readonly Setting[] {
     // A secret is set by its file, which has no text of its own.
     if (facts.description === undefined) return [];
     const name = facts.secret ? `${toKebabCase(key)}-file` : toKebabCase(key);
-    const text = facts.secret
-      ? `File that contains the ${facts.description.replace(/^the /, '')}`
-      : facts.description;
-    return [{ name, default: shown(facts.default), text: text.replace(/[|<]/g, '\\$&') }];
+    return [{ name, default: shown(facts.default), text: facts.description.replace(/[|<]/g, '\\$&') }];
   });
 }
 

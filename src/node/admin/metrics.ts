@@ -54,7 +54,7 @@ export function nodeMetrics(node: Node, stats: ProcessStats): Registry {
   healthMetrics(metric, node);
   clockMetrics(metric, node);
   poolMetrics(metric, node);
-  metric('requests_outstanding', 'Number of accepted requests that have no reply yet', () =>
+  metric('requests_outstanding', 'Number of accepted requests that are awaiting a reply', () =>
     sum((slot) => slot.requests.outstanding),
   );
   storageMetrics(metric, node);
@@ -238,7 +238,7 @@ function verifyMetrics(metric: AddMetric, node: Node): void {
   );
   metric(
     'verify_unresolved',
-    'Number of replicas on this node whose slot has diverged with no majority in agreement',
+    'Number of replicas on this node whose slot has diverged and has no consistent majority',
     () => node.checker.mismatches.filter(({ hasMajority }) => !hasMajority).length,
   );
 }

@@ -95,7 +95,7 @@ export const nodeConfigSchema = z.object({
     .boolean()
     .default(false)
     .describe(
-      'Initialize a new cluster automatically from the nodes listed in pm, unless one of them already belongs to a cluster. These nodes run the built-in PM. On all of them, pm must list each node as advertise-host:manager-port, in the same order.',
+      'Initialize a new cluster automatically from the nodes listed in pm, unless one of them already belongs to a cluster. These nodes run the built-in PM. They must all have the same pm list, in the same order, with each node given as advertise-host:manager-port.',
     ),
   managerPort: port
     .default(9300)
@@ -110,7 +110,9 @@ export const nodeConfigSchema = z.object({
     .string()
     .min(1)
     .optional()
-    .describe('the shared secret with which all processes of the cluster authenticate to each other.')
+    .describe(
+      'File that contains the cluster token, a shared secret that all processes in the cluster use to authenticate to each other.',
+    )
     .meta({ secret: true }),
   clusterTokenFile: z.string().optional(),
   tlsCertFile: z
@@ -128,7 +130,7 @@ export const nodeConfigSchema = z.object({
     .string()
     .optional()
     .describe(
-      "PEM private key of the cluster's CA. With it, this process renews its own certificate and lets new nodes join.",
+      "PEM private key of the cluster's CA. It allows this process to renew its own certificate and to admit new nodes.",
     ),
   respTlsCertFile: z
     .string()
@@ -160,7 +162,7 @@ export const nodeConfigSchema = z.object({
       'Maximum number of concurrent client connections, on port and cluster-port combined. Can be changed with CONFIG SET.',
     ),
   electionTimeoutMs: ms(100, 1000).describe(
-    'Raft election timeout. A follower starts an election if it gets no message from the leader for a random time between one and two times this value.',
+    'Raft election timeout. A follower starts an election if it does not hear from the leader within a randomized timeout of one to two times this value.',
   ),
   heartbeatMs: ms(10, 100).describe(
     'Interval between the Raft heartbeats that a leader sends to its followers.',
@@ -193,11 +195,9 @@ export const nodeConfigSchema = z.object({
     'How long a command waits for its slot to have a leader before it fails with CLUSTERDOWN. The wait is capped at request-timeout-ms.',
   ),
   drainNoticeMs: ms(0, 1000).describe(
-    'How long a node that is shutting down keeps accepting new connections, so that load balancers have time to notice that it is not ready.',
+    'How long to keep accepting new connections during shutdown, so that load balancers have time to detect that the node is not ready.',
   ),
-  drainTimeoutMs: ms(0, 5000).describe(
-    'Maximum time for which a node that is shutting down keeps serving clients that are still connected.',
-  ),
+  drainTimeoutMs: ms(0, 5000).describe('Maximum time to keep serving connected clients during shutdown.'),
   proposalBytesMax: bytes(1024, 72 * MIB).describe(
     'Maximum size of a Raft log entry. A command or transaction that needs a larger entry is rejected.',
   ),
@@ -217,7 +217,7 @@ export const nodeConfigSchema = z.object({
     'Size of the applied log entries that are retained on disk so that lagging followers can catch up without a snapshot, shared by all slots on the node.',
   ),
   snapshotLogBytesMax: bytes(0, 128 * MIB).describe(
-    'Size of the log that one slot may retain beyond log-tail-bytes while it is sending a snapshot or being split.',
+    'Amount of log that one slot may retain in addition to log-tail-bytes while it is sending a snapshot or being split.',
   ),
   snapshotBytesPerSecond: bytes(MIB, 64 * MIB).describe(
     'Rate limit for all Raft snapshots that this node sends, combined. Can be changed with CONFIG SET.',
@@ -238,14 +238,14 @@ export const nodeConfigSchema = z.object({
     .min(1)
     .default(3600)
     .describe(
-      'Interval between background consistency checks of a slot. A slot without writes since its last check waits 24 times as long.',
+      'Interval between background consistency checks of a slot. The interval is 24 times as long for a slot that has had no writes since its last check.',
     ),
   binlogBytesMax: bytes(MIB, 1024 * MIB).describe(
     'Binlog size above which the node purges log entries that are no longer needed. This is a threshold, not a hard limit.',
   ),
   segmentBytes: bytes(64 * 1024, 64 * MIB).describe('Size of each binlog segment file.'),
   freeBytesMin: bytes(0, 256 * MIB).describe(
-    'A node is low on disk space if it has less free space than this. A slot rejects writes that may need more space when a majority of its nodes are low, and rejects all writes when its leader has less than half this amount.',
+    "Minimum free disk space. If a majority of a slot's nodes fall below it, the slot rejects writes that may need more space. If the leader falls below half of it, the slot rejects all writes.",
   ),
   memoryPercent: z
     .number()

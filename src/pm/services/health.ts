@@ -112,7 +112,7 @@ function addRiskMetrics(gauge: AddGauge, manager: Manager): void {
   );
   count(
     'talus_pm_links_failed',
-    'Number of failing connections from one running node to a port of another',
+    'Number of failing connections between running nodes, counted per destination port',
     (view) => failedLinks(nodes(), view),
   );
   gauge(
