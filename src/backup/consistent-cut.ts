@@ -24,8 +24,8 @@ export interface TxnLogRecord {
 }
 
 /**
- * Yields the two-phase commit records in a log entry. They are internal commands, which have the kind
- * `'step'`.
+ * Yields the records of cross-slot transactions in a log entry. They are internal commands, which have the
+ * kind `'step'`.
  */
 export function* extractTxnRecords(groupId: number, index: number, data: Buffer): Iterable<TxnLogRecord> {
   for (const body of decodeEntry(data).bodies) {

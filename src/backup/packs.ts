@@ -89,7 +89,9 @@ export class PackWriter {
 
   private async checkMarker(): Promise<void> {
     if ((await this.store.get(this.markerName)) === undefined)
-      throw new Error('this backup stalled for more than a day, and another backup has deleted its data');
+      throw new Error(
+        'backup aborted: it stalled for more than a day, and its partial data was deleted by another backup',
+      );
   }
 
   private uploadPack(): void {

@@ -65,7 +65,7 @@ export function parseJoinToken(text: string): JoinToken {
     !addresses.every((address) => ADDRESS_PATTERN.test(address))
   )
     throw new Error(
-      'the join token is incomplete or malformed; copy all of it from the output of `talus init` or `talus join-token`',
+      'the join token is incomplete or malformed; copy the entire token from the output of `talus init` or `talus join-token`',
     );
   return {
     fingerprint: content.subarray(0, FINGERPRINT_BYTES),

@@ -228,7 +228,7 @@ export class Catalog {
     if (isUnknown && committed === undefined && (this.current?.cluster.epoch ?? 0) > after.cluster.epoch)
       throw new PmError(
         'UNAVAILABLE',
-        'outcome unknown: the change may have been applied, but another PM has modified the metadata since',
+        'outcome unknown: the change may have been applied, but another PM has since modified the metadata',
       );
     if (committed === undefined && rejection !== undefined)
       throw new PmError('FAILED_PRECONDITION', `nothing was changed: ${rejection}`);

@@ -219,7 +219,7 @@ export async function writeMetadata(store: MetadataStore, state: State): Promise
   const before = decodeState(existing.records);
   if (before?.cluster.move !== undefined)
     throw new Error(
-      'this metadata store was used by talus pm move; specify an empty data-dir or a different etcd prefix',
+      'this metadata store was part of a migration (talus pm move); specify an empty data-dir or a different etcd prefix',
     );
   if (before !== undefined && before.nodes.length + before.tables.length > 0) {
     const { clusterId } = before.cluster;

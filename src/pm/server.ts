@@ -324,6 +324,6 @@ function portError(address: string, error: unknown): Error {
   const message = error instanceof Error ? error.message : String(error);
   const reason = message.includes('EADDRINUSE')
     ? 'is in use by another process'
-    : `could not be opened for listening: ${message}`;
+    : `could not be bound: ${message}`;
   return new Error(`${address} ${reason}`);
 }

@@ -80,7 +80,7 @@ export function planCreateTable(
 ): Change {
   rejectIfTableExists(state, desired);
   if (desired.name !== DEFAULT_TABLE_NAME && state.users.some(({ name }) => name === desired.name)) {
-    const reason = `cannot create table ${desired.name}: an ACL user has that name, and a table's name is also the user name of its owner`;
+    const reason = `cannot create table ${desired.name}: the name conflicts with an existing ACL user (a table's name is also its owner's user name)`;
     throw new PmError('ALREADY_EXISTS', reason);
   }
   const { replicas: wanted = REPLICAS_DEFAULT } = desired;

@@ -27,7 +27,7 @@ const PASSWORD_BYTES_MAX = 512;
 export function checkNewTable(desired: NewTable): void {
   if (!TABLE_NAME.test(desired.name) || /^\d+$/.test(desired.name)) {
     const expected =
-      '1 to 64 characters from a-z, 0-9, _ and -, starting with a letter or digit, and not only digits';
+      '1 to 64 characters from a-z, 0-9, _ and -; the name must start with a letter or digit and must not be entirely numeric';
     throw invalidArgument('name', desired.name, expected);
   }
   if (desired.slots !== undefined && !isWithin(desired.slots, 1, HASH_SLOTS)) {
@@ -67,7 +67,7 @@ export function checkReplicas(replicas: number): void {
   throw invalidArgument(
     'replicas',
     replicas,
-    '1, 3, 5 or 7 (an even number of replicas tolerates no more failures than the odd number below it)',
+    '1, 3, 5 or 7 (an even number of replicas adds no fault tolerance)',
   );
 }
 

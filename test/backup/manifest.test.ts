@@ -84,7 +84,7 @@ test('packs of a failed backup are removed at once, packs of a killed one after 
   nowMs += 86_400_000;
   await removeAbandoned(store, nowMs);
   assert.equal(await packs(), 2);
-  await assert.rejects(stopped.finish(), /another backup has deleted its data/);
+  await assert.rejects(stopped.finish(), /its partial data was deleted by another backup/);
 });
 
 test('the most recently written backup is the latest, even if the clock was set back', async (context) => {

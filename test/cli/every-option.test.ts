@@ -40,7 +40,7 @@ const ADMIN_LINES: readonly Line[] = [
   ],
   ['verify default', /^skipped 2 slots with a single replica/],
   ['node list --json', /"name":"node-1"/],
-  ['node drain node-1 --wait --timeout 1', /no other node can take/],
+  ['node drain node-1 --wait --timeout 1', /of its replicas cannot be moved/],
   ['node activate node-1', /can receive replicas again/],
   ['node replace node-1 --wait --timeout 1', /no live node can take over the replica/],
   ['node remove node-1', /is still running/],

@@ -53,7 +53,10 @@ test('a new node is rejected in a directory with any kind of Talus data', async 
   for (const [files, message] of [
     [RESTORED, /contains a restored cluster: run `talus init`/],
     [{ ...RESTORED, 'node-2/identity.json': '' }, /already contains Talus data .*node-2/],
-    [{ 'node-1/engine/CURRENT': '', 'pm-1/metadata/CURRENT': '' }, /repeat an interrupted restore/],
+    [
+      { 'node-1/engine/CURRENT': '', 'pm-1/metadata/CURRENT': '' },
+      /If a restore was interrupted, run it again/,
+    ],
     [{ 'binlog/1': '' }, /already contains Talus data/],
     [{ 'metadata/CURRENT': '' }, /already contains Talus data/],
     [{ 'node/identity.json': '' }, /already contains Talus data/],

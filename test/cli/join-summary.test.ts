@@ -35,7 +35,7 @@ test('machines that are down are listed but not counted', () => {
 test('nodes on one machine count once, and nodes without a machine name count separately', () => {
   const own = node(2, 'a');
   assert.deepEqual(joinSummaryLines([node(1, 'a'), own], own), [
-    'n2 (h) is running on the only host that is up. To check the cluster, run: npx talus status',
+    'n2 (h) is running, but no other host is up. To check the cluster, run: npx talus status',
   ]);
   assert.match(joinSummaryLines([node(1, ''), own, node(3, '')], own)[0]!, /3 live hosts/);
 });

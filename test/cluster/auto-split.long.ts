@@ -115,7 +115,7 @@ test('a table is split under load, but a queue whose keys are used together is n
       `${scanned.completedScans}, ${counts}`,
     );
     assert.equal(queue.length, 1);
-    assert.match(queue[0]!.full ?? '', /use keys from both halves/);
+    assert.match(queue[0]!.full ?? '', /would then span both halves/);
   } finally {
     hasEnded = true;
     await load.stop();

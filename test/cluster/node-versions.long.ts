@@ -57,7 +57,7 @@ for (const [name, spec] of Object.entries(VERSIONS))
       () => doctor.stdout,
       async () => {
         doctor = await third.talus('doctor');
-        return doctor.code === 0 && doctor.stdout.includes('every slot has all its replicas');
+        return doctor.code === 0 && doctor.stdout.includes('all slots are fully replicated');
       },
       WAIT_MS_MAX,
       500,

@@ -166,7 +166,7 @@ test('without a trusted certificate, only join requests are served', async (t) =
   t.after(() => admin.close());
   await assert.rejects(
     admin.listNodes(),
-    /requires a TLS client certificate; run the command on one of the cluster's machines/,
+    /requires a TLS client certificate\. Pass .* or run the command on a node/,
   );
 });
 

@@ -65,7 +65,7 @@ test('reports in one line why the node is not ready, including the error from PM
     '2 slots have no leader known to this node: pm:9300: the cluster token is missing or incorrect',
   );
   host.view = new TopologyView({ ...topology, tables: [] });
-  assert.equal(reasons(), 'there is no table yet');
+  assert.equal(reasons(), 'no table has been created yet');
   host.view = TopologyView.empty;
   assert.match(reasons(), /^no topology received yet: pm:9300: the cluster token/);
   host.nodeId = 0;

@@ -36,9 +36,9 @@ function createDeps(
 
 test("a new cluster without a table reports PM's notice", () => {
   const readiness = new Readiness(createDeps([], [2], []));
-  assert.deepEqual(readiness.reasons(), ['there is no table yet']);
+  assert.deepEqual(readiness.reasons(), ['no table has been created yet']);
   readiness.setNotice('1 of 3 nodes are here');
-  assert.deepEqual(readiness.reasons(), ['there is no table yet: 1 of 3 nodes are here']);
+  assert.deepEqual(readiness.reasons(), ['no table has been created yet: 1 of 3 nodes are here']);
 });
 
 test('leaderless slots are reported with the nodes that are unreachable', () => {

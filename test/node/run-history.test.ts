@@ -105,7 +105,7 @@ test('the guard survives restarts until all replicas have caught up, and warns i
   guard.replicas = { all: [replica] };
   guard.onReplicaOpened(replica);
   await guard.releaseIfCaughtUp();
-  assert.match(guard.warning, /may have been rolled back/);
+  assert.match(guard.warning, /may have had its disk rolled back/);
   network.elect(1);
   network.advance(500);
   await guard.releaseIfCaughtUp();

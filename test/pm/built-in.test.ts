@@ -113,7 +113,7 @@ test('shrinking never leaves the metadata without a running majority', async () 
   const { manager } = cluster;
   cluster.kill(3);
   await cluster.run(manager.setReplicas('default', 1));
-  await assert.rejects(cluster.run(manager.operations.drain('db2')), /no other node can take/);
+  await assert.rejects(cluster.run(manager.operations.drain('db2')), /of its replicas cannot be moved/);
   assert.deepEqual(cluster.replicaNodeIds(MANAGER_TABLE), [1, 2, 3]);
   await cluster.run(manager.nodeChanges.replace('db3', ''));
   await cluster.run(manager.nodeChanges.remove('db3'));

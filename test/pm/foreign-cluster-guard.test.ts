@@ -20,7 +20,7 @@ test('a second PM accepts no nodes if a new node also lists the PM of an existin
   assert.match(risks![0]!.text, new RegExp(`the PM at ${first.address} already manages cluster`));
   const ready = await fetch(`http://127.0.0.1:${second.httpPort}/readyz`);
   assert.equal(ready.status, 503);
-  assert.match(await ready.text(), /to run several PMs, store their metadata in etcd/);
+  assert.match(await ready.text(), /the embedded store supports only one PM, so use etcd/);
   assert.deepEqual(
     (await first.admin.getCluster())
       .risks!.map(({ kind }) => kind)

@@ -256,7 +256,7 @@ test('a drain is rejected if no other node can take the replicas', async () => {
   await harness.clock.pass(50);
   await assert.rejects(
     harness.clock.settle(pm.manager.operations.drain('a')),
-    rejection('FAILED_PRECONDITION', /cannot drain node 1 \(a\): no other node can take 16 of its replicas/),
+    rejection('FAILED_PRECONDITION', /cannot drain node 1 \(a\): 16 of its replicas cannot be moved/),
   );
   assert.deepEqual(pm.manager.state().operations, []);
 });

@@ -60,7 +60,7 @@ test("a user and a table cannot share a name, and dropping a table removes it fr
   await create('orders');
   await assert.rejects(change('orders', undefined, user('orders', 'on')), /reserved for the owner of table/);
   await change('al', undefined, user('al', 'on', ['0', 'orders']));
-  await assert.rejects(create('al'), /cannot create table al: an ACL user has that name/);
+  await assert.rejects(create('al'), /cannot create table al: the name conflicts with an existing ACL user/);
   await harness.clock.settle(pm.manager.dropTable('orders'));
   await create('orders');
   assert.deepEqual(node.topology.users, [user('al', 'on', ['0'])]);

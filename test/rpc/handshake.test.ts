@@ -166,12 +166,12 @@ test('a peer that runs on an older or different copy of its data directory is re
     [
       6,
       'bb',
-      'node 2 is running on an older copy of its data directory: it reports boot 6, but its boot 7 is already known',
+      'node 2 is running on an older copy of its data directory: its boot counter is 6, but boot 7 has already been recorded for this node',
     ],
     [
       7,
       'bb',
-      'node 2 is running on a different copy of its data directory: it reports boot 7, but its boot 7 is already known',
+      'node 2 is running on a different copy of its data directory: its boot counter is 7, but boot 7 has already been recorded for this node',
     ],
   ] as const) {
     const error = await outcomeOf(node, helloOfBoot(number, id));

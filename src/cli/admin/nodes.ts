@@ -51,7 +51,7 @@ export function registerNodeSubcommands(node: Command): void {
         "rebuild a node's replicas on the replacement node (default: the nodes with the fewest replicas)",
       ),
   )
-    .option('--wait', 'wait until no slot depends on the node')
+    .option('--wait', "wait until the node's replicas have been rebuilt on other nodes")
     .option(
       '--timeout <seconds>',
       'maximum time to wait with --wait',
@@ -60,7 +60,7 @@ export function registerNodeSubcommands(node: Command): void {
     )
     .action(replace);
   addClientOptions(
-    node.command('remove <node>').description('permanently remove a node that is down from the cluster'),
+    node.command('remove <node>').description('permanently remove a stopped or failed node from the cluster'),
   ).action(remove);
 }
 
@@ -92,7 +92,7 @@ async function replace(node: string, by: string | undefined, options: ReplaceOpt
     process.stdout.write(`${label}: rebuilding the replicas of ${plural(slots, 'slot')} on other nodes\n`);
     if (!options.wait) return;
     await waitUntilReplaced(client, nodeId, options.timeout);
-    process.stdout.write(`${label} replaced; no slot depends on it\n`);
+    process.stdout.write(`${label} replaced; it is no longer a member of any slot\n`);
   });
 }
 

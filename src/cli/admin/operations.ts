@@ -41,7 +41,7 @@ export function addWaitOptions(command: Command): Command {
 
 export function registerOperations(program: Command): void {
   addWaitOptions(program.command('rebalance').description('spread replicas evenly across the nodes'))
-    .option('--dry-run', 'print the planned moves without making them')
+    .option('--dry-run', 'print the planned moves without executing them')
     .action(rebalance);
   const operation = program
     .command('operation')

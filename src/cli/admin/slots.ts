@@ -31,7 +31,7 @@ export function registerSlot(program: Command): void {
         'force a slot that has permanently lost quorum to continue from a surviving replica (default: all slots without a leader)',
       ),
   )
-    .option('--unsafe', 'accept that writes stored only on the lost replicas will be lost')
+    .option('--unsafe', 'accept the loss of any writes that were stored only on the failed replicas')
     .option('--yes', 'perform the recovery; without this flag, only print what would happen')
     .action(recover);
   addWaitOptions(
@@ -96,7 +96,7 @@ async function recover(table: string, slotText: string | undefined, options: Rec
     throw new Error("to recover the placement manager's metadata, use `talus pm recover --in-nodes`");
   if (!options.unsafe)
     throw new Error(
-      'recovery discards writes that only the lost replicas stored: run again with --unsafe to see what would be lost',
+      'recovery discards any writes that were stored only on the failed replicas: run again with --unsafe to see what would be lost',
     );
   const failures = await withAdminClient(options, async (client) => {
     const slots =

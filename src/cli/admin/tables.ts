@@ -73,7 +73,9 @@ function registerCreate(table: Command): void {
 function registerSlots(table: Command): void {
   const command = table
     .command('slots <name> <number>')
-    .description('split or merge slots until the table has the given number, without interrupting clients');
+    .description(
+      'split or merge slots until the table has the given number of slots, without interrupting clients',
+    );
   addWaitOptions(command).action((name: string, numberText: string, options: WaitOptions) =>
     withAdminClient(options, async (client) => {
       const slots = integerOption('number', 1)(numberText);

@@ -30,7 +30,7 @@ export function usesBuiltInPm(directory: string, { manager, metadata }: PmOption
   );
   if (isBuiltIn && metadata !== undefined)
     throw new Error(
-      `metadata: the nodes in ${directory} run the built-in PM, which stores its own metadata: omit this option, or use a different --data-dir`,
+      `metadata: cannot be set, because the nodes in ${directory} run the built-in PM; omit this option, or use a different --data-dir`,
     );
   const isNew = !hasSeparatePm && !nodes.some((node) => existsSync(join(node, IDENTITY_FILE)));
   return isBuiltIn || (isNew && manager && metadata === undefined);

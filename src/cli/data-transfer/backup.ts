@@ -47,7 +47,7 @@ export function registerBackup(program: Command): void {
     .option('--full', 'take a full backup instead of an incremental one')
     .option(
       '--keep-days <days>',
-      'delete backup data that is only needed to restore to a time more than this many days ago',
+      'retention period in days; backup data that is needed only for older restore points is deleted',
       integerOption('--keep-days', 1),
     )
     .action(backup);

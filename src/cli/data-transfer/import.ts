@@ -66,7 +66,7 @@ export function registerImport(program: Command): void {
     )
     .option(
       '--skip-modules',
-      'skip values that Talus does not support: types of other modules, and Redis 8.8 arrays',
+      'skip values that Talus does not support: unknown module types and Redis 8.8 arrays',
     )
     .option('--password-file <file>', "path to a file that contains the source's password")
     .option('--tls-ca-file <file>', 'path to the CA certificate (PEM) for rediss:// connections')
@@ -208,7 +208,7 @@ async function importLive(
     const summaries = await live.run();
     progressLine.clear();
     process.stdout.write(
-      `${[...summaries, `imported ${plural(live.progress.keys, 'key')} in the initial sync, and all later changes`].join('\n')}\n`,
+      `${[...summaries, `imported ${plural(live.progress.keys, 'key')} in the initial sync, plus all subsequent changes`].join('\n')}\n`,
     );
   } finally {
     removeListeners();

@@ -70,7 +70,7 @@ export function nodeFindings(
   if (node.disconnected) {
     findings.push({
       kind: 'bad',
-      text: `${label} is running but cannot reach PM: check its log for the address that it is trying`,
+      text: `${label} is running but cannot reach PM: check its log to see which PM address it is using`,
     });
   } else if (!node.alive) {
     const command = `run talus node ${node.slots === 0 ? 'remove' : 'replace'} ${selector}`;
@@ -104,7 +104,7 @@ function clockFindings(http: NodeProbe['http']): readonly string[] {
     [
       'clock',
       http?.clockOffsetMs,
-      "the majority of the cluster's clocks, which determine key expiry: check time synchronization (NTP) on the node",
+      "the majority of the cluster's clocks: check time synchronization (NTP) on the node",
     ],
     [
       'the clock of a slot led by this node',

@@ -49,7 +49,7 @@ function clusterFindings({ risks = [] }: AdminCluster): readonly Finding[] {
   );
   return atRisk.length > 0
     ? atRisk
-    : [{ kind: 'ok', text: 'PM is reachable, and every slot has all its replicas' }];
+    : [{ kind: 'ok', text: 'PM is reachable, and all slots are fully replicated' }];
 }
 
 async function checkNode(reported: AdminNode, cluster: AdminCluster): Promise<readonly Finding[]> {

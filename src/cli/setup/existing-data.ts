@@ -34,7 +34,7 @@ export function rejectExistingData(directory: string): void {
   const found = listDataDirectories(directory).map((name) => join(directory, name));
   if (found.length > 0)
     throw new Error(
-      `data-dir ${directory} already contains Talus data (${found.join(', ')}) that a new node would ignore: start that cluster with the command that created it, repeat an interrupted restore in an empty directory, or ${remedy}`,
+      `data-dir ${directory} already contains Talus data (${found.join(', ')}) that a new node would ignore: start the existing cluster with the command that created it, or ${remedy}. If a restore was interrupted, run it again with an empty directory`,
     );
 }
 

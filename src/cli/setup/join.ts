@@ -115,7 +115,7 @@ export function joinSummaryLines(nodes: readonly AdminNode[], localNode: AdminNo
   const hostCount = new Set(liveNodes.map(({ machine, nodeId }) => machine || nodeId)).size;
   const membership =
     hostCount === 1
-      ? 'is running on the only host that is up. To check the cluster, run'
+      ? 'is running, but no other host is up. To check the cluster, run'
       : `has joined the cluster, which now has ${hostCount} live hosts. Data is replicated to it automatically. To check progress, run`;
   const summary = `${localNode.name} (${localNode.host}) ${membership}: npx talus status`;
   const down = nodes.filter((node) => !node.alive).map(({ name, nodeId }) => `${name} (${nodeId})`);

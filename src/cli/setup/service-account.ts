@@ -40,7 +40,7 @@ export function chooseAccount(paths: NodePaths): ServiceAccount {
     };
   let problem = findStartupProblem(unprivileged, paths);
   if (problem === undefined) return unprivileged;
-  const note = `The service keeps ${READ_ALL_FILES}, because its files are in another user's private directory.`;
+  const note = `The service retains the ${READ_ALL_FILES} capability, because its files are in another user's private directory.`;
   const withReadAccess = { ...unprivileged, readsAllFiles: true, notes: [note] };
   if (uid === 0) problem = findStartupProblem(withReadAccess, paths);
   if (problem === undefined) return withReadAccess;

@@ -103,7 +103,7 @@ async function planWithBuiltInPm(
   const { files, nodes } = await planNodes(settings, { pm: pmAddresses, ...builtIn }, env);
   checkConsistency(pmAddresses, nodes);
   if (!nodes.every(({ bootstrap }) => bootstrap))
-    throw new Error('the nodes would not bootstrap a cluster: unset TALUS_BOOTSTRAP');
+    throw new Error('cannot create a cluster while bootstrap is disabled: unset TALUS_BOOTSTRAP');
   await checkPorts(nodes.flatMap(portClaims), env);
   return { pm: nodes[0]!, pmAddresses, files };
 }

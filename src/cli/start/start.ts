@@ -62,9 +62,11 @@ const startSchema = z.object({
   port: port
     .default(9221)
     .describe(
-      'client (RESP) port of the first node; further nodes use consecutive ports, and Redis Cluster ports are 100 higher',
+      "client (RESP) port of the first node; the other nodes use consecutive ports, and each node's Redis Cluster port is its client port + 100",
     ),
-  pmPort: port.default(9300).describe('gRPC port of the placement manager (PM); its HTTP port is one higher'),
+  pmPort: port
+    .default(9300)
+    .describe('gRPC port of the placement manager (PM); its HTTP port is this port + 1'),
   dataDir: z
     .string()
     .min(1)

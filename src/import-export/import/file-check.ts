@@ -77,7 +77,7 @@ export class FileCheck {
     const more =
       this.unlistedProblems === 0
         ? ''
-        : `; and ${plural(this.unlistedProblems, 'more key')} with such problems`;
+        : `; and ${plural(this.unlistedProblems, 'more key')} with similar problems`;
     throw new Error(`cannot import ${path} (nothing was written): ${this.problems.join('; ')}${more}`);
   }
 

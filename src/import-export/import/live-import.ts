@@ -104,7 +104,7 @@ export class LiveImport {
         throw await this.importer.explainFailure(error as Error);
       await this.importer.finish().catch((finishError: Error) => {
         const leftovers =
-          'the table still contains import marker keys and expiries shifted into the far future';
+          "the table still contains the import's marker keys, and the original expiry times have not been restored";
         throw new Error(
           `${(error as Error).message}; the import could not be finalized either (${finishError.message}): ${leftovers}`,
         );

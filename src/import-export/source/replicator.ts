@@ -182,7 +182,7 @@ export class Replicator {
 
   private async startFullSync(offset: number): Promise<void> {
     const { env, lag, report, tables, owns } = this.deps;
-    this.limitFullSyncs('the source no longer has the changes that followed its snapshot');
+    this.limitFullSyncs('the source no longer has the changes made since its snapshot');
     this.syncsWithoutProgress += 1;
     lag.reset(offset, env.monotonicMs());
     if (this.hasStarted) {
@@ -200,7 +200,7 @@ export class Replicator {
     if (this.syncsWithoutProgress < SYNCS_WITHOUT_PROGRESS_MAX) return;
     throw new Error(
       `giving up after ${SYNCS_WITHOUT_PROGRESS_MAX} full syncs without progress: ${reason}. Check the log of ${formatAddress(this.address)} ` +
-        'for the cause; a common one is a client-output-buffer-limit for replicas that is too low',
+        'for details; a common cause is that its client-output-buffer-limit for replicas is too low',
     );
   }
 

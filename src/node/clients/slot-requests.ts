@@ -41,7 +41,7 @@ import { MULTIPLE_SLOTS } from './transaction.js';
 type OnReply = (reply: Reply) => void;
 
 const RETRY_CROSS_SLOT_SCRIPT = error(
-  'TRYAGAIN the script accesses keys in multiple slots and was not run; send it again',
+  'TRYAGAIN the script accesses keys in multiple slots and was not executed; retry the command',
 );
 
 /** The part of the session that routing needs. */

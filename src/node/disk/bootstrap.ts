@@ -96,7 +96,7 @@ async function pollOtherNodes(
     const decision = decideBootstrap(replies);
     if (decision !== 'wait') return decision;
     const unreachable = replies.filter((reply) => reply.state === 'unknown');
-    const what = `the cluster is initialized once all nodes are up; no reply from ${unreachable.map(({ address }) => address).join(', ')}`;
+    const what = `the cluster will be initialized once all nodes are up; no reply from ${unreachable.map(({ address }) => address).join(', ')}`;
     if (what !== lastLogged) env.log.info('waiting', { what, why: unreachable[0]!.why });
     lastLogged = what;
   }

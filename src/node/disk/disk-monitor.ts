@@ -44,7 +44,7 @@ const TRANSFER_INTERVAL_MS = 5000;
 /** Log messages, indexed by `DiskState`. */
 const SPACE_MESSAGES: readonly string[] = [
   'free disk space is back to normal',
-  'the disk is nearly full: slots reject writes that need more space if a majority of their nodes are also low on space',
+  'the disk is nearly full: a slot will reject writes that need more space once a majority of its nodes are low on space',
   'the disk is full except for the reserved space: rejecting all writes',
   'the disk is full: binlog writes are blocked until space is freed',
 ];

@@ -66,7 +66,7 @@ export function createEngineOpener(
       warnOnError('failed to disable memory mapping of engine table files'),
     );
   const onRepaired = (rows: number): void =>
-    env.log.info('rewrote engine rows that an earlier release may have left at risk of stale reads', {
+    env.log.info('rewrote engine rows from an earlier release to prevent stale reads', {
       rows,
     });
   const open = async (suspect: boolean): Promise<Engine> => {

@@ -18,9 +18,9 @@ export const ROLLED_BACK_FILE = 'rolled-back.json';
 type Replica = Pick<NodeSlot, 'raft' | 'leaderNodeId'>;
 
 const CATCHING_UP_WARNING =
-  'may have been rolled back to an earlier state of its disk; until its replicas have caught up, they vote only when all other replicas are up';
+  'may have had its disk rolled back to an earlier state; until its replicas have caught up, they vote only when all other replicas are up';
 const DETECTED_LATE_WARNING =
-  'was rolled back to an earlier state of its disk and may have voted before a peer detected this, so acknowledged writes may have been lost. ' +
+  'had its disk rolled back to an earlier state and may have voted before the rollback was detected, so acknowledged writes may have been lost. ' +
   'Check your data, then restart the node to clear this warning';
 
 export class RollbackGuard {

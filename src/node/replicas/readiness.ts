@@ -104,7 +104,7 @@ export class Readiness {
     if (nodeId === 0) return `not registered with a placement manager yet${this.placementErrorSuffix()}`;
     if (view.isUnknown) return `no topology received yet${this.placementErrorSuffix()}`;
     if (userTables(view.topology.tables).length === 0)
-      return `there is no table yet${this.notice && `: ${this.notice}`}`;
+      return `no table has been created yet${this.notice && `: ${this.notice}`}`;
     return undefined;
   }
 

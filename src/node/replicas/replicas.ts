@@ -290,7 +290,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
       const { voters: _voters, ...member } = slot.descriptor;
       // Check again, because the replica may since have learned of a later term in which it is a member.
       if (this.byGroup.get(member.groupId) !== slot || slot.status.term > term) return;
-      this.deps.env.log.info('destroying a replica that its group has removed', member);
+      this.deps.env.log.info('destroying a replica that was removed from its Raft group', member);
       await this.removeAndDestroy(slot);
     });
   }

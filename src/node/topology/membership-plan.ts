@@ -102,7 +102,7 @@ function planVoterChange(group: GroupProgress): MembershipStep {
   const remove = votersToRemove(group, caughtUp);
   const newVoters = [...voters.filter((member) => !remove.includes(member)), ...add];
   if (newVoters.length === 0)
-    return waitStep('the only voter would have to be replaced by another member on the same node', true);
+    return waitStep('cannot replace the only voter with another member on the same node', true);
   const ready = newVoters.filter((member) => caughtUp.has(member));
   if (ready.length * 2 > newVoters.length) return changeStep({ add, remove });
   const missing = newVoters.filter((member) => !caughtUp.has(member)).map(formatMember);

@@ -38,7 +38,7 @@ async function readChain(files: Files): Promise<{ topology: Topology; changes: n
     if (change === undefined) return { topology, changes };
     if (change.fromEpoch !== topology.epoch || !(change.epoch > topology.epoch))
       throw new Error(
-        `${path} is corrupt (it does not contain a change for that epoch): restore the file, or start the node with an empty data-dir`,
+        `${path} is corrupt (the topology change has an unexpected epoch): restore the file, or start the node with an empty data-dir`,
       );
     topology = applyTopologyChange(topology, change);
   }

@@ -4,6 +4,8 @@
  * The coordinator runs on the leader of the coordinator slot, which is the slot that has most of the
  * transaction's keys.
  *
+ * Two-phase commit has a prepare phase and a commit phase. The commands run between the two:
+ *
  * 1. Prepare: lock the keys in every participating slot, and read their values (`node/txn/lock-set.ts`).
  * 2. Execute: run the commands in memory, which produces a write set (the encoded changes) for each slot
  *    (`node/txn/command-executor.ts`).
@@ -92,7 +94,7 @@ const ATTEMPTS_BEFORE_DEADLINE = 8;
 const ATTEMPTS_BEFORE_WRITE_HOLD = 2;
 /** Delay before an attempt is repeated because a slot has changed. */
 const RETRY_DELAY_MS = 5;
-const KEYS_KEEP_CHANGING = error('TRYAGAIN the keys that the command needs keep changing');
+const KEYS_KEEP_CHANGING = error('TRYAGAIN the keys accessed by the command keep changing');
 const READ_LIMIT_EXCEEDED = error('ERR cross-slot transaction exceeds the 64 MiB read limit');
 
 /** Runs two-phase commit for one cross-slot transaction. Each instance is used once, by calling `run`. */

@@ -43,12 +43,12 @@ export function finalizeSourceForNodes(state: State, view: PlacementView): Chang
     ...describeNodeProblem(
       state.nodes.filter(({ managerPort }) => managerPort === undefined),
       'do not have manager: true',
-      "add it to each node's configuration and restart the nodes one at a time (also set manager-port if a PM or another node on the same machine uses port 9300 or 9301)",
+      "add it to each node's configuration and restart the nodes one at a time (also set manager-port if port 9300 or 9301 is already in use)",
     ),
     ...describeNodeProblem(
       state.nodes.filter(({ nodeId }) => !view.isAlive(nodeId)),
       'are down',
-      'start them, or replace and remove them (talus node --help)',
+      'start them, or replace and remove them (see talus node --help)',
     ),
   ]);
   const { nodes, replicaCount } = placementCandidates(MANAGER_TABLE_REPLICAS, state, view);

@@ -34,7 +34,7 @@ export class MetadataMigration {
     if (toPm?.moveId === '')
       throw new PmError(
         'INVALID_ARGUMENT',
-        'move_id: expected the migration id for which the destination store is reserved',
+        'move_id: expected the ID of the migration that reserved the destination store',
       );
     await this.metadataGuard.check();
     const after = await this.catalog.commit((state) => {

@@ -157,7 +157,7 @@ function rejectIfMovedElsewhere(state: State, isThisMove: (state: State) => bool
   const { move } = state.cluster;
   if (move?.kind !== 'left' || isThisMove(state)) return;
   throw new Error(
-    `this PM's metadata has already been moved to ${move.to}; finish that move, then pass the address of the new PM in --pm. If the new metadata store is lost, see talus pm recover`,
+    `this PM's metadata has already been moved to ${move.to}; complete that migration, then connect to the new PM with --pm. If the new metadata store is lost, see talus pm recover`,
   );
 }
 
@@ -171,7 +171,7 @@ async function withRetryAdvice<T>(step: Promise<T>): Promise<T> {
   } catch (error) {
     if (isRejection(error)) throw error;
     const advice =
-      'the move is incomplete, and the cluster may have no placement manager until it completes; run the same command again';
+      'the move is incomplete, so the cluster may have no active placement manager; run the same command again';
     throw new Error(`${(error as Error).message}; ${advice}`, { cause: error });
   }
 }

@@ -82,7 +82,7 @@ export class ForeignClusterGuard {
     const own = this.options.state().cluster.clusterId;
     return (
       `the PM at ${address} already manages cluster ${clusterId}, and this PM would create a second cluster (${own}); ` +
-      'to run several PMs, store their metadata in etcd (metadata: etcd://...), because an embedded store supports only one PM'
+      'the embedded store supports only one PM, so use etcd (metadata: etcd://...) to run several'
     );
   }
 

@@ -136,9 +136,7 @@ export function shrinkAdvice(state: State, nodeId: number): string {
     .slice(0, LISTED_TABLES_MAX)
     .map(({ name }) => `talus table replicas ${name} ${replicas} --wait`);
   const more =
-    overReplicated.length > LISTED_TABLES_MAX
-      ? `, and likewise for the other tables (${overReplicated.length} in total)`
-      : '';
+    overReplicated.length > LISTED_TABLES_MAX ? `, and so on for all ${overReplicated.length} tables` : '';
   return `, or lower the replica count to fit a smaller cluster: ${commands.join('; ')}${more}`;
 }
 
@@ -217,7 +215,7 @@ function rejectNoTargetNode(state: State, table: TableInfo, slot: number, nodeId
   const subject = isManagerTable(table)
     ? "the placement manager's metadata"
     : `slot ${slot} of table ${table.name}`;
-  const reason = `${subject}: no live node can take over the replica from node ${nodeId}, because each one already has a replica or shares a machine with one`;
+  const reason = `${subject}: no live node can take over the replica from node ${nodeId}, because every candidate is on a machine that already has a replica of this slot`;
   throw new PmError(
     'FAILED_PRECONDITION',
     `${reason}; start another node first${shrinkAdvice(state, nodeId)}`,

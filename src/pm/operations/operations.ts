@@ -104,7 +104,7 @@ export class Operations {
         this.view,
       );
       if (stuck > 0) {
-        const reason = `cannot drain node ${node.nodeId} (${node.name}): no other node can take ${stuck} of its replicas, because every other node already has a replica of the same slot, shares a machine with one, or is down or draining`;
+        const reason = `cannot drain node ${node.nodeId} (${node.name}): ${stuck} of its replicas cannot be moved, because every other node is down, is draining, or is on a machine that already has a replica of the same slot`;
         throw new PmError(
           'FAILED_PRECONDITION',
           `${reason}; start another node first${shrinkAdvice(state, node.nodeId)}`,

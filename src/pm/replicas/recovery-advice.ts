@@ -12,10 +12,10 @@ export function recoveryAdvice(
   view: { isAlive(nodeId: number): boolean },
 ): string {
   if (table !== MANAGER_TABLE)
-    return `force recovery, which may lose recent writes, with: talus slot recover ${table} --unsafe`;
+    return `force recovery (recent writes may be lost) with: talus slot recover ${table} --unsafe`;
   const liveNode = nodes.find(({ nodeId }) => view.isAlive(nodeId));
   const from = liveNode === undefined ? '<host:peer-port>' : hostPort(liveNode.host, liveNode.peerPort);
   const lost = new Set(nodes.filter(({ nodeId }) => !view.isAlive(nodeId)).map(({ name }) => name));
   const without = lost.size === 0 ? '' : ` --without ${[...lost].join(',')}`;
-  return `recover the metadata before any other table, with: talus pm recover --in-nodes --from-nodes ${from}${without}`;
+  return `recover the metadata first with: talus pm recover --in-nodes --from-nodes ${from}${without}`;
 }

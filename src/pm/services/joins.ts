@@ -40,7 +40,7 @@ export interface JoinOptions extends Omit<CallDispatcherOptions, 'service' | 'to
 }
 
 const CERTIFICATE_REQUIRED_MESSAGE =
-  "this cluster requires a TLS client certificate; run the command on one of the cluster's machines as the user that owns the data directory (set TALUS_DATA_DIR if the node uses a custom --data-dir), or pass --tls-cert-file, --tls-key-file and --tls-ca-file";
+  'this cluster requires a TLS client certificate. Pass --tls-cert-file, --tls-key-file and --tls-ca-file, or run the command on a node as the owner of its data directory (set TALUS_DATA_DIR if the node uses a custom --data-dir)';
 
 export class JoinHandler {
   readonly calls: CallDispatcher;

@@ -27,9 +27,9 @@ export type SplitBlockedReason = 'keysUsedTogether' | 'hotSpot';
 /** An explanation and a remedy for each reason. `talus status` prints them after "slot N is". */
 export const SPLIT_BLOCKED_MESSAGES: Readonly<Record<SplitBlockedReason, string>> = {
   keysUsedTogether:
-    'overloaded, but will not be split because many requests use keys from both halves; group related keys with hash tags, a range-partitioned table or a separate database',
+    'overloaded, but will not be split because many requests would then span both halves; group related keys with hash tags, a range-partitioned table or a separate database',
   hotSpot:
-    'overloaded, but will not be split because most of its load goes to one key, one hash tag or the newest keys in its range; choose key names that spread the load',
+    'overloaded, but will not be split because it has a hot spot (a single key, a single hash tag or sequential keys); choose key names that spread the load',
 };
 
 export type LoadSplitDecision =

@@ -86,7 +86,7 @@ export function planSplit(
 
 function noSplitKeyMessage(table: TableInfo): string {
   return isByRange(table)
-    ? 'has no suggested split key yet; its leader searches for one every 30 seconds, so try again later or specify a key with --at'
+    ? 'has no suggested split key yet (one is computed every 30 seconds); try again later, or specify a key with --at'
     : 'covers a single hash slot and cannot be split';
 }
 

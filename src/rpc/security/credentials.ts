@@ -144,7 +144,7 @@ export function loadSecurityFromSettings(keys: SecuritySettings): Security {
   }
   if (certFile === undefined && keyFile === undefined && caFile === undefined)
     return loadSecurity({ clusterToken });
-  throw new Error('tls-cert-file, tls-key-file and tls-ca-file must be set together: set all three or none');
+  throw new Error('tls-cert-file, tls-key-file and tls-ca-file must be set together');
 }
 
 /**
@@ -154,7 +154,7 @@ export function loadSecurityFromSettings(keys: SecuritySettings): Security {
 export function requireSafeListen(security: Security, host: string, portName: string): void {
   if (security.requiresAuth || isLoopback(host)) return;
   throw new Error(
-    `${portName} would accept unauthenticated connections on ${host}: set cluster-token or tls (certFile, keyFile, caFile), or listen on 127.0.0.1`,
+    `${portName} would accept unauthenticated connections on ${host}: set cluster-token-file, enable mutual TLS (tls-cert-file, tls-key-file and tls-ca-file), or listen on 127.0.0.1`,
   );
 }
 

@@ -31,7 +31,7 @@ export class KnownBoots {
       boot.number <= (this.latestBoots.get(nodeId)?.number ?? 0)
     )
       return undefined;
-    return `boot ${connected.number} of node ${nodeId} is still connected, so its boot ${boot.number} may be a clone`;
+    return `node ${nodeId} is still connected with boot counter ${connected.number}, so the process with boot counter ${boot.number} may be a clone`;
   }
 
   /**
@@ -48,7 +48,7 @@ export class KnownBoots {
     }
     if (boot.number === latest.number && boot.id === latest.id) return undefined;
     const copyKind = boot.number < latest.number ? 'an older copy' : 'a different copy';
-    return `node ${nodeId} is running on ${copyKind} of its data directory: it reports boot ${boot.number}, but its boot ${latest.number} is already known`;
+    return `node ${nodeId} is running on ${copyKind} of its data directory: its boot counter is ${boot.number}, but boot ${latest.number} has already been recorded for this node`;
   }
 
   setRemoved(nodeIds: readonly NodeId[]): void {
@@ -66,5 +66,5 @@ export class KnownBoots {
  * Returns the error message for a process that was started from a copy of a running node's data directory.
  */
 export function formatCloneRejection(nodeId: NodeId, name: string, address: string): string {
-  return `node ${nodeId} (${name}) is already running at ${address}, and this data directory is a clone of that node's. To add this machine, join with an empty data directory`;
+  return `node ${nodeId} (${name}) is already running at ${address}, and this data directory is a clone of that node's directory. To add this machine, join with an empty data directory`;
 }

@@ -10,8 +10,8 @@ import { error } from '../../../resp/reply.js';
 import type { SessionDeps } from '../session.js';
 
 const PROTECTED = error(
-  'DENIED Talus is running in protected mode because protected-mode is on and table default has no password. Connect from ' +
-    'the machine itself, set a password, or start the node with --protected-mode false.',
+  'DENIED Talus is running in protected mode because protected-mode is enabled and the default table has no password. Connect from ' +
+    'the loopback interface, set a password, or start the node with --protected-mode false.',
 );
 
 /**
