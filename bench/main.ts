@@ -3,6 +3,7 @@ import { isUsageError, parseArgs } from './arguments.js';
 import { runDrops, runFailover } from './availability/failover.js';
 import { runIdle } from './availability/idle.js';
 import { runStability } from './availability/stability.js';
+import { runCapacity } from './capacity/capacity.js';
 import { runDashboard } from './clients/dashboard.js';
 import { runWaitingClients } from './clients/waiting-clients.js';
 import { ALL_SUITES, runSuites, type SuiteName } from './compare/runner.js';
@@ -51,6 +52,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description:
   verify: [runVerify, 'throughput with and without the background consistency check: --pairs 10'],
   ranges: [runRanges, 'ascending keys in range-partitioned and hash-partitioned tables'],
   storage: [runStorage, 'data larger than memory, restarts, large collections and snapshots'],
+  capacity: [runCapacity, 'one node with ten times more data than cache, compared with Kvrocks'],
   soak: [runSoak, 'check that memory, file handles and disk usage stay flat for an hour'],
   'update-readme': [updateReadme, 'copy the tables in bench/out/ into bench/README.md'],
 };

@@ -59,6 +59,10 @@ export class Report {
     this.checks.push({ verdict: ratioVerdict(ratio, min), text: `${what}: ${shown}${bound}` });
   }
 
+  ratioAtMost(what: string, value: number, max: number): void {
+    this.check(`${what}: ${value.toFixed(2)}x, maximum ${max.toFixed(2)}x`, value <= max);
+  }
+
   atLeast(what: string, value: number, limit: number, unit: string): void {
     const shown = `${value.toFixed(0)} ${unit}, minimum ${limit} ${unit}`;
     this.checks.push({ verdict: value >= limit ? 'pass' : 'fail', text: `${what}: ${shown}` });

@@ -14,7 +14,11 @@ export class RespSocket {
   readonly scanner = new ReplyScanner();
 
   /** Connects and sends the plan's setup commands. Rejects if one of them fails. */
-  static async open(target: Target, plan: LoadPlan, broken: (reason: Error) => void): Promise<RespSocket> {
+  static async open(
+    target: Target,
+    plan: Pick<LoadPlan, 'setupCommands'>,
+    broken: (reason: Error) => void,
+  ): Promise<RespSocket> {
     const opened = new RespSocket(target, broken);
     for (const words of plan.setupCommands ?? []) {
       const replied = new Promise<void>((resolve) => {

@@ -58,6 +58,8 @@ test('replies, errors and zeros are counted wherever the stream is split', () =>
     '$0\r\n\r\n',
     '$5\r\na\r\nbc\r\n',
     '-ERR no\r\n',
+    '*0\r\n',
+    '*2\r\n$1\r\nf\r\n$12\r\n*0\r\n$-1\r\nabc\r\n',
   ];
   const streams = fc.array(fc.constantFrom(...replies), { minLength: 1, maxLength: 30 });
   fc.assert(
@@ -72,6 +74,7 @@ test('replies, errors and zeros are counted wherever the stream is split', () =>
       assert.equal(counted, sent.length);
       assert.equal(scanner.errors, sent.filter((reply) => reply.startsWith('-')).length);
       assert.equal(scanner.zeros, sent.filter((reply) => reply === ':0\r\n').length);
+      assert.equal(scanner.missing, sent.filter((reply) => /^(\$-1|\*0)/.test(reply)).length);
     }),
   );
 });

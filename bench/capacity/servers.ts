@@ -1,0 +1,130 @@
+/** The servers of the capacity benchmarks. Each starts with an empty temporary directory. */
+import { join } from 'node:path';
+import { ChildProcesses } from '../../src/cli/start/child-processes.js';
+import { removeDirectory, temporaryDirectory } from '../../testkit/directories.js';
+import { freePorts } from '../../testkit/ports.js';
+import { signal } from '../../testkit/processes.js';
+import type { Address } from '../../testkit/resp-client.js';
+import { type ClusterOptions, TalusCluster } from '../../testkit/talus-cluster.js';
+import { waitUntilIdle } from '../probes/cpu.js';
+import { EXIT } from '../report.js';
+import { startServer } from '../servers/start-server.js';
+
+const IDLE_POLL_MS = 1000;
+
+/** A single server process. */
+export interface Server {
+  readonly address: Address;
+  readonly pid: number;
+  readonly directory: string;
+  /** Stops the server and deletes its data. */
+  stop(): Promise<void>;
+}
+
+export interface TalusSettings {
+  readonly poolBytes: number;
+  readonly splitBytes?: number | undefined;
+  /** The `bin/talus.js` of another build. */
+  readonly program?: string;
+}
+
+/** Makes an interrupted benchmark run its exit handlers, which delete the data. */
+export function exitOnSignals(): void {
+  for (const name of ['SIGINT', 'SIGTERM'] as const) process.once(name, () => process.exit(EXIT.fail));
+}
+
+/** Waits for background work such as compaction to finish, but no longer than `secondsMax`. */
+export function settle({ pid }: Server, secondsMax: number): Promise<boolean> {
+  return waitUntilIdle([pid], IDLE_POLL_MS, secondsMax * 1000);
+}
+
+/** A cluster under `talus start`. As a `Server`, it stands for its first node. */
+export class TalusServer implements Server {
+  private readonly started: ChildProcesses[] = [];
+
+  /** Starts one node with a built-in placement manager. */
+  static startSingle(settings: TalusSettings): Promise<TalusServer> {
+    return TalusServer.start(settings, { nodes: 1, args: ['--manager'] });
+  }
+
+  static async start(settings: TalusSettings, options: ClusterOptions): Promise<TalusServer> {
+    const { poolBytes, splitBytes, program } = settings;
+    const environment = {
+      TALUS_POOL_BYTES: `${poolBytes}`,
+      ...(splitBytes !== undefined && { TALUS_SPLIT_BYTES: `${splitBytes}` }),
+    };
+    const cluster = await TalusCluster.start({ ...options, environment, ...(program && { program }) });
+    return new TalusServer(cluster, environment);
+  }
+
+  private constructor(
+    readonly cluster: TalusCluster,
+    private readonly environment: NodeJS.ProcessEnv,
+  ) {
+    process.once('exit', this.discard);
+  }
+
+  get address(): Address {
+    return this.cluster.addresses[0]!;
+  }
+
+  get pid(): number {
+    return this.cluster.pidOf('node-1');
+  }
+
+  get directory(): string {
+    return this.cluster.nodeDirectory(1);
+  }
+
+  configFile(node: number): string {
+    return join(this.cluster.nodeDirectory(node), 'node.yaml');
+  }
+
+  /**
+   * Starts a node with the V8 flags and the environment that `talus start` would give it. The promise rejects
+   * when that process exits, and never resolves.
+   */
+  async startNode(node: number): Promise<never> {
+    const children = new ChildProcesses({ ...process.env, ...this.environment }, this.cluster.nodes);
+    this.started.push(children);
+    children.start(`node-${node}`, ['node', '--config', this.configFile(node)]);
+    throw await children.failure;
+  }
+
+  async stop(): Promise<void> {
+    this.kill();
+    await Promise.all(this.started.map((children) => children.stop()));
+    await this.cluster.stop();
+    process.off('exit', this.discard);
+  }
+
+  /** The data is about to be deleted, so there is no need to wait for a graceful shutdown. */
+  private kill(): void {
+    for (const pid of this.cluster.processes()) signal(pid, 'SIGKILL');
+  }
+
+  private readonly discard = (): void => {
+    this.kill();
+    removeDirectory(this.cluster.directory);
+  };
+}
+
+/** Starts Kvrocks with synced writes and a block cache of `cacheBytes`. */
+export async function startKvrocks(cacheBytes: number): Promise<Server> {
+  const address = { host: '127.0.0.1', port: await freePorts([0]) };
+  const directory = temporaryDirectory();
+  const removeData = (): void => removeDirectory(directory);
+  process.once('exit', removeData);
+  const args = [
+    ...['--port', `${address.port}`, '--bind', address.host, '--dir', directory, '--log-dir', 'stdout'],
+    ...['--workers', '2', '--rocksdb.write_options.sync', 'yes'],
+    ...['--rocksdb.block_cache_size', `${Math.ceil(cacheBytes / 2 ** 20)}`],
+  ];
+  const child = await startServer('kvrocks', args, /ready to accept/i);
+  const stop = async (): Promise<void> => {
+    await child.stop('SIGKILL');
+    removeData();
+    process.off('exit', removeData);
+  };
+  return { address, pid: child.pid, directory, stop };
+}
