@@ -4,6 +4,9 @@ import { runDrops, runFailover } from './availability/failover.js';
 import { runIdle } from './availability/idle.js';
 import { runStability } from './availability/stability.js';
 import { runCapacity } from './capacity/capacity.js';
+import { runRebalance } from './capacity/rebalance.js';
+import { runReclaim } from './capacity/reclaim.js';
+import { runScale } from './capacity/scale.js';
 import { runDashboard } from './clients/dashboard.js';
 import { runWaitingClients } from './clients/waiting-clients.js';
 import { ALL_SUITES, runSuites, type SuiteName } from './compare/runner.js';
@@ -53,6 +56,9 @@ const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description:
   ranges: [runRanges, 'ascending keys in range-partitioned and hash-partitioned tables'],
   storage: [runStorage, 'data larger than memory, restarts, large collections and snapshots'],
   capacity: [runCapacity, 'one node with ten times more data than cache, compared with Kvrocks'],
+  scale: [runScale, 'throughput, memory and restart time of one node at 3 GB and at 30 GB'],
+  reclaim: [runReclaim, 'disk space after deletes, expiry, a flush and overwrites'],
+  rebalance: [runRebalance, 'split a large table and move it to a fourth node under load'],
   soak: [runSoak, 'check that memory, file handles and disk usage stay flat for an hour'],
   'update-readme': [updateReadme, 'copy the tables in bench/out/ into bench/README.md'],
 };

@@ -2,8 +2,8 @@
  * The keys and values of the capacity benchmarks, and the requests that read and write them.
  *
  * A key is derived from its number, and a value from the key's number and a version, so any value can be
- * verified without storing it. Consecutive numbers yield keys in random order. The first half of a value is
- * random and the second half is repetitive, so values compress to about half their size.
+ * verified without storing it. Consecutive numbers yield keys in random order. By default, the first half of a
+ * value is random and the second half is repetitive, so Snappy compresses values to about half their size.
  */
 import { randomBytes } from 'node:crypto';
 import type { PlainValue } from '../../testkit/resp-client.js';
@@ -13,6 +13,8 @@ export interface Shape {
   readonly valueBytes: number;
   /** The number of fields of a hash. Undefined for a string. */
   readonly fields?: number;
+  /** Makes the entire value random, so that the size on disk is close to the size of the data. */
+  readonly isIncompressible?: boolean;
 }
 
 /** Strings are loaded with one MSET per batch, or with a pipeline of SETs. */
@@ -36,11 +38,21 @@ const KEY = Symbol('key');
 /** A number stands for the value of that field of the preceding key. A string has only field 0. */
 type Word = string | typeof KEY | number;
 
-let sharedNoise: Buffer | undefined;
+let hexNoise: Buffer | undefined;
+let asciiNoise: Buffer | undefined;
 
-function getNoise(): Buffer {
-  sharedNoise ??= Buffer.from(randomBytes(NOISE_BYTES / 2).toString('hex'), 'latin1');
-  return sharedNoise;
+/** Returns the bytes from which the random part of each value is copied. */
+function getNoise({ isIncompressible }: Shape): Buffer {
+  if (isIncompressible) {
+    asciiNoise ??= Buffer.from(randomBytes(NOISE_BYTES).toString('ascii'), 'latin1');
+    return asciiNoise;
+  }
+  hexNoise ??= Buffer.from(randomBytes(NOISE_BYTES / 2).toString('hex'), 'latin1');
+  return hexNoise;
+}
+
+function countRandomBytes({ valueBytes, isIncompressible }: Shape): number {
+  return isIncompressible ? valueBytes : valueBytes >> 1;
 }
 
 function scrambleKey(key: number): number {
@@ -60,12 +72,13 @@ export class Request {
   readonly bytes: Buffer;
   readonly replies: number;
   private readonly keys: { readonly at: number; readonly values: { at: number; field: number }[] }[] = [];
-  private readonly noise = getNoise();
+  private readonly noise: Buffer;
   private readonly randomLength: number;
 
-  constructor(commands: readonly (readonly Word[])[], valueBytes: number) {
-    this.randomLength = valueBytes >> 1;
-    const value = '0'.repeat(this.randomLength).padEnd(valueBytes, FILLER);
+  constructor(commands: readonly (readonly Word[])[], shape: Shape) {
+    this.noise = getNoise(shape);
+    this.randomLength = countRandomBytes(shape);
+    const value = '0'.repeat(this.randomLength).padEnd(shape.valueBytes, FILLER);
     let text = '';
     for (const words of commands) {
       text += `*${words.length}\r\n`;
@@ -164,14 +177,14 @@ export class Dataset {
   }
 
   private request(commands: readonly (readonly Word[])[]): Request {
-    return new Request(commands, this.shape.valueBytes);
+    return new Request(commands, this.shape);
   }
 
   private value(key: number, field: number, version: number): string {
     const { valueBytes } = this.shape;
-    const length = valueBytes >> 1;
+    const length = countRandomBytes(this.shape);
     const from = noiseOffset(key, field, version, length);
-    return getNoise()
+    return getNoise(this.shape)
       .toString('latin1', from, from + length)
       .padEnd(valueBytes, FILLER);
   }

@@ -46,3 +46,9 @@ export function createPermutation(keys: number, seed: number): (index: number) =
 function greatestCommonDivisor(a: number, b: number): number {
   return b === 0 ? a : greatestCommonDivisor(b, a % b);
 }
+
+/** Returns up to `count` distinct key numbers from all parts of the data set. */
+export function sampleKeys(keys: number, count: number): number[] {
+  const permute = createPermutation(keys, Math.floor(Math.random() * STRIDE_RANGE));
+  return Array.from({ length: Math.min(keys, count) }, (_, index) => permute(index));
+}

@@ -16,7 +16,7 @@ function decodeCommands({ bytes }: Request): string[][] {
 }
 
 test('a reused MSET contains the keys and values that verification expects', () => {
-  for (const shape of [KILOBYTE_STRINGS, { valueBytes: 100 }]) {
+  for (const shape of [KILOBYTE_STRINGS, { valueBytes: 100 }, { valueBytes: 100, isIncompressible: true }]) {
     const dataset = new Dataset(shape);
     const request = dataset.createLoad(2);
     for (const key of [0, 7, 30_000_000]) {
