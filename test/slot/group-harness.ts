@@ -409,6 +409,7 @@ function withGauges(
 ): Pick<SlotStorage<unknown>, 'checkpointer' | 'pressure'> {
   return {
     checkpointer: {
+      writePressure: () => 0,
       shouldStallWrites: () => gauges.applyHeld,
       get isUncommittedFull() {
         return gauges.isUncommittedFull;
