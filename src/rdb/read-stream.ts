@@ -17,6 +17,7 @@
  * released with XNACK are assigned to a placeholder consumer (`isReleasePlaceholder`).
  */
 
+import { BigIntSet } from '../util/bigint-map.js';
 import { plural } from '../util/plural.js';
 import { readListpack } from './compact-encodings.js';
 import { type Input, MalformedValue } from './input.js';
@@ -179,7 +180,7 @@ function readGroup(input: Input, layout: StreamLayout): StreamGroup {
 }
 
 function withReleasedEntries(group: StreamGroup, ids: readonly bigint[]): StreamGroup {
-  const released = new Set(ids);
+  const released = new BigIntSet(ids);
   const [existing] = group.consumers.filter(({ name }) => name.length === 0);
   const placeholder = {
     name: NO_NAME,

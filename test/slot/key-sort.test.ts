@@ -34,3 +34,13 @@ test('keeps the last of several changes to one key', () => {
     }),
   );
 });
+
+test('sorts keys that are in order, or in order except for the last one', () => {
+  fc.assert(
+    fc.property(fc.array(key, { maxLength: 20 }), key, (first, last) => {
+      const keys = [...first.sort(Buffer.compare), last];
+      const expected = keys.map((_, i) => i).sort((a, b) => Buffer.compare(keys[a]!, keys[b]!) || a - b);
+      assert.deepEqual(sortedIndexes(keys), expected);
+    }),
+  );
+});

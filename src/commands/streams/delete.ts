@@ -8,6 +8,7 @@
 
 import { array, integer, type Reply } from '../../resp/reply.js';
 import type { Txn } from '../../slot/model/txn.js';
+import { BigIntSet } from '../../util/bigint-map.js';
 import { existsAs } from '../collections/collection.js';
 import { integerArgument, isKeyword } from '../core/arguments.js';
 import { flagsAndCategories } from '../core/command-flags.js';
@@ -80,7 +81,7 @@ function deleteWithMode(txn: Txn, key: Buffer, { ids, mode }: Options, ackGroupN
   const ackGroup = ackGroupName && groups.find(({ name }) => name.equals(ackGroupName));
   if (ackGroupName !== undefined && ackGroup === undefined) return notFoundReply;
   const values = stream.rows.getAll(ids.map(entryKey));
-  const existing = new Set(ids.filter((_, i) => values[i] !== undefined));
+  const existing = new BigIntSet(ids.filter((_, i) => values[i] !== undefined));
   const toDelete: StreamId[] = [];
   const replies = ids.map((id) => {
     if (ackGroup !== undefined && ackGroup.pending.get(id) === undefined) return NO_ENTRY;

@@ -18,8 +18,10 @@
  * Invariant: each pending row has a matching owned row and vice versa, and their consumer exists. The
  * exception is an entry that XNACK has released, which has no consumer and no owned row.
  */
+
 import { STREAMS_8_LEVEL } from '../../cluster/features.js';
 import type { Change, Ordered, Pair, Stream, Txn } from '../../slot/model/txn.js';
+import { BigIntMap } from '../../util/bigint-map.js';
 import { elementsInRange } from '../collections/collection.js';
 import { INT64_MAX } from '../core/arguments.js';
 import { ALL_IDS, ID_BYTES, ID_MAX, type IdRange, readId, type StreamId, writeId } from './id.js';
@@ -264,14 +266,9 @@ export function prefixRange(rows: Ordered, prefix: Buffer): RowRange {
 
 function rangeOfIds(rows: Ordered, prefix: Buffer, { from, to }: IdRange): RowRange {
   if (from > to) return { from: 0, to: 0 };
-  const withId = (id: StreamId): Buffer => {
-    const key = Buffer.concat([prefix, Buffer.alloc(ID_BYTES)]);
-    writeId(key, id, prefix.length);
-    return key;
-  };
   return {
-    from: rows.countBelow(withId(from)),
-    to: rows.countBelow(to === ID_MAX ? prefixEnd(prefix) : withId(to + 1n)),
+    from: rows.countBelow(withId(prefix, from)),
+    to: rows.countBelow(to === ID_MAX ? prefixEnd(prefix) : withId(prefix, to + 1n)),
   };
 }
 
@@ -287,13 +284,20 @@ function prefixEnd(prefix: Buffer): Buffer {
   return end;
 }
 
+/** One pending entry's state before and after a command. Undefined means that the entry is not pending. */
+interface PendingEdit {
+  /** The key of the entry's pending row. */
+  readonly key: Buffer;
+  before: PendingState | undefined;
+  after: PendingState | undefined;
+}
+
 /**
  * Collects one command's changes to a group's pending entries, so that they can be written in one batch at
  * the end.
  */
 export class PendingEdits {
-  private readonly before = new Map<StreamId, PendingState | undefined>();
-  private readonly after = new Map<StreamId, PendingState | undefined>();
+  private readonly edits = new BigIntMap<PendingEdit>();
 
   constructor(
     private readonly rows: Ordered,
@@ -302,44 +306,98 @@ export class PendingEdits {
 
   /** Loads the current state of the given entries. Must be called for an ID before `get` or `set`. */
   load(ids: readonly StreamId[]): void {
-    const unloaded = [...new Set(ids)].filter((id) => !this.before.has(id));
-    const values = this.rows.getAll(unloaded.map((id) => encodeRowKey(PENDING, [this.group], id)));
-    unloaded.forEach((id, i) => {
-      const value = values[i];
-      const pending = value && decodePending(value);
-      this.before.set(id, pending);
-      this.after.set(id, pending);
-    });
+    this.loadEdits(ids);
   }
 
   get(id: StreamId): PendingState | undefined {
-    return this.after.get(id);
+    return this.edits.get(id)?.after;
   }
 
   set(id: StreamId, pending: PendingState | undefined): void {
-    this.after.set(id, pending);
+    this.edits.get(id)!.after = pending;
   }
 
+  /** Loads the entries and gives all of them the same state. Returns the number of states replaced. */
+  setAll(ids: readonly StreamId[], pending: PendingState | undefined): number {
+    let replaced = 0;
+    for (const edit of this.loadEdits(ids)) {
+      if (edit.after !== undefined && edit.after !== pending) replaced++;
+      edit.after = pending;
+    }
+    return replaced;
+  }
+
+  /** Lists the pending rows before the owned rows, so that ascending IDs usually yield sorted changes. */
   changes(): Change[] {
-    return [...this.after].flatMap(([id, after]) => this.changesForEntry(id, this.before.get(id), after));
+    const pendingRows: Change[] = [];
+    const ownedRows: Change[] = [];
+    const encode = cacheLast(encodePending);
+    const ownedPrefix = cacheLast((consumer: Buffer) => encodeRowKey(OWNED, [this.group, consumer]));
+    for (const { key, before, after } of this.edits.values()) {
+      if (before === after) continue;
+      pendingRows.push({ key, value: after && encode(after) });
+      const oldOwner = ownerOf(before);
+      const newOwner = ownerOf(after);
+      if (oldOwner !== undefined && newOwner?.equals(oldOwner)) continue;
+      if (oldOwner !== undefined)
+        ownedRows.push({ key: withIdOf(ownedPrefix(oldOwner), key), value: undefined });
+      if (newOwner !== undefined) ownedRows.push({ key: withIdOf(ownedPrefix(newOwner), key), value: EMPTY });
+    }
+    return pendingRows.concat(ownedRows);
   }
 
-  private changesForEntry(
-    id: StreamId,
-    before: PendingState | undefined,
-    after: PendingState | undefined,
-  ): Change[] {
-    if (before === after) return [];
-    const changes: Change[] = [
-      { key: encodeRowKey(PENDING, [this.group], id), value: after && encodePending(after) },
-    ];
-    const [oldOwner, newOwner] = [before, after].map((state) =>
-      !state || isReleased(state) ? undefined : state.consumer,
-    );
-    if (oldOwner !== undefined && newOwner?.equals(oldOwner)) return changes;
-    const owned = (consumer: Buffer): Buffer => encodeRowKey(OWNED, [this.group, consumer], id);
-    if (oldOwner !== undefined) changes.push({ key: owned(oldOwner), value: undefined });
-    if (newOwner !== undefined) changes.push({ key: owned(newOwner), value: EMPTY });
-    return changes;
+  private loadEdits(ids: readonly StreamId[]): readonly PendingEdit[] {
+    const prefix = encodeRowKey(PENDING, [this.group]);
+    const added: PendingEdit[] = [];
+    const edits = ids.map((id) => {
+      let edit = this.edits.get(id);
+      if (edit === undefined) {
+        edit = { key: withId(prefix, id), before: undefined, after: undefined };
+        this.edits.set(id, edit);
+        added.push(edit);
+      }
+      return edit;
+    });
+    // Entries that were delivered together have the same state, which is decoded only once.
+    let lastValue: Buffer = EMPTY;
+    let lastState: PendingState | undefined;
+    this.rows.getAll(added.map(({ key }) => key)).forEach((value, i) => {
+      if (value === undefined) return;
+      if (!value.equals(lastValue)) lastState = decodePending(value);
+      lastValue = value;
+      added[i]!.before = lastState;
+      added[i]!.after = lastState;
+    });
+    return edits;
   }
+}
+
+function ownerOf(state: PendingState | undefined): Buffer | undefined {
+  return state === undefined || isReleased(state) ? undefined : state.consumer;
+}
+
+/** Wraps `compute` so that consecutive calls with the same object share one result. */
+function cacheLast<Input extends object>(compute: (input: Input) => Buffer): (input: Input) => Buffer {
+  let lastInput: Input | undefined;
+  let result: Buffer = EMPTY;
+  return (input) => {
+    if (input !== lastInput) result = compute(input);
+    lastInput = input;
+    return result;
+  };
+}
+
+function withId(prefix: Buffer, id: StreamId): Buffer {
+  const key = Buffer.allocUnsafe(prefix.length + ID_BYTES);
+  key.set(prefix);
+  writeId(key, id, prefix.length);
+  return key;
+}
+
+/** Like `withId`, but copies the ID from the end of another row's key. */
+function withIdOf(prefix: Buffer, rowKey: Buffer): Buffer {
+  const key = Buffer.allocUnsafe(prefix.length + ID_BYTES);
+  key.set(prefix);
+  for (let i = 1; i <= ID_BYTES; i++) key[key.length - i] = rowKey[rowKey.length - i]!;
+  return key;
 }

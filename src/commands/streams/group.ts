@@ -188,8 +188,7 @@ const deleteConsumer = {
     const ids =
       ownedCount === 0 ? [] : [...stream.rows.iterateFrom(owned.from, 'up', ownedCount)].map(rowEntryId);
     const edits = new PendingEdits(stream.rows, group);
-    edits.load(ids);
-    for (const id of ids) edits.set(id, undefined);
+    edits.setAll(ids, undefined);
     stream.write([...edits.changes(), { key: consumerKey(group, name), value: undefined }]);
     return integer(ownedCount);
   },
@@ -245,11 +244,9 @@ const xack = {
     if (findGroup(stream, group) === undefined) return integer(0);
     const ids = args.slice(3).map((bytes) => idArgument(bytes));
     const edits = new PendingEdits(stream.rows, group);
-    edits.load(ids);
-    const pendingIds = [...new Set(ids)].filter((id) => edits.get(id) !== undefined);
-    for (const id of pendingIds) edits.set(id, undefined);
+    const acknowledged = edits.setAll(ids, undefined);
     stream.write(edits.changes());
-    return integer(pendingIds.length);
+    return integer(acknowledged);
   },
 } as const satisfies WriteCommand;
 

@@ -27,13 +27,22 @@ export function formatId(id: StreamId): string {
   return `${idMs(id)}-${idSequence(id)}`;
 }
 
+/** IDs are converted through a `DataView`, whose 64-bit accessors are much faster than those of `Buffer`. */
+const scratch = new Uint8Array(ID_BYTES);
+const scratchView = new DataView(scratch.buffer);
+
 export function writeId(out: Buffer, id: StreamId, at: number): void {
-  out.writeBigUInt64BE(idMs(id), at);
-  out.writeBigUInt64BE(idSequence(id), at + 8);
+  if (id < 0n || id > ID_MAX) throw new RangeError(`stream ID ${id} is out of range`);
+  scratchView.setBigUint64(0, idMs(id));
+  // The setter keeps only the low 64 bits.
+  scratchView.setBigUint64(8, id);
+  out.set(scratch, at);
 }
 
 export function readId(bytes: Buffer, at: number): StreamId {
-  return createId(bytes.readBigUInt64BE(at), bytes.readBigUInt64BE(at + 8));
+  if (at < 0 || at + ID_BYTES > bytes.length) throw new RangeError(`there is no stream ID at offset ${at}`);
+  for (let i = 0; i < ID_BYTES; i++) scratch[i] = bytes[at + i]!;
+  return createId(scratchView.getBigUint64(0), scratchView.getBigUint64(8));
 }
 
 const INVALID_ID = 'ERR Invalid stream ID specified as stream command argument';

@@ -121,10 +121,7 @@ class GroupRead {
       this.finish(consumer, [advancedGroup]);
     } else {
       // After XGROUP SETID, some entries may already be pending. They are transferred to this consumer.
-      this.edits.load(ids);
-      for (const id of ids) {
-        this.edits.set(id, { consumer: consumer.name, deliveredMs: nowMs, deliveries: 1n });
-      }
+      this.edits.setAll(ids, { consumer: consumer.name, deliveredMs: nowMs, deliveries: 1n });
       this.finish({ ...consumer, activeMs: nowMs }, [advancedGroup]);
     }
     return entries.map(entryReply);
@@ -160,7 +157,7 @@ class GroupRead {
   }
 
   private finish(consumer: Consumer, changes: readonly Change[]): void {
-    this.stream.write([...this.edits.changes(), ...changes, consumerRow(this.group.name, consumer)]);
+    this.stream.write([...changes, consumerRow(this.group.name, consumer), ...this.edits.changes()]);
   }
 }
 

@@ -19,6 +19,7 @@ import {
   type ValuePart,
 } from '../../rdb/value.js';
 import type { Change, EditableStream, Stream, Txn } from '../../slot/model/txn.js';
+import { BigIntMap } from '../../util/bigint-map.js';
 import { toLatin1 } from '../../util/bytes.js';
 import { elementsInRange } from '../collections/collection.js';
 import { entriesAddedUpTo, readExtent } from './group-lag.js';
@@ -152,7 +153,7 @@ function encodeGroupRows(
 ): readonly Change[] | undefined {
   const edits = new PendingEdits(stream.rows, name);
   edits.load(pending.map(({ id }) => id));
-  const unowned = new Map(pending.map((item) => [item.id, item]));
+  const unowned = new BigIntMap(pending.map((item) => [item.id, item]));
   let isValid = unowned.size === pending.length;
   const placeholders = new Set<StreamConsumer>();
   for (const consumer of consumers) {

@@ -12,6 +12,7 @@
 
 import { array, bulk, EMPTY_ARRAY, integer, NULL, NULL_ARRAY, type Reply } from '../../resp/reply.js';
 import type { Txn, View } from '../../slot/model/txn.js';
+import { BigIntSet } from '../../util/bigint-map.js';
 import { elementsInRange, existsAs } from '../collections/collection.js';
 import { integerArgument, isKeyword } from '../core/arguments.js';
 import { flagsAndCategories } from '../core/command-flags.js';
@@ -231,7 +232,7 @@ const xdel = {
 /** Deletes entries by ID. Returns the number of entries that existed. */
 export function deleteEntries(txn: Txn, key: Buffer, ids: readonly StreamId[]): number {
   const stream = txn.editStream(key);
-  const keys = [...new Set(ids)].map(entryKey);
+  const keys = [...new BigIntSet(ids)].map(entryKey);
   const values = stream.rows.getAll(keys);
   const deletions = keys
     .filter((_, i) => values[i] !== undefined)

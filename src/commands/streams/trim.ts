@@ -10,6 +10,7 @@
  */
 
 import type { Change, EditableStream } from '../../slot/model/txn.js';
+import { BigIntSet } from '../../util/bigint-map.js';
 import { elementsInRange } from '../collections/collection.js';
 import { integerArgument, isKeyword } from '../core/arguments.js';
 import { type Args, CommandError } from '../core/command-spec.js';
@@ -169,8 +170,7 @@ function dereference(stream: EditableStream, { from, to }: RowRange): readonly C
     const entries = rows.getAll(pending.map(entryKey));
     const ids = pending.filter((_, i) => entries[i] !== undefined);
     const edits = new PendingEdits(rows, name);
-    edits.load(ids);
-    for (const id of ids) edits.set(id, undefined);
+    edits.setAll(ids, undefined);
     return edits.changes();
   });
 }
@@ -191,7 +191,7 @@ function trimAcknowledged(stream: EditableStream, { from, to }: RowRange, limit:
       rowEntryId,
     );
     const span = { from: ids[0]!, to: ids.at(-1)! };
-    const pending = new Set(
+    const pending = new BigIntSet(
       groups.flatMap(({ name }) =>
         [...elementsInRange(rows, pendingRange(stream, name, span))].map(rowEntryId),
       ),

@@ -2,12 +2,14 @@
  * Generates the commands that recreate a stream's metadata during an import: its counters, consumer groups,
  * consumers and pending entries.
  */
+
 import {
   isReleasePlaceholder,
   type StreamGroup,
   type StreamMetadata,
   type StreamProducers,
 } from '../../rdb/value.js';
+import { BigIntMap } from '../../util/bigint-map.js';
 import type { Argv } from '../client/command-encoding.js';
 
 const SEQUENCE_BITS = 64n;
@@ -42,7 +44,7 @@ function* consumerGroupCommands(key: Buffer, group: StreamGroup): Generator<Argv
   const { name, lastId, entriesRead, pending, consumers } = group;
   const entriesReadArgs = entriesRead === undefined ? [] : ['ENTRIESREAD', String(entriesRead)];
   yield ['XGROUP', 'CREATE', key, name, formatStreamId(lastId), ...entriesReadArgs];
-  const deliveries = new Map(pending.map((entry) => [entry.id, entry]));
+  const deliveries = new BigIntMap(pending.map((entry) => [entry.id, entry]));
   for (const owner of consumers) {
     const { name: consumer, ids } = owner;
     const holdsReleased = isReleasePlaceholder(owner);

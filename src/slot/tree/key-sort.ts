@@ -48,11 +48,20 @@ function keysEqual(a: Buffer, b: Buffer): boolean {
 
 /** Returns the indexes of `keys` in sorted order. The sort is stable. */
 export function sortedIndexes(keys: readonly Buffer[]): number[] {
-  return sortFromOffset(
-    keys,
-    keys.map((_, i) => i),
-    0,
-  );
+  const order = keys.map((_, i) => i);
+  return isSorted(keys) ? order : sortFromOffset(keys, order, 0);
+}
+
+/** The keys of stream rows usually arrive in order. They share a long prefix, which makes sorting them slow. */
+function isSorted(keys: readonly Buffer[]): boolean {
+  for (let i = 1; i < keys.length; i++) {
+    const previous = keys[i - 1]!;
+    const key = keys[i]!;
+    let at = 0;
+    while (at < previous.length && at < key.length && previous[at] === key[at]) at++;
+    if (at < previous.length && (at === key.length || previous[at]! > key[at]!)) return false;
+  }
+  return true;
 }
 
 /** Sorts the indexes in `order`, whose keys are all equal in the bytes before `offset`. */
