@@ -81,18 +81,34 @@ class KeyPattern {
 
   /** Returns the value for each element. The keys are loaded in one batch. */
   valuesFor(view: View, elements: readonly Buffer[]): (Buffer | undefined)[] {
-    const keys = elements.map((element) => Buffer.concat([this.before, element, this.after]));
+    const keys = elements.map((element) => this.keyFor(element));
     view.prefetch(keys);
-    if (this.field === undefined) view.prefetchTexts(keys);
-    return keys.map((key) => this.valueAt(view, key));
+    const { field } = this;
+    if (field === undefined) return stringValues(view, keys);
+    return keys.map((key) => (view.get(key)?.kind === 'hash' ? view.fields(key).get(field) : undefined));
   }
 
-  private valueAt(view: View, key: Buffer): Buffer | undefined {
-    const record = view.get(key);
-    if (this.field !== undefined)
-      return record?.kind === 'hash' ? view.fields(key).get(this.field) : undefined;
-    return record?.kind === 'string' ? stringRecordBytes(view, key, record) : undefined;
+  private keyFor(element: Buffer): Buffer {
+    const { before, after } = this;
+    const key = Buffer.allocUnsafe(before.length + element.length + after.length);
+    key.set(before);
+    key.set(element, before.length);
+    if (after.length > 0) key.set(after, before.length + element.length);
+    return key;
   }
+}
+
+/** Returns the strings at `keys`. Each key is looked up once, unless its value is stored in pages. */
+function stringValues(view: View, keys: readonly Buffer[]): (Buffer | undefined)[] {
+  const pagedKeys: Buffer[] = [];
+  const records = keys.map((key) => {
+    const record = view.get(key);
+    if (record?.kind !== 'string') return undefined;
+    if (!Buffer.isBuffer(record.value)) pagedKeys.push(key);
+    return record;
+  });
+  view.prefetchTexts(pagedKeys);
+  return records.map((record, at) => record && stringRecordBytes(view, keys[at]!, record));
 }
 
 /**
@@ -200,11 +216,29 @@ function compareScores(weights: readonly (Buffer | undefined)[]): Compare {
  * but a string of only whitespace is invalid.
  */
 function parseWeight(weight: Buffer): number {
+  const whole = parseDigits(weight);
+  if (whole !== undefined) return whole;
   const end = weight.indexOf(0);
   const text = weight.toString('latin1', 0, end < 0 ? weight.length : end);
   return text === ''
     ? 0
     : scoreArgument(Buffer.from(text.replace(LEADING_WHITESPACE, ''), 'latin1'), NOT_A_SCORE);
+}
+
+/** A number with at most this many digits is exact as a double. */
+const EXACT_DIGITS_MAX = 15;
+const ZERO = 48;
+
+/** The fast path for the most common weights. Returns undefined unless `weight` is a short run of digits. */
+function parseDigits(weight: Buffer): number | undefined {
+  if (weight.length > EXACT_DIGITS_MAX) return undefined;
+  let value = 0;
+  for (let at = 0; at < weight.length; at++) {
+    const digit = weight[at]! - ZERO;
+    if (digit < 0 || digit > 9) return undefined;
+    value = 10 * value + digit;
+  }
+  return value;
 }
 
 /** Whitespace as defined by C, which differs from JavaScript's definition. */
@@ -221,7 +255,9 @@ function applyGetPatterns(
 ): (Buffer | undefined)[] {
   if (get.length === 0) return [...elements];
   const columns = get.map((pattern) => lookupByPattern(view, pattern, elements));
-  return elements.flatMap((_, at) => columns.map((column) => column[at]));
+  const values: (Buffer | undefined)[] = [];
+  for (let at = 0; at < elements.length; at++) for (const column of columns) values.push(column[at]);
+  return values;
 }
 
 function valuesReply(values: readonly (Buffer | undefined)[]): Reply {
