@@ -55,3 +55,21 @@ test('a copied sketch and its original are incremented independently', async () 
   );
   assert.deepEqual(counts, ['*1\r\n:5\r\n', '*1\r\n:3\r\n', '*1\r\n:14\r\n']);
 });
+
+test('a checkpointed page is changed without a copy, and the next checkpoint writes it', async () => {
+  const harness = await harnessWithSketch();
+  await harness.tasks.until(harness.checkpointer.runRound());
+  const { allocUnsafeSlow } = Buffer;
+  let copies = 0;
+  Buffer.allocUnsafeSlow = (size) => {
+    if (size === harness.state.options.limits.pageBytesTarget) copies++;
+    return allocUnsafeSlow(size);
+  };
+  await write(harness, 'cms.incrby k x 1').finally(() => Object.assign(Buffer, { allocUnsafeSlow }));
+  assert.equal(copies, 0);
+  assert.ok(harness.state.pages.unfrozenBytes > 0, 'the pages count as dirty');
+  await harness.tasks.until(harness.checkpointer.runRound());
+  assert.equal(harness.durableIndex, harness.appliedIndex);
+  await harness.restart(true);
+  assert.equal(await harness.readArgv(toArgs('cms.query k x')), '*1\r\n:3\r\n');
+});

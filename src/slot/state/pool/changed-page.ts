@@ -5,8 +5,9 @@
  * leaf format (`LeafPage`), with a single byte string in `strings`.
  *
  * Usually only one or two bytes change. These are recorded in a change list, which the buffer pool applies in
- * place to a `MutablePage` until the next checkpoint. Adding an element to a Bloom filter, which sets one bit
- * in each of eight pages, therefore copies no page. If more bytes change, the page is copied.
+ * place to a `MutablePage`, unless a checkpoint is writing that page. Adding an element to a Bloom filter,
+ * which sets one bit in each of eight pages, therefore copies no page. If more bytes change, the page is
+ * copied.
  *
  * Later commands in the same transaction read it like any other page.
  */
@@ -89,14 +90,12 @@ export class ChangedPage implements LeafPage {
   }
 
   /**
-   * Applies the changes in place if they are based on `dirtyPage` and that is a `MutablePage`. `dirtyPage` is
-   * the buffer pool's version of this page, if it has changed since the last checkpoint began. Returns true
-   * if the changes were applied.
+   * Applies the changes in place if they are based on `page` and that is a `MutablePage`. `page` is the buffer
+   * pool's version of this page, and must not be frozen. Returns true if the changes were applied.
    */
-  tryApplyInPlace(dirtyPage: TreePage | undefined): boolean {
-    if (dirtyPage !== this.base || !(dirtyPage instanceof MutablePage) || this.fullCopy !== undefined)
-      return false;
-    applyChanges(dirtyPage.bytes, this.changes, 0);
+  tryApplyInPlace(page: TreePage | undefined): boolean {
+    if (page !== this.base || !(page instanceof MutablePage) || this.fullCopy !== undefined) return false;
+    applyChanges(page.bytes, this.changes, 0);
     return true;
   }
 

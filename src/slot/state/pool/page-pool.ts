@@ -29,7 +29,7 @@ import { ChangedPage } from './changed-page.js';
 import type { EvictionResult } from './pool-stats.js';
 
 /**
- * A page in the buffer pool. While it is dirty, its content may be replaced or modified in place
+ * A page in the buffer pool. Unless it is frozen, its content may be replaced or modified in place
  * (`slot/state/pool/changed-page.ts`). A frozen page is immutable.
  */
 export interface CachedPage {
@@ -331,8 +331,7 @@ export class PagePool {
     cached.wasRecentlyUsed = false;
     if (wasRecentlyUsed || pageTable.dirty.get(page) === cached) return false;
     const { generation } = pageTable;
-    const frozenPages = this.frozen?.pageTables.get(generation.name)?.pages;
-    return frozenPages?.get(page) !== cached && !pinned.has(pagePinName({ generation, page }));
+    return !this.isFrozen(pageTable, page, cached) && !pinned.has(pagePinName({ generation, page }));
   }
 
   private evictOne({ pageTable, page, cached }: EvictionCandidate): void {
@@ -356,6 +355,7 @@ export class PagePool {
     const before = pageTable.dirty.get(page);
     const isChanged = changed instanceof ChangedPage;
     if (isChanged && changed.tryApplyInPlace(before?.content)) return;
+    if (isChanged && before === undefined && this.tryChangeCleanPage(pageTable, page, changed)) return;
     const content = isChanged ? changed.poolPage : changed;
     const bytes = pageCost(content);
     const deltaBytes = bytes - (before?.bytes ?? 0);
@@ -371,6 +371,23 @@ export class PagePool {
     pageTable.dirty.set(page, cached);
     this.grow(pageTable, bytes - (pageTable.pages.get(page)?.bytes ?? 0));
     pageTable.pages.set(page, cached);
+  }
+
+  /**
+   * Modifies a clean page in place and marks it as dirty. A filter that is larger than the dirty data limit is
+   * checkpointed so often that nearly every change hits a page that is not dirty.
+   */
+  private tryChangeCleanPage(pageTable: PageTable, page: PageNumber, changed: ChangedPage): boolean {
+    const cached = pageTable.pages.get(page);
+    if (cached === undefined || this.isFrozen(pageTable, page, cached)) return false;
+    if (!changed.tryApplyInPlace(cached.content)) return false;
+    pageTable.dirty.set(page, cached);
+    pageTable.dirtyBytes += cached.bytes;
+    return true;
+  }
+
+  private isFrozen({ generation }: PageTable, page: PageNumber, cached: CachedPage): boolean {
+    return this.frozen?.pageTables.get(generation.name)?.pages.get(page) === cached;
   }
 
   private grow(pageTable: PageTable, deltaBytes: number): void {
