@@ -51,6 +51,7 @@ import { DeadNodeReplacer } from './replicas/dead-node-replacement.js';
 import { corruptReplicaPlanner } from './replicas/rebuild-corrupt.js';
 import { SlotRecovery } from './replicas/unsafe-recovery.js';
 import { upReplicationPlanner } from './replicas/up-replicate.js';
+import { ScanSchedule } from './scan-schedule.js';
 import { type AutoSplitLimits, AutoSplitter } from './slots/auto-split.js';
 import { SplitMergePlanner } from './slots/split-merge-planner.js';
 import { StaleMetadataGuard } from './stale-metadata-guard.js';
@@ -132,12 +133,14 @@ export class Manager {
   private readonly bootstrap: DefaultTableBootstrap;
   private readonly missingNodes: MissingNodes;
   private readonly plannerLoop: PlannerLoop;
+  private readonly scanSchedule: ScanSchedule;
   private timer: Timer | undefined;
   private closed = false;
 
   constructor(private readonly options: ManagerOptions) {
     const { store, env } = options;
     this.nodeRegistry = new NodeRegistry(env);
+    this.scanSchedule = new ScanSchedule(this.nodeRegistry);
     this.balancer = new LeaderBalancer(env, this.nodeRegistry, options.preferredLeader);
     this.catalog = new Catalog({
       store,
@@ -426,7 +429,10 @@ export class Manager {
       if (this.closed) return;
       this.scheduleTick();
       this.bootstrap.advance();
-      this.missingNodes.tick(this.isLeading ? this.catalog.state : undefined);
+      const state = this.isLeading ? this.catalog.state : undefined;
+      this.missingNodes.tick(state);
+      const { hasUnfinishedWork } = this.stalledOperations;
+      if (state && !this.scanSchedule.isDue(state, hasUnfinishedWork, this.options.env.monotonicMs())) return;
       this.plannerLoop.tick(this.isLeading);
       this.observeOperations();
       if (this.options.balanceLeaders && this.isLeading) this.balance();

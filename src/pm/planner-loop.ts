@@ -69,7 +69,10 @@ export class PlannerLoop {
     private readonly planners: readonly Planner[],
   ) {}
 
-  /** Runs all planners. Called once per second. `isLeading` is true if this PM may change the metadata. */
+  /**
+   * Runs all planners. Called once per second, or less often in an idle cluster (`pm/scan-schedule.ts`).
+   * `isLeading` is true if this PM may change the metadata.
+   */
   tick(isLeading: boolean): void {
     if (isLeading) this.startRound(this.planners);
     else for (const planner of this.planners) planner.reset?.();

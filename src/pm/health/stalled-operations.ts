@@ -61,6 +61,11 @@ export class StalledOperations {
     return this.stalls.length;
   }
 
+  /** Whether the last observation found any unfinished work, stalled or not. */
+  get hasUnfinishedWork(): boolean {
+    return this.tracked.size + this.requests.size > 0;
+  }
+
   risks(): readonly Risk[] {
     const texts = this.stalls
       .slice(0, LISTED_MAX)

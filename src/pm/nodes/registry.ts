@@ -71,6 +71,8 @@ export class NodeRegistry {
    * there is no PM leader. Returns an empty string for other nodes.
    */
   ownRollbackWarning: (nodeId: number) => string = () => '';
+  /** Increases whenever a session opens, or a node reports changed replicas, corruption or load. */
+  changeCount = 0;
   private readonly sustainedLoads = new SustainedLoads();
   private readonly nodes = new Map<number, KnownNode>();
   /**
@@ -86,6 +88,7 @@ export class NodeRegistry {
 
   noteLoads(nodeId: number, activity: Pick<Activity, 'spanMs' | 'slots' | 'process'>): void {
     const nowMs = this.env.monotonicMs();
+    if (activity.slots.length > 0) this.changeCount++;
     this.loads.record(nowMs, activity);
     this.sustainedLoads.record(nowMs, activity);
     this.utilization.record(nowMs, nodeId, activity);
@@ -107,6 +110,7 @@ export class NodeRegistry {
     node.lastSeenMs = this.env.monotonicMs();
     node.upSinceMs = node.lastSeenMs;
     node.hasReported = false;
+    this.changeCount++;
   }
 
   detach(session: NodeSession): void {
@@ -121,6 +125,7 @@ export class NodeRegistry {
     // If no replica changed, the report has the same array object as the previous one
     // (`rpc/placement/report-delta.ts`).
     const replicasChanged = !node.hasReported || node.report?.replicas !== report.replicas;
+    if (replicasChanged || node.corrupt.size > 0 || report.damaged?.length) this.changeCount++;
     node.report = report;
     node.hasReported = true;
     node.corrupt = new Map(report.damaged?.map((member) => [member.groupId, member]));

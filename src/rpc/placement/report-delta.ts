@@ -27,8 +27,10 @@ export class ReportDeltaEncoder {
   private lastReplicas: readonly ReplicaReport[] | undefined;
 
   computeDelta(report: NodeReport): ReportDelta {
-    if (report.replicas === this.lastReplicas) return { ...report, replicas: [], goneGroupIds: [] };
+    const { lastReplicas } = this;
     this.lastReplicas = report.replicas;
+    if (lastReplicas !== undefined && isSameList(report.replicas, lastReplicas))
+      return { ...report, replicas: [], goneGroupIds: [] };
     const current = new Map(report.replicas.map((replica) => [replica.groupId, replica]));
     const replicas = report.replicas.filter(
       (replica) => !isSameReplicaReport(replica, this.reported.get(replica.groupId)),
@@ -55,6 +57,11 @@ export class ReportDeltaDecoder {
     this.replicas = [...this.replicasByGroup.values()];
     return { ...delta, replicas: this.replicas };
   }
+}
+
+/** Compares by identity, because a node reuses the report of a quiesced replica. */
+function isSameList(a: readonly ReplicaReport[], b: readonly ReplicaReport[]): boolean {
+  return a === b || (a.length === b.length && a.every((replica, i) => replica === b[i]));
 }
 
 /**
