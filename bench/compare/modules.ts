@@ -1,4 +1,7 @@
-/** The `modules` suite: BF.ADD compared with SADD, and JSON.SET in a large document and in a small one. */
+/**
+ * The `modules` suite: BF.ADD compared with SADD and across filter sizes, and JSON.SET in a large document and
+ * in a small one.
+ */
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { command, PipelinedClient, summarizeErrors } from '../load/pipelined-client.js';
 import { type Command, type Suite, times } from './suite.js';
@@ -12,6 +15,12 @@ const CASES: readonly [name: string, (n: number) => Command, relativeTo?: string
   ['BF.ADD, growing from 100', (n) => ['bf.add', 'growing', `member:${n}`], 'SADD', 0.8],
   ['BF.ADD, reserved for 1 million', (n) => ['bf.add', 'million', `member:${n}`], 'SADD', 0.8],
   ['BF.ADD, reserved for 10 million', (n) => ['bf.add', 'ten-million', `member:${n}`], 'SADD', 0.8],
+  [
+    'BF.ADD, reserved for 100 million',
+    (n) => ['bf.add', 'hundred-million', `member:${n}`],
+    'BF.ADD, reserved for 1 million',
+    1 / 5,
+  ],
   ['JSON.SET in 10 KB', (n) => ['json.set', 'small', '$.a.b', n]],
   ['JSON.SET in 10 MB', (n) => ['json.set', 'large', '$.a.b', n], 'JSON.SET in 10 KB', 1 / 3],
 ];
@@ -37,6 +46,7 @@ export const modules: Suite<ThroughputCase, { rounds: number; seconds: number }>
     const client = await PipelinedClient.open(port);
     await client.send(command('bf.reserve', 'million', 0.01, 1_000_000));
     await client.send(command('bf.reserve', 'ten-million', 0.01, 10_000_000));
+    await client.send(command('bf.reserve', 'hundred-million', 0.01, 100_000_000));
     await client.send(command('json.set', 'small', '$', createDocument(10_000)));
     await client.send(command('json.set', 'large', '$', createDocument(10_000_000)));
     client.close();

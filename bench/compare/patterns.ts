@@ -2,11 +2,13 @@
  * The `patterns` suite: the latency of common client patterns for a single client, on a three-node cluster and
  * on Redis. Commands are sent the way redis-py sends them, and the cases are named after its methods.
  */
+
 import { createHash } from 'node:crypto';
 import { RespClient } from '../../src/import-export/client/resp-client.js';
 import { parseAddress } from '../../src/import-export/client/server-address.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { busiestOf, settledLeaders } from '../../testkit/leaders.js';
+import { waitUntil } from '../../testkit/processes.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { quantile } from '../report.js';
 import { startRedis } from '../servers/standalone-redis.js';
@@ -15,6 +17,8 @@ import { adding, type Case, type Command, type Suite, times, VALUE } from './sui
 export interface Pattern extends Case {
   /** Runs first, and is not measured. */
   readonly fill: readonly Command[];
+  /** If set, Talus first evicts some keys, so that a key that is not cached must be looked up on disk. */
+  readonly isCold?: boolean;
   /** Performs call number `call`. `worker` is a second connection. */
   run(client: RespClient, call: number, worker: RespClient): Promise<unknown>;
 }
@@ -27,6 +31,10 @@ const TURN_MS = 20;
 /** A case stops early after this long, once it has had `ROUNDS_MIN` rounds. */
 const CASE_MS_MAX = 3000;
 const ROUNDS_MIN = 3;
+const MIB = 1 << 20;
+const STREAM_ENTRIES = 5000;
+/** Keys can be evicted only after a checkpoint has written them. */
+const EVICTION_MS_MAX = 30_000;
 
 const RELEASE_LOCK =
   "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0";
@@ -78,6 +86,33 @@ const consume: Pattern['run'] = async (client, call) => {
   );
   await client.send('XACK', 'events', 'mail', bulkAt(reply, 0, 1, 0, 0));
 };
+
+/**
+ * Adds entries in one pipeline, and then reads and acknowledges them `count` at a time. Each entry has its own
+ * millisecond, as in a stream that receives fewer than a thousand entries per second.
+ */
+const consumeInBatches =
+  (count: number): Pattern['run'] =>
+  async (client) => {
+    const ids = times(STREAM_ENTRIES, (n) => `${n + 1}-0`);
+    const replies = await client.sendAll([
+      ['DEL', 'backlog'],
+      ['XGROUP', 'CREATE', 'backlog', 'mail', '$', 'MKSTREAM'],
+      ...ids.map((id, n) => ['XADD', 'backlog', id, 'user', n, 'what', 'login']),
+    ]);
+    for (let at = 0; at < ids.length; at += count) {
+      await client.send('XREADGROUP', 'GROUP', 'mail', 'one', 'COUNT', count, 'STREAMS', 'backlog', '>');
+      const reply = await client.send('XACK', 'backlog', 'mail', ...ids.slice(at, at + count));
+      if (reply.kind !== 'integer' || Number(reply.value) !== count)
+        throw new Error(`XACK did not acknowledge ${count} entries`);
+    }
+    return replies;
+  };
+/** The keys have the hash tag of the list, so that SORT can read them in a table with several slots. */
+const SORTED_BY_KEYS: readonly Command[] = [
+  ['RPUSH', 'ids', ...times(MEMBERS, (n) => n)],
+  adding(['MSET'], MEMBERS, (n) => [`{ids}rank:${n}`, shuffle(n), `{ids}name:${n}`, VALUE])(0),
+];
 const NUMBERS: Command = ['RPUSH', 'numbers', ...times(MEMBERS, shuffle)];
 /** Two sorted sets that share half of their members. */
 const SCORES = ['a', 'b'].map((key, i) =>
@@ -109,8 +144,17 @@ const PATTERNS: readonly Pattern[] = [
     return c.sendAll(multi([['SET', 'balance', i]]));
   }),
   pattern('pipeline() of two GETs', (c, i) => c.sendAll(multi(times(2, (n) => ['GET', user(i + n)])))),
+  pattern('pipeline() of 300 GETs', (c, i) => c.sendAll(multi(times(300, (n) => ['GET', user(i + n)])))),
   pattern('stream: xadd, xreadgroup, xack', consume, ['XGROUP', 'CREATE', 'events', 'mail', '$', 'MKSTREAM']),
+  ...[100, STREAM_ENTRIES].map((count) =>
+    pattern(`stream: ${STREAM_ENTRIES} entries through a group, count=${count}`, consumeInBatches(count)),
+  ),
   pattern(`sort of ${MEMBERS} numbers`, (c) => c.send('SORT', 'numbers'), NUMBERS),
+  pattern(
+    `sort(by=, get=) of ${MEMBERS} ids`,
+    (c) => c.send('SORT', 'ids', 'BY', '{ids}rank:*', 'GET', '#', 'GET', '{ids}name:*'),
+    ...SORTED_BY_KEYS,
+  ),
   pattern(
     `zunionstore of two sets of ${MEMBERS}`,
     (c) => c.send('ZUNIONSTORE', 'sum', 2, 'a', 'b'),
@@ -123,6 +167,13 @@ const PATTERNS: readonly Pattern[] = [
       inSequence(c, ['LPUSH', 'requests', i], ['BRPOP', 'responses', 5]),
     ]),
   ),
+  // This case is last, because a slot that has evicted keys stays slower.
+  {
+    ...pattern('pipeline() of 300 GETs of uncached keys', (c, i) =>
+      c.sendAll(multi(times(300, (n) => ['GET', `{absent}${i}:${n}`]))),
+    ),
+    isCold: true,
+  },
 ];
 
 export const patterns: Suite<Pattern, { slots: number; rounds: number }> = {
@@ -139,6 +190,7 @@ export const patterns: Suite<Pattern, { slots: number; rounds: number }> = {
     const servers = [await connect(manage(await startRedis()).port), await connect(cluster.respPort(leader))];
     const ratios: number[] = [];
     for (const one of cases) {
+      if (one.isCold) await evictKeys(cluster);
       // The first turn is the warm-up.
       for (const runTurn of servers) await runTurn(one, one.fill);
       const samples = servers.map((): number[] => []);
@@ -160,6 +212,20 @@ export const patterns: Suite<Pattern, { slots: number; rounds: number }> = {
     else report.line(`median ratio: ${median.toFixed(1)} times`);
   },
 };
+
+/** Lowers `pool-bytes` on every node, and exceeds it, until the node has evicted keys. */
+async function evictKeys(cluster: TalusCluster): Promise<void> {
+  const filler = times(2000, (n) => ['SET', `{absent}filler:${n}`, 'x'.repeat(MIB / 1024)]);
+  for (const node of cluster.numbers) {
+    const client = await RespClient.open(parseAddress(`127.0.0.1:${cluster.respPort(node)}`));
+    const poolBytes = bulkAt(await client.send('CONFIG', 'GET', 'pool-bytes'), 1);
+    throwOnError(await client.sendAll([['CONFIG', 'SET', 'pool-bytes', MIB], ...filler]));
+    const hasEvicted = async () => (await cluster.metric(node, 'talus_pool_records_evicted_total')) > 0;
+    if (!(await waitUntil(hasEvicted, EVICTION_MS_MAX))) throw new Error(`node-${node} evicted no keys`);
+    throwOnError([await client.send('CONFIG', 'SET', 'pool-bytes', poolBytes)]);
+    client.close();
+  }
+}
 
 /** Connects and loads the keys. Returns a function that runs one turn and returns the latency of each call. */
 async function connect(port: number) {
