@@ -36,6 +36,8 @@ export interface SlotSettings extends RequestSettings {
    * (`slot/state/pool/shared-pool.ts`).
    */
   readonly poolBytes: number;
+  /** The target duration of a read on the event loop (`slot/state/pool/inline-reads.ts`). */
+  readonly inlineReadMicros?: number;
   /**
    * After the leader's node fails, each voter campaigns this much later than the previous one, to avoid split
    * votes.

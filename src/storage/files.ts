@@ -58,6 +58,8 @@ export interface Files {
 export interface ReadFile {
   /** Reads a byte range. Returns fewer than `length` bytes only at the end of the file. */
   read(offset: number, length: number): Promise<Buffer>;
+  /** Like `read`, but blocks the event loop. Fills `into` from its start, and returns the number of bytes read. */
+  readNow(offset: number, length: number, into: Buffer): number;
   /** Must not be called while a read is in flight. */
   close(): Promise<void>;
 }

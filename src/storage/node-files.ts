@@ -19,7 +19,7 @@
  * The zeros never overwrite appended data. They start at or after the end of the append in progress, and an
  * append that would reach into zeros that are still being written waits for them.
  */
-import { constants, read, write, writeSync } from 'node:fs';
+import { constants, read, readSync, write, writeSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { toSmi } from '../util/bytes.js';
@@ -70,6 +70,7 @@ export function nodeFiles(root: string, options: NodeFilesOptions = {}): Files {
       const handle = await open(resolvePath(path), 'r');
       return {
         read: (offset, length) => readFully(handle, offset, Buffer.allocUnsafe(length)),
+        readNow: (offset, length, into) => readSync(handle.fd, into, 0, length, offset),
         close: () => handle.close(),
       };
     },

@@ -240,6 +240,24 @@ export function copyIfSmallSlice(bytes: Buffer): Buffer {
   return copy;
 }
 
+const SLAB_BYTES = 128 * 1024;
+let slab = new ArrayBuffer(0);
+let slabUsed = 0;
+
+/**
+ * Like `Buffer.allocUnsafe`, for a buffer that is discarded soon. It shares a larger slab than Node.js' 8 KiB
+ * pool, which values of a kilobyte would exhaust after a few calls. A buffer that is kept keeps its slab alive.
+ */
+export function allocateShortLived(bytes: number): Buffer {
+  if (bytes > SLAB_BYTES / 8) return Buffer.allocUnsafeSlow(bytes);
+  if (slabUsed + bytes > slab.byteLength) {
+    slab = Buffer.allocUnsafeSlow(SLAB_BYTES).buffer as ArrayBuffer;
+    slabUsed = 0;
+  }
+  slabUsed += bytes;
+  return Buffer.from(slab, slabUsed - bytes, bytes);
+}
+
 const NO_BYTES = Buffer.alloc(0);
 
 /**

@@ -133,7 +133,9 @@ export function generateScenario(seed: number, form: Form = 'long'): Scenario {
   // Settings that were added later use separate random sources, so that existing seeds keep their values.
   const later = seededRandom(seed, 0x1a7e5);
   const hasSuspends = machines >= 3 && seededRandom(seed, 0x51ee9).below(6) === 0;
-  const node = { ...nodeSettings(random, later, settings, hasSuspends), valueLog: valueLogSettings(seed) };
+  const base = nodeSettings(random, later, settings, hasSuspends);
+  const slot = { ...base.slot, inlineReadMicros: pick(seededRandom(seed, 0x1411e), [0, 100]) };
+  const node = { ...base, slot, valueLog: valueLogSettings(seed) };
   const activity = activitySettings(random, settings);
   const bursts = planBursts(random, activity, runDurationUs);
   return {

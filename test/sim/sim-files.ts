@@ -158,6 +158,7 @@ export class SimFiles implements Files {
       return {
         read: (offset, length) =>
           this.effect(`read ${path}`, () => Buffer.from(inode.cached.subarray(offset, offset + length))),
+        readNow: (offset, length, into) => inode.cached.subarray(offset, offset + length).copy(into),
         close: () => this.effect(`closeReader ${path}`, () => {}),
       };
     });

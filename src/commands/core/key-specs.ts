@@ -107,7 +107,10 @@ export class KeySpecs {
 }
 
 export function positionsFromSpecs(specs: readonly KeySpec[], args: Args): readonly KeyPosition[] {
-  return specs.flatMap((spec) => positionsFromSpec(spec, args));
+  // `flatMap` is slow for the many keys of one large command.
+  return specs.length === 1
+    ? positionsFromSpec(specs[0]!, args)
+    : specs.flatMap((spec) => positionsFromSpec(spec, args));
 }
 
 function positionsFromSpec({ begin, find, flags }: KeySpec, args: Args): KeyPosition[] {

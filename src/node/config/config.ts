@@ -260,6 +260,14 @@ export const nodeConfigSchema = z.object({
   poolBytes: bytes(MIB, 1024 * MIB).describe(
     'Size of the buffer pool, which caches records, pages and key names and is shared by all slots on the node. CONFIG SET can lower it, but cannot raise it above its value at startup.',
   ),
+  inlineReadMicros: z
+    .int()
+    .min(0)
+    .max(10_000)
+    .default(100)
+    .describe(
+      'Read uncached keys directly on the event loop as long as such reads take less than this many microseconds on average, as they do when the operating system has the data cached. 0 sends all reads to the thread pool.',
+    ),
   dirtyBytesTarget: bytes(MIB, 64 * MIB).describe(
     'Start a checkpoint when the node has this much dirty data (changes not yet written to the storage engine). It is capped at a quarter of pool-bytes.',
   ),
@@ -419,6 +427,7 @@ export function toNodeSettings(config: NodeConfig): NodeSettings {
       readRoundsMax: 2,
       logTailBytes: config.logTailBytes,
       poolBytes: config.poolBytes,
+      inlineReadMicros: config.inlineReadMicros,
       readBytesMax: config.clientOutputBufferMax,
       campaignStaggerMs: CAMPAIGN_STAGGER_MS,
     },

@@ -23,7 +23,7 @@ export function openTablesMax(poolBytes: number): number {
 }
 
 const WRITE_BUFFER_BYTES_MIN = 16 * MIB;
-const WRITE_BUFFER_BYTES_MAX = 48 * MIB;
+const WRITE_BUFFER_BYTES_MAX = 32 * MIB;
 
 /**
  * Returns the size of the engine's memtable. LevelDB compacts a table file, however small, if reads often
@@ -31,7 +31,7 @@ const WRITE_BUFFER_BYTES_MAX = 48 * MIB;
  * merged with the rest of the data, which is all rewritten. A larger memtable makes that less frequent.
  */
 export function writeBufferBytes(poolBytes: number): number {
-  return Math.max(WRITE_BUFFER_BYTES_MIN, Math.min(Math.floor(poolBytes / 4), WRITE_BUFFER_BYTES_MAX));
+  return Math.max(WRITE_BUFFER_BYTES_MIN, Math.min(Math.floor(poolBytes / 16), WRITE_BUFFER_BYTES_MAX));
 }
 
 const SMALL_FILES_BYTES = 16 * MIB;

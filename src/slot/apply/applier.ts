@@ -266,7 +266,7 @@ export class Applier<R> {
     const { execution } = this.current;
     if (execution.entry.featureLevel > FEATURE_LEVEL)
       return this.failOnUnknownFeatureLevel(entry.index, execution.entry.featureLevel);
-    const needs = execution.resume();
+    const needs = execution.resume(this.loader);
     if (needs === undefined) return true;
     this.deps.serving.onPartialApply();
     if (needs.length === 0) {

@@ -18,6 +18,7 @@
 import { RANGE_CHECK_LEVEL } from '../../cluster/features.js';
 import { type Random, seededRandom } from '../../runtime/random.js';
 import { invariant } from '../../util/assert.js';
+import { pushAll } from '../../util/lists.js';
 import { changesInterval, type InternalCommand } from '../model/internal-commands.js';
 import { fromKeyName, toKeyName } from '../model/key-encoding.js';
 import { argumentCountOf, type CommandEntry, decodeEntry } from '../model/log-entry.js';
@@ -37,6 +38,7 @@ import { bodyCount } from '../model/value-body.js';
 import type { ExpiryEntry } from '../state/expiry/expiry-window.js';
 import { hasExpired } from '../state/keyspace.js';
 import { expiresWithFields, expiryOf } from '../state/pool/cached-record.js';
+import type { Loader } from '../state/pool/loader.js';
 import { LoadProgress } from '../state/scan/scan-index-loader.js';
 import type { SlotState } from '../state/slot-state.js';
 import { type GenerationCounter, WriteTxn } from '../state/write-txn.js';
@@ -55,6 +57,8 @@ export interface ExecutionHooks<R> {
    */
   beforeBody(execution: EntryExecution<R>, bodyIndex: number): void;
 }
+
+type RecordFinder = Pick<Loader, 'missingRecords'>;
 
 export class EntryExecution<R> {
   readonly entry: CommandEntry;
@@ -129,11 +133,11 @@ export class EntryExecution<R> {
   /**
    * Continues applying the entry. Returns undefined once the entry is fully applied, and otherwise the data
    * to load before the next call. The list is empty if the execution only needs to yield the event loop, or
-   * to wait until a stall announcement is sent.
+   * to wait until a stall announcement is sent. With a `loader`, some records may be loaded inline.
    */
-  resume(): readonly PageNeed[] | undefined {
+  resume(loader?: RecordFinder): readonly PageNeed[] | undefined {
     try {
-      if (this.phase === 'keys') this.prefetchKeys();
+      if (this.phase === 'keys') this.prefetchKeys(loader);
       if (this.phase === 'due') this.removeExpired();
       const { bodies } = this.entry;
       while (this.bodyIndex < bodies.length) {
@@ -162,16 +166,13 @@ export class EntryExecution<R> {
   /**
    * Requests all keys of the entry at once, so that uncached keys cost one load in total instead of one each.
    */
-  private prefetchKeys(): void {
+  private prefetchKeys(loader: RecordFinder | undefined): void {
     this.phase = 'due';
     if (this.state.isFullyCached) return;
-    const needs: PageNeed[] = [];
-    for (const body of this.entry.bodies) {
-      for (const key of keysOfBody(body, this.stateMachine)) {
-        if (this.state.find(toKeyName(key)) === undefined) needs.push({ kind: 'record', key });
-      }
-    }
-    if (needs.length > 0) throw new PageFault(needs);
+    const keys: Buffer[] = [];
+    for (const body of this.entry.bodies) pushAll(keys, keysOfBody(body, this.stateMachine));
+    const needs = loader === undefined ? uncachedRecords(this.state, keys) : loader.missingRecords(keys);
+    if (needs !== undefined && needs.length > 0) throw new PageFault(needs);
   }
 
   private removeExpired(): void {
@@ -361,6 +362,12 @@ export function runAtomic<R>(
     if (failed) rollBack();
     return reply;
   });
+}
+
+function uncachedRecords(state: SlotState, keys: readonly Buffer[]): PageNeed[] {
+  return keys
+    .filter((key) => state.find(toKeyName(key)) === undefined)
+    .map((key) => ({ kind: 'record', key }));
 }
 
 const NO_NEEDS: readonly PageNeed[] = [];

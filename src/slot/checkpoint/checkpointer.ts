@@ -303,14 +303,15 @@ export class Checkpointer {
    * entry. Starts a round early if a lot of data is dirty.
    */
   shouldStallWrites = (slot: CheckpointTarget): boolean => {
-    if ((this.missedRounds.get(slot) ?? 0) >= MISSED_ROUNDS_MAX) this.freezeBetweenEntries(slot);
-    const fill = this.fillOf(slot);
-    if (fill >= CHECKPOINT_DUE_FILL) void this.runRound();
+    const isDue = this.fillOf(slot) >= CHECKPOINT_DUE_FILL;
+    if ((this.missedRounds.get(slot) ?? 0) >= (isDue ? 1 : MISSED_ROUNDS_MAX))
+      this.freezeBetweenEntries(slot);
+    if (isDue) void this.runRound();
     // Summing over all slots for every entry would cost more than applying the entry, and exceeding the limit
     // by a few entries is harmless.
     const isSumDue = ++this.stallChecks % (DIRTY_SUM_INTERVAL + (this.slots.size >> 2)) === 0;
     if (isSumDue || this.nodeFill > 1 || this.isUncommittedFull) this.sumDirtyBytes();
-    const mustStall = fill >= 1 || this.nodeFill > 1;
+    const mustStall = this.fillOf(slot) >= 1 || this.nodeFill > 1;
     if (!mustStall) this.stalled.delete(slot);
     else if (!this.stalled.has(slot)) {
       this.stalled.add(slot);
@@ -323,7 +324,7 @@ export class Checkpointer {
   writePressure(slot: CheckpointTarget): number {
     const fill = this.fillOf(slot);
     // A leader that holds back its writes applies no entries, so nothing else would do this.
-    if (fill >= CHECKPOINT_DUE_FILL && !this.missedRounds.has(slot)) void this.runRound();
+    if (fill >= CHECKPOINT_DUE_FILL) void this.runRound();
     if (this.nodeFill > CHECKPOINT_DUE_FILL) this.sumDirtyBytes();
     return this.pressure.at(Math.max(fill, this.nodeFill));
   }

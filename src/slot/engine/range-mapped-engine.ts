@@ -32,11 +32,12 @@ import {
   type EngineRange,
   type EngineStats,
   type EngineWrite,
+  type InlineRead,
   type ReclaimScope,
   type WriteOptions,
 } from '../../storage/engine/engine.js';
 import { ReadViews, type UndoSpace, type ViewableEngine } from '../../storage/engine/read-view.js';
-import { readAllRows } from '../../storage/engine/rows.js';
+import { getNow, readAllRows } from '../../storage/engine/rows.js';
 import { invariant } from '../../util/assert.js';
 import { ByteReader, ByteWriter, toLatin1 } from '../../util/bytes.js';
 import {
@@ -123,6 +124,10 @@ export class RangeMappedEngine implements ViewableEngine {
 
   get(key: Buffer): Promise<Buffer | undefined> {
     return this.engine.get(this.keyForRead(key));
+  }
+
+  getNow(key: Buffer): InlineRead {
+    return getNow(this.engine, this.keyForRead(key));
   }
 
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {

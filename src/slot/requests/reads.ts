@@ -17,7 +17,6 @@
  */
 import { type Random, seededRandom } from '../../runtime/random.js';
 import type { EntryExecution } from '../apply/entry-execution.js';
-import { toKeyName } from '../model/key-encoding.js';
 import { type CommandBatch, keysOfBody, type RequestBody } from '../model/request-body.js';
 import { PageFault, type PageNeed, type ReadContext, type ScriptUser, WriteAttempted } from '../model/txn.js';
 import { ReadOnlyTxn } from '../state/read-only-txn.js';
@@ -187,20 +186,11 @@ export class Reads<R> {
     }
   }
 
-  /**
-   * Returns the records of the body's keys that must be loaded, if there are any. Finding them before the read
-   * runs loads them all at once, and avoids throwing a page fault, which costs more than a small read.
-   */
   private uncachedRecords(body: RequestBody): PageNeed[] | undefined {
-    const { state, stateMachine } = this.slot;
-    if (state.isFullyCached || body.kind === 'step') return undefined;
-    let needs: PageNeed[] | undefined;
-    for (const key of keysOfBody(body, stateMachine)) {
-      if (state.find(toKeyName(key)) !== undefined) continue;
-      needs ??= [];
-      needs.push({ kind: 'record', key });
-    }
-    return needs;
+    const { state, stateMachine, loader } = this.slot;
+    return state.isFullyCached || body.kind === 'step'
+      ? undefined
+      : loader.missingRecords(keysOfBody(body, stateMachine));
   }
 
   /**

@@ -12,7 +12,7 @@
  */
 
 import type { Configuration } from '../../raft/message.js';
-import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
+import { allocateShortLived, ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import { MODULE_KINDS } from '../../util/module-kinds.js';
 import { decodeList } from '../model/list-codec.js';
 import type { KeyRecord } from '../model/txn.js';
@@ -80,7 +80,7 @@ export function encodeRecord(record: CompactRecord): Buffer {
 
 function encodeText(text: string, expireAtMs: number | undefined): Buffer {
   const headerBytes = expireAtMs === undefined ? 3 : 11;
-  const out = Buffer.allocUnsafe(headerBytes + text.length);
+  const out = allocateShortLived(headerBytes + text.length);
   out[0] = VERSION;
   out[1] = TYPES.indexOf('string');
   out[2] = expireAtMs === undefined ? 0 : 1;

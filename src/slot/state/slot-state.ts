@@ -18,7 +18,8 @@
  *   state pointer in the engine, and the old id is garbage collected in the background (see `Checkpointer`).
  */
 
-import type { Engine } from '../../storage/engine/engine.js';
+import { type Engine, NOT_READY } from '../../storage/engine/engine.js';
+import { getNow } from '../../storage/engine/rows.js';
 import { invariant } from '../../util/assert.js';
 import type { InternalChanges, InternalRecords } from '../model/internal-records.js';
 import { recordKey, toKeyName } from '../model/key-encoding.js';
@@ -36,13 +37,7 @@ import {
 } from './expiry/expiry-window.js';
 import { LongestLivedKey } from './expiry/longest-lived-key.js';
 import { KeyOwnership } from './key-ownership.js';
-import {
-  type CachedRecord,
-  type CompactRecord,
-  generationOf,
-  nextExpiryOf,
-  toCompactRecord,
-} from './pool/cached-record.js';
+import { type CachedRecord, generationOf, nextExpiryOf, toCompactRecord } from './pool/cached-record.js';
 import { DirtyRecords } from './pool/dirty-records.js';
 import { type FrozenPages, type PageId, PagePool, type PinSet } from './pool/page-pool.js';
 import type { EvictionResult } from './pool/pool-stats.js';
@@ -282,10 +277,16 @@ export class SlotState {
     // record that has since been written and evicted.
     if (stateId !== this.stateId || engineVersion !== this.engineVersion) return;
     names.forEach((name, i) => {
-      if (this.cachedRecords.has(name)) return;
-      const record = values[i] && decodeRecord(values[i]);
-      this.cacheLoaded(name, record && toCompactRecord(record), nextExpiryOf(record));
+      if (!this.cachedRecords.has(name)) this.cacheLoaded(name, values[i]);
     });
+  }
+
+  /** Loads an uncached record synchronously (`Engine.getNow`). Returns false if the engine declines. */
+  loadNow(key: Buffer, name: string): boolean {
+    const value = getNow(this.engine, recordKey(this.stateId, this.order.hashesOf(key), key));
+    if (value === NOT_READY) return false;
+    this.cacheLoaded(name, value);
+    return true;
   }
 
   /** Like `load`, for pages. Returns the number of bytes added. */
@@ -446,13 +447,10 @@ export class SlotState {
     this.engineVersion++;
   }
 
-  private cacheLoaded(
-    name: string,
-    record: CompactRecord | undefined,
-    storedExpireAtMs: number | undefined,
-  ): void {
-    if (record === undefined && this.isFullyCached) return;
-    const cached = this.order.createRecord(name, record, storedExpireAtMs);
+  private cacheLoaded(name: string, value: Buffer | undefined): void {
+    if (value === undefined && this.isFullyCached) return;
+    const record = value && decodeRecord(value);
+    const cached = this.order.createRecord(name, record && toCompactRecord(record), nextExpiryOf(record));
     this.cachedRecords.put(cached, undefined);
     this.cachedRecords.onClean(cached);
   }

@@ -20,9 +20,12 @@ import {
   type EngineRange,
   type EngineStats,
   type EngineWrite,
+  type InlineRead,
+  NOT_READY,
   type ReclaimScope,
   type WriteOptions,
 } from './engine.js';
+import { getNow } from './rows.js';
 
 const CHECKSUM_BYTES = 4;
 /** Version of the row format (docs/internals/key-layout.md). Rows of version 1 had no checksum. */
@@ -92,6 +95,11 @@ class ChecksumEngine implements Engine {
   async get(key: Buffer): Promise<Buffer | undefined> {
     const stored = await this.engine.get(key);
     return stored && verifyChecksum(key, stored);
+  }
+
+  getNow(key: Buffer): InlineRead {
+    const stored = getNow(this.engine, key);
+    return stored === undefined || stored === NOT_READY ? stored : verifyChecksum(key, stored);
   }
 
   async getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {

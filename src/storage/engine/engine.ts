@@ -23,6 +23,11 @@
  */
 export interface Engine {
   get(key: Buffer): Promise<Buffer | undefined>;
+  /**
+   * Like `get`, but blocks the event loop until the row has been read. Returns `NOT_READY` if it cannot do so
+   * now. The caller then uses `get`, which also reports any error.
+   */
+  readonly getNow?: (key: Buffer) => InlineRead;
   /** Returns the values in the order of `keys`. */
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]>;
   /**
@@ -47,6 +52,9 @@ export interface Engine {
   readonly stopWaiting?: () => void;
   close(): Promise<void>;
 }
+
+export const NOT_READY = 'not ready';
+export type InlineRead = Buffer | undefined | typeof NOT_READY;
 
 /**
  * Selects the work that `reclaimSpace` schedules before its step.

@@ -30,6 +30,8 @@ import {
   type EngineIterator,
   type EngineRange,
   type EngineStats,
+  type InlineRead,
+  NOT_READY,
   type ReclaimScope,
 } from './engine.js';
 import { isFailedCompaction, LevelFiles, LOG_FILE_BYTES_MAX } from './level-files.js';
@@ -74,11 +76,12 @@ const BEYOND_ALL_KEYS = Buffer.alloc(17, 0xff);
 const CACHE_BYTES = 8 * 1024 * 1024;
 const WRITE_BUFFER_BYTES = 16 * 1024 * 1024;
 const OPEN_FILES_MAX = 512;
-/**
- * Twice LevelDB's default of 4 KiB. This halves the table indexes, which are held in memory, at no cost to
- * reads (docs/reference/performance.md).
- */
-const BLOCK_BYTES = 8 * 1024;
+/** Reading a row costs decompressing its whole block. Smaller blocks would need larger indexes in memory. */
+const BLOCK_BYTES = 4 * 1024;
+/** Point reads are random, and the buffer pool caches their results, so caching their blocks would be wasted. */
+const UNCACHED = { fillCache: false, keyEncoding: 'buffer', valueEncoding: 'buffer' } as const;
+/** A memtable of at least this size is flushed when writes stop, because every read has to search it. */
+const IDLE_FLUSH_BYTES_MIN = 4 * 1024 * 1024;
 /** Disk space that a compaction or a reopen needs in addition to the flushed memtable. */
 const HEADROOM_BYTES = 16 * 1024 * 1024;
 const REOPEN_RETRY_MS = 100;
@@ -129,6 +132,8 @@ class LevelEngine implements Engine {
   private uncheckedBytes = 0;
   /** An estimate of the memtable's size. */
   private unflushedBytes = 0;
+  /** Its value at the last periodic review. */
+  private reviewedBytes = 0;
   /** Set while the `onLargeTables` callback runs. Writes wait for it. */
   private writePause: Promise<void> | undefined;
   /** Resolves when all writes and compactions requested so far have finished. */
@@ -157,6 +162,12 @@ class LevelEngine implements Engine {
 
   async get(key: Buffer): Promise<Buffer | undefined> {
     return (await this.reads.get([key]))[0];
+  }
+
+  /** Unlike the other reads, this one holds no snapshot. */
+  getNow(key: Buffer): InlineRead {
+    if (this.reopening !== undefined || this.isClosing) return NOT_READY;
+    return this.database.getSync(key, UNCACHED);
   }
 
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
@@ -198,7 +209,7 @@ class LevelEngine implements Engine {
   reclaimSpace(scope: ReclaimScope): Promise<boolean> {
     return this.runExclusive(async () => {
       if (scope === 'all') this.deleted.addUnknown({ first: FIRST_KEY, last: LAST_KEY });
-      if (scope === 'worthwhile') await this.deleted.startWorthwhilePasses(this.approximateSize);
+      if (scope === 'worthwhile') await this.review();
       else if (scope !== 'scheduled') this.deleted.startPasses();
       this.refreshStats();
       if (!this.deleted.hasPasses || !(await this.hasSpaceToFlush())) return false;
@@ -210,6 +221,14 @@ class LevelEngine implements Engine {
       await this.checkFiles();
       return true;
     });
+  }
+
+  private async review(): Promise<void> {
+    const isIdle = this.unflushedBytes === this.reviewedBytes;
+    if (isIdle && this.unflushedBytes >= IDLE_FLUSH_BYTES_MIN && (await this.hasSpaceToFlush()))
+      await this.flush();
+    this.reviewedBytes = this.unflushedBytes;
+    await this.deleted.startWorthwhilePasses(this.approximateSize);
   }
 
   stats(): EngineStats {

@@ -40,7 +40,7 @@ export class LevelSnapshots {
   constructor(private readonly database: Database) {}
 
   getMany(keys: readonly Buffer[]): Promise<(Buffer | undefined)[]> {
-    return this.database.getMany(keys as Buffer[], { snapshot: this.snapshot });
+    return this.database.getMany(keys as Buffer[], { snapshot: this.snapshot, fillCache: false });
   }
 
   /** Reads up to `count` rows from the start of the range, with an iterator that lives only for this call. */

@@ -13,7 +13,15 @@
  * the writes made since the previous one.
  */
 import { type Random, seededRandom } from '../../runtime/random.js';
-import type { Engine, EngineBatch, EngineIterator, EngineRange, EngineWrite } from './engine.js';
+import {
+  type Engine,
+  type EngineBatch,
+  type EngineIterator,
+  type EngineRange,
+  type EngineWrite,
+  type InlineRead,
+  NOT_READY,
+} from './engine.js';
 import { rangeAfter } from './rows.js';
 
 /** Runs an operation now, later or never. `label` describes the operation. */
@@ -62,6 +70,11 @@ export class MemoryEngine implements Engine {
 
   get(key: Buffer): Promise<Buffer | undefined> {
     return this.runScheduled('engine get', () => this.current.get(toTextKey(key)));
+  }
+
+  /** Declines half of the reads, so that callers exercise both of their paths. */
+  getNow(key: Buffer): InlineRead {
+    return this.alive && this.stepRng.below(2) === 0 ? this.current.get(toTextKey(key)) : NOT_READY;
   }
 
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {

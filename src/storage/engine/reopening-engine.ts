@@ -24,9 +24,12 @@ import {
   type EngineRange,
   type EngineStats,
   type EngineWrite,
+  type InlineRead,
+  NOT_READY,
   type ReclaimScope,
   type WriteOptions,
 } from './engine.js';
+import { getNow } from './rows.js';
 
 export interface ReopeningEngineDeps {
   readonly env: Pick<Env, 'after' | 'log'>;
@@ -75,6 +78,10 @@ class ReopeningEngine implements Engine {
   async get(key: Buffer): Promise<Buffer | undefined> {
     while (this.opening !== undefined) await this.opening;
     return this.engine.get(key);
+  }
+
+  getNow(key: Buffer): InlineRead {
+    return this.opening === undefined ? getNow(this.engine, key) : NOT_READY;
   }
 
   async getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {

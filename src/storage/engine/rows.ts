@@ -4,12 +4,17 @@
  * A short step does not mean that an iterator has reached its end (see `EngineIterator.next`), so these
  * functions keep reading until they have enough rows or the range is exhausted.
  */
-import type { Engine, EngineIterator, EngineRange } from './engine.js';
+import { type Engine, type EngineIterator, type EngineRange, type InlineRead, NOT_READY } from './engine.js';
 
 /** Maximum number of rows requested in one step. */
 const STEP_ROWS = 1000;
 
 const ZERO = Buffer.from([0]);
+
+/** Calls `Engine.getNow`, if the engine has it. */
+export function getNow(engine: Pick<Engine, 'getNow'>, key: Buffer): InlineRead {
+  return engine.getNow === undefined ? NOT_READY : engine.getNow(key);
+}
 
 /** Returns the smallest key that is greater than `key`. */
 export function keyAfter(key: Buffer): Buffer {

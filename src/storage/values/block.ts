@@ -86,14 +86,16 @@ export function blockLengthAt(bytes: Buffer, start: number): number {
 
 /** A block whose checksum has been verified. */
 export class Block {
-  readonly keys: Buffer[] = [];
+  /** The start and end of each key in `bytes`. */
+  private readonly keyOffsets: number[] = [];
   /** The offset of each value in the uncompressed data, followed by the offset of the end. */
   private readonly valueOffsets = [0];
   private readonly compressed: Buffer;
+  private decodedKeys: readonly Buffer[] | undefined;
 
   /** Throws `CorruptionError` if `bytes` is not the block that was written at this location. */
   constructor(
-    bytes: Buffer,
+    private readonly bytes: Buffer,
     readonly location: BlockLocation,
   ) {
     const isValid =
@@ -102,11 +104,28 @@ export class Block {
     if (!isValid) throw corruptBlock(location, 'checksum mismatch');
     const input = new ByteReader(bytes, BLOCK_HEADER_BYTES);
     for (let count = input.varint(), offset = 0; count > 0; count--) {
-      this.keys.push(input.bytes());
+      const keyBytes = input.varint();
+      this.keyOffsets.push(input.position, input.position + keyBytes);
+      input.position += keyBytes;
       offset += input.varint();
       this.valueOffsets.push(offset);
     }
     this.compressed = input.raw(input.remaining);
+  }
+
+  get keys(): readonly Buffer[] {
+    const { bytes, keyOffsets } = this;
+    this.decodedKeys ??= Array.from({ length: keyOffsets.length / 2 }, (_, index) =>
+      bytes.subarray(keyOffsets[2 * index], keyOffsets[2 * index + 1]),
+    );
+    return this.decodedKeys;
+  }
+
+  hasKeyAt(index: number, key: Buffer): boolean {
+    const from = this.keyOffsets[2 * index];
+    if (from === undefined || this.keyOffsets[2 * index + 1]! - from !== key.length) return false;
+    for (let at = 0; at < key.length; at++) if (this.bytes[from + at] !== key[at]) return false;
+    return true;
   }
 
   /** Returns copies of the values with the given indexes. Decompresses only as much as they require. */
@@ -114,9 +133,13 @@ export class Block {
     const { valueOffsets } = this;
     let last = 0;
     for (const index of indexes) last = Math.max(last, index);
-    if (last >= this.keys.length) throw corruptBlock(this.location, `no value with index ${last}`);
+    if (last + 1 >= valueOffsets.length) throw corruptBlock(this.location, `no value with index ${last}`);
     const all = decompressSnappy(this.compressed, valueOffsets[last + 1], scratchFor);
-    return indexes.map((index) => Buffer.from(all.subarray(valueOffsets[index], valueOffsets[index + 1])));
+    return indexes.map((index) => {
+      const value = Buffer.allocUnsafe(valueOffsets[index + 1]! - valueOffsets[index]!);
+      value.set(all.subarray(valueOffsets[index], valueOffsets[index + 1]));
+      return value;
+    });
   }
 }
 

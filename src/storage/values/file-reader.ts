@@ -11,6 +11,7 @@ import { valueFilePath } from './block.js';
 const CONCURRENT_READS_MAX = 8;
 /** With the default file size, this covers 128 GiB. In a larger log, some reads have to open their file. */
 const OPEN_FILES_MAX = 2048;
+const SCRATCH_BYTES = 32 * 1024;
 
 interface OpenFile {
   readonly opening: Promise<ReadFile>;
@@ -27,6 +28,7 @@ export class ValueFileReader {
   private readonly closing = new Set<Promise<void>>();
   private readonly waiting = new Queue<() => void>();
   private inFlight = 0;
+  private scratch: Buffer | undefined;
 
   constructor(private readonly files: Files) {}
 
@@ -45,6 +47,17 @@ export class ValueFileReader {
       else next();
       if (--file.reads === 0) file.onIdle?.();
     }
+  }
+
+  /**
+   * Reads synchronously into a buffer that the next call overwrites. Returns undefined if the file is not open,
+   * or the range is too large.
+   */
+  readNow(number: number, offset: number, length: number): Buffer | undefined {
+    const handle = this.open.get(number)?.handle;
+    if (handle === undefined || length > SCRATCH_BYTES) return undefined;
+    this.scratch ??= Buffer.allocUnsafeSlow(SCRATCH_BYTES);
+    return this.scratch.subarray(0, handle.readNow(offset, length, this.scratch));
   }
 
   /** Closes a file, and resolves when no earlier call to `read` can still need it. */

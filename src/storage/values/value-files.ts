@@ -118,6 +118,12 @@ export class ValueFiles {
     }
   }
 
+  /** Reads a block synchronously, if its file is open. The result is valid only until the next call. */
+  readBlockNow(location: BlockLocation, blockBytes: number): Block | undefined {
+    const bytes = this.reader.readNow(location.file, location.offset, blockBytes);
+    return bytes && new Block(bytes, location);
+  }
+
   /** Reads the blocks in about `bytes` of a file, and returns them with the offset of the next block. */
   async readBlocks(
     { number, lengthBytes }: ValueFile,

@@ -4,16 +4,17 @@
  * rewrite pointers instead of values, and the tree stays small enough for the page cache. Callers see the rows
  * as they wrote them. See docs/internals/value-log.md.
  */
-import type {
-  Engine,
-  EngineBatch,
-  EngineIterator,
-  EngineRange,
-  EngineStats,
-  ReclaimScope,
-  WriteOptions,
+import {
+  EMPTY_ENGINE_STATS,
+  type Engine,
+  type EngineBatch,
+  type EngineIterator,
+  type EngineRange,
+  type EngineStats,
+  type InlineRead,
+  type ReclaimScope,
+  type WriteOptions,
 } from '../engine/engine.js';
-import { EMPTY_ENGINE_STATS } from '../engine/engine.js';
 import { readAllRows } from '../engine/rows.js';
 import { GarbageSurvey } from './garbage-survey.js';
 import { ValueLogMaintenance } from './maintenance.js';
@@ -72,6 +73,10 @@ class ValueLogEngine implements Engine {
 
   async get(key: Buffer): Promise<Buffer | undefined> {
     return (await this.reader.getMany([key]))[0];
+  }
+
+  getNow(key: Buffer): InlineRead {
+    return this.reader.getNow(key);
   }
 
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {

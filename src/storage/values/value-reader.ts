@@ -5,8 +5,14 @@
  * starts over.
  */
 import { CorruptionError } from '../corruption.js';
-import type { Engine, EngineIterator, EngineRange } from '../engine/engine.js';
-import { rangeAfter } from '../engine/rows.js';
+import {
+  type Engine,
+  type EngineIterator,
+  type EngineRange,
+  type InlineRead,
+  NOT_READY,
+} from '../engine/engine.js';
+import { getNow, rangeAfter } from '../engine/rows.js';
 import { corruptBlock, valueFilePath } from './block.js';
 import type { ValueLogDeps } from './options.js';
 import { inlinePart, isMarked, parsePointer, type ValuePointer } from './tree-rows.js';
@@ -45,6 +51,16 @@ export class ValueReader {
       const values = await this.resolve(keys, stored, removals);
       if (values !== undefined) return values;
     }
+  }
+
+  getNow(key: Buffer): InlineRead {
+    const stored = getNow(this.tree, key);
+    if (stored === undefined || stored === NOT_READY) return stored;
+    if (!isMarked(stored) || !this.deps.layout.isSeparable(key)) return stored;
+    const pointer = parsePointer(stored);
+    if (pointer === undefined) return inlinePart(stored);
+    const block = this.files.readBlockNow(pointer, pointer.blockBytes);
+    return block?.hasKeyAt(pointer.index, key) ? block.values([pointer.index])[0]! : NOT_READY;
   }
 
   iterate(range: EngineRange): EngineIterator {
@@ -129,7 +145,7 @@ export class ValueReader {
     const block = await this.files.readBlock(pointer, pointer.blockBytes);
     block.values(indexes).forEach((value, at) => {
       const position = positions[at]!;
-      if (!block.keys[indexes[at]!]!.equals(keys[position]!))
+      if (!block.hasKeyAt(indexes[at]!, keys[position]!))
         throw corruptBlock(pointer, 'the block holds a different key than its pointer');
       values[position] = value;
     });

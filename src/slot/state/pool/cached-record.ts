@@ -186,10 +186,15 @@ export function cachedBytes({ name, record }: CachedRecord): number {
   return RECORD_OVERHEAD_BYTES + 2 * name.length + valueBytes(record);
 }
 
+/** V8 lets the heap grow by 40% between garbage collections, so a byte on the heap costs about this much. */
+function textBytes({ length }: string): number {
+  return length + ((3 * length) >> 3);
+}
+
 function valueBytes(record: CompactRecord | undefined): number {
   if (record === undefined) return 0;
-  if (typeof record === 'string') return record.length;
-  if (record.kind === 'text') return record.text.length;
+  if (typeof record === 'string') return textBytes(record);
+  if (record.kind === 'text') return textBytes(record.text);
   if ('bytes' in record)
     return record.head.length + (typeof record.bytes === 'string' ? record.bytes.length : PAGED_BYTES);
   if ('head' in record) return record.head.length + bodyBytes(record.body);

@@ -25,6 +25,7 @@ import type { PageNeed } from '../../model/txn.js';
 import { scanPinName } from '../scan/scan-index.js';
 import { type LoadProgress, loadScanRange } from '../scan/scan-index-loader.js';
 import type { SlotState } from '../slot-state.js';
+import { INLINE_KEYS_MAX } from './inline-reads.js';
 import { type PageId, pagePinName } from './page-pool.js';
 import type { PoolStats } from './pool-stats.js';
 import { RecordLoads } from './record-loads.js';
@@ -39,6 +40,7 @@ const EVICTION_TARGET_RATIO = 0.9;
  * checkpoint that completes in the meantime invalidates only the current batch.
  */
 const LOAD_BATCH_SIZE = 256;
+const INLINE_LOADS_PER_TRIM = 16;
 /** Maximum number of records and pages to evict before yielding the event loop. */
 const EVICTIONS_PER_PASS_MAX = 2000;
 
@@ -61,6 +63,7 @@ export class Loader {
   private retryEvictionAtBytes = 0;
   private retryEvictionBelowPins = 0;
   private shrinking = false;
+  private inlineLoads = 0;
   private readonly records: RecordLoads;
   private readonly pagesInFlight = new ChurnMap<string, Promise<void>>();
   /**
@@ -109,6 +112,43 @@ export class Loader {
       ? this.records.load(first!.key, names[0]!)
       : this.loadAll(needs, names, progress, owner);
     return loading.catch(this.onLoadFailed);
+  }
+
+  /**
+   * Returns the records that must be loaded before a command with these keys can run, if there are any. It first
+   * tries to read them inline. Finding them in advance loads them all at once, and avoids throwing a page
+   * fault, which costs more than a small command.
+   */
+  missingRecords(keys: readonly Buffer[]): PageNeed[] | undefined {
+    let needs: PageNeed[] | undefined;
+    let inlineKeys = 0;
+    for (const key of keys) {
+      const name = toKeyName(key);
+      if (this.state.find(name) !== undefined) continue;
+      if (needs === undefined && inlineKeys++ < INLINE_KEYS_MAX && this.loadInline(key, name)) continue;
+      needs ??= [];
+      needs.push({ kind: 'record', key });
+    }
+    return needs;
+  }
+
+  private loadInline(key: Buffer, name: string): boolean {
+    const { pool, stats } = this.deps.shared;
+    const startedMs = pool.inlineReads.begin(this.deps.env);
+    if (startedMs === undefined) return false;
+    try {
+      if (!this.state.loadNow(key, name)) return false;
+    } catch {
+      // The asynchronous read runs into the same error, and handles it.
+      return false;
+    } finally {
+      pool.inlineReads.end(this.deps.env, startedMs);
+    }
+    stats.recordsLoaded++;
+    stats.recordsLoadedInline++;
+    // The record is not pinned, so nothing may be evicted before the command has run.
+    if (++this.inlineLoads % INLINE_LOADS_PER_TRIM === 0) this.deps.env.defer(() => this.trim());
+    return true;
   }
 
   /** If the engine was reopened, the next attempt requests the missing data again. */

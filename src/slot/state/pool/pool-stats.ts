@@ -5,6 +5,8 @@ export interface PoolStats {
   /** The highest number of times that one command was retried after page faults. */
   maxRetries: number;
   recordsLoaded: number;
+  /** Those of `recordsLoaded` that were read on the event loop, without a page fault. */
+  recordsLoadedInline: number;
   pagesLoaded: number;
   recordsEvicted: number;
   pagesEvicted: number;
@@ -40,6 +42,7 @@ export function emptyPoolStats(): PoolStats {
     faults: 0,
     maxRetries: 0,
     recordsLoaded: 0,
+    recordsLoadedInline: 0,
     pagesLoaded: 0,
     recordsEvicted: 0,
     pagesEvicted: 0,

@@ -11,6 +11,7 @@
  * to evict.
  */
 import { Doorkeeper } from './doorkeeper.js';
+import { InlineReads } from './inline-reads.js';
 import type { CachePolicy } from './record-cache.js';
 
 /**
@@ -26,6 +27,7 @@ const FULL_RATIO = 0.85;
 const FILTER_RATIO = 0.25;
 
 export class SharedPool {
+  readonly inlineReads: InlineReads;
   private readonly doorkeeper = new Doorkeeper();
   private readonly members = new Set<PoolMember>();
   private heldBytes = 0;
@@ -33,7 +35,9 @@ export class SharedPool {
   private nextShrinkAtBytes = 0;
 
   /** `poolBytes` can change at run time. Any excess is evicted on the next load. */
-  constructor(private readonly settings: { readonly poolBytes: number }) {}
+  constructor(private readonly settings: { readonly poolBytes: number; readonly inlineReadMicros?: number }) {
+    this.inlineReads = new InlineReads(settings);
+  }
 
   private get bytesMax(): number {
     return this.settings.poolBytes;
