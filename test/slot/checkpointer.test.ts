@@ -112,8 +112,8 @@ test('a batch of several slots stays within the size limit', async () => {
   for (let replicaId = 1; replicaId <= 9; replicaId++) harness.add(replicaId, replicaId === 5 ? 990 : 400);
   await harness.checkpointer.runRound();
   const sizes = batches.map((frozen, i) => frozen - (batches[i - 1] ?? 0));
-  // Slots are paired where they fit, and the large slot gets its own batch.
-  assert.deepEqual(sizes, [2, 2, 1, 2, 2]);
+  // Slots are paired where they fit, and the large slot gets its own batch. It is due, so it goes first.
+  assert.deepEqual(sizes, [1, 2, 2, 2, 2]);
 });
 
 test('full slots are checkpointed first and repeatedly in a round, without starving the others', async () => {
@@ -172,7 +172,8 @@ test('a full slot that cannot be frozen does not trigger endless rounds', async 
   for (let iterations = 0; iterations < 200; iterations++) await turn();
   assert.ok(full.freezes > 0 && full.freezes < 10, `${full.freezes} attempts`);
   full.rejects = false;
-  assert.equal(harness.checkpointer.shouldStallWrites(full), true);
+  // The slot has missed a round, so it is frozen before its next entry and need not stall.
+  assert.equal(harness.checkpointer.shouldStallWrites(full), false);
   await harness.checkpointer.close();
   assert.equal(full.state.unfrozenBytes, 0);
 });

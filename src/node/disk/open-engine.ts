@@ -32,7 +32,7 @@ export interface OpenedEngine {
   /** The checkpointed state of each replica, as found in the engine. */
   readonly states: StoredStates;
   /** Corruption that the node detected before it was restarted. */
-  readonly notes: CorruptionLog;
+  readonly corruptionLog: CorruptionLog;
 }
 
 /** `featureLevel` returns the cluster's current feature level. */
@@ -41,20 +41,20 @@ export async function openNodeEngine(
   settings: ValueLogSettings,
   featureLevel: () => number,
 ): Promise<OpenedEngine> {
-  const notes = new CorruptionLog(runtime.files);
-  await notes.load();
+  const corruptionLog = new CorruptionLog(runtime.files);
+  await corruptionLog.load();
   const { env, files } = runtime;
   const mayCreate = (): boolean => featureLevel() >= VALUE_LOG_LEVEL;
   return {
     ...(await openOrReplace(runtime, { env, files, settings, layout: ROW_LAYOUT, mayCreate })),
-    notes,
+    corruptionLog,
   };
 }
 
 async function openOrReplace(
   runtime: NodeRuntime,
   values: ValueLogDeps,
-): Promise<Omit<OpenedEngine, 'notes'>> {
+): Promise<Omit<OpenedEngine, 'corruptionLog'>> {
   try {
     return await openAndRead(() => runtime.openEngine(), values);
   } catch (error) {
@@ -71,7 +71,7 @@ async function openOrReplace(
 async function openAndRead(
   open: () => Promise<Engine>,
   values: ValueLogDeps,
-): Promise<Omit<OpenedEngine, 'notes'>> {
+): Promise<Omit<OpenedEngine, 'corruptionLog'>> {
   let opened = await open();
   try {
     opened = await openValueLogEngine(await openChecksumEngine(opened), values);
