@@ -37,6 +37,8 @@ export class FileCollector {
   async step(bytes: number): Promise<boolean> {
     const { files, writer, file } = this;
     if (files.active === file) await writer.exclusive(async () => files.active === file && files.seal());
+    // The values of a rejected batch look dead, but may yet become live.
+    if (!(await writer.isSettled())) return false;
     if (this.offset >= file.lengthBytes) return this.deleteFile();
     const { blocks, end } = await files.readBlocks(file, this.offset, bytes);
     const { version } = writer;

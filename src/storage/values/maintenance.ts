@@ -108,6 +108,8 @@ export class ValueLogMaintenance {
   async migrateStep(): Promise<boolean> {
     const { writer } = this;
     if (writer.progress.migrateFrom === undefined || !writer.isSeparating) return false;
+    // Each attempt appends to the log, which would use up the space that the tree is waiting for.
+    if (!(await writer.isSettled())) return false;
     const mustSave = ++this.migrationSteps % MIGRATION_STEPS_PER_SAVE === 0;
     const hasAdvanced = await writer.exclusive(() => this.migrateRows(mustSave));
     if (this.hasUncompactedMigration && (mustSave || writer.progress.migrateFrom === undefined)) {

@@ -27,6 +27,8 @@ export class ValueWriter {
   /** Incremented each time a batch has been written to the tree. */
   version = 0;
   private unsampledBytes = 0;
+  /** True if the tree rejected the latest batch. */
+  private isInDoubt = false;
   private lockTail: Promise<unknown> = Promise.resolve();
 
   constructor(
@@ -57,13 +59,7 @@ export class ValueWriter {
   async write(batch: EngineBatch, options: Omit<WriteOptions, 'sync'>): Promise<void> {
     const logged = this.isSeparating ? await this.appendValues(batch) : undefined;
     const rows = logged ?? (await this.keepValuesInTree(batch));
-    // The range-mapped engine writes an older format version, which must not replace this one.
-    if (this.hasLog) rows.addToTree(VALUE_LOG_VERSION_ROW);
-    try {
-      await this.tree.write(rows, { ...options, sync: true });
-    } finally {
-      this.version++;
-    }
+    await this.writeTree(rows, options);
     this.written.rows += rows.rowCount;
   }
 
@@ -74,12 +70,31 @@ export class ValueWriter {
   async tryWrite(batch: readonly EngineWrite[]): Promise<boolean> {
     const rows = await this.appendValues(batch);
     if (rows === undefined) return false;
-    if (this.hasLog) rows.addToTree(VALUE_LOG_VERSION_ROW);
     try {
-      await this.tree.write(rows, { sync: true, whenFull: 'reject' });
+      await this.writeTree(rows, { whenFull: 'reject' });
       return true;
     } catch (error) {
       if (isDiskFull(error)) return false;
+      throw error;
+    }
+  }
+
+  /**
+   * Returns false while the outcome of a batch is unknown. A batch that the tree rejected on a full disk may
+   * still appear when the tree is reopened, which is certain to have happened once the tree accepts a write.
+   */
+  async isSettled(): Promise<boolean> {
+    return !this.isInDoubt || this.exclusive(() => this.tryWrite([]));
+  }
+
+  private async writeTree(rows: SeparatedBatch, options: Omit<WriteOptions, 'sync'>): Promise<void> {
+    // The range-mapped engine writes an older format version, which must not replace this one.
+    if (this.hasLog) rows.addToTree(VALUE_LOG_VERSION_ROW);
+    try {
+      await this.tree.write(rows, { ...options, sync: true });
+      this.isInDoubt = false;
+    } catch (error) {
+      this.isInDoubt = true;
       throw error;
     } finally {
       this.version++;
