@@ -29,6 +29,8 @@ export class ValueWriter {
   private unsampledBytes = 0;
   /** True if the tree rejected the latest batch. */
   private isInDoubt = false;
+  /** The number of bytes that the batch in progress has appended to the active file. */
+  private appendedBytes = 0;
   private lockTail: Promise<unknown> = Promise.resolve();
 
   constructor(
@@ -95,8 +97,11 @@ export class ValueWriter {
       this.isInDoubt = false;
     } catch (error) {
       this.isInDoubt = true;
+      // The samples were rejected with the batch, so the survey cannot find this garbage.
+      if (this.appendedBytes > 0) this.files.addGarbage(this.files.active!, this.appendedBytes);
       throw error;
     } finally {
+      this.appendedBytes = 0;
       this.version++;
     }
   }
@@ -114,7 +119,8 @@ export class ValueWriter {
     const file = await files.append(tail.file, blocks);
     if (file === undefined) return undefined;
     this.unsampledBytes = tail.unsampledBytes;
-    this.written.logBytes += tail.offset - offset;
+    this.appendedBytes = tail.offset - offset;
+    this.written.logBytes += this.appendedBytes;
     progress.nextFile = Math.max(progress.nextFile, file.number + 1);
     rows.addToTree(fileRow(file));
     rows.addToTree(progressRow(progress));
