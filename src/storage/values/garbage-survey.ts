@@ -108,7 +108,9 @@ export class GarbageSurvey {
     const batch = dead.map((sample): EngineWrite => ({ kind: 'delete', key: sampleKey(sample) }));
     for (const [file, bytes] of garbage)
       batch.push(fileRow({ ...file, garbageBytes: Math.min(file.lengthBytes, file.garbageBytes + bytes) }));
-    if (!(await this.writer.tryWrite(batch))) return;
-    for (const [file, bytes] of garbage) this.files.addGarbage(file, bytes);
+    if (await this.writer.tryWrite(batch))
+      for (const [file, bytes] of garbage) this.files.addGarbage(file, bytes);
+    // The disk is full. The next cycle finds these samples again, even if nothing else is written.
+    else this.rowsAtCycleStart = -1;
   }
 }
