@@ -8,6 +8,7 @@
  * pointer valid, and the collection starts over.
  */
 import type { Engine, EngineWrite } from '../engine/engine.js';
+import { CORRUPT_VALUE, getManyTolerantly } from './background-reads.js';
 import type { Block } from './block.js';
 import { fileKey, parsePointer, pointsInto, type ValueFile } from './tree-rows.js';
 import type { ValueFiles } from './value-files.js';
@@ -25,6 +26,8 @@ interface Candidate {
 export class FileCollector {
   private offset = 0;
   isDone = false;
+  /** True if a key of the file has a corrupt row in the tree. The row may be a pointer, so the caller must stop. */
+  isBlocked = false;
 
   constructor(
     private readonly tree: Engine,
@@ -57,7 +60,11 @@ export class FileCollector {
     const live: Candidate[] = [];
     for (let from = 0; from < candidates.length; from += LOOKUP_KEYS) {
       const group = candidates.slice(from, from + LOOKUP_KEYS);
-      const stored = await this.tree.getMany(group.map(({ block, index }) => block.keys[index]!));
+      const stored = await getManyTolerantly(
+        this.tree,
+        group.map(({ block, index }) => block.keys[index]!),
+      );
+      this.isBlocked ||= stored.includes(CORRUPT_VALUE);
       for (const [at, candidate] of group.entries()) {
         const isInBlock = pointsInto(stored[at], candidate.block.location);
         if (isInBlock && parsePointer(stored[at])!.index === candidate.index) live.push(candidate);

@@ -11,6 +11,7 @@
  */
 import type { Engine, EngineRange, EngineWrite } from '../engine/engine.js';
 import { rangeAfter, readFirstRows } from '../engine/rows.js';
+import { CORRUPT_VALUE, getManyTolerantly, readStepTolerantly } from './background-reads.js';
 import type { ValueLogSettings } from './options.js';
 import {
   fileRow,
@@ -23,7 +24,6 @@ import {
   type ValueFile,
 } from './tree-rows.js';
 import type { ValueFiles } from './value-files.js';
-import { readOneStep } from './value-reader.js';
 import type { ValueWriter } from './value-writer.js';
 
 const SAMPLES_PER_STEP = 128;
@@ -33,6 +33,8 @@ const ROWS_PER_CHECK = 32;
 const CHECKS_PER_NEW_SAMPLE = 8;
 /** Above this many samples, the size of a range is derived from the size of its sample rows. */
 const COUNTED_SAMPLES_MAX = 1024;
+/** A corrupt sample row is read as a sample of zero bytes, and is deleted. */
+const ZERO_BYTES = Buffer.from([0]);
 
 export class GarbageSurvey {
   /** The samples that the current cycle has not reached, or undefined between cycles. */
@@ -73,13 +75,18 @@ export class GarbageSurvey {
   async step(): Promise<boolean> {
     if (this.unchecked === undefined) this.rowsAtCycleStart = this.writer.written.rows;
     const range = this.unchecked ?? SAMPLE_ROWS;
-    const rows = await readOneStep(this.tree, range, SAMPLES_PER_STEP);
+    const rows = await readStepTolerantly(this.tree, range, SAMPLES_PER_STEP);
     this.checksSpent = Math.min(this.checksEarned, this.checksSpent + SAMPLES_PER_STEP);
     this.unchecked = rows.length === 0 ? undefined : rangeAfter(range, rows.at(-1)![0]);
     if (rows.length === 0) return false;
-    const samples = rows.map(([key, value]) => parseSampleRow(key, value));
-    const stored = await this.tree.getMany(samples.map(({ key }) => key));
-    const dead = samples.filter((sample, at) => !pointsInto(stored[at], sample));
+    const samples = rows.map(([key, value]) =>
+      parseSampleRow(key, value === CORRUPT_VALUE ? ZERO_BYTES : value),
+    );
+    const stored = await getManyTolerantly(
+      this.tree,
+      samples.map(({ key }) => key),
+    );
+    const dead = samples.filter((sample, at) => sample.bytes === 0 || !pointsInto(stored[at], sample));
     if (dead.length > 0) await this.writer.exclusive(() => this.recordGarbage(dead));
     return true;
   }

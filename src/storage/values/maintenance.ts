@@ -8,12 +8,12 @@
  */
 import type { Engine, EngineWrite, ReclaimScope } from '../engine/engine.js';
 import { keyAfter } from '../engine/rows.js';
+import { readStepTolerantly } from './background-reads.js';
 import { FileCollector } from './file-collector.js';
 import type { GarbageSurvey } from './garbage-survey.js';
 import type { ValueLogDeps } from './options.js';
 import { isMarked, progressRow, type ValueFile } from './tree-rows.js';
 import type { ValueFiles } from './value-files.js';
-import { readOneStep } from './value-reader.js';
 import type { ValueWriter } from './value-writer.js';
 
 /**
@@ -43,6 +43,8 @@ export class ValueLogMaintenance {
   private migrationSteps = 0;
   private hasUncompactedMigration = false;
   private collector: FileCollector | undefined;
+  /** The files that a corrupt row kept from being collected. They are tried again in a full compaction. */
+  private readonly blocked = new Set<ValueFile>();
   /** Set during a full compaction, which surveys everything and then collects these files if they have garbage. */
   private compaction: { isSurveyed: boolean; readonly lastFile: number } | undefined;
   /** The remaining part of each file that the scrub has to verify. */
@@ -88,6 +90,7 @@ export class ValueLogMaintenance {
     if (scope === 'all') {
       this.compaction = { isSurveyed: false, lastFile: this.writer.progress.nextFile - 1 };
       survey.restart();
+      this.blocked.clear();
     }
     if (this.compaction?.isSurveyed === false) {
       const { compaction } = this;
@@ -122,7 +125,7 @@ export class ValueLogMaintenance {
   private async migrateRows(mustSave: boolean): Promise<boolean> {
     const { progress } = this.writer;
     const { settings, layout } = this.deps;
-    const rows = await readOneStep(
+    const rows = await readStepTolerantly(
       this.tree,
       { from: progress.migrateFrom!, to: BEYOND_ALL_KEYS },
       MIGRATION_STEP_ROWS,
@@ -166,8 +169,17 @@ export class ValueLogMaintenance {
     const { collector } = this;
     const hasAdvanced = await collector.step(this.deps.settings.stepBytes);
     if (collector.isDone) this.collectedBytes += collector.file.lengthBytes;
+    if (collector.isBlocked) {
+      this.blocked.add(collector.file);
+      this.deps.env.log.warn(
+        'cannot garbage collect a value log file, because one of its keys has a corrupt row',
+        {
+          file: collector.file.number,
+        },
+      );
+    }
     // On a full disk, another file may by now be collectable without rewriting anything.
-    if (collector.isDone || !hasAdvanced) this.collector = undefined;
+    if (collector.isDone || collector.isBlocked || !hasAdvanced) this.collector = undefined;
     return hasAdvanced;
   }
 
@@ -176,6 +188,7 @@ export class ValueLogMaintenance {
     let worst: ValueFile | undefined;
     for (const file of files.byNumber.values()) {
       if (file.garbageBytes === 0 || file.number > (compaction?.lastFile ?? file.number)) continue;
+      if (this.blocked.has(file)) continue;
       if (worst === undefined || garbageShareOf(file) > garbageShareOf(worst)) worst = file;
     }
     if (worst === undefined || compaction !== undefined) return worst;
