@@ -10,6 +10,7 @@ import { openLevelEngine } from '../../src/storage/engine/level-engine.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import { readFirstRows, readNextRows } from '../../src/storage/engine/rows.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
+import { TINY_SETTINGS, ValueLogDisk } from './values/harness.js';
 
 /** The engine under test. `reopen` closes it cleanly and opens it again. */
 interface Subject {
@@ -48,6 +49,17 @@ async function withChecksumEngine(run: (subject: Subject) => Promise<void>): Pro
   const reopen = async (): Promise<Engine> => {
     await engine.close();
     return withChecksums(memory.reopen());
+  };
+  await run({ engine, reopen });
+}
+
+/** Every value that is not empty is stored in the log. */
+async function withValueLogEngine(run: (subject: Subject) => Promise<void>): Promise<void> {
+  const disk = new ValueLogDisk({ ...TINY_SETTINGS, valueBytesMin: 1 });
+  const engine = await disk.open();
+  const reopen = async (): Promise<Engine> => {
+    await engine.close();
+    return disk.open();
   };
   await run({ engine, reopen });
 }
@@ -92,6 +104,7 @@ for (const [name, withEngine] of [
   ['level', withLevelEngine],
   ['memory', withMemoryEngine],
   ['sealed', withChecksumEngine],
+  ['value log', withValueLogEngine],
 ] as const) {
   test(`${name}: the puts and deletes of a batch are all applied`, () =>
     withEngine(async ({ engine }) => {
@@ -137,7 +150,8 @@ for (const [name, withEngine] of [
       await engine.write(shuffled, synced);
       const all = await drain(engine.iterate({ from: Buffer.from([0]), to: Buffer.from([255, 255]) }), 3);
       assert.deepEqual(
-        all,
+        // The value log adds rows of its own to the key range that is reserved for the node.
+        name === 'value log' ? all.filter((key) => !key.startsWith('\0\0\0\0')) : all,
         keys.map((key) => key.toString('latin1')),
       );
       const some = await drain(engine.iterate({ from: Buffer.from([0, 255]), to: Buffer.from([128]) }), 100);

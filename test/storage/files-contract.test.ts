@@ -112,6 +112,25 @@ for (const [name, withFiles] of kinds) {
       assert.deepEqual(await files.list('.'), ['topology'], 'no temporary file is left');
     }));
 
+  test(`${name}: a file that is open for reading serves concurrent reads, and sees later appends`, () =>
+    withFiles(async (files) => {
+      await assert.rejects(files.openForReading('a'), { code: 'ENOENT' });
+      const file = await files.create('a');
+      await file.append([Buffer.from('0123456789')]);
+      const reader = await files.openForReading('a');
+      const read = async (offset: number, length: number): Promise<string> =>
+        (await reader.read(offset, length)).toString();
+      const appending = file.append([Buffer.from('abc')], { syncLater: true });
+      assert.deepEqual(await Promise.all([read(6, 4), read(0, 3), read(5, 0)]), ['6789', '012', '']);
+      await appending;
+      assert.equal(await read(9, 4), '9abc');
+      await file.close();
+      assert.deepEqual(await Promise.all([read(11, 100), read(13, 1), read(50, 1)]), ['bc', '', '']);
+      await files.remove('a');
+      assert.equal(await read(0, 2), '01', 'an open file outlives its name');
+      await reader.close();
+    }));
+
   test(`${name}: freeBytes returns a positive number`, () =>
     withFiles(async (files) => assert.ok((await files.freeBytes()) > 0)));
 }

@@ -4,13 +4,15 @@ import { test } from 'node:test';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { RangeMappedEngine } from '../../src/slot/engine/range-mapped-engine.js';
 import { recordKey, stateRange } from '../../src/slot/model/key-encoding.js';
+import { ROW_LAYOUT } from '../../src/slot/state/row-layout.js';
 import { isCorruption } from '../../src/storage/corruption.js';
 import { withChecksums } from '../../src/storage/engine/checksum-engine.js';
 import type { EngineIterator, EngineWrite } from '../../src/storage/engine/engine.js';
-import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
+import { MemoryEngine, type Schedule } from '../../src/storage/engine/memory-engine.js';
 import { type UndoSpace, ViewExpired } from '../../src/storage/engine/read-view.js';
 import { readAllRows, readNextRows } from '../../src/storage/engine/rows.js';
 import { u32 } from '../../src/util/bytes.js';
+import { TINY_SETTINGS, ValueLogDisk } from './values/harness.js';
 
 const SYNCED = { sync: true };
 const ROWS = 60;
@@ -39,55 +41,74 @@ function undoSpace(stateId = UNDO_ID, bytesMax = Number.POSITIVE_INFINITY): Undo
   };
 }
 
-/** An engine whose operations complete in random order. */
-function shuffledEngine(random: Random): MemoryEngine {
+/** Completes operations in random order. */
+function shuffled(random: Random): Schedule {
   const pending: (() => void)[] = [];
-  const schedule = (_label: string, run: () => void): void => {
+  return (_label, run) => {
     pending.push(run);
     setImmediate(() => pending.splice(random.below(pending.length), 1)[0]!());
   };
-  return new MemoryEngine(schedule, undefined, random);
+}
+
+async function assertViewsAreConsistent(
+  engine: RangeMappedEngine,
+  random: Random,
+  seed: number,
+): Promise<void> {
+  let ownerOf = (_row: number): number => 1;
+  const readers: Promise<void>[] = [];
+  const read = async (view: EngineIterator, expected: unknown): Promise<void> => {
+    const rows: unknown[] = [];
+    for (let count = 1; ; count = 1 + random.below(6)) {
+      const step = await view.next(count);
+      assert.ok(step.length <= count);
+      if (step.length === 0) break;
+      rows.push(...step);
+    }
+    await view.close();
+    assert.deepEqual(rows, expected, `seed ${seed}`);
+  };
+  for (let round = 0; round < 24; round++) {
+    const batch = Array.from({ length: random.below(25) }, () => {
+      const row = random.below(ROWS);
+      return random.below(3) === 0
+        ? remove(ownerOf(row), row)
+        : put(ownerOf(row), row, 'v'.repeat(random.below(round + 1)));
+    });
+    await engine.write(batch, SYNCED);
+    if (round === 9) {
+      const left = engine.setMappings(2, [{ from: 0, to: ROWS / 2, physicalId: 1 }]);
+      await engine.write(
+        [...left, ...engine.setMappings(3, [{ from: ROWS / 2, to: 16_384, physicalId: 1 }])],
+        SYNCED,
+      );
+      ownerOf = (row) => (row < ROWS / 2 ? 2 : 3);
+    }
+    for (let step = 0; step < 3; step++) await engine.reclaimSpace('deleted');
+    if (round % 4 !== 0) continue;
+    const range = stateRange(ownerOf(random.below(ROWS)));
+    const expected = await readAllRows(engine, range);
+    readers.push(read(engine.openView(range, undoSpace(UNDO_ID + round)), expected));
+  }
+  await Promise.all(readers);
 }
 
 test('views opened at different times return their own rows during random writes and a split', async () => {
   for (let seed = 0; seed < 60; seed++) {
     const random = seededRandom(seed);
-    const engine = new RangeMappedEngine(shuffledEngine(random));
-    let ownerOf = (_row: number): number => 1;
-    const readers: Promise<void>[] = [];
-    const read = async (view: EngineIterator, expected: unknown): Promise<void> => {
-      const rows: unknown[] = [];
-      for (let count = 1; ; count = 1 + random.below(6)) {
-        const step = await view.next(count);
-        assert.ok(step.length <= count);
-        if (step.length === 0) break;
-        rows.push(...step);
-      }
-      await view.close();
-      assert.deepEqual(rows, expected, `seed ${seed}`);
-    };
-    for (let round = 0; round < 24; round++) {
-      const batch = Array.from({ length: random.below(25) }, () => {
-        const row = random.below(ROWS);
-        return random.below(3) === 0
-          ? remove(ownerOf(row), row)
-          : put(ownerOf(row), row, 'v'.repeat(random.below(round + 1)));
-      });
-      await engine.write(batch, SYNCED);
-      if (round === 9) {
-        const left = engine.setMappings(2, [{ from: 0, to: ROWS / 2, physicalId: 1 }]);
-        await engine.write(
-          [...left, ...engine.setMappings(3, [{ from: ROWS / 2, to: 16_384, physicalId: 1 }])],
-          SYNCED,
-        );
-        ownerOf = (row) => (row < ROWS / 2 ? 2 : 3);
-      }
-      if (round % 4 !== 0) continue;
-      const range = stateRange(ownerOf(random.below(ROWS)));
-      const expected = await readAllRows(engine, range);
-      readers.push(read(engine.openView(range, undoSpace(UNDO_ID + round)), expected));
-    }
-    await Promise.all(readers);
+    const engine = new RangeMappedEngine(new MemoryEngine(shuffled(random), undefined, random));
+    await assertViewsAreConsistent(engine, random, seed);
+  }
+});
+
+test('views return their own rows while the value log garbage collects the old values', async () => {
+  for (let seed = 0; seed < 4; seed++) {
+    const random = seededRandom(seed);
+    const disk = new ValueLogDisk({ ...TINY_SETTINGS, valueBytesMin: 2, blockBytes: 20 }, ROW_LAYOUT);
+    disk.schedule = shuffled(random);
+    const engine = new RangeMappedEngine(await disk.open());
+    await assertViewsAreConsistent(engine, random, seed);
+    assert.ok(engine.stats().collectedBytes > 0);
   }
 });
 
