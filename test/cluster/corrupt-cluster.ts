@@ -30,7 +30,7 @@ export interface Harm {
   readonly what: string;
   /** Selects the files in the node's directory. The last match is used by default. */
   readonly file: RegExp;
-  readonly directory: 'binlog' | 'engine';
+  readonly directory: 'binlog' | 'engine' | 'engine/values';
   readonly which?: 'first' | 'middle' | 'last';
   readonly how: (file: string) => Promise<void>;
   /** The message that must appear in the node's log. */
@@ -67,7 +67,8 @@ async function edit(file: string, change: (bytes: Buffer) => void): Promise<void
 }
 
 export class CorruptCluster {
-  static async start(): Promise<CorruptCluster> {
+  /** Values are padded to at least `valueBytesMin`. */
+  static async start(valueBytesMin = 0): Promise<CorruptCluster> {
     const cluster = await TalusCluster.start({
       args: ['--slots', `${SLOTS}`],
       environment: {
@@ -79,7 +80,7 @@ export class CorruptCluster {
         TALUS_LOG_MEMORY_BYTES_MAX: '1024',
       },
     });
-    const corrupt = new CorruptCluster(cluster);
+    const corrupt = new CorruptCluster(cluster, valueBytesMin);
     for (let round = 0; round < 12; round++) await corrupt.write();
     return corrupt;
   }
@@ -87,7 +88,10 @@ export class CorruptCluster {
   private readonly acknowledged = new Map<string, string>();
   private rounds = 0;
 
-  constructor(readonly cluster: TalusCluster) {}
+  constructor(
+    readonly cluster: TalusCluster,
+    private readonly valueBytesMin: number,
+  ) {}
 
   /** Stops the node, corrupts a file, restarts the node and waits until it is rebuilt. */
   async assertRebuilt(node: number, harm: Harm): Promise<void> {
@@ -166,7 +170,7 @@ export class CorruptCluster {
   async write(but = 0): Promise<void> {
     const client = await this.cluster.connect(but === 1 ? 2 : 1, 30_000);
     const round = ++this.rounds;
-    const value = `${round} `.repeat(120);
+    const value = `${round} `.repeat(120).padEnd(this.valueBytesMin, '.');
     const keys = Array.from({ length: KEYS_A_ROUND }, (_, i) =>
       i % 3 === 0 ? `shared ${i}` : `${round}/${i}`,
     );

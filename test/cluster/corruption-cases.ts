@@ -159,3 +159,18 @@ export const ENGINE_CASES: readonly Harm[] = [
     said: engineMessage('CURRENT'),
   },
 ];
+
+export const VALUE_LOG_CASES: readonly Harm[] = (
+  [
+    ['a bit flipped in a value log file', flipAt(0.3)],
+    ['a truncated value log file', cutAt(0.5)],
+    ['a value log file missing', remove],
+  ] as const
+).map(([what, how]) => ({
+  what,
+  directory: 'engine/values',
+  file: /\.vlog$/,
+  which: 'first',
+  how,
+  said: engineMessage('values/\\d+\\.vlog'),
+}));
