@@ -111,8 +111,9 @@ class BackupJob {
    * slots can only be restored together.
    */
   async run(): Promise<BackupResult> {
-    const { env, store } = this.request;
+    const { env, source, store } = this.request;
     await removeAbandoned(store, env.wallMs());
+    await source.retainLogs();
     for (let attempt = 1; ; attempt++) {
       const topology = await this.waitForStableTopology();
       this.packs = new PackWriter(store, env);

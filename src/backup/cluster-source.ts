@@ -11,6 +11,7 @@ import { type Env, pause } from '../runtime/env.js';
 /** The backup fails if a slot has no leader for this long. Earlier backups are not affected. */
 const LEADER_WAIT_MS_MAX = 60_000;
 const RETRY_MS = 200;
+const RETAIN_LOG_TIMEOUT_MS = 5000;
 
 export class ClusterSource {
   private readonly clients = new Map<string, RemoteSlotReader>();
@@ -32,6 +33,15 @@ export class ClusterSource {
     if (topologies.length > 0) return newestTopology(topologies);
     const [error] = results.flatMap((result) => (result.status === 'rejected' ? [result.reason] : []));
     throw new Error(explainUnreachable(this.addresses, error));
+  }
+
+  /**
+   * Asks every node to retain its log for the next backup. Failures are ignored: older nodes always retain
+   * their log, and if entries are missing, the next backup takes a new snapshot.
+   */
+  async retainLogs(): Promise<void> {
+    const deadlineMs = this.env.wallMs() + RETAIN_LOG_TIMEOUT_MS;
+    await Promise.allSettled(this.addresses.map((address) => this.clientFor(address).retainLog(deadlineMs)));
   }
 
   /**

@@ -6,6 +6,7 @@
  */
 import { Command } from 'commander';
 import { packageVersion } from '../rpc/grpc/package-root.js';
+import { registerCompact } from './admin/compact.js';
 import { registerOperations } from './admin/operations.js';
 import { registerSlot } from './admin/slots.js';
 import { registerTable } from './admin/tables.js';
@@ -57,6 +58,7 @@ or as an environment variable (TALUS_PORT).`,
   registerTop(program);
   registerDoctor(program);
   registerVerify(program);
+  registerCompact(program);
   registerTable(program);
   registerUser(program);
   registerSlot(program);

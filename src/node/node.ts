@@ -255,11 +255,7 @@ export class Node implements SessionDeps {
     const observers = withManagerNotifications(observer, () => node.manager);
     // The engine does not ask for the level before its first write, by which time `node` exists.
     const featureLevel = (): number => node.topologyView.featureLevel;
-    const {
-      engine,
-      states,
-      notes: corruptionLog,
-    } = await openNodeEngine(runtime, settings.valueLog, featureLevel);
+    const { engine, states, notes } = await openNodeEngine(runtime, settings.valueLog, featureLevel);
     const checkpointer = new Checkpointer(env, engine, settings.checkpoint, states.lastStateId, fatal);
     const binlogOptions = { ...settings.binlog, onPinned: (): void => void checkpointer.runRound() };
     const recovery = await openNodeBinlog(runtime, binlogOptions, appliedIndexLookup(states));
@@ -285,7 +281,7 @@ export class Node implements SessionDeps {
       binlog,
       scheduler,
       stateMachineFor: (scope) => node.view.costs.instrument(stateMachine, scope),
-      ...{ settings: settings.slot, pool: new SharedPool(settings.slot), corruptionLog },
+      ...{ settings: settings.slot, pool: new SharedPool(settings.slot), corruptionLog: notes },
       snapshots,
       sendRaftMessage: (to, groupId, message) => node.outbox?.enqueue(to, groupId, message),
       onLeaderDiscovered: (groupId, leader) => node.leaders.update(groupId, leader),
@@ -302,6 +298,7 @@ export class Node implements SessionDeps {
       clusterTime: (atMs) => node.clusterClock.timeAt(atMs),
       intervalOf: (groupId) => node.topologyView.intervalOf(groupId),
       rollbackGuard: runtime.rollbackGuard,
+      backupsNeedLog: runtime.backupsNeedLog,
     });
     const node: Node = new Node(
       runtime,

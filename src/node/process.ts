@@ -48,6 +48,7 @@ import {
   writeBufferBytes,
 } from './config/memory-limits.js';
 import { createCpuContentionMeter } from './cpu-contention.js';
+import { BackupRetention } from './disk/backup-retention.js';
 import { bootstrap, bootstrapWarnings } from './disk/bootstrap.js';
 import {
   advertisedAddress,
@@ -55,12 +56,14 @@ import {
   type Ports,
   resolvePorts,
 } from './disk/data-directory-check.js';
+import { measureDiskUsage } from './disk/disk-usage.js';
 import {
   createEngineOpener,
   type EngineOpener,
   markEngineSuspect,
   type NodeDisk,
 } from './disk/engine-lifecycle.js';
+import { ManualCompaction } from './disk/manual-compaction.js';
 import { loadOrCreateRegistrationKey } from './identity/json-files.js';
 import { type Identity, Node } from './node.js';
 import { Presence } from './presence.js';
@@ -171,6 +174,7 @@ class NodeProcess {
   private manager: Awaited<ReturnType<StartManager>> | undefined;
   private presence!: Presence;
   private activity!: ActivityReader;
+  private readonly backups: BackupRetention;
   private readonly startedAtMs: number;
   private readonly processStats = createSystemStats();
   private readonly queueBytesMax: ReturnType<typeof queueBytesMax>;
@@ -188,6 +192,7 @@ class NodeProcess {
     this.security = loadSecurityFromSettings(config);
     this.stopWatchingSecrets = watchSecretFiles(config, this.security, env);
     this.stopCertificateRenewal = startCertificateRenewal(config, env);
+    this.backups = new BackupRetention(env, disk.files, config.backupLogDays);
     this.startedAtMs = env.monotonicMs();
   }
 
@@ -226,6 +231,7 @@ class NodeProcess {
     }
     const lazyDeps = { node: () => this.node, placement: () => this.placement };
     this.presence = await Presence.start({ config, env, security: this.security, ...lazyDeps }, previousBoot);
+    await this.backups.load(previousBoot !== undefined);
     const settings = toNodeSettings(config);
     const snapshot = {
       ...settings.snapshot,
@@ -328,6 +334,7 @@ class NodeProcess {
       announcedManagerAddress: (nodeId, storedBoot) =>
         this.presence.announcedManagerAddress(nodeId, storedBoot),
       rollbackGuard: this.presence.rollbackGuard,
+      backupsNeedLog: this.backups.needsLog,
       cpuContention: createCpuContentionMeter(this.processStats),
       traces: this.createSpanSender(),
       fatal: this.fatal,
@@ -384,14 +391,22 @@ class NodeProcess {
       : undefined;
     const continuePass: ContinuePass = async (request) =>
       (this.node as Node | undefined)?.checker.continuePass(request);
+    const compaction = new ManualCompaction({
+      env: this.env,
+      node: () => this.node,
+      measureDiskUsage: () => measureDiskUsage(config.dataDir),
+      backupsNeedLog: this.backups.needsLog,
+    });
     const { exchangeAddresses } = presence;
     const handlers = {
       transport,
       topology,
       slots,
+      onBackup: () => this.backups.onBackup(),
       followPm,
       beginManager: initializeManager,
       continuePass,
+      compact: () => compaction.follow(),
       exchangeAddresses,
     };
     this.peers = await startPeerServer({ host: config.host, port: this.ports.peer, security, ...handlers });

@@ -38,6 +38,8 @@ export interface NodeRuntime {
   announcedManagerAddress?(nodeId: number, storedBoot: Boot | undefined): string | undefined;
   /** Restricts the replicas' votes if the data directory may have been restored to an earlier state. */
   readonly rollbackGuard?: RollbackGuard;
+  /** Returns true while incremental backups read the log (`node/disk/backup-retention.ts`). Defaults to false. */
+  readonly backupsNeedLog?: () => boolean;
   /** The destination for trace spans. If this is absent, tracing is disabled. */
   readonly traces?: TraceSink | undefined;
   /**

@@ -31,6 +31,7 @@ import { Leadership } from './leadership.js';
 import { Manager, type ManagerOptions } from './manager.js';
 import { comparableSettings, type MigrationServiceDeps, migrationHandlers } from './migration/service.js';
 import type { ClusterRecord } from './model.js';
+import { compactHandler } from './nodes/compaction.js';
 import { adminHandlers } from './services/admin.js';
 import { CallDispatcher } from './services/call-dispatcher.js';
 import { createHealth, type Health } from './services/health.js';
@@ -236,8 +237,12 @@ function addServices(
     ...{ config, env, security, manager, leadership, service, tokenRequired, calls: admin },
     handlers: adminHandlers(manager, admin),
   });
-  const Verify = verifyHandler({ env, security, manager, service, calls: admin, otherLeader });
-  server.addService(service, { ...site.handlers, Verify });
+  const streams = { env, security, manager, service, calls: admin, otherLeader };
+  server.addService(service, {
+    ...site.handlers,
+    Verify: verifyHandler(streams),
+    Compact: compactHandler(streams),
+  });
   const placementDefinition = serviceDefinition(placementProto, PLACEMENT_SERVICE);
   const nodeCallOptions = { security, env, tokenRequired: true, otherLeader };
   const placement = new CallDispatcher({ ...nodeCallOptions, service: placementDefinition });

@@ -2,7 +2,13 @@
  * Raft log compaction policy: decides how much of a slot's applied log is retained for lagging followers.
  * Older entries are discarded once a checkpoint covers them, and a follower that still needs them receives a
  * snapshot instead.
+ *
+ * The retained entries are the *tail*. `LogRetention` limits its size, and `TailExpiry` shortens it further
+ * when no member is likely to need it.
  */
+import { membersOf } from '../raft/membership.js';
+import type { MemberId } from '../raft/message.js';
+import type { Raft } from '../raft/raft.js';
 import type { RecoveredReplica } from '../storage/binlog/binlog.js';
 
 /** A run of consecutive log entries that ends at `index` and has a total size of `bytes`. */
@@ -56,6 +62,11 @@ export class LogRetention {
     for (const { last, bytes } of recovered?.runs ?? []) this.onAppended(last, bytes);
   }
 
+  /** Returns true if the log still has entries at or before `index`. */
+  retainsUpTo(index: number): boolean {
+    return index > this.compactedIndex;
+  }
+
   onAppended(index: number, bytes: number): void {
     this.openSpanBytes += bytes + ENTRY_OVERHEAD_BYTES;
     if (this.openSpanBytes < this.spanBytesMin) return;
@@ -75,12 +86,12 @@ export class LogRetention {
   /**
    * Returns the index up to which the log can be compacted, or 0 if it has not advanced since the last call.
    * Retains the entries after `durableIndex` (the applied index of the last checkpoint), this slot's share of
-   * the retention limit, and the `needed` entries.
+   * the retention limit, and the `needed` entries. The share is not used for entries up to `expiredIndex`.
    */
-  advanceCompactionIndex(durableIndex: number, needed: RetentionNeed): number {
+  advanceCompactionIndex(durableIndex: number, needed: RetentionNeed, expiredIndex = 0): number {
     const shareBytes = this.nodeRetentionBytes / this.slotCount();
-    let upTo = 0;
-    while (this.spans.length > 0 && this.retainedBytes > shareBytes) {
+    let upTo = Math.min(expiredIndex, durableIndex, needed.after);
+    while (this.spans.length > 0 && (this.retainedBytes > shareBytes || this.spans[0]!.index <= upTo)) {
       const span = this.spans[0]!;
       const isNeeded = span.index > needed.after && this.retainedBytes <= shareBytes + needed.bytesMax;
       if (span.index > durableIndex || isNeeded) break;
@@ -91,5 +102,46 @@ export class LogRetention {
     if (upTo <= this.compactedIndex) return 0;
     this.compactedIndex = upTo;
     return upTo;
+  }
+}
+
+/** Checkpointed entries expire after one to two of these periods in which all members were reachable. */
+export const TAIL_EXPIRY_MS = 120_000;
+
+/**
+ * Decides which checkpointed entries no other member needs. Without this, the small tail of an idle slot
+ * would pin the oldest binlog segment, and with it all later ones.
+ *
+ * A leader knows which entries its followers have. A follower retains a tail in case it becomes the leader,
+ * and assumes that a member that stayed reachable for a whole period has caught up. A wrong assumption costs
+ * a snapshot.
+ */
+export class TailExpiry {
+  /** The checkpoint's index at the start of the current period. Undefined while a member is unreachable. */
+  private period: { readonly index: number; readonly endMs: number } | undefined;
+
+  constructor(
+    private readonly raft: Pick<Raft, 'status' | 'peers'>,
+    private readonly self: MemberId,
+    private readonly isDown: (member: MemberId) => boolean,
+  ) {}
+
+  /** Returns the index up to which the tail has expired now, or 0. Call this periodically. */
+  expiredIndex(durableIndex: number, nowMs: number): number {
+    const others = membersOf(this.raft.status.configuration).filter((member) => member !== this.self);
+    if (others.length === 0) return durableIndex;
+    const { period } = this;
+    if (others.some(this.isDown)) this.period = undefined;
+    else if (period === undefined || nowMs >= period.endMs) {
+      this.period = { index: durableIndex, endMs: nowMs + TAIL_EXPIRY_MS };
+      return this.limitToReplicated(period?.index ?? 0);
+    }
+    return 0;
+  }
+
+  /** On a leader, lowers `index` to the last entry that every reachable follower has. */
+  limitToReplicated(index: number): number {
+    const followers = this.raft.peers.filter(({ id }) => id !== this.self && !this.isDown(id));
+    return followers.reduce((lowest, { match }) => Math.min(lowest, match), index);
   }
 }

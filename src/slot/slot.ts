@@ -40,7 +40,7 @@ import { recordsToPersist, type SaveBatch } from './async/save-batch.js';
 import { campaignRank } from './campaign-order.js';
 import { Freezer } from './checkpoint/freezer.js';
 import type { StoredState } from './checkpoint/stored-states.js';
-import { LogRetention } from './log-compaction.js';
+import { LogRetention, TailExpiry } from './log-compaction.js';
 import {
   initialConfiguration,
   lostAckedEntryError,
@@ -100,6 +100,7 @@ export class Slot<R>
   /** Applies entries before they are committed. Set only for async groups. */
   private readonly earlyApply: EarlyApply | undefined;
   private readonly logRetention: LogRetention;
+  private readonly tailExpiry: TailExpiry;
 
   /** Index of the last entry whose changes are in the storage engine. */
   private durableIndex: number;
@@ -153,6 +154,7 @@ export class Slot<R>
     this.admission = this.serving.admission;
     this.earlyApply = descriptor.isAsync ? new EarlyApply(this, recovered?.ledTerms ?? []) : undefined;
     this.splitMerge = new SplitMergeState(this);
+    this.tailExpiry = new TailExpiry(this.raft, descriptor.memberId, (id) => this.peers.isDown(nodeIdOf(id)));
   }
 
   get requests(): RequestTracker<R> {
@@ -357,6 +359,12 @@ export class Slot<R>
     this.wake();
   }
 
+  /** Discards the tail of the log without waiting for it to expire, except what a reachable follower needs. */
+  releaseLogTail(): void {
+    if (this.isClosed || this.installer.isMemoryOutdated) return;
+    this.compactLog(this.tailExpiry.limitToReplicated(this.durableIndex));
+  }
+
   /** Reports to Raft that the snapshot transfer to `member` has ended. */
   reportSnapshot(member: MemberId, ok: boolean): void {
     this.raft.snapshotReported(member, ok);
@@ -461,16 +469,20 @@ export class Slot<R>
   }
 
   /**
-   * Discards the log entries that a checkpoint covers, except those retained for lagging followers
-   * (`slot/log-compaction.ts`).
+   * Discards the log entries that a checkpoint covers, except those retained for lagging followers and for
+   * backups (`slot/log-compaction.ts`). `expiredIndex` overrides the expiry of the tail.
    */
-  private compactLog(): void {
-    const upTo = this.logRetention.advanceCompactionIndex(
-      this.durableIndex,
+  private compactLog(expiredIndex?: number): void {
+    const { durableIndex, logRetention } = this;
+    if (!logRetention.retainsUpTo(durableIndex) || this.splitMerge.blocksLogCompaction) return;
+    const upTo = logRetention.advanceCompactionIndex(
+      durableIndex,
       this.peers.snapshots.retentionNeed(this),
+      this.disks.backupsNeedLog?.()
+        ? 0
+        : (expiredIndex ?? this.tailExpiry.expiredIndex(durableIndex, this.now())),
     );
-    if (upTo === 0 || this.splitMerge.blocksLogCompaction) return;
-    const { durableIndex } = this;
+    if (upTo === 0) return;
     invariant(upTo <= durableIndex, 'log compaction would discard entries after the checkpoint', {
       upTo,
       durableIndex,

@@ -39,6 +39,7 @@ const ADMIN_LINES: readonly Line[] = [
     /^\[\{"kind":"look","text":"table default has only 1 of 3 requested replicas; add nodes on more machines"/,
   ],
   ['verify default', /^skipped 2 slots with a single replica/],
+  ['compact --node node-1', /^node-1: .* before, .* after/],
   ['node list --json', /"name":"node-1"/],
   ['node drain node-1 --wait --timeout 1', /of its replicas cannot be moved/],
   ['node activate node-1', /can receive replicas again/],

@@ -43,7 +43,7 @@ export function withReference(page: string): string {
 const TUNED: ReadonlySet<string> = new Set(
   `
   election-timeout-ms heartbeat-ms lease-ms async-send-ms spare-send-ms quiesce-after-ms peer-silence-ms proposal-bytes-max
-  entry-bytes-target uncommitted-bytes-max inflight-bytes-max log-memory-bytes-max log-tail-bytes snapshot-log-bytes-max
+  entry-bytes-target uncommitted-bytes-max inflight-bytes-max log-memory-bytes-max log-tail-bytes backup-log-days snapshot-log-bytes-max
   snapshot-transfers-max segment-bytes dirty-bytes-target dirty-bytes-max checkpoint-interval-ms checkpoint-bytes-max
   outstanding-requests-max
 `

@@ -361,6 +361,11 @@ const MAINTENANCE = [
     poll('cat /var/lib/talus/log', /log file reopened/),
     readGreeting(1),
   ),
+  ...section(
+    'Reclaim disk space',
+    quote('npx talus compact', { prints: /node-1: .* after/ }),
+    quote('npx talus compact --node', { prints: /node-1: .* after/ }),
+  ),
   ...section('Stop and restart a node', stop('node-1'), readGreeting(2), startNode(1, INIT), awaitHealthy()),
   // cluster/upgrade-first-release.long.ts changes the version as well.
   ...section(

@@ -10,6 +10,7 @@ import type { MetadataTxn } from '../../src/cluster/metadata-slot.js';
 import type { Boot, Topology, UserInfo } from '../../src/cluster/topology.js';
 import type { TopologyChange } from '../../src/cluster/topology-change.js';
 import type * as talus from '../../src/index.js';
+import type { StoredBackupTime } from '../../src/node/disk/backup-retention.js';
 import type { StoredIdentity } from '../../src/node/identity/data-directory.js';
 import type { StoredRuns } from '../../src/node/identity/run-history.js';
 import type { CorruptionRecord } from '../../src/node/replicas/corrupt-replicas.js';
@@ -27,6 +28,7 @@ import type { Shape } from './shape.js';
 type StoredShapes = Shape<{
   'identity.json': StoredIdentity;
   'boot.json': Boot;
+  'backup.json': StoredBackupTime;
   'runs.json': StoredRuns;
   'damage.json': CorruptionRecord[];
   'topology.json': Topology;

@@ -121,6 +121,8 @@ export class ManualBinlog implements Binlog {
     return { written: Promise.resolve(), durable };
   }
 
+  async rotate(): Promise<void> {}
+
   async sync(): Promise<void> {
     if (this.autoFlush) this.flush();
   }

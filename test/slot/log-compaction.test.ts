@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LogRetention } from '../../src/slot/log-compaction.js';
+import type { Raft } from '../../src/raft/raft.js';
+import { LogRetention, TAIL_EXPIRY_MS, TailExpiry } from '../../src/slot/log-compaction.js';
 
 const NO_RETENTION_NEED = { after: Number.POSITIVE_INFINITY, bytesMax: 0 };
 /** The bytes counted for each entry in addition to its data. */
@@ -66,4 +67,47 @@ test("the tail shrinks when the slot's share shrinks, even without appends", () 
   assert.equal(retention.advanceCompactionIndex(10, NO_RETENTION_NEED), 0);
   slotCount = 2;
   assert.equal(retention.advanceCompactionIndex(10, NO_RETENTION_NEED), 5);
+});
+
+test('expired entries are compacted below the size limit, unless a checkpoint or a snapshot needs them', () => {
+  const retention = retentionWith(10, 1e9);
+  assert.equal(retention.advanceCompactionIndex(8, { after: 3, bytesMax: 0 }, 10), 3);
+  assert.equal(retention.advanceCompactionIndex(8, NO_RETENTION_NEED, 10), 8);
+  const small = retentionWith(10, 300);
+  assert.equal(small.advanceCompactionIndex(10, NO_RETENTION_NEED, 9), 9);
+  for (const index of [11, 12]) small.onAppended(index, 100 - OVERHEAD);
+  assert.equal(small.advanceCompactionIndex(12, NO_RETENTION_NEED), 0, 'expired entries no longer count');
+});
+
+/** Returns the expiry of member 1. `matches` has the other members' match indexes if member 1 is the leader. */
+function tailExpiry(voters: number[], down: Set<number>, matches: Record<number, number> = {}): TailExpiry {
+  const peers = Object.entries(matches).map(([id, match]) => ({ id: Number(id), match }));
+  const raft = { status: { configuration: { voters, votersOutgoing: [], learners: [] } }, peers };
+  return new TailExpiry(raft as unknown as Raft, 1, (id) => down.has(id));
+}
+
+test('a group with one member retains no tail', () => {
+  assert.equal(tailExpiry([1], new Set()).expiredIndex(7, 0), 7);
+});
+
+test('the tail expires only after a whole period in which all members were reachable', () => {
+  const down = new Set<number>();
+  const expiry = tailExpiry([1, 2, 3], down);
+  assert.equal(expiry.expiredIndex(10, 0), 0);
+  assert.equal(expiry.expiredIndex(15, TAIL_EXPIRY_MS - 1), 0);
+  assert.equal(expiry.expiredIndex(20, TAIL_EXPIRY_MS), 10);
+  down.add(3);
+  assert.equal(expiry.expiredIndex(30, 9 * TAIL_EXPIRY_MS), 0);
+  down.clear();
+  assert.equal(expiry.expiredIndex(40, 10 * TAIL_EXPIRY_MS), 0);
+  assert.equal(expiry.expiredIndex(40, 11 * TAIL_EXPIRY_MS), 40);
+});
+
+test('a leader retains the entries that a reachable follower lacks', () => {
+  const down = new Set<number>();
+  const expiry = tailExpiry([1, 2, 3], down, { 2: 9, 3: 4 });
+  expiry.expiredIndex(10, 0);
+  assert.equal(expiry.expiredIndex(10, TAIL_EXPIRY_MS), 4);
+  down.add(3);
+  assert.equal(expiry.limitToReplicated(10), 9);
 });

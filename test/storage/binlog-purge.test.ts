@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
 import type { Binlog } from '../../src/storage/binlog/binlog.js';
+import { inspectBinlog } from '../../src/storage/binlog/inspect.js';
 import { SimFiles } from '../sim/sim-files.js';
 import { append, descriptor, entryRange, hardState, open } from './log-model.js';
 
@@ -200,4 +201,64 @@ test('the binlog stays within its limit or twice its live size, even if some rep
       assert.ok(binlog.sizeBytes <= bound, `seed ${seed}: ${binlog.sizeBytes} bytes exceed ${bound}`);
     }
   }
+});
+
+test('an early purge deletes released segments below the size limit, and stops at a pinned one without side effects', async () => {
+  const files = new SimFiles();
+  let purgesEarly = false;
+  const options = { segmentBytes: 1000, binlogBytesMax: 1e9, purgesEarly: () => purgesEarly };
+  const onPinned = () => assert.fail('an early purge requested a checkpoint');
+  const { binlog } = await open(files, undefined, { ...options, onPinned });
+  await binlog.append([descriptor(1), descriptor(2), hardState(2, 3, 1)]);
+  await fill(binlog, 1, 1, 100);
+  await binlog.append([append(2, entryRange(1, 1, 1))]);
+  const pinned = (await files.list('binlog')).findLast((name) => name.endsWith('.seg'));
+  await fill(binlog, 1, 101, 200);
+  binlog.release(1, 200);
+  const { sizeBytes } = binlog;
+  await binlog.purge();
+  assert.equal(binlog.sizeBytes, sizeBytes);
+  purgesEarly = true;
+  for (let i = 0; i < 3; i++) await binlog.purge();
+  assert.equal(
+    (await files.list('binlog')).find((name) => name.endsWith('.seg')),
+    pinned,
+  );
+  assert.equal(binlog.stats.entries, 201, 'no entry was copied');
+  binlog.release(2, 1);
+  await binlog.rotate();
+  await binlog.purge();
+  assert.equal((await files.list('binlog')).length, 1);
+  assert.deepEqual(await binlog.read(1, 200, 1e6), []);
+  await binlog.close();
+  const { replicas } = await open(files.incarnation(), ({ replicaId }) => (replicaId === 1 ? 200 : 1));
+  assert.deepEqual(
+    [...replicas.values()].map((log) => [log.corruptionReason, log.compactedIndex, log.lastIndex]),
+    [
+      [undefined, 200, 200],
+      [undefined, 1, 1],
+    ],
+  );
+  assert.equal(replicas.get(2)!.hardState.term, 3);
+});
+
+test('segments that are purged during an inspection are not reported as corruption', async () => {
+  const files = new SimFiles();
+  const { binlog } = await open(files, undefined, {
+    segmentBytes: 1000,
+    binlogBytesMax: 1e9,
+    purgesEarly: () => true,
+  });
+  await binlog.append([descriptor(1)]);
+  await fill(binlog, 1, 1, 100);
+  const readFile = async (path: string): Promise<Buffer | undefined> => {
+    if (path.endsWith('00000002.seg')) {
+      binlog.release(1, 90);
+      await binlog.purge();
+    }
+    return files.readFile(path);
+  };
+  const inspected = await inspectBinlog(Object.assign(Object.create(files), { readFile }), () => {});
+  assert.ok(!(await files.list('binlog')).includes('00000002.seg'));
+  assert.deepEqual(inspected.corruption, []);
 });

@@ -216,8 +216,15 @@ export const nodeConfigSchema = z.object({
     'Maximum size of the applied log entries that are cached in memory for followers, shared by all slots on the node. It is capped at 1/64 of pool-bytes or 4 MiB, whichever is larger. Small entries use about twice their counted size.',
   ),
   logTailBytes: bytes(1024, 512 * MIB).describe(
-    'Size of the applied log entries that are retained on disk so that lagging followers can catch up without a snapshot, shared by all slots on the node.',
+    'Maximum size of the applied log entries that are retained on disk for lagging followers and incremental backups, shared by all slots on the node. Entries that neither needs are deleted sooner.',
   ),
+  backupLogDays: z
+    .int()
+    .min(1)
+    .default(8)
+    .describe(
+      'Number of days after a backup during which the node retains its log for the next incremental backup, up to log-tail-bytes and binlog-bytes-max.',
+    ),
   snapshotLogBytesMax: bytes(0, 128 * MIB).describe(
     'Amount of log that one slot may retain in addition to log-tail-bytes while it is sending a snapshot or being split.',
   ),
@@ -243,7 +250,7 @@ export const nodeConfigSchema = z.object({
       'Interval between background consistency checks of a slot. The interval is 24 times as long for a slot that has had no writes since its last check.',
     ),
   binlogBytesMax: bytes(MIB, 1024 * MIB).describe(
-    'Binlog size above which the node purges log entries that are no longer needed. This is a threshold, not a hard limit.',
+    'Binlog size above which the node forces checkpoints and rewrites retained entries in order to delete old segments. Below it, a segment is deleted once none of its entries are needed. This is a threshold, not a hard limit.',
   ),
   segmentBytes: bytes(64 * 1024, 64 * MIB).describe('Size of each binlog segment file.'),
   freeBytesMin: bytes(0, 256 * MIB).describe(

@@ -17,7 +17,7 @@ export interface NodeSettings {
   readonly valueLog: ValueLogSettings;
   readonly snapshot: SnapshotSettings;
   readonly verify: VerifySettings;
-  readonly binlog: Omit<BinlogOptions, 'onPinned' | 'yieldToEventLoop'>;
+  readonly binlog: Omit<BinlogOptions, 'onPinned' | 'purgesEarly' | 'yieldToEventLoop'>;
   readonly connection: ConnectionLimits;
   /** Number of databases that clients can SELECT by number. */
   readonly databases: number;

@@ -21,7 +21,7 @@ import { startLeadershipTransfer } from '../topology/members.js';
 
 export interface DiskMonitorDeps {
   readonly env: Env;
-  readonly binlog: Pick<Binlog, 'purge' | 'sampleDiskState' | 'sampleAfterMs'>;
+  readonly binlog: Pick<Binlog, 'purge' | 'sampleDiskState' | 'sampleAfterMs' | 'stats'>;
   readonly replicas: Pick<Replicas, 'all' | 'get' | 'diskPressure'>;
   readonly checkpointer: Pick<Checkpointer, 'runRound' | 'setDiskLow'>;
   readonly node: {
@@ -40,6 +40,13 @@ const CHECKPOINT_INTERVAL_MS = 1000;
  * transfer, so a failing transfer must not be retried constantly.
  */
 const TRANSFER_INTERVAL_MS = 5000;
+
+/**
+ * If the binlog grew by this much since the last sample, the next one follows within `BUSY_SAMPLE_MS`, so that
+ * released segments do not accumulate between purges.
+ */
+const BUSY_BYTES = 4 * 1024 * 1024;
+const BUSY_SAMPLE_MS = 250;
 
 /** Log messages, indexed by `DiskState`. */
 const SPACE_MESSAGES: readonly string[] = [
@@ -66,6 +73,8 @@ export function sampleSpaceDuringStart({ env, binlog }: Pick<DiskMonitorDeps, 'e
 export class DiskMonitor {
   private timer: Timer | undefined;
   private closed = false;
+  /** The total bytes written to the binlog as of the last sample. */
+  private writtenBytes = 0;
   private lastCheckpointMs = Number.NEGATIVE_INFINITY;
   /** Time of the last leadership transfer attempt, by replica id. */
   private readonly lastTransferMs = new Map<number, number>();
@@ -102,7 +111,10 @@ export class DiskMonitor {
     this.deps.checkpointer.setDiskLow(space !== DISK_OK);
     void binlog.purge().catch(fatal);
     if (space !== DISK_OK) this.reclaimSpace();
-    this.timer = env.after(binlog.sampleAfterMs, () => void this.sample());
+    const isBusy = binlog.stats.bytes - this.writtenBytes >= BUSY_BYTES;
+    this.writtenBytes = binlog.stats.bytes;
+    const delayMs = isBusy ? Math.min(BUSY_SAMPLE_MS, binlog.sampleAfterMs) : binlog.sampleAfterMs;
+    this.timer = env.after(delayMs, () => void this.sample());
   }
 
   private updateSpace(space: DiskState): void {

@@ -12,13 +12,13 @@ import type { NodeRuntime } from '../runtime.js';
 const SCRUB_PAUSE_MS = 100;
 
 export async function openNodeBinlog(
-  { env, files, fatal }: NodeRuntime,
-  options: Omit<BinlogOptions, 'yieldToEventLoop'>,
+  { env, files, fatal, backupsNeedLog }: NodeRuntime,
+  options: Omit<BinlogOptions, 'yieldToEventLoop' | 'purgesEarly'>,
   appliedIndexOf: (replica: ReplicaIdentity) => number,
 ): Promise<OpenedBinlog> {
   const opened = await openBinlog(
     files,
-    { ...options, yieldToEventLoop: () => yieldToEventLoop(env) },
+    { ...options, purgesEarly: () => !backupsNeedLog?.(), yieldToEventLoop: () => yieldToEventLoop(env) },
     appliedIndexOf,
   );
   const { tornBytes, corruption } = opened;

@@ -63,4 +63,6 @@ export interface ReplicasDeps extends CorruptReplicasDeps {
   /** Restricts the replicas' votes if the data directory may have been restored to an earlier state. */
   readonly rollbackGuard?: RollbackGuard | undefined;
   readonly fatal: (reason: unknown) => void;
+  /** Returns true while incremental backups read the replicas' logs. */
+  readonly backupsNeedLog?: (() => boolean) | undefined;
 }

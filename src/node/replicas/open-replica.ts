@@ -70,7 +70,7 @@ export function createSlotServices(deps: ReplicasDeps, owner: ReplicaOwner): Slo
     settings,
     shared: owner,
     scheduler,
-    disks: { binlog, engine, checkpointer, pressure },
+    disks: { binlog, engine, checkpointer, pressure, backupsNeedLog: deps.backupsNeedLog },
     peers: { send, isDown, announceStall, featureLevel, clusterTime, snapshots },
     pubsub: {
       publish: (groupId, notices) => deps.channels().publishNotices(notices, groupId),

@@ -18,6 +18,7 @@ import {
   type AdminTable,
   adminService,
   type ChangedNode,
+  type CompactResponse,
   type CreateTableRequest,
   type ListSlotsResponse,
   type MergeSlotRequest,
@@ -225,6 +226,11 @@ export class AdminClient extends PmClient {
   /** Runs a consistency check on the replicas of a table, or of all tables if `table` is empty. */
   verify(table: string): AsyncIterable<VerifyResponse> {
     return this.stream('Verify', { table });
+  }
+
+  /** Frees the disk space of deleted data on a node, or on all nodes in turn if `node` is empty. */
+  compact(node: string): AsyncIterable<CompactResponse> {
+    return this.stream('Compact', { node });
   }
 
   getActivity(rowsMax = 0): Promise<AdminActivity> {

@@ -3,7 +3,12 @@
  * log from its leader. Each node serves it on its peer port.
  */
 
-import type { ServerWritableStream, ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js';
+import type {
+  handleUnaryCall,
+  ServerWritableStream,
+  ServiceDefinition,
+  UntypedServiceImplementation,
+} from '@grpc/grpc-js';
 import { status } from '@grpc/grpc-js';
 import type {
   ReadLogRequest,
@@ -53,6 +58,7 @@ export interface SlotReader {
   readLog(groupId: number, afterIndex: number): AsyncIterable<LogPart>;
 }
 
+const BAD_TOKEN = 'wrong or missing cluster token';
 const STATUS_BY_REASON = { elsewhere: status.FAILED_PRECONDITION, gone: status.OUT_OF_RANGE } as const;
 
 export function backupService(): ServiceDefinition {
@@ -61,14 +67,26 @@ export function backupService(): ServiceDefinition {
 
 type Call<Request, Part> = ServerWritableStream<Request, Part>;
 
-export function backupHandlers(security: Security, slots: SlotReader): UntypedServiceImplementation {
+/** `onBackup` is called for every authorized request, before anything is read. It must not reject. */
+export function backupHandlers(
+  security: Security,
+  slots: SlotReader,
+  onBackup: () => Promise<void>,
+): UntypedServiceImplementation {
   const serve =
     <Request, Part>(read: (request: Request) => AsyncIterable<Part>) =>
     (call: Call<Request, Part>): void => {
-      if (security.isAuthorized(call.metadata)) void streamParts(call, () => read(call.request));
-      else endWithStatus(call, status.UNAUTHENTICATED, 'wrong or missing cluster token');
+      if (!security.isAuthorized(call.metadata))
+        return endWithStatus(call, status.UNAUTHENTICATED, BAD_TOKEN);
+      void onBackup();
+      void streamParts(call, () => read(call.request));
     };
+  const retainLog: handleUnaryCall<object, object> = ({ metadata }, callback) => {
+    if (security.isAuthorized(metadata)) void onBackup().then(() => callback(null, {}));
+    else callback({ code: status.UNAUTHENTICATED, details: BAD_TOKEN });
+  };
   return {
+    RetainLog: retainLog,
     ReadState: serve(({ groupId }: ReadStateRequest) => slots.readState(groupId)),
     ReadLog: serve(({ groupId, afterIndex }: ReadLogRequest) => slots.readLog(groupId, afterIndex)),
   };
@@ -122,6 +140,10 @@ export class RemoteSlotReader implements SlotReader {
 
   readLog(groupId: number, afterIndex: number): AsyncIterable<LogPart> {
     return this.translateErrors(this.client.stream<LogPart>('ReadLog', { groupId, afterIndex }));
+  }
+
+  async retainLog(deadlineMs: number): Promise<void> {
+    await this.client.unary('RetainLog', {}, deadlineMs);
   }
 
   close(): void {

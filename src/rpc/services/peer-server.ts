@@ -1,6 +1,6 @@
 /**
  * A node's gRPC server on the peer port. It hosts the peer service and the health service (`grpc.health.v1`),
- * and optionally the topology, address, backup, consistency and reflection services.
+ * and optionally the topology, address, backup, consistency, storage and reflection services.
  *
  * Listening on an address other than loopback requires a cluster token or mutual TLS
  * (`rpc/security/credentials.ts`). The health service does not check the token.
@@ -19,6 +19,7 @@ import { endpointOptions } from '../transport/limits.js';
 import { type ExchangeHandler, serveAddresses } from './address-service.js';
 import { backupHandlers, backupService, type SlotReader } from './backup-service.js';
 import { type ContinuePass, consistencyHandlers, consistencyService } from './consistency-service.js';
+import { type Compact, storageHandlers, storageService } from './storage-service.js';
 import { topologyHandlers, topologyService } from './topology-service.js';
 
 export interface PeerServerOptions {
@@ -39,8 +40,12 @@ export interface PeerServerOptions {
   readonly exchangeAddresses?: ExchangeHandler;
   /** Reads slots for backups. */
   readonly slots?: SlotReader;
+  /** Called when a backup contacts this node. */
+  readonly onBackup?: () => Promise<void>;
   /** Runs a consistency check on a slot that this node leads, for `talus verify`. */
   readonly continuePass?: ContinuePass;
+  /** Compacts this node's storage, for `talus compact`. */
+  readonly compact?: Compact;
   /** Enables gRPC reflection, so that `grpcurl` can list the services. Off by default. */
   readonly reflection?: boolean;
 }
@@ -67,10 +72,12 @@ export async function startPeerServer(options: PeerServerOptions): Promise<PeerS
     Forward: (call: PeerCall) => transport.accept('Forward', call),
     Snapshot: (call: PeerCall) => transport.accept('Snapshot', call),
   });
-  const { slots, topology, followPm, beginManager } = options;
-  if (slots !== undefined) server.addService(backupService(), backupHandlers(security, slots));
+  const { slots, onBackup = async () => {}, topology, followPm, beginManager } = options;
+  if (slots !== undefined) server.addService(backupService(), backupHandlers(security, slots, onBackup));
   if (options.continuePass !== undefined)
     server.addService(consistencyService(), consistencyHandlers(security, options.continuePass));
+  if (options.compact !== undefined)
+    server.addService(storageService(), storageHandlers(security, options.compact));
   if (topology !== undefined)
     server.addService(topologyService(), topologyHandlers(security, topology, followPm, beginManager));
   if (options.exchangeAddresses !== undefined) serveAddresses(server, security, options.exchangeAddresses);

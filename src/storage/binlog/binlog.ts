@@ -142,6 +142,8 @@ export interface Binlog {
    * deleted.
    */
   purge(): Promise<void>;
+  /** Closes the active segment and starts a new one, so that everything written so far can be purged. */
+  rotate(): Promise<void>;
   readonly sizeBytes: number;
   readonly stats: Readonly<BinlogStats>;
   /**
@@ -185,6 +187,8 @@ export interface BinlogOptions {
   readonly segmentBytes: number;
   /** `purge` deletes segments while the log is larger than this. */
   readonly binlogBytesMax: number;
+  /** While this returns true, `purge` also deletes unpinned segments of a log that is below its size limit. */
+  readonly purgesEarly?: () => boolean;
   /**
    * The low watermark for free disk space. Below half of it, the remaining space is reserved
    * (`storage/disk-space.ts`).

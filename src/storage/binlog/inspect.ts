@@ -41,6 +41,8 @@ class Inspector {
   private readonly corruption: string[] = [];
   private frames = 0;
   private tornBytes = 0;
+  /** True if a running node purged a segment before it could be inspected. */
+  private hasSkippedSegments = false;
 
   constructor(
     private readonly files: Files,
@@ -57,21 +59,23 @@ class Inspector {
     );
     for (const segment of segments) {
       const bytes = await this.files.readFile(segmentPath(segment));
-      const isPurged = bytes === undefined && this.index.segments.length === 0;
-      if (!isPurged && segment !== expected) this.reportMissingSegments(expected, segment - 1);
+      if (segment !== expected) await this.reportMissingSegments(expected, segment - 1);
       expected = segment + 1;
       if (bytes !== undefined) this.inspectSegment(bytes, segment, segment === newest);
-      else if (!isPurged) this.reportMissingSegments(segment, segment);
+      else await this.reportMissingSegments(segment, segment);
     }
-    if (expected <= newest) this.reportMissingSegments(expected, newest);
-    this.checkReplicaLogs();
+    if (expected <= newest) await this.reportMissingSegments(expected, newest);
+    // The records of a skipped segment may have been copied to segments that did not exist at the start.
+    if (!this.hasSkippedSegments) this.checkReplicaLogs();
     const { replicas, sizeBytes: bytes } = this.index;
     const { frames, corruption, tornBytes } = this;
     return { segments: segments.length, bytes, frames, replicas: replicas.size, corruption, tornBytes };
   }
 
-  private reportMissingSegments(from: number, to: number): void {
-    for (let segment = from; segment <= to; segment++)
+  private async reportMissingSegments(from: number, to: number): Promise<void> {
+    const oldest = (await readBounds(this.files))?.oldest ?? 0;
+    this.hasSkippedSegments ||= from < oldest;
+    for (let segment = Math.max(from, oldest); segment <= to; segment++)
       this.corruption.push(`${segmentPath(segment)} is missing`);
   }
 

@@ -1,8 +1,11 @@
 /**
  * Garbage collection for the binlog, the write-ahead log that all Raft replicas on a node share. Purge
- * deletes the oldest segment files, one at a time, when the log exceeds `binlogBytesMax`. A replica
- * *releases* log entries once they are durable in the storage engine and no follower needs them. Its
- * unreleased entries *pin* their segment.
+ * deletes the oldest segment files, one at a time. A replica *releases* log entries once they are durable in
+ * the storage engine and no follower needs them. Its unreleased entries *pin* their segment.
+ *
+ * The oldest segment is *due* when the log exceeds `binlogBytesMax`. With `purgesEarly`, it is also deleted
+ * before it is due, but only if nothing pins it. Such an early purge never copies entries or requests a
+ * checkpoint.
  *
  * A segment is deleted in three steps, and a crash between any two of them leaves an equivalent log:
  * - First, its live records are *copied forward*: they are appended again and synced, with a flag that keeps
@@ -90,14 +93,14 @@ export class BinlogPurger {
     }
   }
 
-  /** Returns the oldest segment if it is due for deletion. Never returns the active segment. */
+  /** Returns the oldest segment if it is due or can be purged early. Never returns the active segment. */
   private nextVictim(): SegmentInfo | undefined {
     const { segments, sizeBytes } = this.index;
     const oldest = segments[0];
     if (oldest === undefined || segments.length < 2) return undefined;
-    return sizeBytes > this.options.binlogBytesMax || oldest.segment <= this.updateLowDiskTarget()
-      ? oldest
-      : undefined;
+    if (sizeBytes > this.options.binlogBytesMax || oldest.segment <= this.updateLowDiskTarget())
+      return oldest;
+    return this.options.purgesEarly?.() && this.findPins(oldest.segment).length === 0 ? oldest : undefined;
   }
 
   /**
@@ -123,10 +126,11 @@ export class BinlogPurger {
     if (this.findPins(victim.segment).length > 0) return false;
     const oldest = this.index.segments[1]!.segment;
     if (!(await this.tryAdvanceBounds(oldest))) return false;
+    // Unlist the segment first, so that a concurrent scrub does not mistake the missing file for corruption.
+    this.index.segments.shift();
     await dropSegmentIndex(this.files, this.index, victim.segment);
     await this.files.remove(segmentPath(victim.segment));
     await this.files.syncDirectory(BINLOG_DIRECTORY);
-    this.index.segments.shift();
     return true;
   }
 

@@ -43,6 +43,7 @@ import {
   BINLOG_DIRECTORY,
   encodeSegmentHeader,
   parseSegmentName,
+  SEGMENT_HEADER_BYTES,
   SEGMENT_NUMBER_MAX,
   type SegmentHeader,
   scanSegment,
@@ -99,6 +100,8 @@ export class SegmentedBinlog implements Binlog {
   /** The first write or sync failure. Once it is set, all appends are rejected. */
   private fatalError: Error | undefined;
   private closed = false;
+  /** The latest segment that `rotate` has closed to further batches. */
+  private rotatedSegment = 0;
   private segmentIndexWrites: Promise<void> = Promise.resolve();
 
   constructor(
@@ -172,6 +175,13 @@ export class SegmentedBinlog implements Binlog {
 
   purge(): Promise<void> {
     return this.purger.run();
+  }
+
+  async rotate(): Promise<void> {
+    const { current } = this;
+    if (current === undefined || current.bytes <= SEGMENT_HEADER_BYTES) return;
+    this.rotatedSegment = current.segment;
+    await this.sync();
   }
 
   stopWaiting(): void {
@@ -335,10 +345,11 @@ export class SegmentedBinlog implements Binlog {
   }
 
   private async ensureActiveSegment(): Promise<AppendFile> {
-    const isLast = this.current?.segment === this.index.newestSegment;
-    if (this.file !== undefined && isLast && this.file.lengthBytes < this.options.segmentBytes)
+    const { newestSegment } = this.index;
+    const isOpen = this.current?.segment === newestSegment && newestSegment > this.rotatedSegment;
+    if (this.file !== undefined && isOpen && this.file.lengthBytes < this.options.segmentBytes)
       return this.file;
-    const segment = this.index.newestSegment + 1;
+    const segment = newestSegment + 1;
     invariant(segment <= SEGMENT_NUMBER_MAX, 'binlog: segment numbers are exhausted', { segment });
     if (this.file !== undefined) await this.syncUnsynced(this.file);
     await this.file?.close();

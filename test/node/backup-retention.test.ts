@@ -1,0 +1,41 @@
+/** Tests how long a node retains its log for incremental backups. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { BackupRetention } from '../../src/node/disk/backup-retention.js';
+import { silentLog } from '../../src/runtime/env.js';
+import { SimFiles } from '../sim/sim-files.js';
+
+const DAY_MS = 86_400_000;
+const START_MS = 1000 * DAY_MS;
+
+async function startNode(
+  files: SimFiles,
+  clock: { nowMs: number },
+  hasRunBefore: boolean,
+): Promise<BackupRetention> {
+  const retention = new BackupRetention({ wallMs: () => clock.nowMs, log: silentLog }, files, 2);
+  await retention.load(hasRunBefore);
+  return retention;
+}
+
+test('the log is retained for the configured time after a backup, across restarts', async () => {
+  const [files, clock] = [new SimFiles(), { nowMs: START_MS }];
+  assert.equal((await startNode(files, clock, false)).needsLog(), false);
+  const restarted = await startNode(files, clock, true);
+  assert.equal(restarted.needsLog(), false);
+  const saved = restarted.onBackup();
+  assert.equal(restarted.needsLog(), true, 'the retention starts before the file is written');
+  await saved;
+  clock.nowMs += DAY_MS;
+  const again = await startNode(files, clock, true);
+  assert.equal(again.needsLog(), true);
+  clock.nowMs += DAY_MS;
+  assert.equal(again.needsLog(), false);
+});
+
+test('a node that was upgraded assumes a recent backup, but only once', async () => {
+  const [files, clock] = [new SimFiles(), { nowMs: START_MS }];
+  assert.equal((await startNode(files, clock, true)).needsLog(), true);
+  clock.nowMs += 2 * DAY_MS;
+  assert.equal((await startNode(files, clock, true)).needsLog(), false);
+});
