@@ -73,7 +73,7 @@ export class Leader {
   constructor(state: RaftState, isTransfer: boolean) {
     this.state = state;
     state.leader = state.id;
-    this.isFailover = !isTransfer && state.log.lastIndex > 0;
+    this.isFailover = !isTransfer && state.log.lastIndex > state.initialIndex;
     this.isTermDurable = !this.isSoleVoter();
     this.replication = new Replication(state, (to, body) => this.send(to, body));
     this.replication.setMembers(membersOf(state.configuration));

@@ -87,6 +87,11 @@ export class RaftState {
    * pre-votes cost only their messages.
    */
   private readonly eagerUntilMs: number;
+  /**
+   * The last index of the log before the group had a leader. It is 0 unless the group was created from a
+   * snapshot, as in a split.
+   */
+  initialIndex: Index = 0;
 
   constructor(options: RaftOptions) {
     const { hardState, settings } = options;
@@ -169,6 +174,7 @@ export class RaftState {
 
   /** Resets the log and the configuration to those of an installed snapshot. */
   restore(metadata: SnapshotMetadata): void {
+    if (this.log.lastIndex === 0 && this.leader === NO_MEMBER) this.initialIndex = metadata.index;
     this.log.restore(metadata);
     this.configuration = metadata.configuration;
     this.configurationIndex = 0;

@@ -188,6 +188,21 @@ test('a leader without a quorum steps down after an election timeout', () => {
   assert(network.leader.raft.status.isFailover);
 });
 
+test('the first election of a group that a split created is not a failover, unlike one after a snapshot from a leader', () => {
+  const isFailoverAfterSnapshot = (isFromLeader: boolean): boolean => {
+    const raft = createRaft();
+    if (isFromLeader) raft.step(append([], [0, 0], 0, 3), 0);
+    raft.restored({ index: 40, term: 3, configuration: raft.status.configuration });
+    raft.ready();
+    raft.tick(100_000);
+    raft.step({ kind: 'preVoteReply', from: 3, to: 1, term: 4, granted: true }, 100_000);
+    raft.step({ kind: 'voteReply', from: 3, to: 1, term: 4, granted: true }, 100_000);
+    assert.equal(raft.status.role, 'leader');
+    return raft.status.isFailover;
+  };
+  assert.deepEqual([isFailoverAfterSnapshot(false), isFailoverAfterSnapshot(true)], [false, true]);
+});
+
 test('a leader that was blocked for longer than the timeout ignores replies to earlier heartbeats', () => {
   const network = new Network(3);
   network.elect(1);
