@@ -297,6 +297,7 @@ export class Node implements SessionDeps {
       clusterTime: (atMs) => node.clusterClock.timeAt(atMs),
       intervalOf: (groupId) => node.topologyView.intervalOf(groupId),
       rollbackGuard: runtime.rollbackGuard,
+      backupsNeedLog: runtime.backupsNeedLog,
     });
     const node: Node = new Node(
       runtime,
