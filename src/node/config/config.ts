@@ -271,7 +271,7 @@ export const nodeConfigSchema = z.object({
     .int()
     .min(0)
     .max(10_000)
-    .default(100)
+    .default(60)
     .describe(
       'Read uncached keys directly on the event loop as long as such reads take less than this many microseconds on average, as they do when the operating system has the data cached. 0 sends all reads to the thread pool.',
     ),

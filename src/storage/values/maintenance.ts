@@ -12,7 +12,7 @@ import { readStepTolerantly } from './background-reads.js';
 import { FileCollector } from './file-collector.js';
 import type { GarbageSurvey } from './garbage-survey.js';
 import type { ValueLogDeps } from './options.js';
-import { isMarked, progressRow, type ValueFile } from './tree-rows.js';
+import { BEYOND_ALL_KEYS, isMarked, progressRow, type ValueFile } from './tree-rows.js';
 import type { ValueFiles } from './value-files.js';
 import type { ValueWriter } from './value-writer.js';
 
@@ -32,7 +32,8 @@ const GARBAGE_FILES_MIN = 1 / 8;
 const MIGRATION_STEP_ROWS = 1000;
 /** After this many steps, the migration saves its position, and has the tree compact the rows that it replaced. */
 const MIGRATION_STEPS_PER_SAVE = 512;
-const BEYOND_ALL_KEYS = Buffer.alloc(16, 0xff);
+/** The scrub is not urgent, so it runs only this many steps after each periodic review. */
+const SCRUB_STEPS_PER_REVIEW = 128;
 
 const garbageShareOf = ({ garbageBytes, lengthBytes }: ValueFile): number => garbageBytes / lengthBytes;
 
@@ -41,6 +42,7 @@ export class ValueLogMaintenance {
   /** The smallest size that the log has had since its garbage last exceeded the target. */
   private baselineBytes: number;
   private migrationSteps = 0;
+  private scrubStepsLeft = SCRUB_STEPS_PER_REVIEW;
   private hasUncompactedMigration = false;
   private collector: FileCollector | undefined;
   /** The files that a corrupt row kept from being collected. They are tried again in a full compaction. */
@@ -144,9 +146,11 @@ export class ValueLogMaintenance {
   }
 
   /** Verifies a part of one file. Returns false if there is nothing to do. */
-  async scrubStep(): Promise<boolean> {
+  async scrubStep(scope: ReclaimScope): Promise<boolean> {
+    if (scope !== 'scheduled') this.scrubStepsLeft = SCRUB_STEPS_PER_REVIEW;
     const [next] = this.unverified;
-    if (next === undefined) return false;
+    if (next === undefined || this.scrubStepsLeft === 0) return false;
+    this.scrubStepsLeft--;
     const { file } = next;
     if (this.files.byNumber.has(file.number) && next.offset < file.lengthBytes)
       next.offset = (await this.files.readBlocks(file, next.offset, this.deps.settings.stepBytes)).end;

@@ -74,6 +74,11 @@ export function inlinePart(stored: Buffer): Buffer {
   return stored.subarray(stored[1] === POINTER ? POINTER_BYTES : ESCAPE.length);
 }
 
+/** The bounds of all keys, and the first key after the range that is reserved for the node. */
+export const FIRST_KEY = Buffer.from([0]);
+export const FIRST_DATA_KEY = u32(1);
+export const BEYOND_ALL_KEYS = Buffer.alloc(16, 0xff);
+
 const bookkeepingPrefix = (area: number): Buffer => Buffer.from([0, 0, 0, 0, area]);
 const FILE_PREFIX = bookkeepingPrefix(0xf0);
 const PROGRESS_PREFIX = bookkeepingPrefix(0xf1);

@@ -20,7 +20,10 @@ import { GarbageSurvey } from './garbage-survey.js';
 import { ValueLogMaintenance } from './maintenance.js';
 import type { ValueLogDeps } from './options.js';
 import {
+  BEYOND_ALL_KEYS,
   FILE_ROWS,
+  FIRST_DATA_KEY,
+  FIRST_KEY,
   PROGRESS_KEY,
   type Progress,
   parseFileRow,
@@ -28,8 +31,8 @@ import {
   type ValueFile,
 } from './tree-rows.js';
 import { ValueFiles } from './value-files.js';
-import { ValueReader } from './value-reader.js';
-import { FIRST_KEY, ValueWriter } from './value-writer.js';
+import { readOneStep, ValueReader } from './value-reader.js';
+import { ValueWriter } from './value-writer.js';
 
 /** A log up to this size is verified before the engine opens. A larger one is verified in the background. */
 const VERIFIED_AT_START_BYTES = 128 * 1024 * 1024;
@@ -37,7 +40,7 @@ const VERIFIED_AT_START_BYTES = 128 * 1024 * 1024;
 /** Recovers the value log of `tree`. Rejects with a `CorruptionError` that names a missing or corrupt file. */
 export async function openValueLogEngine(tree: Engine, deps: ValueLogDeps): Promise<Engine> {
   const stored = await tree.get(PROGRESS_KEY);
-  const progress = stored === undefined ? { nextFile: 1, migrateFrom: FIRST_KEY } : parseProgress(stored);
+  const progress = stored === undefined ? await initialProgress(tree) : parseProgress(stored);
   const listed = (await readAllRows(tree, FILE_ROWS)).map(([key, value]) => parseFileRow(key, value));
   const files = new ValueFiles(deps.files);
   try {
@@ -50,6 +53,12 @@ export async function openValueLogEngine(tree: Engine, deps: ValueLogDeps): Prom
     await files.close();
     throw error;
   }
+}
+
+/** An engine without data has nothing to migrate. Otherwise the migration would scan the first data written. */
+async function initialProgress(tree: Engine): Promise<Progress> {
+  const rows = await readOneStep(tree, { from: FIRST_DATA_KEY, to: BEYOND_ALL_KEYS, keysOnly: true }, 1);
+  return { nextFile: 1, migrateFrom: rows.length === 0 ? undefined : FIRST_KEY };
 }
 
 class ValueLogEngine implements Engine {
@@ -103,7 +112,7 @@ class ValueLogEngine implements Engine {
     if (hasLogWork && scope === 'scheduled') return true;
     const hasTreeWork = (await this.tree.reclaimSpace?.(scope)) ?? false;
     if (hasLogWork || hasTreeWork || scope === 'deleted') return hasLogWork || hasTreeWork;
-    return (await maintenance.migrateStep()) || maintenance.scrubStep();
+    return (await maintenance.migrateStep()) || maintenance.scrubStep(scope);
   }
 
   stats(): EngineStats {

@@ -12,14 +12,12 @@ import { VALUE_LOG_VERSION_ROW } from '../engine/checksum-engine.js';
 import type { Engine, EngineBatch, EngineWrite, WriteOptions } from '../engine/engine.js';
 import type { ValueLogDeps } from './options.js';
 import { type LogTail, SeparatedBatch } from './separated-batch.js';
-import { fileRow, type Progress, progressRow } from './tree-rows.js';
+import { FIRST_KEY, fileRow, type Progress, progressRow } from './tree-rows.js';
 import type { ValueFiles } from './value-files.js';
 
 /** The event loop runs after this many rows or bytes have been encoded, which takes about a millisecond. */
 const SLICE_ROWS = 256;
 const SLICE_BYTES = 128 * 1024;
-/** No row has a smaller key. */
-export const FIRST_KEY = Buffer.from([0]);
 
 export class ValueWriter {
   /** The number of rows and of log bytes written since the engine was opened. */
