@@ -56,6 +56,8 @@ export const RARE_PATHS = [
   'checkpoint waited for its commit',
   'acknowledged async writes lost',
   'lost async writes reported',
+  'live value found by garbage collection',
+  'value log file collected',
 ] as const;
 
 export type RarePath = (typeof RARE_PATHS)[number];

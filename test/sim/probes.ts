@@ -25,6 +25,8 @@ import { Reads } from '../../src/slot/requests/reads.js';
 import type { SlotRequest } from '../../src/slot/requests/request.js';
 import { RequestTracker } from '../../src/slot/requests/request-tracker.js';
 import { Slot } from '../../src/slot/slot.js';
+import { FileCollector } from '../../src/storage/values/file-collector.js';
+import { ValueFiles } from '../../src/storage/values/value-files.js';
 import type { RarePath } from './coverage.js';
 
 /** Receives the probes' events. Implemented by the running simulation. */
@@ -209,5 +211,20 @@ around(Reads.prototype, 'execute', (reads, [body], call) => {
 
 around(ConsistencyChecker.prototype, 'concludeStep', (_self, _args, call) => {
   cover('replica digests compared');
+  return call();
+});
+
+around(FileCollector.prototype, 'filterLive', (_collector, _args, call) => {
+  const lookup = call() as Promise<readonly unknown[]>;
+  // The caller receives the original promise, so that the probe does not delay it or hide its failure.
+  lookup.then(
+    (live) => cover('live value found by garbage collection', live.length > 0),
+    () => {},
+  );
+  return lookup;
+});
+
+around(ValueFiles.prototype, 'remove', (_files, _args, call) => {
+  cover('value log file collected');
   return call();
 });

@@ -54,6 +54,8 @@ const REQUIRED_COUNTERS = [
   'pages compared',
   'replica digests compared',
   'queue values delivered',
+  'live value found by garbage collection',
+  'value log file collected',
 ];
 
 test(`${SEEDS} random runs satisfy all invariants, and repeated runs are deterministic`, async () => {
