@@ -57,6 +57,10 @@ export const VALUE_LOG_VERSION_ROW: EngineWrite = {
   value: u32(VALUE_LOG_ROWS_VERSION),
 };
 
+export function isVersionRow({ key }: EngineWrite): boolean {
+  return key.length === VERSION_KEY.length && key.equals(VERSION_KEY);
+}
+
 /**
  * Wraps an engine with checksums, and writes the format version if the engine is empty. Rejects with a
  * message for the operator if the existing format is unsupported.

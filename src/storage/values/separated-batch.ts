@@ -6,6 +6,7 @@
  * packed into a few large buffers, because tens of thousands of small objects would survive long enough to be
  * promoted to V8's old generation.
  */
+import { isVersionRow, VALUE_LOG_VERSION_ROW } from '../engine/checksum-engine.js';
 import type { EngineBatch, EngineWrite } from '../engine/engine.js';
 import { type BlockRow, blockBytesMax, encodeBlock } from './block.js';
 import type { RowLayout, ValueLogSettings } from './options.js';
@@ -47,10 +48,13 @@ export class SeparatedBatch implements EngineBatch {
     private readonly settings: ValueLogSettings,
     private readonly layout: RowLayout,
     private readonly tail: LogTail | undefined,
+    private readonly hasLog: boolean,
   ) {}
 
   add(write: EngineWrite): void {
     this.rowCount++;
+    // The range-mapped engine writes an older format version, which must not replace the value log's.
+    if (this.hasLog && isVersionRow(write)) return this.addToTree(VALUE_LOG_VERSION_ROW);
     if (write.kind === 'delete' || !this.layout.isSeparable(write.key)) return this.addToTree(write);
     const { key, value } = write;
     const isLarge = value.length >= this.settings.valueBytesMin;
@@ -118,10 +122,26 @@ export class SeparatedBatch implements EngineBatch {
     this.pending = [];
     this.pendingBytes = 0;
     if (tail.unsampledBytes < this.settings.sampleBytes) return;
-    // The row that fills a block tends to be a large one, so rows are sampled in proportion to their size.
-    this.addToTree(sampleRow({ key: pending.at(-1)!.key, file, offset, bytes: tail.unsampledBytes }));
+    this.addToTree(
+      sampleRow({ key: pickSample(pending, offset).key, file, offset, bytes: tail.unsampledBytes }),
+    );
     tail.unsampledBytes = 0;
   }
+}
+
+/**
+ * Returns the row that contains a pseudo-random byte of the block's values. Always taking the same row would
+ * miss deletions that follow a regular pattern.
+ */
+function pickSample(rows: readonly BlockRow[], blockOffset: number): BlockRow {
+  const valueBytes = rows.reduce((sum, { value }) => sum + value.length, 0);
+  const mixed = Math.imul(blockOffset ^ (blockOffset >>> 13), 0x9e3779b1);
+  let remaining = ((Math.imul(mixed ^ (mixed >>> 15), 0x85ebca6b) >>> 0) / 2 ** 32) * valueBytes;
+  for (const row of rows) {
+    remaining -= row.value.length;
+    if (remaining < 0) return row;
+  }
+  return rows.at(-1)!;
 }
 
 /** An append-only list of buffers. Bytes never move once they are written. */

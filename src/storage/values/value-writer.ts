@@ -88,8 +88,6 @@ export class ValueWriter {
   }
 
   private async writeTree(rows: SeparatedBatch, options: Omit<WriteOptions, 'sync'>): Promise<void> {
-    // The range-mapped engine writes an older format version, which must not replace this one.
-    if (this.hasLog) rows.addToTree(VALUE_LOG_VERSION_ROW);
     try {
       await this.tree.write(rows, { ...options, sync: true });
       this.isInDoubt = false;
@@ -120,8 +118,8 @@ export class ValueWriter {
     this.appendedBytes = tail.offset - offset;
     this.written.logBytes += this.appendedBytes;
     progress.nextFile = Math.max(progress.nextFile, file.number + 1);
-    rows.addToTree(fileRow(file));
-    rows.addToTree(progressRow(progress));
+    // The file row goes last, because `ReopeningEngine` recognizes a batch by its last row.
+    for (const row of [VALUE_LOG_VERSION_ROW, progressRow(progress), fileRow(file)]) rows.addToTree(row);
     return rows;
   }
 
@@ -139,7 +137,7 @@ export class ValueWriter {
 
   private async separate(batch: EngineBatch, tail: LogTail | undefined): Promise<SeparatedBatch> {
     const { env, settings, layout } = this.deps;
-    const rows = new SeparatedBatch(settings, layout, tail);
+    const rows = new SeparatedBatch(settings, layout, tail, this.hasLog);
     let [sliceRows, sliceBytes] = [0, 0];
     for (const write of batch) {
       rows.add(write);

@@ -192,3 +192,22 @@ test('the format version is 4 once a log exists, and a split does not lower it',
   disk.mayCreate = false;
   assert.equal(await versionAfterSplit(3), 4);
 });
+
+test('the garbage estimate is near the truth when deletions follow the layout of the blocks', async () => {
+  for (const keptRemainder of [0, 1, 2, 3]) {
+    const disk = new ValueLogDisk({ ...SETTINGS, blockBytes: 400 });
+    const [engine, random] = [await disk.open(), seededRandom(1)];
+    // Four of these values fill a block.
+    const value = (): Buffer => Buffer.from(Array.from({ length: 100 }, () => random.below(255)));
+    const rows = rowNumbers(ROWS);
+    await engine.write(
+      rows.map((row) => ({ kind: 'put', key: keyOf(row), value: value() }) as const),
+      SYNCED,
+    );
+    await engine.write(deleteRows(rows.filter((row) => row % 4 !== keptRemainder)), SYNCED);
+    disk.files.fault = (label) => (label.startsWith('read ') ? new Error('the survey is done') : undefined);
+    await reclaim(engine, 'all').catch((error) => assert.match(error.message, /the survey is done/));
+    const { garbageBytes, valueLogBytes } = engine.stats!();
+    assertNear(garbageBytes / valueLogBytes, 0.75, 0.08);
+  }
+});
