@@ -4,6 +4,7 @@
 import type { Chart, NodeRow, Overview } from '../src/pm/dashboard/wire.js';
 import { LineChart, Sparkline } from './chart.js';
 import { Meter, Operation, Panel, Table } from './parts.js';
+import { StoragePanel } from './storage.js';
 import {
   formatBytes,
   formatCount,
@@ -61,6 +62,7 @@ export function OverviewPage({ overview, hour }: { readonly overview: Overview; 
           ]}
         />
       </div>
+      <StoragePanel nodes={nodes} />
     </>
   );
 }

@@ -9,7 +9,7 @@
  * Samples are appended to `bench/out/soak.csv` every few seconds, and `bench/out/soak.svg` is redrawn every
  * minute, so an interrupted run keeps its results. SIGINT and SIGTERM stop the run cleanly.
  */
-import { appendFileSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
@@ -157,7 +157,7 @@ class Soak {
     const directory = join(this.cluster.dataDir, `node-${node}`);
     const metric = await scrapeMetrics(this.cluster, node);
     const { totalBytes, anonymousBytes } = readMemoryUsage(pid);
-    const engine = directorySize(join(directory, 'engine'));
+    const engine = directorySize(join(directory, 'engine')) + valueLogSize(directory);
     return {
       resident: totalBytes,
       anonymous: anonymousBytes,
@@ -256,4 +256,10 @@ function directorySize(directory: string): number {
     }
   }
   return bytes;
+}
+
+/** Returns the size of a node's value log, or 0 if it has none. */
+function valueLogSize(dataDir: string): number {
+  const directory = join(dataDir, 'engine', 'values');
+  return existsSync(directory) ? directorySize(directory) : 0;
 }

@@ -114,6 +114,13 @@ groups:
         annotations:
           summary: "p99 command latency is {{ $value | humanizeDuration }}"
           description: "The cluster-wide p99 latency has been above 500 ms for 10 minutes. Run `talus top` to find busy nodes, slots and commands, and check the slow log."
+      - alert: TalusWriteBackpressure
+        expr: avg_over_time(talus_write_pressure[5m]) > 0.5 or rate(talus_write_stalls_total[5m]) > 0.1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.instance }} has been slowing down writes for 15 minutes"
+          description: "Writes arrive faster than the node's checkpoints, compactions or garbage collection can process them. Check the Storage table on the dashboard or `INFO persistence` to see which is behind, and check the node's disk and CPU."
       - alert: TalusLeadersLost
         expr: sum(increase(talus_elections_total[10m])) > 20
         labels: { severity: warning }

@@ -101,6 +101,28 @@ export interface ProcessState {
   readonly diskLow: boolean;
   /** The reason why the node is not ready for clients. Empty if the node is ready. */
   readonly waitsFor: string;
+  /** Absent while the node is starting, and in reports from older versions. */
+  readonly storage?: StorageActivity | null;
+}
+
+/** The state of a node's storage and its backpressure. */
+export interface StorageActivity {
+  readonly binlogBytes: number;
+  readonly tableBytes: number;
+  readonly level0Files: number;
+  readonly compactionDebtBytes: number;
+  readonly valueLogBytes: number;
+  /** The garbage in the value log, and the size of the files that were collected since the node started. */
+  readonly garbageBytes: number;
+  readonly collectedBytes: number;
+  readonly writePressurePerMille: number;
+  /** The time that leaders held back writes during the interval, summed over all slots. */
+  readonly writeDelayMs: number;
+  /** The number of times during the interval that a replica stopped applying entries. */
+  readonly writeStalls: number;
+  /** The keys that were read during the interval, and how many of them were not in the buffer pool. */
+  readonly keysRead: number;
+  readonly keysFaulted: number;
 }
 
 export interface HotKeysState {

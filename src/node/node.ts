@@ -251,7 +251,7 @@ export class Node implements SessionDeps {
     pid: number,
     observer: NodeObserver = {},
   ): Promise<Node> {
-    const { env, fatal } = runtime;
+    const { env, fatal, rollbackGuard, backupsNeedLog } = runtime;
     const observers = withManagerNotifications(observer, () => node.manager);
     // The engine does not ask for the level before its first write, by which time `node` exists.
     const featureLevel = (): number => node.topologyView.featureLevel;
@@ -294,11 +294,9 @@ export class Node implements SessionDeps {
       wakeClient: (groupId, waiter) => node.forwarder.wakeClient(groupId, waiter),
       isDown: (nodeId) => nodeId !== node.nodeId && !node.isReachable(nodeId),
       announceBusy: (forMs) => node.sendHeartbeat(forMs),
-      featureLevel,
+      ...{ featureLevel, rollbackGuard, backupsNeedLog },
       clusterTime: (atMs) => node.clusterClock.timeAt(atMs),
       intervalOf: (groupId) => node.topologyView.intervalOf(groupId),
-      rollbackGuard: runtime.rollbackGuard,
-      backupsNeedLog: runtime.backupsNeedLog,
     });
     const node: Node = new Node(
       runtime,

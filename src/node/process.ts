@@ -214,7 +214,8 @@ class NodeProcess {
       ({ logLevel }) => this.setLogLevel(logLevel),
     );
     const disk = diskStats(config.dataDir, awakeMs);
-    this.activity = new ActivityReader({ view, stats, disk, monotonicMs: awakeMs, node: () => this.node });
+    const node = (): Node => this.node;
+    this.activity = new ActivityReader({ view, stats, disk, monotonicMs: awakeMs, node, storage: node });
     this.sessionDeps = new StartupSessionDeps(
       statsEnv,
       view,
@@ -229,7 +230,7 @@ class NodeProcess {
     ] as const) {
       this.servers.push(await this.listen(port, kind, tls));
     }
-    const lazyDeps = { node: () => this.node, placement: () => this.placement };
+    const lazyDeps = { node, placement: () => this.placement };
     this.presence = await Presence.start({ config, env, security: this.security, ...lazyDeps }, previousBoot);
     await this.backups.load(previousBoot !== undefined);
     const settings = toNodeSettings(config);

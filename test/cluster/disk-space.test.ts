@@ -80,6 +80,8 @@ test('talus compact returns the space of deleted keys, and reports the nodes tha
     reply.items.map((item) => (item.kind === 'bulk' ? item.text : undefined)),
     [...VALUES.slice(0, KEPT), undefined],
   );
+  assert.ok((await cluster.metric(2, 'talus_value_log_bytes')) > 0);
+  assert.ok((await cluster.metric(2, 'talus_pool_key_misses_total')) >= KEPT, 'the cache was cold');
 });
 
 test('a single node deletes its log after each checkpoint, unless backups read it', async (t) => {

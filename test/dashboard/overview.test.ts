@@ -17,7 +17,12 @@ function activity(errors: Activity['errors'], diskLow: boolean): Activity {
     diskFreeBytes: 2 ** 20,
     diskBytes: 2 ** 30,
   };
-  const process = { ...stats, diskLow, waitsFor: '' };
+  const storage = {
+    ...{ binlogBytes: 0, tableBytes: 0, level0Files: 0, compactionDebtBytes: 0 },
+    ...{ valueLogBytes: 9, garbageBytes: 0, collectedBytes: 0 },
+    ...{ writePressurePerMille: 0, writeDelayMs: 30, writeStalls: 0, keysRead: 10, keysFaulted: 1 },
+  };
+  const process = { ...stats, diskLow, waitsFor: '', storage };
   return { spanMs: 1000, commands: [], errors, slots: [], slowCommands: [], process };
 }
 
@@ -46,6 +51,8 @@ test('the overview reports a nearly full disk and server-side errors as risks, b
   assert.match(risks[0]!.text, /^node-10 \(1\): disk is nearly full, 1 MiB free/);
   assert.match(risks[1]!.text, /4 commands .*rejected because the slot had no leader \(CLUSTERDOWN\)/);
   assert.deepEqual([nodes[0]!.now!.busy, now.clients], [500, 3]);
+  const { valueLogBytes, writeDelay, hitRate } = nodes[0]!.now!.storage!;
+  assert.deepEqual([valueLogBytes, writeDelay, hitRate], [9, 30, 900]);
   assert.deepEqual(
     overviewAt(4 * MINUTE_MS).risks,
     [],

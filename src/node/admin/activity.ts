@@ -23,6 +23,7 @@ import type { CommandCosts } from '../stats/command-costs.js';
 import { CommandDeltaReader } from '../stats/command-deltas.js';
 import type { CommandStats } from '../stats/command-stats.js';
 import type { ProcessStats } from '../stats/process-stats.js';
+import { StorageActivityReader, type StorageSource } from '../stats/storage-stats.js';
 import type { DiskStats } from './disk-stats.js';
 
 export interface ActivityDeps {
@@ -37,6 +38,8 @@ export interface ActivityDeps {
   readonly monotonicMs: () => number;
   /** Returns the node, or undefined while it is loading its data. */
   node(): Pick<Node, 'replicas' | 'readiness'> | undefined;
+  /** If this is absent or returns undefined, reports have no storage statistics. */
+  storage?(): StorageSource | undefined;
 }
 
 /** Minimum time span of an activity report. Reports come in bursts when leadership moves. */
@@ -59,6 +62,7 @@ const HOT_SLOT_SHARE = 0.25;
 
 export class ActivityReader {
   private readonly commandDeltas: CommandDeltaReader;
+  private readonly storageActivity = new StorageActivityReader();
   private readonly reportedRuns = new Map<number, number>();
   private reportedAtMs: number;
   private reportedCpuMs: number;
@@ -150,6 +154,7 @@ export class ActivityReader {
     const { stats, disk } = this.deps;
     const [cpuMs, loopBusyMs, idleMs] = [totalCpuMs(stats), stats.loop().busyMs, stats.machineIdleMs()];
     const node = this.deps.node();
+    const storage = this.deps.storage?.();
     const state = {
       cpuMs: Math.round(cpuMs - this.reportedCpuMs),
       loopBusyMs: Math.round(loopBusyMs - this.reportedBusyMs),
@@ -159,6 +164,7 @@ export class ActivityReader {
       ...disk(),
       diskLow: node?.replicas.diskLow ?? false,
       waitsFor: node?.readiness.reasons().join('; ') ?? '',
+      ...(storage && { storage: this.storageActivity.take(storage) }),
     };
     this.reportedCpuMs = cpuMs;
     this.reportedBusyMs = loopBusyMs;

@@ -3,6 +3,7 @@
  * Talus adds three: Pool (the buffer pool, which caches data from disk), Async (tables whose leaders
  * acknowledge writes without waiting for a quorum) and Tables (key counts of named tables).
  */
+
 import { redisVersion } from '../../commands/server/connection.js';
 import { MODULES } from '../../commands/server/module.js';
 import { packageVersion } from '../../rpc/grpc/package-root.js';
@@ -13,6 +14,7 @@ import type { Node } from '../node.js';
 import type { CommandStats } from '../stats/command-stats.js';
 import type { LiveSettings } from '../stats/live-settings.js';
 import type { ProcessStats } from '../stats/process-stats.js';
+import { engineStats, keysRead, poolHitRate } from '../stats/storage-stats.js';
 import type { InfoClient, KeyspaceSection } from './keyspace-section.js';
 import { memorySection, poolBytes } from './memory-section.js';
 import type { StatsSection } from './stats-section.js';
@@ -169,11 +171,24 @@ function persistenceSection(node: Node | undefined, wallMs: number): Section {
 }
 
 function diskFields(node: Node): Section {
+  const engine = engineStats(node);
+  const { writeDelays, writeDelayMs } = node.replicas.stats;
   return [
     ['aof_current_size', String(node.binlog.sizeBytes)],
     ['binlog_bytes', String(node.binlog.sizeBytes)],
     ['dirty_bytes', String(node.checkpointer.dirtyBytes)],
     ['disk_low', node.replicas.diskLow ? '1' : '0'],
+    ['engine_table_bytes', String(engine.tableBytes)],
+    ['engine_level0_files', String(engine.level0Files)],
+    ['engine_compaction_debt_bytes', String(engine.compactionDebtBytes)],
+    ['engine_full_compaction_in_progress', engine.isFullCompactionRunning ? '1' : '0'],
+    ['value_log_bytes', String(engine.valueLogBytes)],
+    ['value_log_garbage_bytes', engine.garbageBytes.toFixed(0)],
+    ['value_log_collected_bytes', String(engine.collectedBytes)],
+    ['write_pressure', node.checkpointer.highestWritePressure.toFixed(3)],
+    ['write_delays', String(writeDelays)],
+    ['write_delay_ms', writeDelayMs.toFixed(0)],
+    ['write_stalls', String(node.checkpointer.writeStalls)],
   ];
 }
 
@@ -189,6 +204,9 @@ function poolSection(node: Node): Section {
     ['pool_bytes_max', String(settings.slot.poolBytes)],
     ['pool_dirty_bytes', String(checkpointer.dirtyBytes)],
     ['pool_faults', String(poolStats.faults)],
+    ['pool_key_reads', String(keysRead(poolStats))],
+    ['pool_key_misses', String(poolStats.keysFaulted)],
+    ['pool_hit_rate', poolHitRate(poolStats).toFixed(4)],
     ['pool_reruns_most', String(poolStats.maxRetries)],
     ['pool_records_loaded', String(poolStats.recordsLoaded)],
     ['pool_pages_loaded', String(poolStats.pagesLoaded)],

@@ -7,6 +7,7 @@ import type { PoolStats } from '../../slot/state/pool/pool-stats.js';
 import type { Node } from '../node.js';
 import { commandMetrics } from '../stats/command-metrics.js';
 import type { ProcessStats } from '../stats/process-stats.js';
+import { engineStats, keysRead } from '../stats/storage-stats.js';
 
 const LOOP_SAMPLE_MS = 20;
 
@@ -58,6 +59,8 @@ export function nodeMetrics(node: Node, stats: ProcessStats): Registry {
     sum((slot) => slot.requests.outstanding),
   );
   storageMetrics(metric, node);
+  engineMetrics(metric, node);
+  backpressureMetrics(metric, node);
   peerMetrics(metric, stats);
   metric('disk_low', '1 if free disk space is low, otherwise 0', () => (node.replicas.diskLow ? 1 : 0));
   metric('clients', 'Number of client connections', () => stats.connections());
@@ -93,6 +96,55 @@ function storageMetrics(metric: AddMetric, node: Node): void {
   );
   metric('binlog_entries_total', 'Number of Raft entries written to the binlog', () => binlog().entries);
   metric('binlog_written_bytes_total', 'Bytes written to the binlog', () => binlog().bytes);
+}
+
+function engineMetrics(metric: AddMetric, node: Node): void {
+  const stats = (): ReturnType<typeof engineStats> => engineStats(node);
+  metric(
+    'engine_table_bytes',
+    "Size of LevelDB's table files, rounded to MiB for each level",
+    () => stats().tableBytes,
+  );
+  metric('engine_level0_files', "Number of table files in LevelDB's level 0", () => stats().level0Files);
+  metric(
+    'engine_compaction_debt_bytes',
+    "Bytes by which LevelDB's levels exceed their target sizes",
+    () => stats().compactionDebtBytes,
+  );
+  metric('value_log_bytes', 'Size of the value log, which stores large values', () => stats().valueLogBytes);
+  metric(
+    'value_log_garbage_bytes',
+    'Estimated bytes of overwritten and deleted values in the value log',
+    () => stats().garbageBytes,
+  );
+  metric(
+    'value_log_collected_bytes_total',
+    'Size of the value log files that garbage collection has deleted',
+    () => stats().collectedBytes,
+  );
+}
+
+function backpressureMetrics(metric: AddMetric, node: Node): void {
+  metric(
+    'write_pressure',
+    'Highest write pressure of any replica, from 0 (writes are not slowed down) to 1 (writes are held back)',
+    () => node.checkpointer.highestWritePressure,
+  );
+  metric(
+    'write_delays_total',
+    'Number of times that a leader on this node delayed writes because of write pressure',
+    () => node.replicas.stats.writeDelays,
+  );
+  metric(
+    'write_delay_seconds_total',
+    'Time for which leaders on this node delayed writes, summed over all slots',
+    () => node.replicas.stats.writeDelayMs / 1000,
+  );
+  metric(
+    'write_stalls_total',
+    'Number of times that a replica stopped applying entries to wait for a checkpoint',
+    () => node.checkpointer.writeStalls,
+  );
 }
 
 function peerMetrics(metric: AddMetric, stats: ProcessStats): void {
@@ -187,6 +239,12 @@ function poolMetrics(metric: AddMetric, node: Node): void {
     'pool_faults_total',
     'Number of page faults that required a load from the storage engine',
     () => stats().faults,
+  );
+  metric('pool_key_reads_total', 'Number of keys that read commands accessed', () => keysRead(stats()));
+  metric(
+    'pool_key_misses_total',
+    'Number of keys that read commands had to load from the storage engine',
+    () => stats().keysFaulted,
   );
   metric(
     'pool_reruns_most',

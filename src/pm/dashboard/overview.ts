@@ -4,7 +4,7 @@
  * hour.
  */
 
-import type { Activity, ProcessState } from '../../cluster/activity.js';
+import type { Activity, ProcessState, StorageActivity } from '../../cluster/activity.js';
 import { userTables } from '../../cluster/manager-table.js';
 import type { NodeInfo, TableInfo } from '../../cluster/topology.js';
 import type { AdminNode } from '../../rpc/admin/admin-wire.js';
@@ -20,7 +20,7 @@ import { nodeViews } from '../services/views.js';
 import { type ActivityHistory, stepAt } from './history.js';
 import { LatencyHistogram } from './latency-histogram.js';
 import { STEP_MS, STEPS } from './time-series.js';
-import type { Chart, ClusterLoad, NodeLoad, NodeRow, Overview, TableRow } from './wire.js';
+import type { Chart, ClusterLoad, NodeLoad, NodeRow, NodeStorage, Overview, TableRow } from './wire.js';
 
 export interface ClockReading {
   readonly monotonicMs: number;
@@ -181,6 +181,18 @@ function nodeStats(report: NodeReport): NodeLoad {
     busy: Math.round(perSecond(loopBusyMs, report.spanMs)),
     cpu: Math.round(perSecond(cpuMs, report.spanMs)),
     ...{ memoryBytes, clients, diskFreeBytes, diskBytes, waitsFor },
+    ...(report.process.storage && { storage: nodeStorage(report.process.storage, report.spanMs) }),
+  };
+}
+
+function nodeStorage(storage: StorageActivity, spanMs: number): NodeStorage {
+  const { writePressurePerMille, writeDelayMs, writeStalls, keysRead, keysFaulted, ...sizes } = storage;
+  return {
+    ...sizes,
+    writePressure: writePressurePerMille,
+    writeDelay: Math.round(perSecond(writeDelayMs, spanMs)),
+    writeStallsPerSecond: perSecond(writeStalls, spanMs),
+    ...(keysRead > 0 && { hitRate: Math.round(1000 * Math.max(0, 1 - keysFaulted / keysRead)) }),
   };
 }
 

@@ -79,6 +79,25 @@ export interface NodeLoad {
   readonly diskBytes: number;
   /** The reason why the node is not ready for clients, or empty if it is ready. */
   readonly waitsFor: string;
+  /** Absent if the node is starting or runs an older version. */
+  readonly storage?: NodeStorage;
+}
+
+export interface NodeStorage {
+  readonly binlogBytes: number;
+  readonly tableBytes: number;
+  readonly level0Files: number;
+  readonly compactionDebtBytes: number;
+  readonly valueLogBytes: number;
+  readonly garbageBytes: number;
+  readonly collectedBytes: number;
+  /** Write pressure, in thousandths. */
+  readonly writePressure: number;
+  /** Milliseconds per second for which leaders held back writes, summed over all slots. */
+  readonly writeDelay: number;
+  readonly writeStallsPerSecond: number;
+  /** The buffer pool's hit rate in thousandths. Absent if no key was read. */
+  readonly hitRate?: number;
 }
 
 export interface TableRow {

@@ -260,6 +260,8 @@ export class Reads<R> {
       return;
     }
     this.requests.markLoading(read);
+    if (read.progress === undefined)
+      this.slot.shared.stats.keysFaulted += needs[0]?.kind === 'record' ? needs.length : 1;
     read.progress ??= new LoadProgress();
     void this.slot.loader.loadThrottled(needs, read.progress, read).then(() => {
       // The read completed while it was waiting for the load, so only this call can unpin the data that was

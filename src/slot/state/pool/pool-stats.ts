@@ -16,6 +16,8 @@ export interface PoolStats {
   /** Keyspace hits and misses of reads. */
   keysFound: number;
   keysMissed: number;
+  /** Number of keys that a read had to load before it could run. */
+  keysFaulted: number;
   /** Number of expired keys removed in slots that this node leads. */
   keysExpired: number;
   /** Number of expired hash fields removed in slots that this node leads. */
@@ -48,6 +50,7 @@ export function emptyPoolStats(): PoolStats {
     readsRejected: 0,
     keysFound: 0,
     keysMissed: 0,
+    keysFaulted: 0,
     keysExpired: 0,
     fieldsExpired: 0,
     elections: 0,
