@@ -43,7 +43,7 @@ const ADMIN_LINES: readonly Line[] = [
   ['node list --json', /"name":"node-1"/],
   ['node drain node-1 --wait --timeout 1', /of its replicas cannot be moved/],
   ['node activate node-1', /can receive replicas again/],
-  ['node replace node-1 --wait --timeout 1', /no live node can take over the replica/],
+  ['node replace node-1 --wait --timeout 1', /cannot move the replica of .* off node/],
   ['node remove node-1', /is still running/],
   [
     'table create orders --slots 2 --replicas 1 --by hash --mode async --password-file PASSWORD',

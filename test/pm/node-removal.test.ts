@@ -197,7 +197,7 @@ test('replacement fails and changes nothing if there is no other node', async ()
   const { epoch } = cluster.pm.manager.state().cluster;
   await assert.rejects(
     cluster.harness.clock.settle(cluster.pm.manager.nodeChanges.replace('b', '')),
-    rejection('FAILED_PRECONDITION', /no live node can take over the replica from node 2/),
+    rejection('FAILED_PRECONDITION', /cannot move the replica of .* off node 2: all other live nodes/),
   );
   assert.equal(cluster.pm.manager.state().cluster.epoch, epoch);
 });

@@ -9,6 +9,7 @@ import assert from 'node:assert/strict';
 import type { NodeSlot } from '../../src/node/node-slot.js';
 import { decodeSnapshotRecord } from '../../src/slot/checkpoint/state-switch.js';
 import { nodeAreaRange, parseNodeKey, stateRange } from '../../src/slot/model/key-encoding.js';
+import { ROW_LAYOUT } from '../../src/slot/state/row-layout.js';
 import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
 import { decodeRecord, parseFrame } from '../../src/storage/binlog/record.js';
 import { decodeSegmentHeader, SEGMENT_HEADER_BYTES } from '../../src/storage/binlog/segment.js';
@@ -16,6 +17,8 @@ import { verifyChecksum } from '../../src/storage/engine/checksum-engine.js';
 import type { Engine, EngineRange } from '../../src/storage/engine/engine.js';
 import type { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
 import type { Files } from '../../src/storage/files.js';
+import { Block, valueFilePath } from '../../src/storage/values/block.js';
+import { parsePointer } from '../../src/storage/values/tree-rows.js';
 import { DurableLog } from '../sim/checks/durable-image.js';
 import type { SimFiles } from '../sim/sim-files.js';
 import type { DiskWatch, SimMachine } from '../sim/sim-machine.js';
@@ -77,24 +80,19 @@ export class DiskChecker implements DiskWatch {
     for (const [replicaId, log] of logsOf(machine.files)) {
       if (log.isRemoved || log.groupId === 0) continue;
       const currentStateId = pointers.get(replicaId)?.readUInt32BE();
-      this.checkReplica(
-        `machine ${machine.number}, replica ${replicaId}`,
-        log,
-        machine.engine,
-        currentStateId,
-      );
+      this.checkReplica(`machine ${machine.number}, replica ${replicaId}`, log, machine, currentStateId);
     }
   }
 
   private checkReplica(
     label: string,
     log: FoundLog,
-    engine: MemoryEngine,
+    machine: SimMachine,
     currentStateId: number | undefined,
   ): void {
-    let stored = currentStateId === undefined ? undefined : readState(engine, currentStateId);
+    let stored = currentStateId === undefined ? undefined : readState(machine, currentStateId);
     if (log.snapshotRecord !== undefined && log.snapshotRecord.index > (stored?.meta.appliedIndex ?? 0)) {
-      stored = readState(engine, log.snapshotRecord.stateId);
+      stored = readState(machine, log.snapshotRecord.stateId);
       assert.equal(
         stored.meta.appliedIndex,
         log.snapshotRecord.index,
@@ -171,8 +169,16 @@ function logsOf(files: SimFiles): ReadonlyMap<number, FoundLog> {
   return logs;
 }
 
-function readState(engine: MemoryEngine, stateId: number): StoredRows {
-  return readRows(stateId, rowsIn(engine, stateRange(stateId)));
+function readState({ engine, files }: SimMachine, stateId: number): StoredRows {
+  const { content } = files;
+  const rows = rowsIn(engine, stateRange(stateId)).map(([key, stored]) => {
+    const pointer = ROW_LAYOUT.isSeparable(key) ? parsePointer(stored) : undefined;
+    if (pointer === undefined) return [key, stored] as const;
+    const { file, offset, blockBytes, index } = pointer;
+    const block = new Block(content.get(valueFilePath(file))!.subarray(offset, offset + blockBytes), pointer);
+    return [key, block.values([index])[0]!] as const;
+  });
+  return readRows(stateId, rows);
 }
 
 /** Reads rows synchronously, bypassing the simulator's scheduler. */

@@ -23,7 +23,7 @@ export function logConfigWarnings(config: NodeConfig, env: Env): void {
 function warnIfWildcardAdvertised({ advertiseHost, host }: NodeConfig, env: Env): void {
   if (advertiseHost !== undefined || !isWildcard(host)) return;
   env.log.warn(
-    'other hosts cannot reach this node because it listens on a wildcard address; set advertise-host',
+    'this node advertises a wildcard address, which other hosts cannot connect to; set advertise-host',
     { host },
   );
 }

@@ -279,13 +279,13 @@ export const nodeConfigSchema = z.object({
     'Start a checkpoint when the node has this much dirty data (changes not yet written to the storage engine). It is capped at a quarter of pool-bytes.',
   ),
   dirtyBytesMax: bytes(MIB, 256 * MIB).describe(
-    'Stall writes until a checkpoint completes when the node has this much dirty data. It is capped at half of pool-bytes.',
+    'Maximum amount of dirty data on the node. Writes are slowed down as it is approached, and stall until a checkpoint completes once it is reached. It is capped at half of pool-bytes.',
   ),
   checkpointIntervalMs: ms(10, 5000).describe(
     'Interval between checkpoints while the amount of dirty data is below dirty-bytes-target.',
   ),
   checkpointBytesMax: bytes(64 * 1024, 32 * MIB).describe(
-    'Maximum size of one checkpoint write batch. A batch that contains a single slot may be as large as dirty-bytes-target.',
+    'Maximum size of one checkpoint write batch. A slot is checkpointed once its changed keys reach half this size. With large values, a batch that contains a single slot may be twice as large as dirty-bytes-target.',
   ),
   outstandingRequestsMax: z
     .int()

@@ -28,7 +28,8 @@ const WRITE_BUFFER_BYTES_MAX = 32 * MIB;
 /**
  * Returns the size of the engine's memtable. LevelDB compacts a table file, however small, if reads often
  * search it without finding their key. Under many random reads, each flushed memtable is therefore soon
- * merged with the rest of the data, which is all rewritten. A larger memtable makes that less frequent.
+ * merged with the rest of the data, which is all rewritten. A larger memtable makes that less frequent,
+ * but every read has to search it.
  */
 export function writeBufferBytes(poolBytes: number): number {
   return Math.max(WRITE_BUFFER_BYTES_MIN, Math.min(Math.floor(poolBytes / 16), WRITE_BUFFER_BYTES_MAX));

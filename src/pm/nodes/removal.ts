@@ -215,9 +215,9 @@ function rejectNoTargetNode(state: State, table: TableInfo, slot: number, nodeId
   const subject = isManagerTable(table)
     ? "the placement manager's metadata"
     : `slot ${slot} of table ${table.name}`;
-  const reason = `${subject}: no live node can take over the replica from node ${nodeId}, because every candidate is on a machine that already has a replica of this slot`;
+  const reason = `cannot move the replica of ${subject} off node ${nodeId}: all other live nodes are on machines that already have a replica`;
   throw new PmError(
     'FAILED_PRECONDITION',
-    `${reason}; start another node first${shrinkAdvice(state, nodeId)}`,
+    `${reason}; add a node on another machine${shrinkAdvice(state, nodeId)}`,
   );
 }

@@ -170,10 +170,16 @@ class ReopeningEngine implements Engine {
         return true;
       } catch (error) {
         if (!isDiskFull(error)) throw error;
+        this.forgetIfOverwritten(batch);
         this.recoverFrom(error);
         return false;
       }
     });
+  }
+
+  /** A batch that ran out of space may still appear when the database is reopened, and replace the row that would be verified. */
+  private forgetIfOverwritten(failed: EngineBatch): void {
+    for (const { key } of failed) if (this.lastSyncedWrite?.key.equals(key)) this.lastSyncedWrite = undefined;
   }
 
   /**

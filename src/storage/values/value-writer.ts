@@ -12,7 +12,7 @@ import { VALUE_LOG_VERSION_ROW } from '../engine/checksum-engine.js';
 import type { Engine, EngineBatch, EngineWrite, WriteOptions } from '../engine/engine.js';
 import type { ValueLogDeps } from './options.js';
 import { type LogTail, SeparatedBatch } from './separated-batch.js';
-import { FIRST_KEY, fileRow, type Progress, progressRow } from './tree-rows.js';
+import { FIRST_KEY, fileRow, PROGRESS_KEY, type Progress, progressRow } from './tree-rows.js';
 import type { ValueFiles } from './value-files.js';
 
 /** The event loop runs after this many rows or bytes have been encoded, which takes about a millisecond. */
@@ -131,7 +131,8 @@ export class ValueWriter {
     const rows = await this.separate(batch, undefined);
     if (!rows.hasLargeValues || this.progress.migrateFrom?.equals(FIRST_KEY)) return rows;
     this.progress.migrateFrom = FIRST_KEY;
-    rows.addToTree(progressRow(this.progress));
+    // Without a stored row, a restart finds out by itself that there is data to migrate.
+    if ((await this.tree.get(PROGRESS_KEY)) !== undefined) rows.addToTree(progressRow(this.progress));
     return rows;
   }
 
