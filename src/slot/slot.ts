@@ -417,8 +417,8 @@ export class Slot<R>
     return this.disks.checkpointer.shouldStallWrites(this);
   }
 
-  writePressure(): number {
-    return this.disks.checkpointer.writePressure(this);
+  writePressure(unappliedBytes: number): number {
+    return this.disks.checkpointer.writePressure(this, unappliedBytes);
   }
 
   shouldYield(): boolean {

@@ -196,6 +196,8 @@ export interface WriteCommand extends SlotCommand {
    * it only if it attempts a write (`slot/read-only-fast-path.ts`).
    */
   mayOnlyRead?(args: Args): boolean;
+  /** Returns whether the call replaces or deletes its keys without reading them, so that their values need not be loaded. */
+  isBlind?(args: Args): boolean;
   /**
    * Runs the command. Called by `commands/core/state-machine.ts`. Each spec supplies its own handler; for
    * example, SET's is in `commands/strings/string.ts`.

@@ -72,6 +72,7 @@ export interface CommandStateMachine {
    * none for an unknown command or wrong arity.
    */
   keys(argv: Args): readonly Buffer[];
+  isBlindWrite(argv: Args): boolean;
   /** Returns the keys that the command reads but does not change. */
   keysRead(argv: Args): readonly Buffer[];
   /**
@@ -133,6 +134,7 @@ export function createStateMachine(
     readInternal: readInternalCommand,
     applyInternal: applyInternalCommand,
     keys,
+    isBlindWrite,
     keysRead,
     fastPathKey: mayOnlyRead,
     returnsData: (argv) => lookupCommand(argv)?.group === 'scripting',
@@ -208,6 +210,14 @@ function unknownCommandError(argv: Args, { index }: WriteContext): InvariantErro
 function keys(argv: Args): readonly Buffer[] {
   const request = resolveCommand(argv);
   return request.kind === 'rejected' ? [] : request.keys;
+}
+
+function isBlindWrite(argv: Args): boolean {
+  const request = resolveCommand(argv);
+  if (request.kind === 'rejected' || !isWrite(request.spec)) return false;
+  return (
+    request.spec.isBlind !== undefined && validateRequest(request) === undefined && request.spec.isBlind(argv)
+  );
 }
 
 function keysRead(argv: Args): readonly Buffer[] {

@@ -29,6 +29,7 @@ const del = {
   ...flagsAndCategories('keyspace', ['write']),
   keys: keySpecs(keysFrom(1, 'RM', 'delete')),
   policy: SUM,
+  isBlind: () => true,
   write: deleteKeys,
 } as const satisfies WriteCommand;
 

@@ -54,6 +54,7 @@ const mset = {
   keys: keySpecs(keysInPairs(1, 'OW', 'update')),
   policy: { request: 'multi_shard', response: 'all_succeeded' },
   validate: (args: Args) => checkPairs(args, 'mset'),
+  isBlind: () => true,
   write(txn, args) {
     putPairs(txn, args);
     return OK;

@@ -69,6 +69,10 @@ const set = {
     if (expiry !== undefined) parsePositiveExpireAt(expiry.time, expiry.unit, 0, 'set');
     checkValueLength(args[2]!.length);
   },
+  isBlind(args: Args) {
+    const options = parseSetOptions(args);
+    return !needsOldRecord(options) && options.comparison === undefined;
+  },
   write: runSet,
 } as const satisfies WriteCommand;
 
@@ -134,6 +138,7 @@ const setex = {
   arity: 4,
   ...WRITE,
   keys: REPLACE_KEY,
+  isBlind: () => true,
   ...setWithExpiry('setex', SECONDS),
 } as const satisfies WriteCommand;
 
@@ -148,6 +153,7 @@ const psetex = {
   arity: 4,
   ...WRITE,
   keys: REPLACE_KEY,
+  isBlind: () => true,
   ...setWithExpiry('psetex', MILLISECONDS),
 } as const satisfies WriteCommand;
 

@@ -169,10 +169,22 @@ export class EntryExecution<R> {
   private prefetchKeys(loader: RecordFinder | undefined): void {
     this.phase = 'due';
     if (this.state.isFullyCached) return;
+    const { stateMachine } = this;
     const keys: Buffer[] = [];
-    for (const body of this.entry.bodies) pushAll(keys, keysOfBody(body, this.stateMachine));
-    const needs = loader === undefined ? uncachedRecords(this.state, keys) : loader.missingRecords(keys);
-    if (needs !== undefined && needs.length > 0) throw new PageFault(needs);
+    const overwrittenKeys: Buffer[] = [];
+    for (const body of this.entry.bodies) {
+      if (body.kind === 'step') pushAll(keys, keysOfBody(body, stateMachine));
+      else
+        for (const argv of body.commands)
+          pushAll(stateMachine.isBlindWrite?.(argv) ? overwrittenKeys : keys, stateMachine.keys(argv));
+    }
+    const needs =
+      loader === undefined
+        ? uncachedRecords(this.state, keys.concat(overwrittenKeys))
+        : (loader.missingRecords(keys, this) ?? []).concat(
+            loader.missingRecords(overwrittenKeys, this, true) ?? [],
+          );
+    if (needs.length > 0) throw new PageFault(needs);
   }
 
   private removeExpired(): void {
@@ -191,8 +203,8 @@ export class EntryExecution<R> {
    */
   private expireKey(due: ExpiryEntry): void {
     const { name } = due;
-    const cached = this.state.find(name);
-    if (cached === undefined) throw new PageFault([{ kind: 'record', key: fromKeyName(name) }]);
+    const cached = this.state.findHead(name);
+    if (cached === undefined) throw new PageFault([expiringRecord(due)]);
     const expiresAtMs = cached === 'absent' ? undefined : expiryOf(cached.record);
     if (hasExpired(expiresAtMs, this.entry.timeMs)) {
       this.expiredKeys++;
@@ -231,7 +243,7 @@ export class EntryExecution<R> {
       return [];
     this.fieldsLeft = this.expiryLimit;
     const { due, unknown, needsLoad } = expiry.takeDue(timeMs, this.fieldsLeft, classifyExpiry);
-    const needs = unknown.map(({ name }): PageNeed => ({ kind: 'record', key: fromKeyName(name) }));
+    const needs = unknown.map(expiringRecord);
     if (needsLoad) needs.push({ kind: 'expiries' });
     if (needs.length > 0) throw new PageFault(needs);
     return due;
@@ -362,6 +374,10 @@ export function runAtomic<R>(
     if (failed) rollBack();
     return reply;
   });
+}
+
+function expiringRecord({ name }: ExpiryEntry): PageNeed {
+  return { kind: 'record', key: fromKeyName(name), forOverwrite: true };
 }
 
 function uncachedRecords(state: SlotState, keys: readonly Buffer[]): PageNeed[] {

@@ -39,7 +39,7 @@ import { PageGc, type PageGcTarget } from './page-gc.js';
 import { SpaceReclaimer } from './space-reclaimer.js';
 import { StateGc } from './state-gc.js';
 import { StateIds } from './state-ids.js';
-import { CHECKPOINT_DUE_FILL, WritePressure } from './write-pressure.js';
+import { CHECKPOINT_DUE_FILL, NODE_CHECKPOINT_DUE_FILL, WritePressure } from './write-pressure.js';
 
 /** Checkpoint timing, and the dirty data limits that cause write stalls. */
 export interface CheckpointSettings {
@@ -321,12 +321,15 @@ export class Checkpointer {
   };
 
   /** Returns the pressure by which the slot's leader paces its proposals (`slot/checkpoint/write-pressure.ts`). */
-  writePressure(slot: CheckpointTarget): number {
+  writePressure(slot: CheckpointTarget, unappliedBytes = 0): number {
     const fill = this.fillOf(slot);
     // A leader that holds back its writes applies no entries, so nothing else would do this.
     if (fill >= CHECKPOINT_DUE_FILL) void this.runRound();
-    if (this.nodeFill > CHECKPOINT_DUE_FILL) this.sumDirtyBytes();
-    return this.pressure.at(Math.max(fill, this.nodeFill));
+    if (this.nodeFill > NODE_CHECKPOINT_DUE_FILL) this.sumDirtyBytes();
+    // While a checkpoint is overdue, the entries that are already in the log must still fit below the limit.
+    const expectedFill =
+      fill < CHECKPOINT_DUE_FILL ? fill : fill + unappliedBytes / this.settings.checkpointBytesMax;
+    return this.pressure.at(Math.max(expectedFill, this.nodeFill));
   }
 
   /** The highest write pressure of any slot. */
@@ -359,7 +362,7 @@ export class Checkpointer {
     // Uncommitted data has a separate limit, so that a group without a quorum cannot stall the other groups.
     this.isUncommittedFull = uncommittedBytes > dirtyBytesTarget;
     this.nodeFill = (dirtyBytes - uncommittedBytes) / dirtyBytesMax;
-    if (dirtyBytes > dirtyBytesTarget || this.nodeFill > CHECKPOINT_DUE_FILL) void this.runRound();
+    if (dirtyBytes > dirtyBytesTarget || this.nodeFill > NODE_CHECKPOINT_DUE_FILL) void this.runRound();
   }
 
   /**

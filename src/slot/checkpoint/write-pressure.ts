@@ -8,12 +8,13 @@ import type { Engine } from '../../storage/engine/engine.js';
 
 /**
  * The *fill* is the dirty data as a fraction of the limit at which a slot stops applying entries. A checkpoint
- * is due at the first of these fills, writes are slowed down from the second, and held back at the third. The
- * remainder is for the entries that are already in the log.
+ * is due at the first of these fills, writes are slowed down from the second, and held back at the third.
  */
 export const CHECKPOINT_DUE_FILL = 0.5;
-const THROTTLED_FILL = 0.55;
-const STOPPED_FILL = 0.85;
+const THROTTLED_FILL = 0.7;
+const STOPPED_FILL = 0.95;
+/** The node's dirty data includes the checkpoint in progress, so two checkpoints must fit below the throttled fill. */
+export const NODE_CHECKPOINT_DUE_FILL = THROTTLED_FILL / 2;
 /** The engine's backlog only slows writes down. They stop if it also delays checkpoints. */
 const ENGINE_PRESSURE_MAX = 0.98;
 const ENGINE_SAMPLE_INTERVAL_MS = 100;

@@ -33,6 +33,7 @@ import {
   type EngineStats,
   type EngineWrite,
   type InlineRead,
+  type ReadOptions,
   type ReclaimScope,
   type WriteOptions,
 } from '../../storage/engine/engine.js';
@@ -126,12 +127,12 @@ export class RangeMappedEngine implements ViewableEngine {
     return this.engine.get(this.keyForRead(key));
   }
 
-  getNow(key: Buffer): InlineRead {
-    return getNow(this.engine, this.keyForRead(key));
+  getNow(key: Buffer, options?: ReadOptions): InlineRead {
+    return getNow(this.engine, this.keyForRead(key), options);
   }
 
-  getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
-    return this.engine.getMany(this.mappingsByState.size === 0 ? keys : keys.map(this.keyForRead));
+  getMany(keys: readonly Buffer[], options?: ReadOptions): Promise<readonly (Buffer | undefined)[]> {
+    return this.engine.getMany(this.mappingsByState.size === 0 ? keys : keys.map(this.keyForRead), options);
   }
 
   async write(batch: EngineBatch, options: WriteOptions): Promise<void> {

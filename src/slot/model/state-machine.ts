@@ -28,6 +28,8 @@ export interface StateMachine<R> {
    * Returns the keys that a command will access, as far as its arguments show. They are loaded in one batch.
    */
   keys(argv: Argv): readonly Buffer[];
+  /** Returns true if the command replaces or deletes its keys without reading their values. This is only a hint. */
+  isBlindWrite?(argv: Argv): boolean;
   /** Returns the keys that the command reads but does not write. */
   keysRead?(argv: Argv): readonly Buffer[];
   /**

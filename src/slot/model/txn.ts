@@ -388,7 +388,7 @@ export class WriteAttempted extends PageFault {
  * - `range`: the key names in a scan range.
  */
 export type PageNeed =
-  | { readonly kind: 'record'; readonly key: Buffer }
+  | { readonly kind: 'record'; readonly key: Buffer; readonly forOverwrite?: boolean }
   | { readonly kind: 'page'; readonly generation: Generation; readonly page: number }
   | { readonly kind: 'range'; readonly scanRange: ScanRange }
   /** The next part of the expiry index, which lists keys by expiry time and is loaded in batches. */

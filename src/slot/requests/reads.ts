@@ -174,7 +174,7 @@ export class Reads<R> {
       return this.requests.settleRead(read, { kind: 'done', replies: read.unconfirmedReplies });
     if (this.lockQueue.blocksAdmittedRead(read.request)) return this.rejectForRetry(read);
     read.nowMs = Math.min(read.nowMs ?? Number.POSITIVE_INFINITY, this.slot.clock.nowMs());
-    const uncached = read.progress === undefined ? this.uncachedRecords(read.request.body) : undefined;
+    const uncached = read.progress === undefined ? this.uncachedRecords(read.request.body, read) : undefined;
     if (uncached !== undefined) return this.onPageFault(read, uncached);
     try {
       const replies = this.execute(read.request.body, read.nowMs, read.progress ?? NO_PROGRESS, read);
@@ -186,11 +186,13 @@ export class Reads<R> {
     }
   }
 
-  private uncachedRecords(body: RequestBody): PageNeed[] | undefined {
-    const { state, stateMachine, loader } = this.slot;
-    return state.isFullyCached || body.kind === 'step'
-      ? undefined
-      : loader.missingRecords(keysOfBody(body, stateMachine));
+  private uncachedRecords(body: RequestBody, owner?: PendingRead<R>): PageNeed[] | undefined {
+    const { state, stateMachine, loader, shared } = this.slot;
+    if (state.isFullyCached || body.kind === 'step') return undefined;
+    const { recordsLoadedInline } = shared.stats;
+    const needs = loader.missingRecords(keysOfBody(body, stateMachine), owner);
+    shared.stats.keysFaulted += shared.stats.recordsLoadedInline - recordsLoadedInline;
+    return needs;
   }
 
   /**

@@ -71,7 +71,7 @@ export interface ServedSlot<R> {
   /** Returns true if the disks of the Raft group are too full for this write. */
   isDiskFullFor(body: RequestBody): boolean;
   /** Returns how far the node's storage has fallen behind this slot's writes, from 0 to 1. */
-  writePressure(): number;
+  writePressure(unappliedBytes: number): number;
   shouldYield(): boolean;
   /** Schedules the slot for the Raft scheduler's next pass. */
   wake(): void;

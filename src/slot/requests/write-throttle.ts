@@ -39,7 +39,7 @@ export class WriteThrottle {
     while ((unapplied.first?.index ?? Number.POSITIVE_INFINITY) <= slot.applier.index)
       this.unappliedCost -= unapplied.shift()!.cost;
     if (this.unappliedCost >= UNAPPLIED_COST_MAX) return this.wakeAfter(DELAY_MS_MIN);
-    this.pressure = slot.writePressure();
+    this.pressure = slot.writePressure(this.unappliedCost);
     if (this.pressure === 0) this.owedMs = 0;
     if (this.pressure < 1 && this.owedMs < DELAY_MS_MIN) return true;
     const delayMs = Math.max(this.pressure < 1 ? 0 : POLL_MS, Math.min(this.owedMs, DELAY_MS_MAX));

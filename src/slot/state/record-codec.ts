@@ -119,6 +119,14 @@ export function recordHeadBytes(bytes: Buffer): number {
   return TYPES[bytes[1]!] === 'hash' ? headerBytes + 1 : headerBytes;
 }
 
+/**
+ * Returns true if the bytes are a string record without its value, which decodes as an empty string. Replacing
+ * such a record requires nothing else, because it has no pages.
+ */
+export function isStringHead(bytes: Buffer): boolean {
+  return TYPES[bytes[1]!] === 'string' && bytes.length === recordHeadBytes(bytes);
+}
+
 /** Decodes a record's type and the time at which its key expires (see `expiryOf`), from its first bytes. */
 export function decodeRecordHead(bytes: Buffer): {
   readonly kind: KeyRecord['kind'];

@@ -44,7 +44,7 @@ import type { EvictionResult } from './pool/pool-stats.js';
 import { RecordCache } from './pool/record-cache.js';
 import { RecordOrder } from './pool/record-order.js';
 import { emptyResidentState, loadResidentState, type ResidentState } from './pool/resident.js';
-import { decodeRecord } from './record-codec.js';
+import { decodeRecord, isStringHead } from './record-codec.js';
 import { type LoadedRange, ScanIndex, scanPinName } from './scan/scan-index.js';
 import { Watches } from './watches.js';
 
@@ -199,6 +199,12 @@ export class SlotState {
    * loaded from the engine.
    */
   find(name: string): CachedRecord | 'absent' | undefined {
+    const found = this.findHead(name);
+    return typeof found === 'object' && found.lacksValue ? undefined : found;
+  }
+
+  /** Like `find`, for a caller that needs only the record's type and expiry, or is about to replace it. */
+  findHead(name: string): CachedRecord | 'absent' | undefined {
     const cached = this.cachedRecords.get(name);
     if (cached === undefined) return this.cachedRecords.isKnownAbsent(name) ? 'absent' : undefined;
     cached.wasRecentlyUsed = true;
@@ -248,7 +254,7 @@ export class SlotState {
   clear(): void {
     this.abandoned.push(this.stateId);
     this.stateId = this.newStateId();
-    this.watches.onFlush((name) => this.find(name) === 'absent');
+    this.watches.onFlush((name) => this.findHead(name) === 'absent');
     this.clearCaches(true);
     this.keys = 0;
     this.expiry.clear();
@@ -268,24 +274,31 @@ export class SlotState {
   };
 
   /** Loads records from the engine. A key that was cached in the meantime is not overwritten. */
-  async load(keys: readonly Buffer[], names: readonly string[] = keys.map(toKeyName)): Promise<void> {
+  async load(
+    keys: readonly Buffer[],
+    names: readonly string[] = keys.map(toKeyName),
+    forOverwrite = false,
+  ): Promise<void> {
     const { stateId, engineVersion } = this;
     const values = await this.engine.getMany(
       keys.map((key) => recordKey(stateId, this.order.hashesOf(key), key)),
+      { forOverwrite },
     );
     // If a checkpoint completed or the state was replaced during the read, the result may be older than a
     // record that has since been written and evicted.
     if (stateId !== this.stateId || engineVersion !== this.engineVersion) return;
     names.forEach((name, i) => {
-      if (!this.cachedRecords.has(name)) this.cacheLoaded(name, values[i]);
+      this.cacheLoaded(name, values[i], forOverwrite);
     });
   }
 
   /** Loads an uncached record synchronously (`Engine.getNow`). Returns false if the engine declines. */
-  loadNow(key: Buffer, name: string): boolean {
-    const value = getNow(this.engine, recordKey(this.stateId, this.order.hashesOf(key), key));
+  loadNow(key: Buffer, name: string, forOverwrite = false): boolean {
+    const value = getNow(this.engine, recordKey(this.stateId, this.order.hashesOf(key), key), {
+      forOverwrite,
+    });
     if (value === NOT_READY) return false;
-    this.cacheLoaded(name, value);
+    this.cacheLoaded(name, value, forOverwrite);
     return true;
   }
 
@@ -447,11 +460,14 @@ export class SlotState {
     this.engineVersion++;
   }
 
-  private cacheLoaded(name: string, value: Buffer | undefined): void {
+  private cacheLoaded(name: string, value: Buffer | undefined, forOverwrite: boolean): void {
+    const previous = this.cachedRecords.get(name);
+    if (previous !== undefined && (forOverwrite || !previous.lacksValue)) return;
     if (value === undefined && this.isFullyCached) return;
     const record = value && decodeRecord(value);
     const cached = this.order.createRecord(name, record && toCompactRecord(record), nextExpiryOf(record));
-    this.cachedRecords.put(cached, undefined);
+    cached.lacksValue = forOverwrite && value !== undefined && isStringHead(value);
+    this.cachedRecords.put(cached, previous);
     this.cachedRecords.onClean(cached);
   }
 }

@@ -285,13 +285,14 @@ export abstract class BaseView implements View, PageReader {
     return this.state.pages.find(pageId);
   }
 
+  /** A record that lacks its value counts as loaded. That is rare, and a read of it faults later. */
   protected needsLoad(key: Buffer): boolean {
-    return this.state.find(this.keyName(key)) === undefined;
+    return this.state.findHead(this.keyName(key)) === undefined;
   }
 
-  protected storedRecord(key: Buffer, name: string): CompactRecord | undefined {
+  protected storedRecord(key: Buffer, name: string, isHeadEnough = false): CompactRecord | undefined {
     if (this.isDryRun) return undefined;
-    const cached = this.state.find(name);
+    const cached = isHeadEnough ? this.state.findHead(name) : this.state.find(name);
     if (cached === undefined) throw new PageFault([{ kind: 'record', key }]);
     return cached === 'absent' ? undefined : cached.record;
   }
@@ -453,7 +454,7 @@ function mayHoldExpiredKeys(state: SlotState, nowMs: number): boolean {
   if (expiry.nextMs > nowMs) return false;
   expiry.dropStale(classifyExpiry);
   return expiry.someDue(nowMs, ({ name }: ExpiryEntry) => {
-    const cached = state.find(name);
+    const cached = state.findHead(name);
     return cached === undefined || (cached !== 'absent' && hasExpired(expiryOf(cached.record), nowMs));
   });
 }

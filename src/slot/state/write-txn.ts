@@ -114,7 +114,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
 
   put(key: Buffer, record: KeyRecord): void {
     const name = this.keyName(key);
-    if (this.liveRecord(key, name) === undefined) this.sizeChange++;
+    if (!this.exists(key, name)) this.sizeChange++;
     const isLong =
       record.kind === 'string' &&
       Buffer.isBuffer(record.value) &&
@@ -124,7 +124,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
 
   delete(key: Buffer): boolean {
     const name = this.keyName(key);
-    if (this.liveRecord(key, name) === undefined) return false;
+    if (!this.exists(key, name)) return false;
     this.remove(name);
     return true;
   }
@@ -204,7 +204,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   }
 
   private committedRecord(name: string): CompactRecord | undefined {
-    const cached = this.cleared ? undefined : this.state.find(name);
+    const cached = this.cleared ? undefined : this.state.findHead(name);
     return cached === 'absent' ? undefined : cached?.record;
   }
 
@@ -372,17 +372,21 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     return index === this.generationCounter.index && ordinal >= this.generationCounter.allocated;
   }
 
-  private liveRecord(key: Buffer, name: string): CompactRecord | undefined {
-    const record = this.currentRecord(key, name);
+  private exists(key: Buffer, name: string): boolean {
+    return this.liveRecord(key, name, true) !== undefined;
+  }
+
+  private liveRecord(key: Buffer, name: string, isHeadEnough = false): CompactRecord | undefined {
+    const record = this.currentRecord(key, name, isHeadEnough);
     if (!this.isExpired(expiryOf(record))) return record;
     this.onExpiredKey(key);
     return undefined;
   }
 
-  private currentRecord(key: Buffer, name: string): CompactRecord | undefined {
+  private currentRecord(key: Buffer, name: string, isHeadEnough: boolean): CompactRecord | undefined {
     const written = this.writes.get(name);
     if (written !== undefined || this.writes.has(name)) return written;
-    return this.cleared ? undefined : this.storedRecord(key, name);
+    return this.cleared ? undefined : this.storedRecord(key, name, isHeadEnough);
   }
 
   private remove(name: string): void {

@@ -27,9 +27,9 @@ export interface Engine {
    * Like `get`, but blocks the event loop until the row has been read. Returns `NOT_READY` if it cannot do so
    * now. The caller then uses `get`, which also reports any error.
    */
-  readonly getNow?: (key: Buffer) => InlineRead;
+  readonly getNow?: (key: Buffer, options?: ReadOptions) => InlineRead;
   /** Returns the values in the order of `keys`. */
-  getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]>;
+  getMany(keys: readonly Buffer[], options?: ReadOptions): Promise<readonly (Buffer | undefined)[]>;
   /**
    * Writes a batch atomically. The engine may iterate over `batch` incrementally, and more than once, at any
    * time until the promise resolves. Its contents must not change before then.
@@ -51,6 +51,11 @@ export interface Engine {
    */
   readonly stopWaiting?: () => void;
   close(): Promise<void>;
+}
+
+export interface ReadOptions {
+  /** Allows the engine to return only the head of a large value, if `RowLayout.isHeadEnough` says so. */
+  readonly forOverwrite?: boolean;
 }
 
 export const NOT_READY = 'not ready';

@@ -4,7 +4,14 @@
  * A short step does not mean that an iterator has reached its end (see `EngineIterator.next`), so these
  * functions keep reading until they have enough rows or the range is exhausted.
  */
-import { type Engine, type EngineIterator, type EngineRange, type InlineRead, NOT_READY } from './engine.js';
+import {
+  type Engine,
+  type EngineIterator,
+  type EngineRange,
+  type InlineRead,
+  NOT_READY,
+  type ReadOptions,
+} from './engine.js';
 
 /** Maximum number of rows requested in one step. */
 const STEP_ROWS = 1000;
@@ -12,8 +19,8 @@ const STEP_ROWS = 1000;
 const ZERO = Buffer.from([0]);
 
 /** Calls `Engine.getNow`, if the engine has it. */
-export function getNow(engine: Pick<Engine, 'getNow'>, key: Buffer): InlineRead {
-  return engine.getNow === undefined ? NOT_READY : engine.getNow(key);
+export function getNow(engine: Pick<Engine, 'getNow'>, key: Buffer, options?: ReadOptions): InlineRead {
+  return engine.getNow === undefined ? NOT_READY : engine.getNow(key, options);
 }
 
 /** Returns the smallest key that is greater than `key`. */

@@ -14,8 +14,9 @@ import { fileKey, parsePointer, pointsInto, type ValueFile } from './tree-rows.j
 import type { ValueFiles } from './value-files.js';
 import type { ValueWriter } from './value-writer.js';
 
-/** Keys are looked up in groups of this size, so that clients' reads can run in between. */
-const LOOKUP_KEYS = 128;
+/** Keys are looked up in a few groups, so that no single lookup occupies a thread for long. */
+const LOOKUP_KEYS_MIN = 128;
+const LOOKUPS_MAX = 4;
 
 /** A row of the file. */
 interface Candidate {
@@ -58,8 +59,9 @@ export class FileCollector {
 
   private async filterLive(candidates: readonly Candidate[]): Promise<readonly Candidate[]> {
     const live: Candidate[] = [];
-    for (let from = 0; from < candidates.length; from += LOOKUP_KEYS) {
-      const group = candidates.slice(from, from + LOOKUP_KEYS);
+    const groupSize = Math.max(LOOKUP_KEYS_MIN, Math.ceil(candidates.length / LOOKUPS_MAX));
+    for (let from = 0; from < candidates.length; from += groupSize) {
+      const group = candidates.slice(from, from + groupSize);
       const stored = await getManyTolerantly(
         this.tree,
         group.map(({ block, index }) => block.keys[index]!),

@@ -29,6 +29,8 @@ const LOW_DISK_GARBAGE_SHARE = 0.2;
 const GROWTH_SHARE_MAX = 0.25;
 /** Less garbage than this fraction of a full file is ignored, unless disk space is low. */
 const GARBAGE_FILES_MIN = 1 / 8;
+/** Each step waits for the event loop and the disk several times, so urgent garbage collection takes larger ones. */
+const URGENT_STEP_FACTOR = 8;
 const MIGRATION_STEP_ROWS = 1000;
 /** After this many steps, the migration saves its position, and has the tree compact the rows that it replaced. */
 const MIGRATION_STEPS_PER_SAVE = 512;
@@ -171,7 +173,10 @@ export class ValueLogMaintenance {
       this.collector = new FileCollector(tree, files, writer, file);
     }
     const { collector } = this;
-    const hasAdvanced = await collector.step(this.deps.settings.stepBytes);
+    const isUrgent = this.writePressure > 0 || this.isCompacting;
+    const hasAdvanced = await collector.step(
+      this.deps.settings.stepBytes * (isUrgent ? URGENT_STEP_FACTOR : 1),
+    );
     if (collector.isDone) this.collectedBytes += collector.file.lengthBytes;
     if (collector.isBlocked) {
       this.blocked.add(collector.file);

@@ -32,6 +32,8 @@ export interface RowLayout {
   isSeparable(key: Buffer): boolean;
   /** Returns how many leading bytes of the value to keep in the tree, for scans with `headsOnly`. */
   headBytes(key: Buffer, value: Buffer): number;
+  /** Returns true if a caller that is about to overwrite or delete the row needs no more than this head. */
+  isHeadEnough?(head: Buffer): boolean;
 }
 
 export interface ValueLogDeps {

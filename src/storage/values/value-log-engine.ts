@@ -12,6 +12,7 @@ import {
   type EngineRange,
   type EngineStats,
   type InlineRead,
+  type ReadOptions,
   type ReclaimScope,
   type WriteOptions,
 } from '../engine/engine.js';
@@ -84,12 +85,12 @@ class ValueLogEngine implements Engine {
     return (await this.reader.getMany([key]))[0];
   }
 
-  getNow(key: Buffer): InlineRead {
-    return this.reader.getNow(key);
+  getNow(key: Buffer, options?: ReadOptions): InlineRead {
+    return this.reader.getNow(key, options);
   }
 
-  getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
-    return this.reader.getMany(keys);
+  getMany(keys: readonly Buffer[], options?: ReadOptions): Promise<readonly (Buffer | undefined)[]> {
+    return this.reader.getMany(keys, options);
   }
 
   write(batch: EngineBatch, options: WriteOptions): Promise<void> {

@@ -11,6 +11,7 @@ import {
   type EngineRange,
   type InlineRead,
   NOT_READY,
+  type ReadOptions,
 } from '../engine/engine.js';
 import { getNow, rangeAfter } from '../engine/rows.js';
 import { corruptBlock, valueFilePath } from './block.js';
@@ -43,22 +44,22 @@ export class ValueReader {
     private readonly files: ValueFiles,
   ) {}
 
-  async getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
+  async getMany(keys: readonly Buffer[], options?: ReadOptions): Promise<readonly (Buffer | undefined)[]> {
     for (;;) {
       const { removals } = this.files;
       const stored = await this.tree.getMany(keys);
       if (!stored.some((value) => value !== undefined && isMarked(value))) return stored;
-      const values = await this.resolve(keys, stored, removals);
+      const values = await this.resolve(keys, stored, removals, options);
       if (values !== undefined) return values;
     }
   }
 
-  getNow(key: Buffer): InlineRead {
+  getNow(key: Buffer, options?: ReadOptions): InlineRead {
     const stored = getNow(this.tree, key);
     if (stored === undefined || stored === NOT_READY) return stored;
     if (!isMarked(stored) || !this.deps.layout.isSeparable(key)) return stored;
     const pointer = parsePointer(stored);
-    if (pointer === undefined) return inlinePart(stored);
+    if (pointer === undefined || this.isHeadEnough(stored, options)) return inlinePart(stored);
     const block = this.files.readBlockNow(pointer, pointer.blockBytes);
     return block?.hasKeyAt(pointer.index, key) ? block.values([pointer.index])[0]! : NOT_READY;
   }
@@ -115,13 +116,14 @@ export class ValueReader {
     keys: readonly Buffer[],
     stored: Readonly<Values>,
     removals: number,
+    options?: ReadOptions,
   ): Promise<Values | undefined> {
     const values = stored.slice();
     const reads = new Map<number, BlockRead>();
     for (const [position, value] of stored.entries()) {
       if (value === undefined || !isMarked(value) || !this.deps.layout.isSeparable(keys[position]!)) continue;
       const pointer = parsePointer(value);
-      if (pointer === undefined) {
+      if (pointer === undefined || this.isHeadEnough(value, options)) {
         values[position] = inlinePart(value);
         continue;
       }
@@ -138,6 +140,10 @@ export class ValueReader {
     // All reads are requested before anything is awaited, which keeps their files from being deleted.
     await Promise.all([...reads.values()].map((read) => this.readValues(read, keys, values)));
     return values;
+  }
+
+  private isHeadEnough(pointer: Buffer, options: ReadOptions | undefined): boolean {
+    return options?.forOverwrite === true && this.deps.layout.isHeadEnough?.(inlinePart(pointer)) === true;
   }
 
   private async readValues(read: BlockRead, keys: readonly Buffer[], values: Values): Promise<void> {

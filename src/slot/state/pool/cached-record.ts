@@ -41,6 +41,11 @@ export interface CachedRecord {
   wasRecentlyUsed: boolean;
   /** True if the record is dropped as soon as it is not needed (`slot/state/pool/record-cache.ts`). */
   isTransient: boolean;
+  /**
+   * True if `record` is a string whose value was not loaded, because a command is about to replace or delete
+   * it. Only its existence and expiry are valid.
+   */
+  lacksValue: boolean;
 }
 
 /**
@@ -151,6 +156,7 @@ export function createCachedRecord(
     dirtyIndex: undefined,
     wasRecentlyUsed: false,
     isTransient: false,
+    lacksValue: false,
   };
 }
 

@@ -65,6 +65,7 @@ export class Loader {
   private shrinking = false;
   private inlineLoads = 0;
   private readonly records: RecordLoads;
+  private readonly recordsForOverwrite: RecordLoads;
   private readonly pagesInFlight = new ChurnMap<string, Promise<void>>();
   /**
    * The one read that may currently exceed the slot's share of the pool. Other oversized reads wait for it to
@@ -85,10 +86,13 @@ export class Loader {
   ) {
     this.member = deps.shared.pool.join(() => deps.env.defer(() => this.trim()));
     state.cachedRecords.policy = this.member;
-    this.records = new RecordLoads((keys, names) => {
-      deps.shared.stats.recordsLoaded += keys.length;
-      return state.load(keys, names);
-    });
+    const recordLoads = (forOverwrite: boolean): RecordLoads =>
+      new RecordLoads((keys, names) => {
+        deps.shared.stats.recordsLoaded += keys.length;
+        return state.load(keys, names, forOverwrite);
+      });
+    this.records = recordLoads(false);
+    this.recordsForOverwrite = recordLoads(true);
   }
 
   /** Releases the slot's share of the buffer pool. */
@@ -109,35 +113,53 @@ export class Loader {
     const [first] = needs;
     const isOneRecord = needs.length === 1 && first!.kind === 'record';
     const loading = isOneRecord
-      ? this.records.load(first!.key, names[0]!)
+      ? this.loadRecord(first!, names[0]!)
       : this.loadAll(needs, names, progress, owner);
     return loading.catch(this.onLoadFailed);
   }
 
   /**
-   * Returns the records that must be loaded before a command with these keys can run, if there are any. It first
-   * tries to read them inline. Finding them in advance loads them all at once, and avoids throwing a page
-   * fault, which costs more than a small command.
+   * Returns the records that must be loaded before a command with these keys can run, if there are any. It
+   * first tries to read them inline. Finding them in advance loads them all at once, and avoids throwing a
+   * page fault, which costs more than a small command.
+   *
+   * The transient records among the keys are pinned for `owner`. Without an owner, the command must run at
+   * once. `forOverwrite` says that the command only replaces or deletes the keys.
    */
-  missingRecords(keys: readonly Buffer[]): PageNeed[] | undefined {
+  missingRecords(keys: readonly Buffer[], owner?: object, forOverwrite = false): PageNeed[] | undefined {
     let needs: PageNeed[] | undefined;
     let inlineKeys = 0;
     for (const key of keys) {
       const name = toKeyName(key);
-      if (this.state.find(name) !== undefined) continue;
-      if (needs === undefined && inlineKeys++ < INLINE_KEYS_MAX && this.loadInline(key, name)) continue;
-      needs ??= [];
-      needs.push({ kind: 'record', key });
+      const isAvailable =
+        this.isCached(name, forOverwrite) ||
+        (needs === undefined && inlineKeys++ < INLINE_KEYS_MAX && this.loadInline(key, name, forOverwrite));
+      if (!isAvailable) {
+        needs ??= [];
+        needs.push({ kind: 'record', key, forOverwrite });
+      } else if (owner !== undefined && this.state.cachedRecords.get(name)?.isTransient)
+        this.pins.pin(owner, name);
     }
     return needs;
   }
 
-  private loadInline(key: Buffer, name: string): boolean {
+  private isCached(name: string, forOverwrite = false): boolean {
+    return (forOverwrite ? this.state.findHead(name) : this.state.find(name)) !== undefined;
+  }
+
+  private loadRecord(
+    { key, forOverwrite }: Extract<PageNeed, { kind: 'record' }>,
+    name: string,
+  ): Promise<void> {
+    return (forOverwrite ? this.recordsForOverwrite : this.records).load(key, name);
+  }
+
+  private loadInline(key: Buffer, name: string, forOverwrite: boolean): boolean {
     const { pool, stats } = this.deps.shared;
     const startedMs = pool.inlineReads.begin(this.deps.env);
     if (startedMs === undefined) return false;
     try {
-      if (!this.state.loadNow(key, name)) return false;
+      if (!this.state.loadNow(key, name, forOverwrite)) return false;
     } catch {
       // The asynchronous read runs into the same error, and handles it.
       return false;
@@ -244,8 +266,8 @@ export class Loader {
       const loads = new Set<Promise<void>>();
       for (let at = from; at < Math.min(needs.length, from + LOAD_BATCH_SIZE); at++) {
         const need = needs[at]!;
-        if (need.kind === 'record' && !state.cachedRecords.has(names[at]!))
-          loads.add(this.records.load(need.key, names[at]!));
+        if (need.kind === 'record' && !this.isCached(names[at]!, need.forOverwrite))
+          loads.add(this.loadRecord(need, names[at]!));
       }
       await Promise.all(loads);
     }
@@ -338,17 +360,28 @@ class Pins {
 
   /** Pins the needed data for an owner, which is identified by object identity. */
   add(owner: object, names: readonly string[]): void {
+    const pinned = this.pinsOf(owner);
+    pinned.loads++;
+    for (const name of names) if (name !== NO_PIN) this.addPin(pinned, name);
+  }
+
+  /** Pins data that is already in memory. */
+  pin(owner: object, name: string): void {
+    this.addPin(this.pinsOf(owner), name);
+  }
+
+  private addPin({ names }: OwnerPins, name: string): void {
+    names.push(name);
+    this.pinCounts.set(name, (this.pinCounts.get(name) ?? 0) + 1);
+  }
+
+  private pinsOf(owner: object): OwnerPins {
     let pinned = this.byOwner.get(owner);
     if (pinned === undefined) {
       pinned = { names: [], loads: 0 };
       this.byOwner.set(owner, pinned);
     }
-    pinned.loads++;
-    for (const name of names) {
-      if (name === NO_PIN) continue;
-      pinned.names.push(name);
-      this.pinCounts.set(name, (this.pinCounts.get(name) ?? 0) + 1);
-    }
+    return pinned;
   }
 
   /** Returns the number of loads that the owner has requested. */
