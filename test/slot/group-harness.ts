@@ -190,7 +190,12 @@ export interface Member {
   readonly events: string[];
   readonly fatal: string[];
   /** Simulated disk and checkpointer pressure, as the slot sees it. */
-  readonly gauges: { diskLow: boolean; applyHeld: boolean; isUncommittedFull: boolean };
+  readonly gauges: {
+    diskLow: boolean;
+    applyHeld: boolean;
+    isUncommittedFull: boolean;
+    writePressure: () => number;
+  };
 }
 
 export class GroupHarness {
@@ -305,7 +310,7 @@ export class GroupHarness {
     const { env } = this.clock.env(id);
     const events: string[] = [];
     const fatal: string[] = [];
-    const gauges = { diskLow: false, applyHeld: false, isUncommittedFull: false };
+    const gauges = { diskLow: false, applyHeld: false, isUncommittedFull: false, writePressure: () => 0 };
     const event = (what: string): void => void events.push(what);
     const binlog = new ManualBinlog(event);
     const engine = new RangeMappedEngine(new MemoryEngine());
@@ -411,7 +416,7 @@ function withGauges(
 ): Pick<SlotStorage<unknown>, 'checkpointer' | 'pressure'> {
   return {
     checkpointer: {
-      writePressure: () => 0,
+      writePressure: () => gauges.writePressure(),
       shouldStallWrites: () => gauges.applyHeld,
       get isUncommittedFull() {
         return gauges.isUncommittedFull;

@@ -1,0 +1,115 @@
+/** Tests the buffer pool's miss path: the key filter, the admission policy, batched loads and inline reads. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { keyNames, POOL_KEYS, PoolHarness } from './pool-harness.js';
+
+const INLINE = { inlineReadMicros: 100 };
+
+test('inserting new keys into a slot that is larger than the pool reads almost nothing', async () => {
+  const harness = await PoolHarness.create();
+  const names = keyNames('key', 3 * POOL_KEYS);
+  await harness.insert(names);
+  assert.ok(harness.countCached(names) <= POOL_KEYS);
+  assert.ok(harness.stats.recordsLoaded <= names.length / 100, `${harness.stats.recordsLoaded} loads`);
+  await harness.readInGroups(names, 200);
+});
+
+test('keys are found after the filter has outgrown its share of the pool', async () => {
+  const harness = await PoolHarness.create({ poolBytes: 2000 });
+  const names = keyNames('key', 600);
+  await harness.insert(names);
+  assert.equal(harness.member.slot.state.find('missing'), undefined);
+  await harness.readInGroups(names, 100);
+});
+
+test('clearing the slot resets the filter, and keys that are evicted afterward are found', async () => {
+  const harness = await PoolHarness.create({ poolBytes: 50_000 });
+  const names = keyNames('key', 300);
+  await harness.insert(names);
+  assert.deepEqual(await harness.run('write', 'pipelined', ['clear', 'get key299']), ['ok', '(none)']);
+  assert.ok(harness.member.slot.state.isFullyCached);
+  await harness.insert(names);
+  assert.ok(harness.countCached(names) < names.length);
+  await harness.readInGroups(names, 100);
+  assert.deepEqual(await harness.run('read', 'pipelined', ['size']), ['300']);
+});
+
+for (const [mode, settings] of [
+  ['asynchronous', {}],
+  ['inline', INLINE],
+] as const) {
+  test(`a bulk load and one pass of ${mode} reads do not evict the working set`, async () => {
+    const harness = await PoolHarness.create(settings);
+    const hot = keyNames('hot', 500);
+    await harness.insert(hot);
+    await harness.read(hot);
+    const cold = await harness.insertCold(2 * POOL_KEYS);
+    assert.equal(harness.countCached(hot), hot.length);
+    await harness.readInGroups(cold, 20);
+    assert.equal(harness.countCached(hot), hot.length);
+  });
+
+  test(`a key stays cached after its second ${mode} miss, but not after its first`, async () => {
+    const harness = await PoolHarness.create(settings);
+    const cold = await harness.insertCold(400);
+    // Inserting a key counts as a miss. These keys push the earlier ones out of the doorkeeper.
+    await harness.insert(keyNames('later', 3 * POOL_KEYS));
+    const keys = cold.slice(0, 10);
+    await harness.read(keys);
+    await harness.readInGroups(cold.slice(10, 110), 20);
+    assert.equal(harness.countCached(keys), 0);
+    await harness.read(keys);
+    await harness.readInGroups(cold.slice(110), 20);
+    // The doorkeeper may forget a miss when another key takes its place.
+    assert.ok(harness.countCached(keys) >= 8, `${harness.countCached(keys)} cached keys`);
+  });
+}
+
+test('concurrent misses share engine reads, and each key is read once', async () => {
+  const harness = await PoolHarness.create();
+  const cold = await harness.insertCold(40);
+  const before = harness.engineReads.length;
+  const { group, member } = harness;
+  const names = [...cold, ...cold];
+  for (const [at, name] of names.entries()) group.submit(member, 'read', `get ${name}`, { session: `${at}` });
+  await group.settle();
+  assert.deepEqual(group.replies.toSorted(), names.map((name) => `get ${name} -> ${name}@never`).sort());
+  assert.deepEqual(harness.engineReads.slice(before), [32, 8]);
+});
+
+test('a transaction that reads 300 uncached keys causes one page fault, and counts each hit once', async () => {
+  const harness = await PoolHarness.create();
+  const cold = await harness.insertCold(300);
+  const before = { ...harness.stats };
+  await harness.read(cold, 'atomic');
+  assert.equal(harness.stats.faults - before.faults, 1);
+  assert.equal(harness.stats.recordsLoaded - before.recordsLoaded, 300);
+  assert.equal(harness.stats.keysFound - before.keysFound, 300);
+  assert.equal(harness.stats.keysMissed, before.keysMissed);
+});
+
+test('inline reads stop while they are slow, and resume later', async () => {
+  const harness = await PoolHarness.create(INLINE);
+  const cold = await harness.insertCold(60);
+  const countInlineReads = async (): Promise<number> => {
+    const before = harness.stats.recordsLoadedInline;
+    await harness.readInGroups(cold.splice(0, 20), 1);
+    return harness.stats.recordsLoadedInline - before;
+  };
+  harness.inlineReadMs = 0.05;
+  assert.equal(await countInlineReads(), 20);
+  harness.inlineReadMs = 10;
+  assert.equal(await countInlineReads(), 1);
+  harness.inlineReadMs = 0.05;
+  await harness.group.clock.pass(200);
+  assert.equal(await countInlineReads(), 20);
+});
+
+test('a target of 0 disables inline reads', async () => {
+  const harness = await PoolHarness.create({ inlineReadMicros: 0 });
+  const cold = await harness.insertCold(20);
+  const { faults } = harness.stats;
+  await harness.readInGroups(cold, 1);
+  assert.equal(harness.stats.recordsLoadedInline, 0);
+  assert.equal(harness.stats.faults - faults, 20);
+});

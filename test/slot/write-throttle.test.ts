@@ -1,0 +1,96 @@
+/** Tests how a leader paces its writes under write pressure. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { keyNames, PoolHarness } from './pool-harness.js';
+
+/** Writes 50 new keys, which is about 3% of the slot's dirty data limit. Returns false if the write must wait. */
+async function tryWrite(harness: PoolHarness, prefix: string): Promise<boolean> {
+  const lines = keyNames(prefix, 50).map((name) => `set ${name} ${name}`);
+  return (await harness.run('write', 'pipelined', lines)).length > 0;
+}
+
+/** Makes the engine's writes wait until the returned function is called. */
+function blockEngineWrites({ member: { engine } }: PoolHarness): () => void {
+  const write = engine.write.bind(engine);
+  let unblock = (): void => {};
+  const unblocked = new Promise<void>((resolve) => {
+    unblock = resolve;
+  });
+  engine.write = (batch, options) => unblocked.then(() => write(batch, options));
+  return unblock;
+}
+
+test('a leader whose checkpoint is stuck delays and then holds writes, serves reads, and recovers', async () => {
+  const harness = await PoolHarness.create();
+  const { group, member, stats } = harness;
+  const { slot, checkpointer } = member;
+  member.gauges.writePressure = () => checkpointer.writePressure(slot);
+  const unblock = blockEngineWrites(harness);
+  let writes = 0;
+  let delayedWrites = 0;
+  for (; slot.writePressure() < 1; writes++) {
+    assert.ok(writes < 100, 'the pressure never reaches 1');
+    if (!(await tryWrite(harness, `w${writes}:`))) delayedWrites++;
+    if (slot.writePressure() === 0) assert.equal(stats.writeDelays, 0);
+    while (slot.requests.outstanding > 0 && slot.writePressure() < 1) await group.clock.pass(1);
+  }
+  assert.ok(delayedWrites > 0);
+  assert.equal(slot.state.keys, 50 * writes);
+
+  const { lastIndex } = slot.status;
+  group.submit(member, 'write', 'set held yes');
+  await group.clock.pass(500);
+  await harness.read(['w0:0', `w${writes - 1}:49`]);
+  group.submit(member, 'read', 'get held', { session: 'other' });
+  await group.settle();
+  assert.deepEqual(group.replies.splice(0), ['get held -> (none)']);
+  assert.equal(slot.status.lastIndex, lastIndex);
+  assert.equal(checkpointer.shouldStallWrites(slot), false);
+
+  unblock();
+  await group.clock.pass(50);
+  assert.deepEqual(group.replies, ['set held yes -> ok']);
+  assert.equal(slot.writePressure(), 0);
+  assert.deepEqual(member.fatal, []);
+});
+
+test('the delay grows with the pressure', async () => {
+  const delays: number[] = [];
+  for (const pressure of [0, 0.5, 0.8, 0.95]) {
+    const harness = await PoolHarness.create();
+    const { group, member } = harness;
+    member.gauges.writePressure = () => pressure;
+    for (let count = 0; count < 12; count++)
+      if (!(await tryWrite(harness, `w${count}:`))) await group.clock.pass(20);
+    assert.equal(member.slot.state.keys, 12 * 50);
+    delays.push(harness.stats.writeDelayMs);
+  }
+  assert.equal(delays[0], 0);
+  assert.ok(
+    delays.slice(1).every((delayMs, at) => delayMs > 2 * delays[at]!),
+    `delays: ${delays}`,
+  );
+});
+
+for (const [event, outcome] of [
+  ['its held write times out', 'timeout'],
+  ['it is closed', 'notLeader'],
+]) {
+  test(`a leader stops polling the pressure when ${event}`, async () => {
+    const { group, member } = await PoolHarness.create({ requestTimeoutMs: 50 });
+    let polls = 0;
+    member.gauges.writePressure = () => {
+      polls++;
+      return 1;
+    };
+    group.submit(member, 'write', 'set k v', { timeoutMs: 50 });
+    await group.clock.pass(20);
+    assert.ok(polls > 1);
+    if (outcome === 'notLeader') member.slot.close();
+    await group.clock.pass(100);
+    assert.deepEqual(group.replies, [`set k v -> ${outcome}`]);
+    polls = 0;
+    await group.clock.pass(100);
+    assert.equal(polls, 0);
+  });
+}
