@@ -20,12 +20,14 @@ export interface CachePolicy {
 const ADMIT_ALL: CachePolicy = { admits: () => true, filterBytesMax: 0 };
 /** Transient records are dropped in groups of at least this size. */
 const TRANSIENT_GROUP = 64;
+const INSERTIONS_PER_HAND_STEP = 1024;
 
 export class RecordCache {
   policy = ADMIT_ALL;
   private readonly records = new Map<string, CachedRecord>();
   /** The hand of the clock. A map iterator also visits the entries that are added later. */
   private hand: Iterator<CachedRecord> | undefined;
+  private insertions = 0;
   private transients: CachedRecord[] = [];
   private dropTransientsAt = TRANSIENT_GROUP;
   private filter: KeyFilter | undefined;
@@ -72,6 +74,9 @@ export class RecordCache {
     this.recordBytes += cachedBytes(cached);
     if (previous === undefined) {
       cached.isTransient = !this.policy.admits(cached.name);
+      // Until it is advanced, an iterator keeps alive every backing table that the map has discarded, and the
+      // records in them (`util/churn-map.ts`). Transient records come and go without any eviction pass.
+      if (++this.insertions % INSERTIONS_PER_HAND_STEP === 0) this.hand?.next();
       return;
     }
     this.recordBytes -= cachedBytes(previous);
