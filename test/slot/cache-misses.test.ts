@@ -113,3 +113,12 @@ test('a target of 0 disables inline reads', async () => {
   assert.equal(harness.stats.recordsLoadedInline, 0);
   assert.equal(harness.stats.faults - faults, 20);
 });
+
+test('loading a cached key does not read it again, which is a remote call in a cross-slot transaction', async () => {
+  const harness = await PoolHarness.create();
+  const keys = (await harness.insertCold(3)).map((name) => Buffer.from(name));
+  const before = harness.engineReads.length;
+  await harness.member.slot.state.load(keys.slice(0, 2));
+  await harness.member.slot.state.load(keys);
+  assert.deepEqual(harness.engineReads.slice(before), [2, 1]);
+});

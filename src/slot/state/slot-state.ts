@@ -267,8 +267,14 @@ export class SlotState {
     return nextExpiryOf(cached.record) === expireAtMs ? 'due' : 'stale';
   };
 
+  /** Loads the records of those keys that are not cached. */
+  load(keys: readonly Buffer[]): Promise<void> {
+    const uncached = keys.filter((key) => !this.cachedRecords.has(toKeyName(key)));
+    return this.loadUncached(uncached, uncached.map(toKeyName));
+  }
+
   /** Loads records from the engine. A key that was cached in the meantime is not overwritten. */
-  async load(keys: readonly Buffer[], names: readonly string[] = keys.map(toKeyName)): Promise<void> {
+  async loadUncached(keys: readonly Buffer[], names: readonly string[]): Promise<void> {
     const { stateId, engineVersion } = this;
     const values = await this.engine.getMany(
       keys.map((key) => recordKey(stateId, this.order.hashesOf(key), key)),

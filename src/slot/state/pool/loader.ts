@@ -87,7 +87,7 @@ export class Loader {
     state.cachedRecords.policy = this.member;
     this.records = new RecordLoads((keys, names) => {
       deps.shared.stats.recordsLoaded += keys.length;
-      return state.load(keys, names);
+      return state.loadUncached(keys, names);
     });
   }
 
