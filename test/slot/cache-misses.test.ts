@@ -122,3 +122,20 @@ test('loading a cached key does not read it again, which is a remote call in a c
   await harness.member.slot.state.load(keys);
   assert.deepEqual(harness.engineReads.slice(before), [2, 1]);
 });
+
+for (const access of ['read', 'write'] as const) {
+  test(`a ${access} keeps the records that it has read inline while it waits for the others`, async () => {
+    const harness = await PoolHarness.create(INLINE);
+    const cold = await harness.insertCold(300);
+    await harness.insert(keyNames('later', 2 * POOL_KEYS));
+    const before = { ...harness.stats };
+    const lines = cold.map((name) => `get ${name}`);
+    const replies = await harness.run(access, 'atomic', lines);
+    assert.deepEqual(
+      replies,
+      cold.map((name) => `${name}@never`),
+    );
+    assert.ok(harness.stats.recordsLoadedInline > before.recordsLoadedInline);
+    assert.equal(harness.stats.faults - before.faults, 1);
+  });
+}

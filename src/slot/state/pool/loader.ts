@@ -129,6 +129,10 @@ export class Loader {
       needs ??= [];
       needs.push({ kind: 'record', key });
     }
+    if (needs === undefined || needs.length === keys.length) return needs;
+    // Unless they are pinned too, transient records are dropped during the load, and each causes another fault.
+    for (const key of keys)
+      if (this.state.cachedRecords.get(toKeyName(key))?.isTransient) needs.push({ kind: 'record', key });
     return needs;
   }
 
