@@ -139,3 +139,15 @@ for (const access of ['read', 'write'] as const) {
     assert.equal(harness.stats.faults - before.faults, 1);
   });
 }
+
+test('one pass of large reads loads each key once, and does not evict the working set', async () => {
+  const harness = await PoolHarness.create(INLINE);
+  const hot = keyNames('hot', 500);
+  await harness.insert(hot);
+  await harness.read(hot);
+  const cold = await harness.insertCold(2 * POOL_KEYS);
+  const { recordsLoaded } = harness.stats;
+  await harness.readInGroups(cold, 100);
+  assert.equal(harness.stats.recordsLoaded - recordsLoaded, cold.length);
+  assert.equal(harness.countCached(hot), hot.length);
+});

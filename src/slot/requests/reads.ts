@@ -54,7 +54,8 @@ export class Reads<R> {
    * read must wait; the caller must then queue it.
    */
   tryNow(body: RequestBody): readonly R[] | undefined {
-    if (this.uncachedRecords(body) !== undefined) return undefined;
+    const keys = this.keysToPrefetch(body);
+    if (keys !== undefined && !this.slot.loader.tryLoadAllInline(keys)) return undefined;
     const nowMs = this.slot.clock.coarseNowMs();
     try {
       const replies = this.execute(body, nowMs, NO_PROGRESS, { seed: undefined });
@@ -174,7 +175,8 @@ export class Reads<R> {
       return this.requests.settleRead(read, { kind: 'done', replies: read.unconfirmedReplies });
     if (this.lockQueue.blocksAdmittedRead(read.request)) return this.rejectForRetry(read);
     read.nowMs = Math.min(read.nowMs ?? Number.POSITIVE_INFINITY, this.slot.clock.nowMs());
-    const uncached = read.progress === undefined ? this.uncachedRecords(read.request.body) : undefined;
+    const keys = read.progress === undefined ? this.keysToPrefetch(read.request.body) : undefined;
+    const uncached = keys && this.slot.loader.missingRecords(keys);
     if (uncached !== undefined) return this.onPageFault(read, uncached);
     try {
       const replies = this.execute(read.request.body, read.nowMs, read.progress ?? NO_PROGRESS, read);
@@ -186,11 +188,9 @@ export class Reads<R> {
     }
   }
 
-  private uncachedRecords(body: RequestBody): PageNeed[] | undefined {
-    const { state, stateMachine, loader } = this.slot;
-    return state.isFullyCached || body.kind === 'step'
-      ? undefined
-      : loader.missingRecords(keysOfBody(body, stateMachine));
+  private keysToPrefetch(body: RequestBody): readonly Buffer[] | undefined {
+    const { state, stateMachine } = this.slot;
+    return state.isFullyCached || body.kind === 'step' ? undefined : keysOfBody(body, stateMachine);
   }
 
   /**

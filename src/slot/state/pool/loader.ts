@@ -136,6 +136,16 @@ export class Loader {
     return needs;
   }
 
+  /**
+   * Returns true if the keys are in memory, after reading them inline if necessary. If too many are missing, it
+   * reads none: they would be dropped before the request runs, and their second miss would admit them.
+   */
+  tryLoadAllInline(keys: readonly Buffer[]): boolean {
+    if (keys.length <= INLINE_KEYS_MAX) return this.missingRecords(keys) === undefined;
+    const uncached = keys.filter((key) => this.state.find(toKeyName(key)) === undefined);
+    return uncached.length <= INLINE_KEYS_MAX && this.missingRecords(uncached) === undefined;
+  }
+
   private loadInline(key: Buffer, name: string): boolean {
     const { pool, stats } = this.deps.shared;
     const startedMs = pool.inlineReads.begin(this.deps.env);
