@@ -151,3 +151,18 @@ test('one pass of large reads loads each key once, and does not evict the workin
   assert.equal(harness.stats.recordsLoaded - recordsLoaded, cold.length);
   assert.equal(harness.countCached(hot), hot.length);
 });
+
+test('the transient records of a huge read are dropped as soon as it completes', async () => {
+  const harness = await PoolHarness.create();
+  const cold = await harness.insertCold(POOL_KEYS);
+  await harness.insert(keyNames('later', 2 * POOL_KEYS));
+  const { engine, slot } = harness.member;
+  const getMany = engine.getMany.bind(engine);
+  // Other requests trim the pool while the read is loading.
+  engine.getMany = (keys) => {
+    slot.loader.trim();
+    return getMany(keys);
+  };
+  await harness.read(cold);
+  assert.ok(harness.countCached(cold) < 100, `${harness.countCached(cold)} cached keys`);
+});

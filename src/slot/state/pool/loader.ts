@@ -202,7 +202,9 @@ export class Loader {
   release(owner: object): void {
     const { stats } = this.deps.shared;
     stats.maxRetries = Math.max(stats.maxRetries, this.pins.loadCountOf(owner));
+    const pinCount = this.pins.size;
     this.pins.unpinAll(owner);
+    this.state.cachedRecords.onUnpinned(pinCount - this.pins.size);
     if (this.oversizedOwner === owner) {
       this.oversizedOwner = undefined;
       this.oversizedWaiters.shift()?.();

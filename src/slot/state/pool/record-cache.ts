@@ -90,6 +90,11 @@ export class RecordCache {
     if (cached.isTransient) this.transients.push(cached);
   }
 
+  /** Called when pins have been released. Pinned records postpone the next drop, so this brings it forward. */
+  onUnpinned(count: number): void {
+    this.dropTransientsAt = Math.max(TRANSIENT_GROUP, this.dropTransientsAt - 2 * count);
+  }
+
   get hasTransientsToDrop(): boolean {
     return this.transients.length >= this.dropTransientsAt;
   }
