@@ -191,8 +191,8 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
   }
 
   /**
-   * Serves a read immediately if possible. Returns undefined, without side effects, if the read must wait;
-   * the caller must then pass it to `execute`.
+   * Serves a read immediately if possible. Returns undefined if the read must wait; the caller must then
+   * pass it to `execute`.
    */
   tryReadNow(
     session: string,

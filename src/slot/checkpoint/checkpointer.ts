@@ -16,10 +16,9 @@
  *
  * Write stalls limit the size of a batch. A slot stops applying entries until it is frozen once it has
  * `checkpointBytesMax` of dirty records, or `slotDirtyBytesMax` of dirty records and pages, and its
- * checkpoint is due at half of that. Pages get the
- * larger allowance because the longer a page stays dirty, the more changes share a single write. Slots share
- * a batch up to `checkpointBytesMax`. A larger slot gets its own batch, and its new pages are written ahead
- * of it (`slot/checkpoint/checkpoint-batch.ts`).
+ * checkpoint is due at half of that. Pages get the larger allowance because the longer a page stays dirty,
+ * the more changes share a single write. Slots share a batch up to `checkpointBytesMax`. A larger slot gets
+ * its own batch, and its new pages are written ahead of it (`slot/checkpoint/checkpoint-batch.ts`).
  *
  * A *round* checkpoints all slots and then runs some garbage collection: it deletes abandoned states
  * (`slot/checkpoint/state-gc.ts`) and unused pages (`slot/checkpoint/page-gc.ts`). Finally, it lets the
@@ -52,7 +51,7 @@ export interface CheckpointSettings {
   readonly checkpointBytesMax: number;
   /** A slot stalls while it has this many dirty bytes, including pages, that are not frozen yet. */
   readonly slotDirtyBytesMax: number;
-  /** A round starts immediately once the node has this many dirty bytes. */
+  /** A round starts immediately once the node has this many dirty bytes, or half of `dirtyBytesMax`. */
   readonly dirtyBytesTarget: number;
   /** All slots stall while the node has this many dirty bytes. */
   readonly dirtyBytesMax: number;
@@ -91,7 +90,10 @@ const URGENT_GC_STEPS_MAX = 500;
  * data on disk.
  */
 const LOW_DISK_UNDO_BYTES_MAX = 16 * 1024 * 1024;
-/** After missing this many consecutive rounds, a slot is frozen as soon as it is between two entries. */
+/**
+ * After missing this many consecutive rounds, or one if its checkpoint is due, a slot is frozen as soon as it is
+ * between two entries.
+ */
 const MISSED_ROUNDS_MAX = 3;
 /**
  * `shouldStallWrites` sums the node's dirty bytes once per this many calls. The interval grows by one call
@@ -117,8 +119,8 @@ interface FrozenSlot extends FrozenReplica {
 }
 
 /**
- * Writes the checkpoints of all slots on a node, and applies backpressure (write stalls) when data becomes
- * dirty faster than checkpoints can write it. `shouldStallWrites` makes the backpressure decision, and
+ * Writes the checkpoints of all slots on a node, and applies backpressure when data becomes dirty faster than
+ * checkpoints can write it. `writePressure` and `shouldStallWrites` make the backpressure decisions, and
  * `runRound` writes the checkpoints.
  */
 export class Checkpointer {

@@ -11,8 +11,8 @@
  * - Each write is rejected, returned to the queue, or included in exactly one entry.
  * - The timestamp is taken when the entry is built.
  *
- * `slot/slot.ts` decides when the leader may propose, and `slot/requests/request-tracker.ts` tracks the
- * proposed writes.
+ * `slot/slot.ts` decides when the leader may propose, `slot/requests/write-throttle.ts` paces the writes under
+ * backpressure, and `slot/requests/request-tracker.ts` tracks the proposed writes.
  */
 import { RANGE_CHECK_LEVEL } from '../../cluster/features.js';
 import type { Raft } from '../../raft/raft.js';

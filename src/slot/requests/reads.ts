@@ -50,8 +50,8 @@ export class Reads<R> {
 
   /**
    * Serves a read immediately under the lease. The caller must have checked that the session has no pending
-   * requests here and that all committed entries are applied. Returns undefined, without side effects, if the
-   * read must wait; the caller must then queue it.
+   * requests here and that all committed entries are applied. Returns undefined if the read must wait; the caller
+   * must then queue it. Even then, some of its records may have been loaded.
    */
   tryNow(body: RequestBody): readonly R[] | undefined {
     const keys = this.keysToPrefetch(body);

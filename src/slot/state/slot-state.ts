@@ -141,7 +141,7 @@ export class SlotState {
     return this.unfrozenBytes + (frozen === undefined ? 0 : frozen.cachedRecords.bytes + frozen.pages.bytes);
   }
 
-  /** Size of the dirty data that the next freeze will capture. The slot stalls if this grows too large. */
+  /** Size of the dirty data that the next freeze will capture. Writes slow down and then stall as it grows. */
   get unfrozenBytes(): number {
     return this.dirty.bytes + this.pages.unfrozenBytes + this.internal.dirtyBytes;
   }
@@ -295,7 +295,7 @@ export class SlotState {
     return true;
   }
 
-  /** Like `load`, for pages. Returns the number of bytes added. */
+  /** Like `loadUncached`, for pages. Returns the number of bytes added. */
   loadPages(needs: readonly PageId[]): Promise<number> {
     const { stateId, engineVersion } = this;
     const isStillValid = (): boolean => stateId === this.stateId && engineVersion === this.engineVersion;

@@ -4,7 +4,9 @@
  *
  * Command handlers are synchronous. When one needs a *record* (a key and its small value) or a *page* (part
  * of a large value) that is not in memory, it throws a page fault that lists its needs, and is run again
- * after the load. Each slot (shard) has one loader, and all slots of a node share the pool.
+ * after the load. The records of a request's declared keys are loaded before it runs, synchronously if that is
+ * fast (`slot/state/pool/inline-reads.ts`). Each slot (shard) has one loader, and all slots of a node share the
+ * pool.
  *
  * An *owner* is the read or log entry for which data is loaded. The data is pinned until its owner finishes.
  * Otherwise, owners that together need more than the pool holds would evict each other's records forever. An
@@ -36,7 +38,7 @@ import type { PoolMember, SharedPool } from './shared-pool.js';
  */
 const EVICTION_TARGET_RATIO = 0.9;
 /**
- * Number of records or pages to read from the engine at a time. The event loop runs between batches, and a
+ * Number of records or pages that one owner requests at a time. The event loop runs between batches, and a
  * checkpoint that completes in the meantime invalidates only the current batch.
  */
 const LOAD_BATCH_SIZE = 256;

@@ -3,7 +3,8 @@
  *
  * Each slot is guaranteed an equal share, and may also borrow what the other slots do not use, so a single
  * large collection can fill most of the pool. When other slots need the memory, the slots above their share
- * give it back.
+ * give it back. While the pool is full, the admission policy (`slot/state/pool/doorkeeper.ts`) applies to all
+ * slots, even those below their share.
  *
  * Invariant: `heldBytes` is the sum of the usage that the members last reported.
  *
