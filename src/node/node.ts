@@ -261,9 +261,8 @@ export class Node implements SessionDeps {
     const recovery = await openNodeBinlog(runtime, binlogOptions, appliedIndexLookup(states));
     const { binlog } = recovery;
     checkpointer.skipStateIds(maxSnapshotStateId(recovery.replicas.values()));
-    const scheduler = new RaftScheduler<Reply>(env, binlog, settings.tickMs, fatal, () =>
-      node.outbox?.flush(),
-    );
+    const flushMessages = (): void => node.outbox?.flush();
+    const scheduler = new RaftScheduler<Reply>(env, binlog, settings.tickMs, fatal, flushMessages);
     const shared = { env, engine, checkpointer, fatal };
     const snapshots = new Snapshots<Reply>({
       ...shared,

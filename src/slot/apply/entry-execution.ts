@@ -58,7 +58,7 @@ export interface ExecutionHooks<R> {
   beforeBody(execution: EntryExecution<R>, bodyIndex: number): void;
 }
 
-type RecordFinder = Pick<Loader, 'missingRecords'>;
+type RecordFinder = Pick<Loader, 'missingRecordsOfEntry'>;
 
 export class EntryExecution<R> {
   readonly entry: CommandEntry;
@@ -181,9 +181,9 @@ export class EntryExecution<R> {
     const needs =
       loader === undefined
         ? uncachedRecords(this.state, keys.concat(overwrittenKeys))
-        : (loader.missingRecords(keys, this) ?? []).concat(
-            loader.missingRecords(overwrittenKeys, this, true) ?? [],
-          );
+        : loader
+            .missingRecordsOfEntry(keys, false, this)
+            .concat(loader.missingRecordsOfEntry(overwrittenKeys, true, this));
     if (needs.length > 0) throw new PageFault(needs);
   }
 

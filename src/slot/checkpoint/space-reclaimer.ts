@@ -14,7 +14,7 @@ import { EngineReopened } from '../../storage/engine/reopening-engine.js';
 const PAUSE_RATIO = 1.5;
 const PAUSE_MS_MAX = 2000;
 /** At this garbage pressure, steps run without pauses. */
-const UNPACED_PRESSURE = 0.2;
+const UNPACED_PRESSURE = 0.1;
 
 export class SpaceReclaimer {
   isDiskLow = false;

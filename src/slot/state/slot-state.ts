@@ -141,7 +141,7 @@ export class SlotState {
     return this.unfrozenBytes + (frozen === undefined ? 0 : frozen.cachedRecords.bytes + frozen.pages.bytes);
   }
 
-  /** Size of the dirty data that the next freeze will capture. The slot stalls if this grows too large. */
+  /** Size of the dirty data that the next freeze will capture. Writes slow down and then stall as it grows. */
   get unfrozenBytes(): number {
     return this.dirty.bytes + this.pages.unfrozenBytes + this.internal.dirtyBytes;
   }
@@ -273,12 +273,14 @@ export class SlotState {
     return nextExpiryOf(cached.record) === expireAtMs ? 'due' : 'stale';
   };
 
+  /** Loads the records of those keys that are not cached. */
+  load(keys: readonly Buffer[]): Promise<void> {
+    const uncached = keys.filter((key) => this.cachedRecords.get(toKeyName(key))?.lacksValue !== false);
+    return this.loadUncached(uncached, uncached.map(toKeyName));
+  }
+
   /** Loads records from the engine. A key that was cached in the meantime is not overwritten. */
-  async load(
-    keys: readonly Buffer[],
-    names: readonly string[] = keys.map(toKeyName),
-    forOverwrite = false,
-  ): Promise<void> {
+  async loadUncached(keys: readonly Buffer[], names: readonly string[], forOverwrite = false): Promise<void> {
     const { stateId, engineVersion } = this;
     const values = await this.engine.getMany(
       keys.map((key) => recordKey(stateId, this.order.hashesOf(key), key)),
@@ -302,7 +304,7 @@ export class SlotState {
     return true;
   }
 
-  /** Like `load`, for pages. Returns the number of bytes added. */
+  /** Like `loadUncached`, for pages. Returns the number of bytes added. */
   loadPages(needs: readonly PageId[]): Promise<number> {
     const { stateId, engineVersion } = this;
     const isStillValid = (): boolean => stateId === this.stateId && engineVersion === this.engineVersion;

@@ -26,7 +26,8 @@ import {
 import type { ValueFiles } from './value-files.js';
 import type { ValueWriter } from './value-writer.js';
 
-const SAMPLES_PER_STEP = 128;
+/** A step that finds garbage has to wait for the checkpoint in progress, so steps are not much smaller than this. */
+const SAMPLES_PER_STEP = 256;
 /** One sample is checked for each this many rows written, which limits the survey to 3% more lookups. */
 const ROWS_PER_CHECK = 32;
 /** Large values are few, so each new sample also earns this many checks. */

@@ -20,7 +20,7 @@ import type { ValueWriter } from './value-writer.js';
  * Files are collected while this share of the log is garbage. Waiting lets more of a file's values die, so a
  * higher share means less rewriting and more disk space.
  */
-const GARBAGE_SHARE_TARGET = 0.25;
+const GARBAGE_SHARE_TARGET = 0.2;
 /** A file with this share of garbage is collected in any case, because little of it has to be rewritten. */
 const MOSTLY_GARBAGE_SHARE = 0.85;
 /** The share of garbage from which a file is collected when disk space is low. */
@@ -73,7 +73,7 @@ export class ValueLogMaintenance {
   get writePressure(): number {
     if (!this.isOverTarget) return 0;
     const { fileBytes } = this.deps.settings;
-    const growthBytes = this.files.totalBytes - this.baselineBytes - fileBytes;
+    const growthBytes = this.files.totalBytes - this.baselineBytes - fileBytes / 4;
     return Math.max(0, Math.min(1, growthBytes / (GROWTH_SHARE_MAX * this.baselineBytes + fileBytes)));
   }
 

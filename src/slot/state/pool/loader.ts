@@ -4,7 +4,9 @@
  *
  * Command handlers are synchronous. When one needs a *record* (a key and its small value) or a *page* (part
  * of a large value) that is not in memory, it throws a page fault that lists its needs, and is run again
- * after the load. Each slot (shard) has one loader, and all slots of a node share the pool.
+ * after the load. The records of a request's declared keys are loaded before it runs, synchronously if that is
+ * fast (`slot/state/pool/inline-reads.ts`). Each slot (shard) has one loader, and all slots of a node share the
+ * pool.
  *
  * An *owner* is the read or log entry for which data is loaded. The data is pinned until its owner finishes.
  * Otherwise, owners that together need more than the pool holds would evict each other's records forever. An
@@ -36,7 +38,7 @@ import type { PoolMember, SharedPool } from './shared-pool.js';
  */
 const EVICTION_TARGET_RATIO = 0.9;
 /**
- * Number of records or pages to read from the engine at a time. The event loop runs between batches, and a
+ * Number of records or pages that one owner requests at a time. The event loop runs between batches, and a
  * checkpoint that completes in the meantime invalidates only the current batch.
  */
 const LOAD_BATCH_SIZE = 256;
@@ -89,7 +91,7 @@ export class Loader {
     const recordLoads = (forOverwrite: boolean): RecordLoads =>
       new RecordLoads((keys, names) => {
         deps.shared.stats.recordsLoaded += keys.length;
-        return state.load(keys, names, forOverwrite);
+        return state.loadUncached(keys, names, forOverwrite);
       });
     this.records = recordLoads(false);
     this.recordsForOverwrite = recordLoads(true);
@@ -119,14 +121,36 @@ export class Loader {
   }
 
   /**
-   * Returns the records that must be loaded before a command with these keys can run, if there are any. It
-   * first tries to read them inline. Finding them in advance loads them all at once, and avoids throwing a
-   * page fault, which costs more than a small command.
-   *
-   * The transient records among the keys are pinned for `owner`. Without an owner, the command must run at
-   * once. `forOverwrite` says that the command only replaces or deletes the keys.
+   * Returns the records that must be loaded before a read with these keys can run, if there are any. It first
+   * tries to read them inline. Finding them in advance loads them all at once, and avoids throwing a page
+   * fault, which costs more than a small command. If none are missing, the read must run at once, because
+   * nothing is pinned.
    */
-  missingRecords(keys: readonly Buffer[], owner?: object, forOverwrite = false): PageNeed[] | undefined {
+  missingRecords(keys: readonly Buffer[]): PageNeed[] | undefined {
+    const { stats } = this.deps.shared;
+    const { recordsLoadedInline } = stats;
+    const needs = this.findMissing(keys, false);
+    stats.keysFaulted += stats.recordsLoadedInline - recordsLoadedInline;
+    if (needs === undefined || needs.length === keys.length) return needs;
+    // Unless they are pinned too, transient records are dropped during the load, and each causes another fault.
+    for (const key of keys)
+      if (this.state.cachedRecords.get(toKeyName(key))?.isTransient) needs.push({ kind: 'record', key });
+    return needs;
+  }
+
+  /**
+   * Like `missingRecords`, for a log entry. An entry may yield the event loop, so its transient records are
+   * pinned. `forOverwrite` says that it only replaces or deletes these keys.
+   */
+  missingRecordsOfEntry(keys: readonly Buffer[], forOverwrite: boolean, owner: object): readonly PageNeed[] {
+    return this.findMissing(keys, forOverwrite, owner) ?? [];
+  }
+
+  private findMissing(
+    keys: readonly Buffer[],
+    forOverwrite: boolean,
+    owner?: object,
+  ): PageNeed[] | undefined {
     let needs: PageNeed[] | undefined;
     let inlineKeys = 0;
     for (const key of keys) {
@@ -141,6 +165,16 @@ export class Loader {
         this.pins.pin(owner, name);
     }
     return needs;
+  }
+
+  /**
+   * Returns true if the keys are in memory, after reading them inline if necessary. If too many are missing, it
+   * reads none: they would be dropped before the request runs, and their second miss would admit them.
+   */
+  tryLoadAllInline(keys: readonly Buffer[]): boolean {
+    if (keys.length <= INLINE_KEYS_MAX) return this.missingRecords(keys) === undefined;
+    const uncached = keys.filter((key) => this.state.find(toKeyName(key)) === undefined);
+    return uncached.length <= INLINE_KEYS_MAX && this.missingRecords(uncached) === undefined;
   }
 
   private isCached(name: string, forOverwrite = false): boolean {
@@ -210,7 +244,9 @@ export class Loader {
   release(owner: object): void {
     const { stats } = this.deps.shared;
     stats.maxRetries = Math.max(stats.maxRetries, this.pins.loadCountOf(owner));
+    const pinCount = this.pins.size;
     this.pins.unpinAll(owner);
+    this.state.cachedRecords.onUnpinned(pinCount - this.pins.size);
     if (this.oversizedOwner === owner) {
       this.oversizedOwner = undefined;
       this.oversizedWaiters.shift()?.();
