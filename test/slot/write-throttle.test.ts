@@ -28,11 +28,11 @@ test('a leader whose checkpoint is stuck delays and then holds writes, serves re
   const unblock = blockEngineWrites(harness);
   let writes = 0;
   let delayedWrites = 0;
-  for (; slot.writePressure() < 1; writes++) {
+  for (; slot.writePressure(0) < 1; writes++) {
     assert.ok(writes < 100, 'the pressure never reaches 1');
     if (!(await tryWrite(harness, `w${writes}:`))) delayedWrites++;
-    if (slot.writePressure() === 0) assert.equal(stats.writeDelays, 0);
-    while (slot.requests.outstanding > 0 && slot.writePressure() < 1) await group.clock.pass(1);
+    if (slot.writePressure(0) === 0) assert.equal(stats.writeDelays, 0);
+    while (slot.requests.outstanding > 0 && slot.writePressure(0) < 1) await group.clock.pass(1);
   }
   assert.ok(delayedWrites > 0);
   assert.equal(slot.state.keys, 50 * writes);
@@ -50,7 +50,7 @@ test('a leader whose checkpoint is stuck delays and then holds writes, serves re
   unblock();
   await group.clock.pass(50);
   assert.deepEqual(group.replies, ['set held yes -> ok']);
-  assert.equal(slot.writePressure(), 0);
+  assert.equal(slot.writePressure(0), 0);
   assert.deepEqual(member.fatal, []);
 });
 
