@@ -37,7 +37,9 @@ test('the budgets of a node fit into its container and its heap', () => {
 });
 
 test('every large size in the settings follows the memory limit, directly or through the pool', () => {
-  const bounded = [...Object.keys(memoryDefaults(memoryLimits())), 'dirtyBytesTarget', 'dirtyBytesMax'];
+  // Dirty data is limited to half of the pool, and a checkpoint batch contains only dirty data.
+  const throughPool = ['dirtyBytesTarget', 'dirtyBytesMax', 'checkpointBytesMax'];
+  const bounded = [...Object.keys(memoryDefaults(memoryLimits())), ...throughPool];
   const unbounded = Object.entries(LARGEST).filter(
     ([key, value]) => Number(value) > 16 * MIB && !bounded.includes(key) && !NOT_MEMORY.test(key),
   );

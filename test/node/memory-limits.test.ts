@@ -17,8 +17,8 @@ test('open LevelDB tables get a quarter of the pool size, within limits', () => 
 
 test('the memtable size follows the pool size, within limits', () => {
   assert.equal(writeBufferBytes(16 * MIB), 16 * MIB, 'even a small pool gets the minimum memtable');
-  assert.equal(writeBufferBytes(256 * MIB), 48 * MIB);
-  assert.equal(writeBufferBytes(1024 * MIB), 48 * MIB);
+  assert.equal(writeBufferBytes(384 * MIB), 24 * MIB);
+  assert.equal(writeBufferBytes(1024 * MIB), 32 * MIB);
 });
 
 test('the Raft entry cache gets a 64th of the pool size, within limits', () => {

@@ -180,7 +180,7 @@ test(
     await until(() => one.transport.areAllPeersUp && original.transport.areAllPeersUp);
     const clone = await startNode(t, 2, boot(2));
     clone.transport.setPeers(topology);
-    await until(() => clone.warnings.some((text) => /boot 2 may be a clone/.test(text)));
+    await until(() => clone.warnings.some((text) => /boot counter 2 may be a clone/.test(text)));
     assert.deepEqual([one.transport.dialedAddresses, clone.transport.areAllPeersUp], [[original.at], false]);
     // The original can still reconnect.
     await clone.close();

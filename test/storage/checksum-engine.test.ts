@@ -73,12 +73,12 @@ test('rejects an engine with a newer format version or without a version', async
   await engine.write([{ kind: 'put', key: version, value: Buffer.from([0, 0, 0, 9]) }], synced);
   await assert.rejects(
     openChecksumEngine(raw),
-    /format 9, written by a newer version.*supports only formats 2 and 3/,
+    /format 9, written by a newer version.*supports only formats 2 to 4/,
   );
   const old = new MemoryEngine();
   await old.write([put('a', 'unsealed')], synced);
   await assert.rejects(
     openChecksumEngine(old),
-    /format 1, written by an older version.*supports only formats 2 and 3/,
+    /format 1, written by an older version.*supports only formats 2 to 4/,
   );
 });

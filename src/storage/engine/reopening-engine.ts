@@ -179,7 +179,9 @@ class ReopeningEngine implements Engine {
 
   /** A batch that ran out of space may still appear when the database is reopened, and replace the row that would be verified. */
   private forgetIfOverwritten(failed: EngineBatch): void {
-    for (const { key } of failed) if (this.lastSyncedWrite?.key.equals(key)) this.lastSyncedWrite = undefined;
+    const verifiedKey = this.lastSyncedWrite?.key;
+    if (verifiedKey === undefined) return;
+    for (const { key } of failed) if (key.equals(verifiedKey)) this.lastSyncedWrite = undefined;
   }
 
   /**
