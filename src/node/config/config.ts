@@ -273,7 +273,7 @@ export const nodeConfigSchema = z.object({
     .max(10_000)
     .default(60)
     .describe(
-      'Read uncached keys directly on the event loop as long as such reads take less than this many microseconds on average, as they do when the operating system has the data cached. 0 sends all reads to the thread pool.',
+      'Latency threshold for inline reads. Reads that miss the buffer pool run on the event loop while their average latency is below this value, which is typical when the data is in the page cache. Set it to 0 to always use the thread pool.',
     ),
   dirtyBytesTarget: bytes(MIB, 64 * MIB).describe(
     'Start a checkpoint when the node has this much dirty data (changes not yet written to the storage engine). It is capped at a quarter of pool-bytes.',
