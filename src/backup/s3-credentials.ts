@@ -178,7 +178,7 @@ async function fetchContainerKeys(url: URL, token: string | undefined): Promise<
   const response = await fetch(url, { signal, headers: token ? { authorization: token } : {} });
   const body = (response.ok ? await response.json() : {}) as Profile;
   if (!body.AccessKeyId || !body.SecretAccessKey)
-    throw new Error(`${url.origin} responded with status ${response.status} and no credentials`);
+    throw new Error(`${url.origin} responded with status ${response.status} and returned no credentials`);
   return {
     accessKeyId: body.AccessKeyId,
     secretAccessKey: body.SecretAccessKey,

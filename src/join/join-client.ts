@@ -129,7 +129,7 @@ function readCertificateChain(socket: TLSSocket): readonly Buffer[] {
 function describeConnectError({ code, message }: NodeJS.ErrnoException): string {
   switch (code) {
     case 'ECONNREFUSED':
-      return 'connection refused; check that Talus is running on that machine and that the port is its manager-port';
+      return "connection refused; check that Talus is running on that machine and that the address uses that node's manager-port";
     case 'ENOTFOUND':
     case 'EAI_AGAIN':
       return 'cannot resolve the host name; use an IP address instead';

@@ -121,7 +121,7 @@ export async function runNode(
     // A write that is waiting for disk space throws `DiskFull` only during shutdown. Its data is either in
     // the binlog or was never acknowledged.
     if (error instanceof DiskFull)
-      return env.log.warn('shut down while a write was waiting for free disk space', {});
+      return env.log.warn('the node shut down while a write was waiting for free disk space', {});
     // All acknowledged writes are on disk. Exit now, because continuing with a broken invariant could lose
     // them.
     if (isCorruption(error)) markEngineSuspect(config.dataDir);

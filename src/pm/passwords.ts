@@ -121,7 +121,7 @@ export class Passwords {
 }
 
 function requirePasswordTable(state: State, name: string): TableInfo {
-  rejectIfManagerTable(name, 'clients cannot access it, so it cannot have a password');
+  rejectIfManagerTable(name, 'clients cannot access this table, so it cannot have a password');
   const table = findTable(state, name);
   if (table === undefined) throw new PmError('NOT_FOUND', `table ${JSON.stringify(name)} does not exist`);
   if (table.name === DEFAULT_TABLE_NAME || databaseNumber(table) === undefined) return table;

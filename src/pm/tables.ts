@@ -279,7 +279,7 @@ export function planCreateDatabase(state: State, number: number, view: Placement
   const { nodes, replicaCount } = placementCandidates(wanted, state, view);
   if (replicaCount * 2 <= defaultTable.replicas) {
     const alive = countMachines(state.nodes.filter((node) => acceptsReplicas(node, view)));
-    const reason = `cannot create the database: it needs a majority of its ${plural(defaultTable.replicas, 'replica')} on live nodes, but the cluster has only ${plural(alive, 'available machine')}`;
+    const reason = `cannot create the database: a majority of its ${plural(defaultTable.replicas, 'replica')} must be placed on live nodes, but the cluster has only ${plural(alive, 'available machine')}`;
     throw new PmError('UNAVAILABLE', reason);
   }
   const table = {

@@ -59,7 +59,7 @@ const ADMIN_LINES: readonly Line[] = [
   ['user drop default', /user "default" does not exist/],
   ['slot split default 0 --at 100 --wait --timeout 60', /: done/],
   ['slot merge default 0 --wait --timeout 60', /: done/],
-  ['slot move default 0 node-1 node-1 --wait --timeout 1', /already has a replica of this slot/],
+  ['slot move default 0 node-1 node-1 --wait --timeout 1', /already has a replica of slot \d+/],
   ['slot transfer default 0 node-1', /already led by node/],
   ['slot recover default 0 --unsafe --yes', /does not need recovery/],
   ['rebalance --dry-run --wait --timeout 1', /nothing to move/],

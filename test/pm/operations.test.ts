@@ -242,7 +242,7 @@ test('a single replica can be moved manually, and invalid moves are rejected wit
   await assert.rejects(move(3, 'a', 'd'), rejection('FAILED_PRECONDITION', /node 1 \(a\) has no replica/));
   await assert.rejects(
     move(3, 'b', 'e'),
-    rejection('FAILED_PRECONDITION', /node 5 \(e\) already has a replica of this slot/),
+    rejection('FAILED_PRECONDITION', /node 5 \(e\) already has a replica of slot \d+/),
   );
   await assert.rejects(move(16, 'b', 'e'), rejection('INVALID_ARGUMENT', /out of range, expected 0 to 15/));
   await clock.settle(operations.drain('d'));

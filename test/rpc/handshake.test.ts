@@ -49,7 +49,7 @@ test(
     ]);
     assert.deepEqual(await rejection(helloOf(token, 'test', 1)), [
       status.FAILED_PRECONDITION,
-      "the caller has this node's own ID, 1",
+      'the connecting node has the same ID as this node (1)',
     ]);
     const newer = helloOf(token, 'test', 2);
     newer.set('talus-protocol', String(PEER_PROTOCOL_VERSION + 1));

@@ -49,11 +49,11 @@ test('reports each kind of corruption with its file and offset, without modifyin
   for (let i = 1; i <= 120; i++) batches.push([hardState(1, i, 1)]);
   const cases: readonly (readonly [RegExp, (files: SimFiles) => void | Promise<void>])[] = [
     [
-      /00000001\.seg at offset \d+: a frame of replica 1 may be missing/,
+      /00000001\.seg at offset \d+: the binlog is corrupt; a frame that belongs to replica 1 is unreadable/,
       (files) => flip(files, '00000001', 120),
     ],
     [
-      /00000002\.seg at offset 0: frames of any replica may be missing/,
+      /00000002\.seg at offset 0: the binlog is corrupt; frames that could belong to any replica are unreadable or missing/,
       (files) => flip(files, '00000002', 3),
     ],
     [/00000001\.seg is missing/, (files) => files.remove('binlog/00000001.seg')],

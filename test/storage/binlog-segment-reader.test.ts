@@ -70,7 +70,10 @@ test('finds corruption and a torn tail beyond the first chunk', () =>
     await truncate(last, MEBIBYTE / 2);
     const { corruption, tornBytes, replicas, binlog } = await openCountingYields(files);
     assert.equal(corruption.length, 1);
-    assert.match(corruption[0]!, /00000001\.seg at offset 6\d{6}: a frame of replica 1 may be missing/);
+    assert.match(
+      corruption[0]!,
+      /00000001\.seg at offset 6\d{6}: the binlog is corrupt; a frame that belongs to replica 1 is unreadable/,
+    );
     assert.ok(tornBytes > MEBIBYTE / 3);
     assert.match(replicas.get(1)!.corruptionReason!, /00000001\.seg/);
     assert.deepEqual(

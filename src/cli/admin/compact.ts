@@ -23,7 +23,7 @@ export function registerCompact(program: Command): void {
   addClientOptions(
     program
       .command('compact')
-      .description('free the disk space of deleted and overwritten data now, one node at a time'),
+      .description('reclaim the disk space used by deleted and overwritten data, one node at a time'),
   )
     .option('--node <name>', 'name or ID of the node to compact (default: all nodes)')
     .action((options: CompactOptions) => withAdminClient(options, (client) => compact(client, options.node)));
@@ -52,7 +52,7 @@ async function compact(client: AdminClient, node: string | undefined): Promise<v
   } finally {
     progressLine.clear();
   }
-  throw new Error('PM ended the call before the compaction finished: run the command again');
+  throw new Error('PM stopped reporting progress before the compaction finished: run the command again');
 }
 
 function formatProgress(
@@ -64,7 +64,9 @@ function formatProgress(
 }
 
 function formatResult({ bytesBefore, bytes, retainsBackupLog }: CompactResponse): string {
-  const note = retainsBackupLog ? ' (the log is retained for incremental backups; see backup-log-days)' : '';
+  const note = retainsBackupLog
+    ? ' (the binlog is retained for incremental backups; see backup-log-days)'
+    : '';
   return `${formatBytes(bytesBefore)} before, ${formatBytes(bytes)} after${note}`;
 }
 

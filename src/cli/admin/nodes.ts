@@ -48,7 +48,7 @@ export function registerNodeSubcommands(node: Command): void {
     node
       .command('replace <node> [replacement]')
       .description(
-        "rebuild a node's replicas on the replacement node (default: the nodes with the fewest replicas)",
+        "rebuild a node's replicas on a replacement node or, if none is given, on the nodes with the fewest replicas",
       ),
   )
     .option('--wait', "wait until the node's replicas have been rebuilt on other nodes")

@@ -23,7 +23,7 @@ export function registerPmMove(pm: Command): void {
   const command = pm
     .command('move')
     .description(
-      'migrate the placement manager and its metadata into the nodes or to a separate PM process, without interrupting clients',
+      'migrate the cluster metadata to the built-in placement manager (PM) or to a separate PM process, without interrupting clients',
     )
     .option('--to-nodes', 'migrate to the built-in PM; all nodes must be configured with manager: true')
     .option(

@@ -37,7 +37,7 @@ export function registerPmRecover(pm: Command): void {
     .description('rebuild lost PM metadata from the topology stored on the nodes; start PM afterwards')
     .requiredOption(
       '--from-nodes <host:port,...>',
-      'peer address of at least one node; the other nodes are discovered from it (default peer port: 9421)',
+      'peer addresses of one or more nodes; the remaining nodes are discovered automatically (default peer port: 9421)',
       collectListOption,
     )
     .option('--without <node,...>', 'permanently lost nodes to skip', collectListOption)

@@ -66,7 +66,7 @@ function registerSplitAndMerge(slot: Command): void {
   addWaitOptions(slot.command('split <table> <slot>').description('split a slot in two'))
     .option(
       '--at <split-point>',
-      'first hash slot of the new slot or, in a range-partitioned table, its first key (default: the midpoint)',
+      'where to split: a hash slot number, or a key if the table is range-partitioned (default: the midpoint)',
     )
     .action((table: string, slotText: string, { at = '', ...options }: SplitOptions) =>
       withAdminClient(options, async (client) => {

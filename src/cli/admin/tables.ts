@@ -52,7 +52,7 @@ function registerCreate(table: Command): void {
     )
     .option(
       '--by <hash|range>',
-      'how keys are partitioned; a range table keeps keys in sorted order, starts with one slot and is split as it grows',
+      'how keys are assigned to slots; range partitioning keeps keys in sorted order and starts with a single slot, which is split as the table grows',
       'hash',
     )
     .option(
@@ -88,7 +88,7 @@ function registerPassword(table: Command): void {
   const command = table
     .command('password <name>')
     .description(
-      "set or rotate a table's password; the previous password remains valid until you run --drop-old",
+      "set or rotate a table's password; the previous password remains valid until you revoke it with --drop-old",
     );
   addClientOptions(command)
     .option(

@@ -44,7 +44,7 @@ const startSchema = z.object({
     .literal([1, 3, 5, 7])
     .optional()
     .describe(
-      'number of replicas in the default table (default: 3, or the number of nodes or hosts if lower)',
+      'number of replicas per slot in the default table (default: 3, or fewer if there are not enough nodes or hosts)',
     ),
   leader: z
     .string()

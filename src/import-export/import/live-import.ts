@@ -172,7 +172,7 @@ async function summarize({ replicator, monitor }: MasterImport): Promise<string>
   const remainingBytes = newest === undefined ? 0 : newest - receivedOffset;
   const note =
     remainingBytes > KEEP_ALIVE_BYTES
-      ? `; ${remainingBytes} bytes written to the source after that were not imported`
+      ? `; ${remainingBytes} bytes written to the source after that offset were not imported`
       : '';
   return `${formatAddress(address)}: imported everything up to replication offset ${receivedOffset}${note}`;
 }

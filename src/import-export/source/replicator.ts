@@ -213,7 +213,7 @@ export class Replicator {
 
   private finishFullSync(position: ReplicationPosition): void {
     this.position = position;
-    this.resyncReason = 'the missing changes are no longer in its replication backlog';
+    this.resyncReason = "the missing changes are no longer in the source's replication backlog";
   }
 
   /**

@@ -13,7 +13,7 @@ import { scanKeys } from '../client/scan-keys.js';
 import type { ImportTarget } from './import-target.js';
 
 const FUNCTIONS_KEPT_WARNING =
-  'functions deleted on the source are kept: with --merge, imported functions cannot be distinguished from existing ones';
+  'functions deleted on the source are kept on the target: with --merge, imported functions cannot be distinguished from existing ones';
 
 export class TargetTables {
   private readonly prepared = new Map<string, Promise<void>>();
@@ -72,7 +72,7 @@ export class TargetTables {
   async clear(owns: (key: Buffer) => boolean, table?: string): Promise<void> {
     if (this.mayMerge) {
       this.report(
-        'keys deleted on the source in the meantime are kept: with --merge, imported keys cannot be distinguished from existing ones',
+        'keys deleted on the source during the import are kept on the target: with --merge, imported keys cannot be distinguished from existing ones',
       );
       return;
     }

@@ -119,7 +119,7 @@ function engineMetrics(metric: AddMetric, node: Node): void {
   );
   metric(
     'value_log_collected_bytes_total',
-    'Size of the value log files that garbage collection has deleted',
+    'Total size of the value log files deleted by garbage collection',
     () => stats().collectedBytes,
   );
 }
@@ -137,7 +137,7 @@ function backpressureMetrics(metric: AddMetric, node: Node): void {
   );
   metric(
     'write_delay_seconds_total',
-    'Time for which leaders on this node delayed writes, summed over all slots',
+    'Total time that leaders on this node spent delaying writes, summed over all slots',
     () => node.replicas.stats.writeDelayMs / 1000,
   );
   metric(
@@ -220,12 +220,12 @@ function clockMetrics(metric: AddMetric, node: Node): void {
   const offsetOf = (timeMs: number): number => Math.round(node.clusterClock.offsetOf(timeMs)) / 1000;
   metric(
     'clock_offset_seconds',
-    "Offset of this node's clock from the majority of the cluster; positive if it is ahead",
+    "Offset of this node's clock from the majority of the cluster's clocks; positive if it is ahead",
     () => offsetOf(node.wallMs()),
   );
   metric(
     'slot_time_offset_seconds',
-    "Largest offset of a slot's time from the majority of the cluster, across the slots that this node leads",
+    "Largest offset between a slot's clock and the majority of the cluster's clocks, across the slots that this node leads",
     () =>
       [...node.replicas.all]
         .map((slot) => (slot.isLeader ? offsetOf(slot.clock.nowMs()) : 0))
@@ -286,7 +286,7 @@ function verifyMetrics(metric: AddMetric, node: Node): void {
   );
   metric(
     'verify_passes_total',
-    'Number of consistency check passes over a slot that this node completed as leader',
+    'Number of slot consistency checks that this node completed as leader',
     () => node.checker.stats.passes,
   );
   metric(

@@ -213,10 +213,10 @@ export const nodeConfigSchema = z.object({
     'Maximum total size of the log entries of one slot that have been sent to a follower but not yet acknowledged.',
   ),
   logMemoryBytesMax: bytes(1024, 16 * MIB).describe(
-    'Maximum size of the applied log entries that are cached in memory for followers, shared by all slots on the node. It is capped at 1/64 of pool-bytes or 4 MiB, whichever is larger. Small entries use about twice their counted size.',
+    'Maximum size of the applied log entries that are cached in memory for followers, shared by all slots on the node. It is capped at 1/64 of pool-bytes or 4 MiB, whichever is larger. Small entries use about twice as much memory as is counted toward this limit.',
   ),
   logTailBytes: bytes(1024, 512 * MIB).describe(
-    'Maximum size of the applied log entries that are retained on disk for lagging followers and incremental backups, shared by all slots on the node. Entries that neither needs are deleted sooner.',
+    'Maximum size of the applied log entries that are retained on disk for lagging followers and incremental backups, shared by all slots on the node. Entries are deleted sooner if no follower or backup needs them.',
   ),
   backupLogDays: z
     .int()
@@ -226,7 +226,7 @@ export const nodeConfigSchema = z.object({
       'Number of days after a backup during which the node retains its log for the next incremental backup, up to log-tail-bytes and binlog-bytes-max.',
     ),
   snapshotLogBytesMax: bytes(0, 128 * MIB).describe(
-    'Amount of log that one slot may retain in addition to log-tail-bytes while it is sending a snapshot or being split.',
+    'Maximum size of the log entries that one slot may retain in addition to log-tail-bytes while it is sending a snapshot or being split.',
   ),
   snapshotBytesPerSecond: bytes(MIB, 64 * MIB).describe(
     'Rate limit for all Raft snapshots that this node sends, combined. Can be changed with CONFIG SET.',
@@ -250,11 +250,11 @@ export const nodeConfigSchema = z.object({
       'Interval between background consistency checks of a slot. The interval is 24 times as long for a slot that has had no writes since its last check.',
     ),
   binlogBytesMax: bytes(MIB, 1024 * MIB).describe(
-    'Binlog size above which the node forces checkpoints and rewrites retained entries in order to delete old segments. Below it, a segment is deleted once none of its entries are needed. This is a threshold, not a hard limit.',
+    'Binlog size above which the node forces checkpoints and rewrites retained entries in order to delete old segments. Below this size, a segment is deleted only when none of its entries are needed. This is a threshold, not a hard limit.',
   ),
   segmentBytes: bytes(64 * 1024, 64 * MIB).describe('Size of each binlog segment file.'),
   freeBytesMin: bytes(0, 256 * MIB).describe(
-    "Minimum free disk space. If a majority of a slot's nodes fall below it, the slot rejects writes that may need more space. If the leader falls below half of it, the slot rejects all writes.",
+    "Minimum free disk space. If a majority of a slot's nodes have less free space than this, the slot rejects writes that may need more space. If the leader has less than half this amount, the slot rejects all writes.",
   ),
   memoryPercent: z
     .number()
@@ -262,7 +262,7 @@ export const nodeConfigSchema = z.object({
     .max(100)
     .default(100)
     .describe(
-      "Percentage of the container's or host's memory that this node may use. If that is less than about 4 GiB, the defaults of pool-bytes and the other memory limits are reduced to fit.",
+      "Percentage of the container's or host's memory that this node may use. If the resulting amount is less than about 4 GiB, the defaults of pool-bytes and the other memory limits are reduced to fit.",
     ),
   poolBytes: bytes(MIB, 1024 * MIB).describe(
     'Size of the buffer pool, which caches records, pages and key names and is shared by all slots on the node. CONFIG SET can lower it, but cannot raise it above its value at startup.',
@@ -279,13 +279,13 @@ export const nodeConfigSchema = z.object({
     'Start a checkpoint when the node has this much dirty data (changes not yet written to the storage engine). It is capped at a quarter of pool-bytes.',
   ),
   dirtyBytesMax: bytes(MIB, 256 * MIB).describe(
-    'Maximum amount of dirty data on the node. Writes are slowed down as it is approached, and stall until a checkpoint completes once it is reached. It is capped at half of pool-bytes.',
+    'Maximum amount of dirty data on the node. Writes are slowed down near this limit. At the limit, they stall until a checkpoint completes. The value is capped at half of pool-bytes.',
   ),
   checkpointIntervalMs: ms(10, 5000).describe(
     'Interval between checkpoints while the amount of dirty data is below dirty-bytes-target.',
   ),
   checkpointBytesMax: bytes(64 * 1024, 32 * MIB).describe(
-    'Maximum size of one checkpoint write batch. A slot is checkpointed once its changed keys reach half this size. With large values, a batch that contains a single slot may be twice as large as dirty-bytes-target.',
+    'Maximum size of one checkpoint write batch. A slot is checkpointed once its changed keys reach half this size. If values are large, a batch for a single slot may exceed this limit and grow to twice dirty-bytes-target.',
   ),
   outstandingRequestsMax: z
     .int()

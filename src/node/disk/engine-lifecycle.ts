@@ -66,9 +66,12 @@ export function createEngineOpener(
       warnOnError('failed to disable memory mapping of engine table files'),
     );
   const onRepaired = (rows: number): void =>
-    env.log.info('rewrote engine rows from an earlier release to prevent stale reads', {
-      rows,
-    });
+    env.log.info(
+      'rewrote storage engine rows that were written by an earlier release, to prevent stale reads',
+      {
+        rows,
+      },
+    );
   const open = async (suspect: boolean): Promise<Engine> => {
     const { engine, unchecked } = await openEngineDirectory(path, {
       ...options,

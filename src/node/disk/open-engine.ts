@@ -96,7 +96,7 @@ async function requireNoSoleReplicas({ files }: NodeRuntime, error: Error): Prom
   if (first === undefined) return;
   throw new Error(
     `the storage engine is corrupt (${error.message}) and contains the only replica of ${plural(soleReplicas.length, 'slot')}, ` +
-      `including slot ${first.slot} of table ${first.table.name}. Nothing was changed. Restore the file, or move the engine directory away ` +
+      `including slot ${first.slot} of table ${first.table.name}. Nothing was changed. Restore the corrupt file, or move the engine directory away ` +
       'to start without that data',
   );
 }

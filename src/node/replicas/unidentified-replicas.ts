@@ -116,7 +116,7 @@ function requireNoSoleReplicas(
   if (first === undefined) return;
   throw new Error(
     `the binlog is corrupt (${reason}), and this node has the only replica of slot ${first.slot} of table ${first.tableId}: ` +
-      'restore the file, or start the node with an empty data-dir and drop the table',
+      'restore the corrupt file, or start the node with an empty data-dir and drop the table',
   );
 }
 

@@ -61,7 +61,7 @@ export class MetadataMigration {
     )
       throw new PmError(
         'FAILED_PRECONDITION',
-        'the metadata has since been moved out of the nodes again; connect to the current PM',
+        'a later migration has moved the metadata from the built-in PM to a separate PM process; connect to the current PM',
       );
     await fillDestination(this.store, sourceState).catch((error: unknown) => {
       throw error instanceof StoreError ? new PmError('UNAVAILABLE', error.message) : error;

@@ -171,7 +171,7 @@ async function withRetryAdvice<T>(step: Promise<T>): Promise<T> {
   } catch (error) {
     if (isRejection(error)) throw error;
     const advice =
-      'the move is incomplete, so the cluster may have no active placement manager; run the same command again';
+      'the metadata migration is incomplete, so the cluster may have no active placement manager; run the same command again';
     throw new Error(`${(error as Error).message}; ${advice}`, { cause: error });
   }
 }

@@ -87,7 +87,7 @@ export class ClusterCompaction {
         report(progress);
         if (progress.done || stream.isCancelled()) return undefined;
       }
-      return 'the node ended the call before the compaction finished';
+      return 'the node stopped reporting progress before the compaction finished';
     } catch (error) {
       const { code } = error as { readonly code?: number };
       if (code === status.UNIMPLEMENTED)

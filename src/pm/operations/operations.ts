@@ -139,17 +139,16 @@ export class Operations {
       const reject = (reason: string): never => {
         throw new PmError('FAILED_PRECONDITION', `${slotLabel}: ${reason}`);
       };
-      if (!desired.includes(from.nodeId))
-        reject(`node ${from.nodeId} (${from.name}) has no replica of this slot`);
+      if (!desired.includes(from.nodeId)) reject(`node ${from.nodeId} (${from.name}) has no replica to move`);
       if (desired.includes(to.nodeId))
-        reject(`node ${to.nodeId} (${to.name}) already has a replica of this slot`);
+        reject(`node ${to.nodeId} (${to.name}) already has a replica of slot ${slot}`);
       if (!this.view.isAlive(to.nodeId)) reject(`node ${to.nodeId} (${to.name}) is down`);
       if (requireNodeRecord(state, to).draining) reject(`node ${to.nodeId} (${to.name}) is draining`);
       const otherMembers = state.nodes.filter(
         ({ nodeId }) => nodeId !== from.nodeId && desired.includes(nodeId),
       );
       if (sharesMachineWithAny(to, otherMembers))
-        reject(`node ${to.nodeId} (${to.name}) is on the same machine as another replica of this slot`);
+        reject(`node ${to.nodeId} (${to.name}) is on the same machine as another replica of slot ${slot}`);
       return { groupIds: [groupId], change: {} };
     });
   }

@@ -98,7 +98,7 @@ export function planUnsafeRecovery(
   if (leader !== undefined && hasMajority) reject('has a leader and does not need recovery');
   if (leader !== undefined)
     reject(
-      `does not need recovery: ${nodeLabel(state, leader.nodeId)} is still its leader, so it can reach a quorum`,
+      `does not need recovery: ${nodeLabel(state, leader.nodeId)} is still its leader, which means that a quorum is reachable`,
     );
   if (hasMajority)
     reject(

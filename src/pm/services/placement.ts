@@ -159,7 +159,8 @@ class StreamSession implements NodeSession {
   }
 
   private hello(hello: Hello): void {
-    if (this.attached) throw new PmError('INVALID_ARGUMENT', 'hello: already sent in this session');
+    if (this.attached)
+      throw new PmError('INVALID_ARGUMENT', 'hello: this message may be sent only once per session');
     const leader = this.options.otherLeader();
     if (leader !== undefined)
       throw new PmError('UNAVAILABLE', `this PM is not the leader; the leader is at ${leader}`, leader);

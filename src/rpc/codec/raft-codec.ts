@@ -250,7 +250,9 @@ function readMembers(reader: ByteReader): MemberId[] {
   const count = reader.varint();
   // Each member takes at least a byte, so a larger count is malformed. Check that before allocating.
   if (count > reader.remaining)
-    throw new FormatError(`member count ${count} exceeds the remaining ${plural(reader.remaining, 'byte')}`);
+    throw new FormatError(
+      `invalid member count ${count}: the message has only ${plural(reader.remaining, 'byte')} left`,
+    );
   return Array.from({ length: count }, () => reader.varint());
 }
 

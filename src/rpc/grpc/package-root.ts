@@ -26,7 +26,8 @@ function findPackageRoot(start: string): string {
   for (let directory = start; ; directory = dirname(directory)) {
     const manifest = join(directory, 'package.json');
     if (existsSync(manifest) && readManifest(manifest).name === 'talus') return directory;
-    if (dirname(directory) === directory) throw new Error(`no package.json named "talus" above ${start}`);
+    if (dirname(directory) === directory)
+      throw new Error(`cannot find the package.json of the "talus" package in any directory above ${start}`);
   }
 }
 

@@ -44,7 +44,8 @@ export function consistencyHandlers(
       return callback({ code: status.UNAUTHENTICATED, details: 'wrong or missing cluster token' });
     if (((request.pass as Pass | null)?.row.length ?? 0) < ROW_BYTES_MIN)
       return callback({ code: status.INVALID_ARGUMENT, details: 'pass.row: expected at least two bytes' });
-    const details = "the node is not the slot's leader, or the slot is being reconfigured";
+    const details =
+      "cannot run the consistency check: the node is not the slot's leader, or the slot is being reconfigured";
     continuePass(request).then(
       (pass) => (pass ? callback(null, { pass }) : callback({ code: status.FAILED_PRECONDITION, details })),
       (error: Error) => callback({ code: status.INTERNAL, details: error.message }),

@@ -114,7 +114,7 @@ export function validateCallerHello(
   const hello = readHello(metadata, identity);
   if (typeof hello === 'string') return preconditionFailed(hello);
   if (hello.nodeId === identity.nodeId)
-    return preconditionFailed(`the caller has this node's own ID, ${hello.nodeId}`);
+    return preconditionFailed(`the connecting node has the same ID as this node (${hello.nodeId})`);
   // Reject a call that is intended for another node, because it would replace the caller's live connection to
   // this node. Earlier releases do not send `to`.
   const to = metadataText(metadata, METADATA_KEYS.to);

@@ -64,7 +64,9 @@ export async function readStoredStates(engine: Engine): Promise<StoredStates> {
   for (const [replicaId, stateId, isFromSplit] of pointers) {
     const stored = metas.get(stateId);
     if (stored === undefined)
-      throw new CorruptionError(`engine: state ${stateId} of replica ${replicaId} has no meta row`);
+      throw new CorruptionError(
+        `the storage engine is corrupt: state ${stateId} of replica ${replicaId} has no meta row`,
+      );
     byReplica.set(replicaId, isFromSplit ? { ...stored, isFromSplit } : stored);
   }
   const garbage = (await readNodeRows(engine, 'garbage')).map(([stateId]) => stateId);

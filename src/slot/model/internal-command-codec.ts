@@ -212,7 +212,7 @@ export function encodeParticipantWriteSets(participants: readonly ParticipantWri
 
 export function decodeParticipantWriteSets(args: Argv): readonly ParticipantWriteSet[] {
   if (args.length % 2 === 1)
-    throw new FormatError('participant write sets must be pairs of group id and write set');
+    throw new FormatError('invalid participant list: expected pairs of a group ID and a write set');
   const participants: ParticipantWriteSet[] = [];
   for (let at = 0; at < args.length; at += 2)
     participants.push({ groupId: parseNumber(args[at]!), writeSet: args[at + 1]! });

@@ -201,7 +201,8 @@ export class SnapshotSender {
   }
 
   private throwIfAborted(): void {
-    if (this.reason === '' && !this.deps.isStillNeeded()) this.reason = 'leadership or membership changed';
+    if (this.reason === '' && !this.deps.isStillNeeded())
+      this.reason = 'leadership or membership changed during the snapshot transfer';
     if (this.reason !== '') throw new TransferAborted(this.reason);
   }
 

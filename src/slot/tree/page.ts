@@ -277,12 +277,13 @@ function validateInnerPage(
   for (const child of children) {
     if (child === 0 || child > PAGE_NUMBER_MAX) throw new FormatError(`invalid child page number ${child}`);
   }
-  if (counts.includes(0)) throw new FormatError('child page has an entry count of 0');
+  if (counts.includes(0)) throw new FormatError('invalid page: a child page has an entry count of 0');
   const page: InnerPage = { kind: 'inner', children, counts, separators: separators && packList(separators) };
   if (!Number.isSafeInteger(subtreeCount(page)))
-    throw new FormatError('entry count exceeds the safe integer range');
+    throw new FormatError('invalid page: the entry count exceeds the safe integer range');
   if (separators === undefined) return page;
-  if (separators.ends[0] !== 0) throw new FormatError('separator of the first child is not empty');
+  if (separators.ends[0] !== 0)
+    throw new FormatError('invalid page: the separator of the first child is not empty');
   checkOrder(separators, 1, children.length);
   return page;
 }

@@ -86,7 +86,7 @@ class Inspector {
     const isNext = previous?.segment === segment - 1;
     if (header !== undefined && isNext && previous.bytes !== header.previousEndBytes)
       this.corruption.push(
-        `${segmentPath(previous.segment)} ends at offset ${previous.bytes}, expected ${header.previousEndBytes}`,
+        `${segmentPath(previous.segment)} has the wrong length: it ends at offset ${previous.bytes}, expected ${header.previousEndBytes}`,
       );
     const scan = scanSegment(bytes, segment, isLast, {
       frame: (frame) => this.applyFrame(frame, segment),
@@ -109,7 +109,7 @@ class Inspector {
     } catch (error) {
       if (!(error instanceof FormatError)) throw error;
       this.corruption.push(
-        `${segmentPath(segment)} at offset ${offset}: cannot decode a frame of replica ${replicaId}: ${error.message}`,
+        `${segmentPath(segment)} at offset ${offset}: cannot decode a frame that belongs to replica ${replicaId}: ${error.message}`,
       );
     }
   }
@@ -120,8 +120,9 @@ class Inspector {
       if (log.tombstone !== undefined) continue;
       const hole = log.firstMissingIndex();
       if (log.descriptor === undefined)
-        this.corruption.push(`the descriptor record of replica ${log.replicaId} is missing`);
-      if (hole !== undefined) this.corruption.push(`entry ${hole} of replica ${log.replicaId} is missing`);
+        this.corruption.push(`the descriptor record for replica ${log.replicaId} is missing`);
+      if (hole !== undefined)
+        this.corruption.push(`entry ${hole} is missing from the log of replica ${log.replicaId}`);
     }
   }
 }

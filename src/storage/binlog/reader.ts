@@ -70,7 +70,7 @@ export class BinlogReader {
     const missing = region.last + 1 - Math.max(from, region.first) - entries.length;
     if (missing !== 0)
       throw new Error(
-        `binlog: ${plural(missing, 'entry', 'entries')} missing in ${path} at offset ${region.offset}`,
+        `binlog: ${plural(missing, 'entry', 'entries')} could not be found in ${path} at offset ${region.offset}`,
       );
     return entries;
   }

@@ -347,11 +347,11 @@ function toRecoveredReplica(log: ReplicaLog, entries: readonly BinlogEntry[]): R
 }
 
 export function describeCorruption(corruption: Corruption): string {
-  const subject =
+  const detail =
     corruption.replicaId === undefined
-      ? 'frames of any replica'
-      : `a frame of replica ${corruption.replicaId}`;
-  return `${segmentPath(corruption.segment)} at offset ${corruption.offset}: ${subject} may be missing`;
+      ? 'frames that could belong to any replica are unreadable or missing'
+      : `a frame that belongs to replica ${corruption.replicaId} is unreadable`;
+  return `${segmentPath(corruption.segment)} at offset ${corruption.offset}: the binlog is corrupt; ${detail}`;
 }
 
 /**

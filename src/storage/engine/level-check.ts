@@ -112,7 +112,9 @@ async function checkLogs(path: string, names: readonly string[], { logNumber }: 
     for (const record of records) {
       const { first, count } = withFileContext(file, () => readBatchHeader(record));
       if (nextSequence !== undefined && first !== nextSequence)
-        throw new CorruptionError(`${file}: expected sequence number ${nextSequence}, found ${first}`);
+        throw new CorruptionError(
+          `${file} is corrupt: expected sequence number ${nextSequence}, found ${first}`,
+        );
       nextSequence = first + count;
     }
   }

@@ -80,7 +80,7 @@ export async function readManifest(path: string): Promise<Manifest> {
     for (let at = 0; at < fileBytes; at += READ_BYTES) {
       const chunk = Buffer.alloc(Math.min(READ_BYTES, fileBytes - at));
       const { bytesRead } = await handle.read(chunk, 0, chunk.length, at);
-      if (bytesRead < chunk.length) throw new Error(`${file}: short read at offset ${at}`);
+      if (bytesRead < chunk.length) throw new Error(`cannot read ${file}: short read at offset ${at}`);
       const edits = scanner.add(chunk);
       if (scanner.corruption.length > 0)
         throw new CorruptionError(

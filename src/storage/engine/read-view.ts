@@ -174,7 +174,9 @@ export class ReadView {
     }
     if (this.undo.mayHold(this.undoBytes)) return rows;
     this.end(
-      new ViewExpired('the view expired: not enough disk space to keep the old values of changed rows'),
+      new ViewExpired(
+        'the read view expired: there is not enough disk space to keep the old values of changed rows',
+      ),
     );
     return [];
   }

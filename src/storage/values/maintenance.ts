@@ -181,7 +181,7 @@ export class ValueLogMaintenance {
     if (collector.isBlocked) {
       this.blocked.add(collector.file);
       this.deps.env.log.warn(
-        'cannot garbage collect a value log file, because one of its keys has a corrupt row',
+        'cannot garbage collect a value log file because the storage engine row for one of its keys is corrupt',
         {
           file: collector.file.number,
         },

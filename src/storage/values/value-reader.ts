@@ -129,7 +129,9 @@ export class ValueReader {
       }
       if (!this.files.byNumber.has(pointer.file)) {
         if (removals !== this.files.removals) return undefined;
-        throw new CorruptionError(`a row refers to ${valueFilePath(pointer.file)}, which does not exist`);
+        throw new CorruptionError(
+          `the value log is corrupt: a row refers to ${valueFilePath(pointer.file)}, which does not exist`,
+        );
       }
       const id = pointer.file * FILE_BYTES_LIMIT + pointer.offset;
       const read = reads.get(id) ?? { pointer, positions: [], indexes: [] };
@@ -152,7 +154,10 @@ export class ValueReader {
     block.values(indexes).forEach((value, at) => {
       const position = positions[at]!;
       if (!block.hasKeyAt(indexes[at]!, keys[position]!))
-        throw corruptBlock(pointer, 'the block holds a different key than its pointer');
+        throw corruptBlock(
+          pointer,
+          'the value log is corrupt; the value stored here belongs to a different key than the one requested',
+        );
       values[position] = value;
     });
   }

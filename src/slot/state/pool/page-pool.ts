@@ -286,7 +286,7 @@ export class PagePool {
       if (bytes === undefined && retirements !== this.retirements) return;
       if (bytes === undefined && !isSparse(page))
         throw new CorruptionError(
-          `engine: page ${page} of generation ${generation.name} in state ${stateId} is missing`,
+          `the storage engine is corrupt: page ${page} of generation ${generation.name} in state ${stateId} is missing`,
         );
       const pageTable = this.getOrCreatePageTable(generation);
       if (pageTable.pages.has(page)) return;

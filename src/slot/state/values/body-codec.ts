@@ -165,7 +165,7 @@ export function decodeLongString(input: ByteReader): LongString {
   const bytes = input.varint();
   const chunkBytes = input.varint();
   input.end();
-  if (chunkBytes === 0) throw new FormatError('long string has a page size of 0');
+  if (chunkBytes === 0) throw new FormatError('invalid string value: the page size is 0');
   return { form: 'chunks', generation, bytes, chunkBytes };
 }
 
