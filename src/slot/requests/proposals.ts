@@ -40,6 +40,8 @@ export class Proposals<R> implements ClockEntryProposer {
   private sweepIndex = 0;
   /** Index of the latest entry that this leader knows to be in its log. Applying it advances slot time. */
   private newestIndex = 0;
+  /** Index of the latest entry with which this leader set slot time back. */
+  private stepBackIndex = 0;
   /** The term in which this leader proposed the slot's initial range. */
   private rangeProposedInTerm = 0;
   private readonly throttle: WriteThrottle;
@@ -87,6 +89,7 @@ export class Proposals<R> implements ClockEntryProposer {
   becomeFollower(): void {
     this.needsClockEntry = false;
     this.sweepIndex = 0;
+    this.stepBackIndex = 0;
     this.throttle.reset();
   }
 
@@ -145,9 +148,11 @@ export class Proposals<R> implements ClockEntryProposer {
 
   /**
    * Proposes an entry that contains only this internal command, for which no request is waiting. Returns
-   * false if Raft rejects it.
+   * false if Raft rejects it, or slot time is being set back.
    */
   proposeInternal(command: InternalCommand): boolean {
+    // Until the step is applied, the clock still gives the old time, which would undo the step.
+    if (this.stepBackIndex > this.slot.applier.index) return false;
     const result = this.append(this.slot.clock.nextStamp(), [internalBatch(command)]);
     if (result.kind === 'accepted') this.newestIndex = result.index;
     return result.kind === 'accepted';
@@ -160,6 +165,7 @@ export class Proposals<R> implements ClockEntryProposer {
   proposeClockEntry(timeMs: number): number | undefined {
     const result = this.append(timeMs, []);
     if (result.kind !== 'accepted') return undefined;
+    if (timeMs < this.slot.clock.lastStampMs) this.stepBackIndex = result.index;
     this.newestIndex = result.index;
     return result.index;
   }
