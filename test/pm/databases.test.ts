@@ -52,7 +52,7 @@ test("a database gets the default table's replica count while a node is down, bu
   pm.manager.closeSession(nodes[1]!);
   await assert.rejects(
     harness.clock.settle(pm.manager.openDatabase(2)),
-    /a majority of its 3 replicas on live nodes, but the cluster has only 1 available machine/,
+    /a majority of its 3 replicas must be placed on live nodes, but the cluster has only 1 available machine/,
   );
 });
 

@@ -15,6 +15,7 @@ function loggedCommands(change: Partial<KeyOwnership>): string[] {
     env: { random: seededRandom(1), monotonicMs: () => 0 },
     peers: { featureLevel: () => FEATURE_LEVEL },
     raft: { term: 1, propose: (data: Buffer) => ({ kind: 'accepted', index: entries.push(data) }) },
+    clock: { lastStampMs: 0 },
     state: { ownership },
   };
   const proposals = new Proposals(slot as never, undefined as never);

@@ -59,7 +59,7 @@ test('reports each kind of corruption with its file and offset, without modifyin
     [/00000001\.seg is missing/, (files) => files.remove('binlog/00000001.seg')],
     [/00000002\.seg is missing/, (files) => files.remove('binlog/00000002.seg')],
     [
-      /00000002\.seg ends at offset 32, expected \d+/,
+      /00000002\.seg has the wrong length: it ends at offset 32, expected \d+/,
       (files) => {
         files.corrupt('binlog/00000002.seg', (bytes) => bytes.subarray(0, 32));
       },
