@@ -40,7 +40,7 @@ export interface Engine {
   readonly approximateSize?: (range: EngineRange) => Promise<number>;
   /**
    * Runs one bounded step of the background work that frees the disk space of overwritten and deleted rows.
-   * Resolves with false if there is nothing more to do for now.
+   * Resolves with false if no work is due.
    */
   readonly reclaimSpace?: (scope: ReclaimScope) => Promise<boolean>;
   /** Returns the engine's state as of its latest write or background step. */
