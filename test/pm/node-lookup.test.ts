@@ -29,7 +29,7 @@ test('a name takes precedence, and a number is accepted as an ID only if it is u
   assert.deepEqual([resolve('node-1'), resolve('1'), resolve('3')], [2, 6, 3]);
   assert.throws(
     () => resolve('2'),
-    /2 is ambiguous, because it could refer to .*node-2 or to node-1, which has that ID; specify the node by name$/,
+    /node "2" is ambiguous: it matches both .*node-2 \(by name\) and node-1 \(by ID\); specify the full name$/,
   );
   assert.deepEqual([resolve('id:2'), resolve('5')], [2, 5]);
   assert.throws(() => resolve('7'), /node "7" does not exist; known nodes: node-2 \(1\)/);

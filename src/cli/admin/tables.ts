@@ -138,7 +138,7 @@ async function create(name: string, options: CreateOptions): Promise<void> {
   );
   if (byRange && !created.byRange)
     throw new Error(
-      `table ${name} was created with hash partitioning, because this PM version does not support range partitioning: drop the table and upgrade PM`,
+      `table ${name} was created with hash partitioning, because this PM version does not support range partitioning: drop the table, upgrade PM, and create the table again`,
     );
   process.stdout.write(
     `table ${created.name} created: ${plural(created.slots, 'slot')} x ${formatReplicaCount(created)}\n`,

@@ -31,7 +31,7 @@ export function registerExport(program: Command): void {
       DEFAULT_NODE_ADDRESS,
     )
     .option('--password-file <file>', "path to a file that contains the table's password")
-    .option('--table <name>', 'table to export (default: database 0)')
+    .option('--table <name>', 'table to export (default: the table of Redis database 0)')
     .option('--tls-ca-file <file>', 'path to the CA certificate (PEM) for rediss:// connections')
     .option('--tls-cert-file <file>', 'path to the TLS client certificate (PEM), if the server requires one')
     .option('--tls-key-file <file>', 'path to the TLS client key (PEM)')

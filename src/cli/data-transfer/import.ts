@@ -53,7 +53,7 @@ export function registerImport(program: Command): void {
       DEFAULT_NODE_ADDRESS,
     )
     .option('--to-password-file <file>', "path to a file that contains the target table's password")
-    .option('--table <name>', 'table to import into (default: database 0)')
+    .option('--table <name>', 'table to import into (default: the table of Redis database 0)')
     .option('--all-databases', 'import every database into the Talus database with the same number')
     .option('--cluster', 'treat the source as a node of a Redis Cluster, and import from all of its masters')
     .option(

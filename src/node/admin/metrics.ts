@@ -127,7 +127,7 @@ function engineMetrics(metric: AddMetric, node: Node): void {
 function backpressureMetrics(metric: AddMetric, node: Node): void {
   metric(
     'write_pressure',
-    'Highest write pressure of any replica, from 0 (writes are not slowed down) to 1 (writes are held back)',
+    'Highest write pressure of any replica on this node, from 0 (no throttling) to 1 (maximum throttling)',
     () => node.checkpointer.highestWritePressure,
   );
   metric(
@@ -296,7 +296,7 @@ function verifyMetrics(metric: AddMetric, node: Node): void {
   );
   metric(
     'verify_unresolved',
-    'Number of replicas on this node whose slot has diverged and has no consistent majority',
+    'Number of replicas on this node that failed a consistency check in which no majority of replicas had matching data',
     () => node.checker.mismatches.filter(({ hasMajority }) => !hasMajority).length,
   );
 }

@@ -46,10 +46,9 @@ function findById<Node extends NamedNode>({ nodes }: Nodes<Node>, nodeRef: strin
   if (node === undefined || idPrefix !== undefined || trailingNumber(node.name) === id) return node;
   const other = nodes.find(({ name }) => trailingNumber(name) === id);
   if (other === undefined) return node;
-  const alternatives = `${other.name} or to ${node.name}, which has that ID`;
   throw new PmError(
     'INVALID_ARGUMENT',
-    `${id} is ambiguous, because it could refer to ${alternatives}; specify the node by name`,
+    `node "${id}" is ambiguous: it matches both ${other.name} (by name) and ${node.name} (by ID); specify the full name`,
   );
 }
 
