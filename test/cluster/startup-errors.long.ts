@@ -121,7 +121,7 @@ test('invalid command-line options are rejected', async (context) => {
     await start(cluster, '--pm-port', `${cluster.port + 1}`),
     /use a different --port or --pm-port/,
   );
-  assertFailsWithOneLine(await start(cluster, '--port', '65500'), /beyond 65535/);
+  assertFailsWithOneLine(await start(cluster, '--port', '65500'), /is greater than 65535/);
   assertFailsWithOneLine(await start(cluster, '--replicas', '4'), /replicas.*"4".*one of 1, 3, 5, 7/);
   assertFailsWithOneLine(await start(cluster, '--leader', 'node-4'), /leader.*"node-4".*node-1 to node-3/);
   assertFailsWithOneLine(await start(cluster, '--hosts', '4'), /hosts: 4 exceeds the number of nodes \(3\)/);
