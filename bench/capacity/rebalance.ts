@@ -32,6 +32,7 @@ const COMMAND_GRACE_MS = 60_000;
 
 const OPTIONS = {
   size: { type: 'string', default: '12GB' },
+  'value-bytes': { type: 'string', default: `${KILOBYTE_STRINGS.valueBytes}` },
   'split-bytes': { type: 'string' },
   'pool-bytes': { type: 'string', default: '256MiB' },
   'load-with': { type: 'string', default: 'mset' },
@@ -47,7 +48,7 @@ function parsePlan(args: readonly string[]) {
   const options = new OptionValues(values);
   // `split-bytes` applies to the size on disk, so compressible values would stay below it.
   const dataset = new Dataset(
-    { ...KILOBYTE_STRINGS, isIncompressible: true },
+    { valueBytes: options.bytes('value-bytes'), isIncompressible: true },
     options.choice('load-with', LOAD_COMMANDS),
   );
   const keys = dataset.countKeys(options.bytes('size'));

@@ -34,6 +34,7 @@ const OPTIONS = {
   only: { type: 'string', default: SCENARIOS.join() },
   size: { type: 'string', default: '3GB' },
   'overwrite-size': { type: 'string', default: '2GB' },
+  'value-bytes': { type: 'string', default: `${KILOBYTE_STRINGS.valueBytes}` },
   passes: { type: 'string', default: '10' },
   'pool-bytes': { type: 'string', default: '256MiB' },
   'ttl-seconds': { type: 'string', default: '10' },
@@ -46,7 +47,7 @@ const OPTIONS = {
 
 function parsePlan(args: readonly string[]) {
   const options = new OptionValues(parseArgs({ args: [...args], options: OPTIONS }).values);
-  const dataset = new Dataset(KILOBYTE_STRINGS);
+  const dataset = new Dataset({ valueBytes: options.bytes('value-bytes') });
   return {
     dataset,
     scenarios: options.list('only', SCENARIOS),

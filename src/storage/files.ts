@@ -49,6 +49,7 @@ export interface Files {
    * and syncs the directory.
    */
   writeFileAtomic(path: string, bytes: Uint8Array): Promise<void>;
+  /** Deletes a file. Its space may be freed later, and a read of it that is still in progress may end early. */
   remove(path: string): Promise<void>;
   syncDirectory(directory: string): Promise<void>;
   /** Returns the free space of the file system. */

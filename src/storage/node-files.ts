@@ -27,6 +27,7 @@ import { syncDirectory } from '../util/sync-directory.js';
 import { isDiskFull, SyncFailed } from './disk-full.js';
 import type { AppendFile, Files } from './files.js';
 import { createFreeSpaceProbe } from './free-bytes.js';
+import { PacedDeletion } from './paced-deletion.js';
 
 export interface NodeFilesOptions {
   /**
@@ -49,6 +50,8 @@ export function nodeFiles(root: string, options: NodeFilesOptions = {}): Files {
   const resolvePath = (path: string): string => join(root, path);
   const sync = options.sync ?? (process.platform === 'linux' ? 'onWrite' : 'onCall');
   const zerosAheadBytes = options.zerosAheadBytes ?? ZEROS_AHEAD_BYTES;
+  const freeBytes = createFreeSpaceProbe(root);
+  const deletion = new PacedDeletion(freeBytes);
   const openToAppend = async (path: string, flags: number): Promise<AppendFile> => {
     const syncFlag = sync === 'onWrite' ? constants.O_DSYNC : 0;
     const handle = await open(resolvePath(path), constants.O_WRONLY | syncFlag | flags);
@@ -76,10 +79,10 @@ export function nodeFiles(root: string, options: NodeFilesOptions = {}): Files {
     },
     readFile: (path) => undefinedIfMissing(readRange(resolvePath(path), 0, Number.POSITIVE_INFINITY)),
     writeFileAtomic: (path, bytes) => replaceFile(resolvePath(path), bytes),
-    remove: (path) => unlink(resolvePath(path)),
+    remove: (path) => deletion.remove(resolvePath(path)),
     syncDirectory: (directory) =>
       wrapSyncError(resolvePath(directory), syncDirectory(resolvePath(directory))),
-    freeBytes: createFreeSpaceProbe(root),
+    freeBytes,
   };
 }
 
