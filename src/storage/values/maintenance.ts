@@ -26,7 +26,7 @@ const MOSTLY_GARBAGE_SHARE = 0.85;
 /** The share of garbage from which a file is collected when disk space is low. */
 const LOW_DISK_GARBAGE_SHARE = 0.2;
 /** Writers are slowed down the most once the log has grown by this share while it had too much garbage. */
-const GROWTH_SHARE_MAX = 0.25;
+const GROWTH_SHARE_MAX = 0.1;
 /** Less garbage than this fraction of a full file is ignored, unless disk space is low. */
 const GARBAGE_FILES_MIN = 1 / 8;
 /** Each step waits for the event loop and the disk several times, so urgent garbage collection takes larger ones. */
