@@ -30,6 +30,7 @@ const OPTIONS = {
   small: { type: 'string', default: '3GB' },
   large: { type: 'string', default: '30GB' },
   stretch: { type: 'string', default: '1GB' },
+  'value-bytes': { type: 'string', default: `${KILOBYTE_STRINGS.valueBytes}` },
   'pool-bytes': { type: 'string', default: '256MiB' },
   'split-bytes': { type: 'string' },
   'load-with': { type: 'string', default: 'mset' },
@@ -62,7 +63,8 @@ interface Measurement {
 export async function runScale(args: readonly string[]): Promise<Verdict> {
   const { values } = parseArgs({ args: [...args], options: OPTIONS });
   const options = new OptionValues(values);
-  const dataset = new Dataset(KILOBYTE_STRINGS, options.choice('load-with', LOAD_COMMANDS));
+  const shape = { valueBytes: options.bytes('value-bytes') };
+  const dataset = new Dataset(shape, options.choice('load-with', LOAD_COMMANDS));
   const [smallKeys, largeKeys] = [
     dataset.countKeys(options.bytes('small')),
     dataset.countKeys(options.bytes('large')),

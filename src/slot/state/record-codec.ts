@@ -28,6 +28,7 @@ import {
   encodeLongString,
   FIELD_EXPIRY_BYTES_MAX,
   isExpiringForm,
+  isInlineForm,
 } from './values/body-codec.js';
 
 const VERSION = 1;
@@ -125,6 +126,12 @@ export function recordHeadBytes(bytes: Buffer): number {
  */
 export function isStringHead(bytes: Buffer): boolean {
   return TYPES[bytes[1]!] === 'string' && bytes.length === recordHeadBytes(bytes);
+}
+
+/** Returns true if the head of an encoded record shows that the key has no pages. */
+export function headRulesOutPages(bytes: Buffer): boolean {
+  const type = TYPES[bytes[1]!];
+  return type === 'string' || (type === 'hash' && isInlineForm(bytes[bytes[2] === 1 ? 11 : 3]));
 }
 
 /** Decodes a record's type and the time at which its key expires (see `expiryOf`), from its first bytes. */

@@ -18,7 +18,7 @@ import { type UndoSpace, type ViewableEngine, ViewExpired } from '../../storage/
 import { parseRecordKey, recordRangeEnd, recordRangeStart, toKeyName } from '../model/key-encoding.js';
 import { isBefore, isByName, type Position } from '../model/position.js';
 import { type CachedRecord, type CompactRecord, generationOf, hashSlotOf } from './pool/cached-record.js';
-import { decodeRecord } from './record-codec.js';
+import { decodeRecord, headRulesOutPages } from './record-codec.js';
 
 /** Number of rows to read at a time, so that others can use the engine in between. */
 const ROWS_PER_READ = 200;
@@ -48,7 +48,9 @@ export class SplitKeyCounter {
    * old values of rows that are overwritten.
    */
   open(engine: ViewableEngine, stateId: number, undo: UndoSpace): void {
-    this.rows = engine.openView({ from: recordRangeStart(stateId, 0), to: recordRangeEnd(stateId) }, undo);
+    const records = { from: recordRangeStart(stateId, 0), to: recordRangeEnd(stateId) };
+    // Reading every value from the value log would take a random read per key.
+    this.rows = engine.openView({ ...records, isHeadEnough: headRulesOutPages }, undo);
   }
 
   cancel(): void {
@@ -91,6 +93,7 @@ export class SplitKeyCounter {
     const name = toKeyName(key);
     const isMoving = this.movesRight(isByName(this.splitKey) ? name : hashes.hash14);
     if (isMoving) this.keys++;
+    if (headRulesOutPages(value)) return;
     if (this.isMisplaced(isMoving, decodeRecord(value)) && !this.changedSinceScan.has(name))
       this.misplaced.add(name);
   }

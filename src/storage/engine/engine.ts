@@ -130,6 +130,8 @@ export interface EngineRange {
   readonly keysOnly?: true;
   /** Allows the engine to return only the head of a large value (`RowLayout` in `storage/values/options.ts`). */
   readonly headsOnly?: true;
+  /** Like `headsOnly`, but only for the values for whose head this returns true. */
+  readonly isHeadEnough?: (head: Buffer) => boolean;
   /** Iterates in descending key order. */
   readonly isBackwards?: true;
 }

@@ -131,14 +131,15 @@ export class ReadView {
    * Adds a range to the view. All ranges must be added before the next write. Closing any iterator closes the
    * view.
    */
-  iterate({ from, to, isBackwards, keysOnly }: EngineRange): EngineIterator {
+  iterate(range: EngineRange): EngineIterator {
+    const { from, to, isBackwards, keysOnly } = range;
     invariant(!isBackwards && !keysOnly, 'a view does not support reverse or keys-only iteration');
     const unread = { from, to };
     this.unread.push(unread);
     return {
       next: async (count) => {
         while (Buffer.compare(unread.from, to) < 0) {
-          const { rows, end } = await this.readStep({ ...unread }, count);
+          const { rows, end } = await this.readStep({ ...range, ...unread }, count);
           unread.from = end;
           if (rows.length > 0) return rows;
         }

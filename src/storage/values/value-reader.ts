@@ -89,12 +89,21 @@ export class ValueReader {
       if (!all.some(([, value]) => isMarked(value))) return all;
       if (range.headsOnly)
         return all.map(([key, value]) => [key, layout.isSeparable(key) ? inlinePart(value) : value]);
-      const rows = all.slice(0, this.rowsPerStep(all));
+      const needed = range.isHeadEnough ? all.map((row) => this.withoutUnneededPointer(row, range)) : all;
+      const rows = needed.slice(0, this.rowsPerStep(needed));
       const keys = rows.map(([key]) => key);
       const stored = rows.map(([, value]) => value);
       const values = await this.resolve(keys, stored, removals);
       if (values !== undefined) return keys.map((key, at) => [key, values[at]!]);
     }
+  }
+
+  /** Replaces a pointer with the head of its value, if the scan needs no more. */
+  private withoutUnneededPointer(row: Row, { isHeadEnough }: EngineRange): Row {
+    const [key, value] = row;
+    if (!this.deps.layout.isSeparable(key) || parsePointer(value) === undefined) return row;
+    const head = inlinePart(value);
+    return !isMarked(head) && isHeadEnough!(head) ? [key, head] : row;
   }
 
   private rowsPerStep(rows: readonly Row[]): number {

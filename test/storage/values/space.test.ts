@@ -162,6 +162,15 @@ test('a scan of keys or heads does not read the log', async () => {
   assert.equal((await readAllRows(engine, { ...DATA_ROWS, keysOnly: true })).length, ROWS);
 });
 
+test('a scan reads only the values whose head is not enough', async () => {
+  const { disk, engine } = await loaded();
+  const full = await readAllRows(engine, DATA_ROWS);
+  assert.deepEqual(await readAllRows(engine, { ...DATA_ROWS, isHeadEnough: () => false }), full);
+  disk.files.fault = (label) => new Error(`unexpected ${label}`);
+  const heads = full.map(([key, value]) => [key, value.subarray(0, disk.layout.headBytes(key, value))]);
+  assert.deepEqual(await readAllRows(engine, { ...DATA_ROWS, isHeadEnough: () => true }), heads);
+});
+
 test('below the feature level, the engine stores nothing that an earlier release could not read', async () => {
   const disk = new ValueLogDisk();
   disk.mayCreate = false;

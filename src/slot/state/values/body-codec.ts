@@ -54,6 +54,10 @@ export function isExpiringForm(form: number | undefined): boolean {
   return form === INLINE_EXPIRING || form === PAGED_EXPIRING;
 }
 
+export function isInlineForm(form: number | undefined): boolean {
+  return form === INLINE || form === INLINE_EXPIRING;
+}
+
 export function encodeBody(out: ByteWriter, kind: BodyKind, body: Body): void {
   if (body.form === 'paged') return encodePaged(out, body);
   if (body.form === 'expiring') {
