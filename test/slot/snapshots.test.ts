@@ -237,6 +237,21 @@ test('the log after a snapshot in progress is retained for the recipient, up to 
   }
 });
 
+test('a large snapshot raises that limit, so that a busy slot does not send one snapshot after another', async () => {
+  const group = new GroupHarness(3, SHORT_LOG, { ...SNAPSHOT, bytesPerSecond: 1000, logBytesMax: 200 });
+  const { leader, laggard } = await withLaggingFollower(group);
+  await write(group, leader, 20, 200);
+  await group.clock.settle(leader.checkpointer.runRound());
+  group.heal();
+  await group.clock.pass(5000);
+  assert.equal(leader.snapshots.active, 1);
+  await write(group, leader, 200, 220);
+  await group.clock.settle(leader.checkpointer.runRound());
+  await group.clock.pass(60_000);
+  assert.equal(countInstalls(laggard), 1);
+  assertConverged(group);
+});
+
 test('a replica ignores messages between the snapshot record and the switch, and catches up afterwards', async () => {
   const group = new GroupHarness(3, SHORT_LOG);
   const { leader, laggard } = await withLaggingFollower(group);

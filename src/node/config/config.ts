@@ -226,7 +226,7 @@ export const nodeConfigSchema = z.object({
       'Number of days after a backup during which the node retains its log for the next incremental backup, up to log-tail-bytes and binlog-bytes-max.',
     ),
   snapshotLogBytesMax: bytes(0, 128 * MIB).describe(
-    'Maximum size of the log entries that one slot may retain in addition to log-tail-bytes while it is sending a snapshot or being split.',
+    'Maximum size of the log entries that one slot may retain in addition to log-tail-bytes while it is sending a snapshot or being split. Unless disk space is low, the size of the snapshot is added to this limit.',
   ),
   snapshotBytesPerSecond: bytes(MIB, 64 * MIB).describe(
     'Rate limit for all Raft snapshots that this node sends, combined. Can be changed with CONFIG SET.',

@@ -6,9 +6,11 @@
  * for `retryMs`, or until another transfer to it has ended, and snapshots for other nodes go first.
  *
  * The result of each snapshot is reported to its slot exactly once. Until then, Raft sends no entries to that
- * member. A failure is reported after `retryMs`, to delay the retry. During a transfer, and for `silenceMs`
- * afterward, the log that follows the snapshot is retained up to a size limit. Otherwise a busy slot would
- * compact those entries before the member could fetch them.
+ * member. A failure is reported after `retryMs`, to delay the retry.
+ *
+ * During a transfer, and for as long as the member is catching up afterward, the log that follows the snapshot is
+ * retained. Otherwise a busy slot would compact those entries before the member could fetch them, and would send
+ * one snapshot after another. The limit on that log grows with the snapshot, because a larger transfer takes longer.
  */
 
 import { membersOf } from '../../raft/membership.js';
@@ -35,9 +37,10 @@ interface Outgoing<R> extends SnapshotRequest<R> {
   readonly finished: Promise<void>;
 }
 
-interface RetainedLog<R> {
-  readonly slot: Slot<R>;
-  readonly after: number;
+/** The log that a member needs after it has installed a snapshot of `snapshotBytes`. */
+interface RetainedLog<R> extends SnapshotRequest<R> {
+  after: number;
+  readonly snapshotBytes: number;
 }
 
 export class OutgoingSnapshots<R> {
@@ -53,7 +56,6 @@ export class OutgoingSnapshots<R> {
    */
   private readonly busyNodes = new Set<NodeId>();
   private readonly inProgress = new Map<string, Outgoing<R>>();
-  /** The snapshots delivered within the last `silenceMs`, whose subsequent log entries are still retained. */
   private readonly retained = new Set<RetainedLog<R>>();
   private readonly timers = new Set<Timer>();
   private readonly throttle: Throttle;
@@ -93,11 +95,16 @@ export class OutgoingSnapshots<R> {
     // Retain the log before a split. A member that replays the split gets both halves, whereas a later
     // snapshot contains only one, and the other half may have too few replicas.
     let after = this.deps.hasPendingSplit(slot.descriptor.groupId) ? 0 : Number.POSITIVE_INFINITY;
-    for (const { slot: transferSlot, sender } of this.inProgress.values()) {
-      if (transferSlot === slot && sender.index !== undefined) after = Math.min(after, sender.index);
-    }
-    for (const retained of this.retained) if (retained.slot === slot) after = Math.min(after, retained.after);
-    return { after, bytesMax: this.deps.settings.logBytesMax };
+    let snapshotBytes = 0;
+    const retain = (index: number, bytes: number): void => {
+      after = Math.min(after, index);
+      snapshotBytes = Math.max(snapshotBytes, bytes);
+    };
+    for (const { slot: transferSlot, sender } of this.inProgress.values())
+      if (transferSlot === slot && sender.index !== undefined) retain(sender.index, sender.bytes);
+    for (const log of this.retained) if (log.slot === slot) retain(log.after, log.snapshotBytes);
+    const extraBytes = snapshotBytes > 0 && !this.deps.diskLow() ? snapshotBytes : 0;
+    return { after, bytesMax: this.deps.settings.logBytesMax + extraBytes };
   }
 
   onAck(ack: SnapshotAck): void {
@@ -178,7 +185,7 @@ export class OutgoingSnapshots<R> {
       // rejected would all keep waiting.
       if (!sender.busy) this.busyNodes.delete(nodeIdOf(request.member));
       this.stats.sentBytes += sender.bytes;
-      if (installed) this.onDelivered(request, sender.index!);
+      if (installed) this.onDelivered(request, sender.index!, sender.bytes);
       else if (sender.busy) this.retryWhenNotBusy(request);
       else this.onFailed(request, sender.reason);
     } catch (error) {
@@ -202,15 +209,26 @@ export class OutgoingSnapshots<R> {
     });
   }
 
-  private onDelivered(request: SnapshotRequest<R>, index: number): void {
-    const { env, settings } = this.deps;
+  private onDelivered(request: SnapshotRequest<R>, index: number, snapshotBytes: number): void {
+    const { env } = this.deps;
     const { groupId, slot } = request.slot.descriptor;
     env.log.info('snapshot sent and installed', { groupId, slot, to: nodeIdOf(request.member), index });
     this.stats.sent++;
-    const retained = { slot: request.slot, after: index };
-    this.retained.add(retained);
-    this.schedule(settings.silenceMs, () => this.retained.delete(retained));
+    this.retainWhileCatchingUp({ ...request, after: index, snapshotBytes });
     this.report(request, true);
+  }
+
+  /** Retains the log until the member has caught up, or has made no progress for `silenceMs`. */
+  private retainWhileCatchingUp(log: RetainedLog<R>): void {
+    const { slot, member } = log;
+    const { lastIndex } = slot.status;
+    this.retained.add(log);
+    this.schedule(this.deps.settings.silenceMs, () => {
+      const match = slot.raft.peers.find(({ id }) => id === member)?.match ?? 0;
+      if (match <= log.after || match >= lastIndex) return void this.retained.delete(log);
+      log.after = match;
+      this.retainWhileCatchingUp(log);
+    });
   }
 
   private onFailed(request: SnapshotRequest<R>, reason: string): void {
