@@ -103,7 +103,7 @@ export class OutgoingSnapshots<R> {
     for (const { slot: transferSlot, sender } of this.inProgress.values())
       if (transferSlot === slot && sender.index !== undefined) retain(sender.index, sender.bytes);
     for (const log of this.retained) if (log.slot === slot) retain(log.after, log.snapshotBytes);
-    const extraBytes = snapshotBytes > 0 && !this.deps.diskLow() ? snapshotBytes : 0;
+    const extraBytes = this.deps.diskLow() ? 0 : snapshotBytes;
     return { after, bytesMax: this.deps.settings.logBytesMax + extraBytes };
   }
 

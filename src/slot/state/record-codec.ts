@@ -112,9 +112,14 @@ export function decodeRecord(bytes: Buffer): KeyRecord {
   return { kind, head, ...content, expireAtMs } as KeyRecord;
 }
 
+/** Returns the offset of the value in an encoded record. It follows the version, the type and the optional expiry. */
+function valueOffset(bytes: Buffer): number {
+  return bytes[2] === 1 ? 11 : 3;
+}
+
 /** Returns the length of the part of an encoded record that `decodeRecordHead` needs. */
 export function recordHeadBytes(bytes: Buffer): number {
-  const headerBytes = bytes[2] === 1 ? 11 : 3;
+  const headerBytes = valueOffset(bytes);
   const hasFieldExpiry = TYPES[bytes[1]!] === 'hash' && isExpiringForm(bytes[headerBytes]);
   if (hasFieldExpiry) return headerBytes + FIELD_EXPIRY_BYTES_MAX;
   return TYPES[bytes[1]!] === 'hash' ? headerBytes + 1 : headerBytes;
@@ -131,7 +136,7 @@ export function isStringHead(bytes: Buffer): boolean {
 /** Returns true if the head of an encoded record shows that the key has no pages. */
 export function headRulesOutPages(bytes: Buffer): boolean {
   const type = TYPES[bytes[1]!];
-  return type === 'string' || (type === 'hash' && isInlineForm(bytes[bytes[2] === 1 ? 11 : 3]));
+  return type === 'string' || (type === 'hash' && isInlineForm(bytes[valueOffset(bytes)]));
 }
 
 /** Decodes a record's type and the time at which its key expires (see `expiryOf`), from its first bytes. */

@@ -130,7 +130,7 @@ export interface EngineRange {
   readonly keysOnly?: true;
   /** Allows the engine to return only the head of a large value (`RowLayout` in `storage/values/options.ts`). */
   readonly headsOnly?: true;
-  /** Like `headsOnly`, but only for the values for whose head this returns true. */
+  /** Like `headsOnly`, but decided for each value. If this returns false for a head, the whole value is read. */
   readonly isHeadEnough?: (head: Buffer) => boolean;
   /** Iterates in descending key order. */
   readonly isBackwards?: true;
