@@ -5,6 +5,7 @@
  */
 import test from 'node:test';
 import { reasonNoNamespaces } from '../../testkit/namespaces.js';
+import { reasonNoHelm } from './helm.js';
 import { runIsolated } from './machines.js';
 
 const PROGRAM = new URL('containers-main.js', import.meta.url);
@@ -12,6 +13,6 @@ const PROGRAM = new URL('containers-main.js', import.meta.url);
 for (const source of ['compose', 'chart'])
   test(
     `${source}: three nodes form one cluster and survive the loss of each volume`,
-    { skip: reasonNoNamespaces(false) },
+    { skip: reasonNoNamespaces(false) ?? (source === 'chart' ? reasonNoHelm() : undefined) },
     () => void runIsolated(PROGRAM, source),
   );

@@ -4,14 +4,22 @@
  */
 import assert from 'node:assert/strict';
 import { basename } from 'node:path';
-import { test } from 'node:test';
+import { test as register, type TestContext } from 'node:test';
 import type { z } from 'zod';
 import { nodeConfigSchema } from '../../src/node/config/config.js';
 import { pmConfigSchema } from '../../src/pm/config.js';
 import { ownManagerAddress } from '../../src/rpc/placement/manager-addresses.js';
 import { loadConfig } from '../../src/runtime/config.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
-import { type KubernetesObject, lint, releasedChart, render, renderChart, renderIn } from './helm.js';
+import {
+  type KubernetesObject,
+  lint,
+  reasonNoHelm,
+  releasedChart,
+  render,
+  renderChart,
+  renderIn,
+} from './helm.js';
 import { serveObjects } from './kubernetes-api.js';
 
 interface Variable {
@@ -54,6 +62,12 @@ const fieldsOf = (pod: string): Readonly<Record<string, string>> => ({
   'spec.nodeName': 'machine-7',
   "metadata.labels['topology.kubernetes.io/zone']": '',
 });
+
+const skip = reasonNoHelm() ?? false;
+
+function test(name: string, run: (context: TestContext) => void | Promise<void>): void {
+  register(name, { skip }, run);
+}
 
 test('the chart passes helm lint', lint);
 
