@@ -157,3 +157,24 @@ function applyMovesIndexed(groups: readonly MoveGroup[], moves: readonly Move[])
   for (const move of moves) movesByGroup.set(move.groupId, [...(movesByGroup.get(move.groupId) ?? []), move]);
   return groups.map((group) => applyMoves([group], movesByGroup.get(group.groupId) ?? [])[0]!);
 }
+
+test('a rebalance comes to an end although the weights of equally large slots fluctuate', () => {
+  const noise = fc.infiniteStream(fc.double({ min: 2.99, max: 3.01, noNaN: true }));
+  fc.assert(
+    fc.property(
+      fc.integer({ min: 4, max: 7 }),
+      fc.integer({ min: 2, max: 9 }),
+      noise,
+      (count, slots, weights) => {
+        const nodes = Array.from({ length: count }, (_, at) => node(at + 1));
+        const reweigh = (groups: readonly MoveGroup[]) =>
+          groups.map((group) => ({ ...group, weight: weights.next().value as number }));
+        const groups = reweigh(
+          Array.from({ length: slots }, (_, at) => ({ groupId: at + 1, nodeIds: [1, 2, 3], weight: 0 })),
+        );
+        const balanced = applyMoves(groups, planMoves(nodes, groups, { even: true }).moves);
+        assert.deepEqual(planMoves(nodes, reweigh(balanced), { even: true }).moves, []);
+      },
+    ),
+  );
+});

@@ -9,7 +9,8 @@
  * - The caller assigns each replica a weight. Nodes within `BALANCE_TOLERANCE` of the average load are
  *   considered balanced, because moving more data would cost more than it gains.
  * - Each balancing move narrows the gap between two nodes, which reduces the sum of the squared loads, so
- *   planning terminates.
+ *   planning terminates. It must also be worth its cost (`GAP_PER_WEIGHT_MIN`), because weights fluctuate
+ *   between plans.
  */
 import { invariant } from '../../util/assert.js';
 import type { MachineLocation } from '../replica-placement.js';
@@ -39,6 +40,12 @@ export interface Move {
 }
 
 const BALANCE_TOLERANCE = 0.05;
+/**
+ * A replica moves only if the gap between the two nodes exceeds its weight by this factor. With a gap that is
+ * barely larger than the weight, the nodes would just trade places, and a small change in the weights would
+ * move the replica back.
+ */
+const GAP_PER_WEIGHT_MIN = 1.25;
 /**
  * Each move picks the best of this many replicas. Comparing all of a node's replicas for every move would
  * take quadratic time.
@@ -189,7 +196,7 @@ class MovePlanner {
     for (const to of this.targets) {
       if (excluded.zones.has(to.zone) || excluded.nodes.has(to)) continue;
       const isWorthIt = isOverloaded || to.load < average * (1 - BALANCE_TOLERANCE);
-      if (!isWorthIt || from.load - to.load <= this.minWeight) return false;
+      if (!isWorthIt || from.load - to.load <= this.minWeight * GAP_PER_WEIGHT_MIN) return false;
       const draft = pickReplica(from, to, Math.min(from.load, 2 * average - to.load) - average);
       if (draft !== undefined) {
         this.move(draft, from, to);
@@ -245,7 +252,7 @@ function pickReplica(from: DraftNode, to: DraftNode, weight: number): DraftGroup
     unseen--
   ) {
     const draft = nextReplica(from);
-    if (draft.weight >= gap || draft.draftNodes.includes(to)) continue;
+    if (draft.weight * GAP_PER_WEIGHT_MIN >= gap || draft.draftNodes.includes(to)) continue;
     if (colocationPenalty(to, draft, from) > colocationPenalty(from, draft, from)) continue;
     candidateCount++;
     if (best === undefined || Math.abs(draft.weight - weight) < Math.abs(best.weight - weight)) best = draft;
