@@ -19,7 +19,7 @@
  *   transactions; probabilistic data types; JSON documents; tables are sent and stored as deltas; PM's
  *   metadata can be stored in a slot.
  * - Level 7: the commands and options of Redis 7.4; replica consistency checks; range checks when an entry is
- *   applied; the value log.
+ *   applied; the value log; exactly-once forwarding.
  */
 export const FEATURE_LEVEL = 7;
 
@@ -75,6 +75,8 @@ export const CONSISTENCY_CHECK_LEVEL = 7;
 export const CLUSTER_CLOCK_LEVEL = 7;
 /** Nodes below this level cannot read a value log, so none is created while a node may still be downgraded. */
 export const VALUE_LOG_LEVEL = 7;
+/** Nodes below this level can read neither the ids of forwarded writes nor log entries with receipts. */
+export const WRITE_IDS_LEVEL = 7;
 /** Nodes below this level do not accept the flag that marks a request as traced. */
 export const TRACES_LEVEL = 4;
 /** Nodes below this level ignore ACL users and give every client full permissions. */

@@ -13,6 +13,7 @@
  * is persisted too, so a node that has an identity can serve clients while PM is down.
  */
 
+import { WRITE_IDS_LEVEL } from '../cluster/features.js';
 import type { PlacementClient, Topology } from '../cluster/topology.js';
 import type { Connection, RequestHandler } from '../resp/connection.js';
 import type { Reply } from '../resp/reply.js';
@@ -170,8 +171,7 @@ export class Node implements SessionDeps {
     this.distTxns = new DistTxnManager({ env, replicas, stateMachine, node: this, fatal: runtime.fatal });
     replicas.distTxns = this.distTxns;
     const tracer = Tracer.create(runtime, () => this.topologyView.featureLevel);
-    const { requestTimeoutMs, peerRequestBytesMax } = settings.router;
-    this.forwarder = new Forwarder(env, peerSender, replicas, requestTimeoutMs, tracer, peerRequestBytesMax);
+    this.forwarder = new Forwarder(env, peerSender, replicas, this, settings.router, tracer);
     this.pubsub = new PubSub(env, peerSender, this, view.settings);
     const checkerDeps = { env, engine, replicas, transport: peerSender, node: this, fatal: runtime.fatal };
     this.checker = new ConsistencyChecker(checkerDeps);
@@ -592,5 +592,17 @@ export class Node implements SessionDeps {
     const configuration = this.replicas.get(groupId)?.status.configuration;
     const location = this.topologyView.locate(groupId) ?? this.topology().locate(groupId);
     return memberNodeIds(location?.group, configuration);
+  }
+
+  usesWriteIds(groupId: number): boolean {
+    const view = this.topology();
+    return view.featureLevel >= WRITE_IDS_LEVEL && view.locate(groupId)?.table.mode === 'quorum';
+  }
+
+  nodesWithLog(groupId: number): readonly number[] {
+    const view = this.topologyView;
+    return view.isGroupGone(groupId)
+      ? view.topology.nodes.map(({ nodeId }) => nodeId)
+      : this.members(groupId);
   }
 }

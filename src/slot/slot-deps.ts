@@ -8,6 +8,8 @@ import type { RaftSettings } from '../raft/ready.js';
 import type { Env } from '../runtime/env.js';
 import type { Binlog, BinlogEntry } from '../storage/binlog/binlog.js';
 import type { Engine } from '../storage/engine/engine.js';
+import type { LogPosition } from './apply/applier.js';
+import type { EntryExecution } from './apply/entry-execution.js';
 import type { AsyncEvent } from './async/early-apply.js';
 import type { BlockedClientNotifier } from './blocked/blocked-clients.js';
 import type { Checkpointer } from './checkpoint/checkpointer.js';
@@ -36,6 +38,8 @@ export interface SlotSettings extends RequestSettings {
    * (`slot/state/pool/shared-pool.ts`).
    */
   readonly poolBytes: number;
+  /** Memory for the replies to forwarded writes, in total for all slots of the node. */
+  readonly retainedReplyBytes: number;
   /** The target duration of a read on the event loop (`slot/state/pool/inline-reads.ts`). */
   readonly inlineReadMicros?: number;
   /**
@@ -55,6 +59,8 @@ export interface SlotDeps<R, S> {
   readonly disks: SlotStorage<S>;
   readonly peers: SlotPeers<S>;
   readonly pubsub: SlotPubSub;
+  /** Retains the replies to forwarded writes. Called for each committed entry that has receipts. */
+  readonly outcomes?: { onApplied(logPosition: LogPosition, execution: EntryExecution<R>): void };
   onEvent(slot: S, event: SlotEvent): void;
 }
 

@@ -568,6 +568,8 @@ export class Slot<R>
     if (first?.kind === 'step' && first.command.kind === 'digest')
       this.report({ kind: 'digestDue', command: first.command });
     if (execution !== undefined && this.isLeader) this.shared.stats.fieldsExpired += execution.expiredFields;
+    if (execution?.entry.receipts !== undefined)
+      this.deps.outcomes?.onApplied({ index: entry.index, term: entry.term }, execution);
     this.serving.onEntryApplied(entry, execution);
   }
 

@@ -16,6 +16,7 @@ import type { AckQuery } from '../../src/slot/requests/wait-acks.js';
 import { FormatError } from '../../src/util/bytes.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 import { encoded } from '../resp/chunking.js';
+import { CLUSTER, SETTINGS } from './forwarding-cluster.js';
 import { RouterHarness } from './router-harness.js';
 
 interface Served {
@@ -40,6 +41,8 @@ function createForwarder(bytesMax = Number.POSITIVE_INFINITY): Served {
       void requests.push({ request, expectedTerm }),
     leadership: () => ({ nodeId: 9, term: 4 }),
     rangeOf: () => undefined,
+    appliedPosition: () => undefined,
+    outcomes: { answer: () => [] },
     removalProof: (groupId: number, memberId: number) => ({
       verdict: groupId === 7 && memberId === 4294967298 ? ('removed' as const) : ('unknown' as const),
       term: 4,
@@ -49,7 +52,13 @@ function createForwarder(bytesMax = Number.POSITIVE_INFINITY): Served {
     removeWaiter: () => {},
   };
   return {
-    forwarder: new Forwarder(new VirtualClock().env(1).env, { send, unsentBytes: () => 0 }, slots, 5000),
+    forwarder: new Forwarder(
+      new VirtualClock().env(1).env,
+      { send, unsentBytes: () => 0 },
+      slots,
+      CLUSTER,
+      SETTINGS,
+    ),
     requests,
     replies,
   };
@@ -130,7 +139,13 @@ test('a removal proof comes from the local replica, and is delivered to the requ
   const clock = new VirtualClock();
   const sentRequests: Buffer[] = [];
   const send = (_to: number, _stream: string, bytes: Buffer): boolean => sentRequests.push(bytes) > 0;
-  const requester = new Forwarder(clock.env(1).env, { send, unsentBytes: () => 0 }, {} as LocalSlots, 5000);
+  const requester = new Forwarder(
+    clock.env(1).env,
+    { send, unsentBytes: () => 0 },
+    {} as LocalSlots,
+    CLUSTER,
+    SETTINGS,
+  );
   const proofs: string[] = [];
   for (const term of [4, 5]) {
     requester.requestRemovalProof(
@@ -180,7 +195,8 @@ test('a large reply is sent in chunks, which small replies can overtake', async 
     env,
     { send: (_to, _stream, bytes) => requests.push(bytes) > 0, unsentBytes: () => 0 },
     {} as LocalSlots,
-    5000,
+    CLUSTER,
+    SETTINGS,
   );
   const requests: Buffer[] = [];
   const toLeader: SlotRequest<Reply>[] = [];
@@ -194,12 +210,13 @@ test('a large reply is sent in chunks, which small replies can overtake', async 
     requester.onReply(bytes);
     return true;
   };
-  const leader = new Forwarder(env, { send, unsentBytes: () => unsent }, slots, 5000);
+  const leader = new Forwarder(env, { send, unsentBytes: () => unsent }, slots, CLUSTER, SETTINGS);
   const large = array(Array.from({ length: 60 }, (_, at) => bulk(`${at}`.repeat(50_000))));
   const expected: Readonly<Record<string, Reply>> = { large, small: bulk('small') };
   const sendRead = (session: string): void =>
     requester.send(2, 7, 3, {
       ...{ session, kind: 'read', allowFollowerRead: false, body: REQUEST.body, deadlineMs: 5000 },
+      onInterrupted: () => {},
       onForwardOutcome: (outcome) => {
         // Compare bytes, because a diff of several megabytes would be unreadable.
         const [reply] = outcome.kind === 'done' ? outcome.replies : [];

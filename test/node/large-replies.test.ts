@@ -9,6 +9,7 @@ import { array, bulk, type Reply } from '../../src/resp/reply.js';
 import { silentLog } from '../../src/runtime/env.js';
 import { systemEnv } from '../../src/runtime/system-env.js';
 import { joinAll, startNode, type TestNode } from '../rpc/loopback.js';
+import { CLUSTER, SETTINGS } from './forwarding-cluster.js';
 
 const ITEMS = 50;
 const ITEM_BYTES = 400_000;
@@ -27,7 +28,7 @@ const slots = {
 } as unknown as LocalSlots;
 
 function forwarderOf({ transport }: TestNode): Forwarder {
-  const forwarder = new Forwarder(systemEnv(silentLog), transport, slots, 5000);
+  const forwarder = new Forwarder(systemEnv(silentLog), transport, slots, CLUSTER, SETTINGS);
   transport.handlers = {
     onMessage: (from, stream, message) => {
       if (stream === 'request') forwarder.onRequest(from, message);
@@ -62,7 +63,7 @@ test('a small reply overtakes three concurrent 20 MB replies, which arrive intac
         if (outcome.kind === 'done') resolve(outcome.replies);
         else reject(new Error(outcome.kind));
       };
-      requester!.send(2, 7, 1, { ...request, onForwardOutcome });
+      requester!.send(2, 7, 1, { ...request, onForwardOutcome, onInterrupted: () => {} });
     });
   const all = await Promise.all(['large', 'large', 'large', 'small'].map(sendRead));
   assert.deepEqual(arrived, ['small', 'large', 'large', 'large']);

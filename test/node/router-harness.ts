@@ -7,6 +7,7 @@ import type { TableInfo } from '../../src/cluster/topology.js';
 import { type Request, resolveCommand } from '../../src/commands/core/command-table.js';
 import { Forwarder, type Leadership, type RemovalProof } from '../../src/node/routing/forwarder.js';
 import { LeaderCache } from '../../src/node/routing/leader-cache.js';
+import type { OutcomeQuery } from '../../src/node/routing/outcome-query.js';
 import { encodePayload, type Payload } from '../../src/node/routing/payload.js';
 import type { CommandSender, RouteOutcome } from '../../src/node/routing/route.js';
 import { Router } from '../../src/node/routing/router.js';
@@ -45,6 +46,12 @@ export class RouterHarness {
   readonly leaderQueries: number[] = [];
   readonly leaderHints = new Map<number, Leadership>();
   readonly unreachable = new Set<number>();
+  /** The peers that accept messages, but have stopped sending heartbeats. */
+  readonly silent = new Set<number>();
+  /** The queries about writes in doubt that were sent to peers. */
+  readonly outcomeQueries: { readonly peer: number; readonly query: OutcomeQuery }[] = [];
+  usesWriteIds = false;
+  localApplied: LogPosition | undefined;
   readonly replies: string[] = [];
   members: readonly number[] = [2, 3];
   /** The leader as the local replica sees it. */
@@ -76,6 +83,8 @@ export class RouterHarness {
       },
       leadership: () => this.localLeadership,
       rangeOf: () => undefined,
+      appliedPosition: () => this.localApplied,
+      outcomes: { answer: () => [] },
       removalProof: () => this.localRemovalProof,
       queryAcks: (_groupId: number, query: AckQuery) => this.onAcks(query),
       removeWaiter: () => {},
@@ -84,7 +93,13 @@ export class RouterHarness {
       this.env,
       { send: (to, stream, bytes) => this.take(to, stream, bytes), unsentBytes: () => 0 },
       slots,
-      settings.requestTimeoutMs,
+      {
+        nodeId: SELF,
+        isReachable: (nodeId) => !this.unreachable.has(nodeId) && !this.silent.has(nodeId),
+        usesWriteIds: () => this.usesWriteIds,
+        nodesWithLog: () => this.members,
+      },
+      settings,
     );
     this.leaders = new LeaderCache(this.env, {
       membersOf: () => this.members,
@@ -192,6 +207,7 @@ export class RouterHarness {
       this.sent.push({ peer: to, request, commandText: joinArgs(encodePayload(request.body)[0]!) });
       return true;
     }
+    if (request.kind === 'outcomes') return this.outcomeQueries.push({ peer: to, query: request.query }) > 0;
     this.leaderQueries.push(to);
     const { requestId } = request;
     const hint = this.leaderHints.get(to);

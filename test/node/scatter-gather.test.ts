@@ -45,6 +45,7 @@ function mergeParts(line: string, outcomes: readonly RouteOutcome[]): RouteOutco
 const done = (reply: Reply): RouteOutcome => ({ kind: 'done', replies: [reply] });
 const rejected: RouteOutcome = { kind: 'rejected', reason: 'noLeader' };
 const unknown: RouteOutcome = { kind: 'unknown' };
+const partial: RouteOutcome = { kind: 'unknown', reason: 'partial' };
 
 test('keys of one slot are routed unchanged, and other commands are split only if their policy allows it', () => {
   assert.deepEqual(plan('get a'), { kind: 'one', slot: slotOf('a') });
@@ -140,11 +141,11 @@ test('RANDOMKEY may return the key of any non-empty slot', () => {
 test('a write is reported as rejected only if no part can have been applied', () => {
   const line = 'del a b c';
   assert.deepEqual(mergeParts(line, [rejected, rejected, rejected]), rejected);
-  assert.deepEqual(mergeParts(line, [rejected, done(integer(1)), rejected]), unknown);
+  assert.deepEqual(mergeParts(line, [rejected, done(integer(1)), rejected]), partial);
   assert.deepEqual(mergeParts(line, [rejected, unknown, rejected]), unknown);
   const errorReply = done(error('ERR no'));
   assert.deepEqual(mergeParts(line, [errorReply, errorReply, errorReply]), errorReply);
-  assert.deepEqual(mergeParts(line, [errorReply, done(integer(1)), done(integer(0))]), unknown);
+  assert.deepEqual(mergeParts(line, [errorReply, done(integer(1)), done(integer(0))]), partial);
 });
 
 test('a read is rejected if any part is rejected', () => {

@@ -6,12 +6,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { decodePayload, encodePayload, isAtomic, type Payload } from '../../src/node/routing/payload.js';
+import { restoreErrorKind } from '../../src/node/routing/peer-reply.js';
 import {
   decodeReplyMessage,
   decodeRequest,
   encodeReplyMessage,
   encodeRequest,
-  restoreErrorKind,
   type WireReply,
   type WireRequest,
 } from '../../src/node/routing/wire.js';

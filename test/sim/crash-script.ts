@@ -227,6 +227,7 @@ export const FAULT_FREE_SCENARIO: Scenario = {
       readRoundsMax: 2,
       logTailBytes: 1024 * KIB * KIB,
       poolBytes: 1024 * KIB,
+      retainedReplyBytes: 1 << 20,
       readBytesMax: 1024 * KIB,
       campaignStaggerMs: 20,
     },

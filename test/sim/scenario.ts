@@ -358,6 +358,7 @@ function nodeSettings(
       readRoundsMax: pick(random, [1, 2]),
       logTailBytes: pick(random, [512, 16 * KIB, 1024 * 1024 * KIB]),
       poolBytes: pick(random, [1 * KIB, 1024 * KIB]),
+      retainedReplyBytes: 1 << 20,
       readBytesMax: 1024 * KIB,
       campaignStaggerMs: Math.floor(electionTimeoutMs / 8),
     },

@@ -55,6 +55,7 @@ export const SETTINGS: SlotSettings = {
   readRoundsMax: 4,
   logTailBytes: 1 << 20,
   poolBytes: 1 << 20,
+  retainedReplyBytes: 1 << 20,
   readBytesMax: 1 << 20,
   campaignStaggerMs: 20,
 };

@@ -228,8 +228,39 @@ test('on leadership loss, unlogged requests are rejected and logged writes wait 
   assert.equal(harness.requests.outstanding, 0);
 });
 
-test('a write gets an unknown outcome if an entry of another term is applied at its index', () => {
+test('logged writes are rejected once an entry of a later term is applied, whatever their indexes', () => {
   const harness = new TrackerHarness();
+  for (const index of [5, 6, 9]) {
+    harness.write(`w${index}`);
+    harness.append(1, index);
+  }
+  harness.apply(5, 1);
+  harness.apply(6, 2, 0);
+  assert.deepEqual(harness.replies, ['w5 reply 0', 'w6 notLeader', 'w9 notLeader']);
+  assert.equal(harness.requests.outstanding, 0);
+});
+
+test('a deposed leader keeps a read that precedes a logged write, and rejects it if that write is superseded', () => {
+  const harness = new TrackerHarness();
+  harness.write('first');
+  const first = harness.append();
+  harness.read('between');
+  harness.write('second');
+  harness.read('behind');
+  const second = harness.append();
+  harness.requests.rejectUnlogged();
+  harness.apply(first);
+  harness.serve(first);
+  assert.deepEqual(harness.replies, ['behind notLeader', 'first reply 0']);
+  assert.equal(pendingReadsBefore(harness.requests.writesOf({ index: second, term: 1 })![0]!).length, 1);
+  harness.apply(second, 2, 0);
+  assert.deepEqual(harness.replies.slice(2), ['between notLeader', 'second notLeader']);
+  assert.equal(harness.requests.outstanding, 0);
+});
+
+test('in an async group, a write gets an unknown outcome if an entry of another term is applied at its index', () => {
+  const harness = new TrackerHarness();
+  harness.slot.descriptor.isAsync = true;
   harness.write('w');
   const index = harness.append(1);
   harness.apply(index, 2, 0);

@@ -122,7 +122,7 @@ test('a replica sends no messages after a failed binlog write', async () => {
   );
 });
 
-test('a partitioned leader rejects unlogged writes and reports lost logged writes as unknown', async () => {
+test('a partitioned leader rejects unlogged writes at once, and logged writes once they are superseded', async () => {
   const group = new GroupHarness(3);
   const old = await group.elect();
   group.isolate(old);
@@ -137,7 +137,7 @@ test('a partitioned leader rejects unlogged writes and reports lost logged write
   assert.deepEqual(group.replies, ['set refused 1 -> notLeader', 'set kept 1 -> ok']);
   group.heal();
   await group.clock.pass(3000);
-  assert.equal(group.replies[2], 'set lost 1 -> unknown');
+  assert.equal(group.replies[2], 'set lost 1 -> notLeader');
   group.submit(group.leader, 'read', 'get lost');
   await group.clock.pass(500);
   assert.equal(group.replies[3], 'get lost -> (none)');

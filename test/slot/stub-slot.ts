@@ -22,6 +22,7 @@ export class StubSlot {
   readonly env = { monotonicMs: () => this.nowMs };
   readonly stateMachine = { keys: (argv: Argv) => argv.slice(1), read: () => this.read() };
   readonly settings = { ...SETTINGS, requestTimeoutMs: 100, readRoundsMax: 100 };
+  readonly descriptor = { isAsync: false };
   readonly shared = { stats: emptyPoolStats() };
   readonly raft = { kind: 'leader', term: 1, hasValidLease: () => this.leaseHolds };
   readonly clock = { lastStampMs: 0, nowMs: () => 0, coarseNowMs: () => 0 };

@@ -168,7 +168,9 @@ export class ScriptManager {
   private changeLibraries(request: Request, table: TableInfo, dispatch: Dispatch, respond: OnReply): void {
     dispatch(request, (reply) => {
       void this.syncLibraries(table, true).then((isDone) =>
-        respond(isDone || reply.kind === 'error' ? reply : outcomeToReply({ kind: 'unknown' })),
+        respond(
+          isDone || reply.kind === 'error' ? reply : outcomeToReply({ kind: 'unknown', reason: 'partial' }),
+        ),
       );
     });
   }

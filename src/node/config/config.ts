@@ -196,6 +196,9 @@ export const nodeConfigSchema = z.object({
   noLeaderTimeoutMs: ms(0, 5000).describe(
     'How long a command waits for its slot to have a leader before it fails with CLUSTERDOWN. The wait is capped at request-timeout-ms.',
   ),
+  retainedReplyBytes: bytes(64 * 1024, 32 * MIB).describe(
+    'Memory for the replies to recently forwarded writes, which let other nodes hide a failover from their clients. A reply that is larger than an eighth of this is not retained.',
+  ),
   drainNoticeMs: ms(0, 1000).describe(
     'How long to keep accepting new connections during shutdown, so that load balancers have time to detect that the node is not ready.',
   ),
@@ -432,6 +435,7 @@ export function toNodeSettings(config: NodeConfig): NodeSettings {
       outstandingRequestsMax: config.outstandingRequestsMax,
       requestTimeoutMs: config.requestTimeoutMs,
       readRoundsMax: 2,
+      retainedReplyBytes: config.retainedReplyBytes,
       logTailBytes: config.logTailBytes,
       poolBytes: config.poolBytes,
       inlineReadMicros: config.inlineReadMicros,

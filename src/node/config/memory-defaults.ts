@@ -50,6 +50,7 @@ export function memoryDefaults(limits: MemoryLimits, percent?: number) {
     uncommittedBytesMax: memoryFraction(memoryBytes, 16),
     clientOutputBufferMax: memoryFraction(memoryBytes, 4),
     subscriberOutputBufferMax: memoryFraction(memoryBytes, 32),
+    retainedReplyBytes: memoryFraction(memoryBytes, 64),
     trackingTableMaxKeys: Math.ceil(memoryBytes / BYTES_PER_TRACKED_KEY),
   };
 }

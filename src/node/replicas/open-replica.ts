@@ -13,6 +13,7 @@ import type { RecoveredReplica } from '../../storage/binlog/binlog.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { ReplicasDeps } from './deps.js';
 import type { DiskPressure } from './disk-pressure.js';
+import type { WriteOutcomes } from './write-outcomes.js';
 
 export interface ReplicaToOpen {
   readonly replicaId: number;
@@ -53,6 +54,7 @@ export type SlotServices = Omit<SlotDeps<Reply, NodeSlot>, 'stateMachine'>;
 /** The part of `Replicas` (`node/replicas/replicas.ts`) that each slot uses. */
 export interface ReplicaOwner extends SharedSlotResources {
   readonly diskPressure: DiskPressure;
+  readonly outcomes: WriteOutcomes;
   onEvent(slot: NodeSlot, event: SlotEvent): void;
 }
 
@@ -79,6 +81,7 @@ export function createSlotServices(deps: ReplicasDeps, owner: ReplicaOwner): Slo
       wakeClient,
       wakeAllClients: (groupId, from) => void wakeClient(groupId, { from, session: '', part: 0 }),
     },
+    outcomes: owner.outcomes,
     onEvent: (slot, event) => owner.onEvent(slot, event),
   };
 }

@@ -22,6 +22,7 @@
 import type { CorruptMember } from '../../cluster/topology.js';
 import type { MemberId, Message } from '../../raft/message.js';
 import type { Reply } from '../../resp/reply.js';
+import type { LogPosition } from '../../slot/apply/applier.js';
 import { lacksSplitRecord, type StoredState } from '../../slot/checkpoint/stored-states.js';
 import type { DigestCommand } from '../../slot/model/internal-commands.js';
 import type { Interval } from '../../slot/model/position.js';
@@ -59,6 +60,7 @@ import { RemovalProofs } from './removal-proof.js';
 import { RetiredMembers } from './retired-members.js';
 import { UnidentifiedReplicas } from './unidentified-replicas.js';
 import { WakeQueue } from './wake-queue.js';
+import { WriteOutcomes } from './write-outcomes.js';
 
 /**
  * Handles the requests of cross-slot transactions that no slot can execute on its own
@@ -107,6 +109,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
   readonly lostWriteStats: LostWriteStats;
   readonly splitMergeApplier: SplitMergeApplier;
   readonly pool: SharedPool;
+  readonly outcomes: WriteOutcomes;
   private readonly services: SlotServices;
 
   constructor(private readonly deps: ReplicasDeps) {
@@ -118,6 +121,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     this.corrupt = new CorruptReplicas(deps, this.retired);
     this.splitMergeApplier = new SplitMergeApplier(deps, this);
     this.pool = deps.pool;
+    this.outcomes = new WriteOutcomes(this, deps.settings.retainedReplyBytes);
     if (deps.rollbackGuard) deps.rollbackGuard.replicas = this;
     this.services = createSlotServices(deps, this);
     this.wakeQueue = new WakeQueue(deps.env, (slot) => this.byReplica.get(slot.replicaId) === slot);
@@ -341,6 +345,10 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     return { nodeId: slot.leaderNodeId, term: slot.raft.term };
   }
 
+  appliedPosition(groupId: number): LogPosition | undefined {
+    return this.byGroup.get(groupId)?.applier;
+  }
+
   rangeOf(groupId: number): Interval | undefined {
     return this.byGroup.get(groupId)?.state.range;
   }
@@ -475,6 +483,7 @@ export class Replicas implements LocalSlots, ReplicaOwner {
     this.retired.add(slot.descriptor);
     scheduler.remove(slot);
     slot.close();
+    this.outcomes.onReplicaDestroyed(slot);
     const { replicaId, descriptor } = slot;
     await binlog.append([{ kind: 'tombstone', replicaId, tombstone: encodeDescriptor(descriptor) }]);
     this.byGroup.delete(descriptor.groupId);

@@ -7,6 +7,7 @@
  */
 
 import { error, type Reply } from '../../resp/reply.js';
+import { UNCERTAIN } from '../stats/uncertain-replies.js';
 import type { RouteOutcome } from './route.js';
 
 export const NOT_AUTHENTICATED = error('NOAUTH Authentication required.');
@@ -30,7 +31,6 @@ export const NOT_SELECTED = error(
 );
 export const NO_TABLE_PERMISSION = error('NOPERM this user has no permissions to use this database');
 export const LOADING = { kind: 'error', text: 'LOADING Talus is loading the dataset in memory' } as const;
-const UNCERTAIN = error('UNCERTAIN the command may or may not have been executed', 'uncertain');
 export const TABLE_DROPPED = error('ERR the selected table was dropped; SELECT another table');
 
 const REJECTIONS: Readonly<Record<(RouteOutcome & { kind: 'rejected' })['reason'], Reply>> = {
@@ -50,5 +50,5 @@ const REJECTIONS: Readonly<Record<(RouteOutcome & { kind: 'rejected' })['reason'
 /** Converts the outcome of a single command into the reply for the client. */
 export function outcomeToReply(outcome: RouteOutcome): Reply {
   if (outcome.kind === 'done') return outcome.replies[0]!;
-  return outcome.kind === 'unknown' ? UNCERTAIN : REJECTIONS[outcome.reason];
+  return outcome.kind === 'unknown' ? UNCERTAIN[outcome.reason ?? 'unresolved'] : REJECTIONS[outcome.reason];
 }

@@ -5,33 +5,35 @@
  * small queries between nodes, such as for a group's leader.
  *
  * Once a write has been handed to the transport, its outcome is unknown until the reply arrives. A broken
- * stream or a missed deadline therefore results in `unknown`, never in `rejected`. A request that the
- * transport did not accept was never sent, so it is reported as `rejected`.
+ * stream or a missed deadline therefore never results in `rejected` by itself. A write that has an id is
+ * resolved by asking the group's replicas (`node/routing/in-doubt-writes.ts`), and any other write ends as
+ * `unknown`. A request that the transport did not accept was never sent, so it is reported as `rejected`.
  */
 
 import type { MemberId } from '../../raft/message.js';
-import { encodeReply } from '../../resp/encoder.js';
+import { estimateReplyBytes } from '../../resp/encoder.js';
 import { FairScheduler } from '../../resp/fair-scheduler.js';
 import type { Reply } from '../../resp/reply.js';
-import { ReplyWriter } from '../../resp/writer.js';
 import type { NodeId, PeerTransport } from '../../rpc/transport/transport.js';
 import type { Env } from '../../runtime/env.js';
+import type { LogPosition } from '../../slot/apply/applier.js';
 import type { Waiter } from '../../slot/blocked/blocked-clients.js';
 import type { Interval } from '../../slot/model/position.js';
 import type { RequestBody } from '../../slot/model/request-body.js';
 import type { Outcome, SlotRequest } from '../../slot/requests/request.js';
 import type { AckQuery, AckReply } from '../../slot/requests/wait-acks.js';
+import { toSmi } from '../../util/bytes.js';
+import type { RouterSettings } from '../config/settings.js';
 import type { Tracer } from '../stats/tracer.js';
+import type { Attempt, ForwardedRequest, ForwardOutcome } from './attempt.js';
 import { BlockedCalls } from './blocked-calls.js';
 import { LargeReplies } from './large-replies.js';
-import {
-  type ForwardedRequest,
-  type ForwardOutcome,
-  type Leadership,
-  OutstandingRequests,
-} from './outstanding-requests.js';
+import type { OutcomeQuery, WriteVerdict } from './outcome-query.js';
+import { OutstandingRequests } from './outstanding-requests.js';
 import type { Payload } from './payload.js';
+import { encodePeerReply } from './peer-reply.js';
 import { PeerRequests, WAITING_BYTES_MAX } from './peer-requests.js';
+import type { Leadership } from './route.js';
 import {
   decodeReplyMessage,
   decodeRequest,
@@ -43,7 +45,7 @@ import {
   type WireRequest,
 } from './wire.js';
 
-export type { ForwardedRequest, ForwardOutcome, Leadership } from './outstanding-requests.js';
+export type { ForwardedRequest, ForwardOutcome, Leadership };
 
 /** A node's verdict on whether a group has removed a member, and the term in which the verdict holds. */
 export interface RemovalProof {
@@ -77,6 +79,10 @@ export interface LocalSlots {
    * replica.
    */
   rangeOf(groupId: number): Interval | undefined;
+  /** Returns the last entry that the local replica has applied, or undefined if there is no local replica. */
+  appliedPosition(groupId: number): LogPosition | undefined;
+  /** Reports what happened to forwarded writes whose replies were lost. */
+  readonly outcomes: { answer(groupId: number, query: OutcomeQuery): readonly WriteVerdict[] };
   removalProof(groupId: number, memberId: MemberId, memberTerm: number): RemovalProof;
   queryAcks(groupId: number, query: AckQuery): void;
   /**
@@ -86,18 +92,33 @@ export interface LocalSlots {
   removeWaiter(groupId: number, session: string, part: number): void;
 }
 
+/** What the forwarder needs to know about the cluster. */
+export interface ForwardingCluster {
+  readonly nodeId: NodeId;
+  isReachable(nodeId: NodeId): boolean;
+  /** Returns whether writes to the group get ids, which requires a quorum table and support on all nodes. */
+  usesWriteIds(groupId: number): boolean;
+  /** Returns the nodes that may have applied the group's log, even if the group no longer exists. */
+  nodesWithLog(groupId: number): readonly NodeId[];
+}
+
+/** Verdicts beyond this size are left for the next query. */
+const VERDICTS_BYTES_TARGET = 1 << 20;
 /** Extra time for a reply to arrive, because the peer may send it as late as the deadline. */
 const REPLY_GRACE_MS = 500;
 const REQUEST_ID_START_MAX = 2 ** 50;
 
 export class Forwarder {
-  /** Starts at a random value, so that a late reply to this node's previous process matches no request. */
+  /**
+   * The first request id, which also identifies this process in write ids. It is random, so that a late reply to
+   * this node's previous process matches no request.
+   */
+  private readonly origin: number;
   private nextRequestId: number;
   private readonly outstanding: OutstandingRequests;
   private readonly leaderQueries = new Map<number, (leader: Leadership) => void>();
   private readonly removalProofRequests = new Map<number, (proof: RemovalProof) => void>();
   private readonly ackQueries = new Map<number, (onReply: AckReply) => void>();
-  private readonly writer = new ReplyWriter();
   private readonly peerRequests: PeerRequests<WireRequest & { kind: 'execute' }>;
   private readonly largeReplies: LargeReplies;
   /** The blocked calls of this node's clients. */
@@ -107,11 +128,12 @@ export class Forwarder {
     private readonly env: Env,
     private readonly transport: Pick<PeerTransport, 'send' | 'unsentBytes'>,
     private readonly local: LocalSlots,
-    requestTimeoutMs: number,
+    readonly cluster: ForwardingCluster,
+    { requestTimeoutMs, peerRequestBytesMax = WAITING_BYTES_MAX }: Omit<RouterSettings, 'noLeaderTimeoutMs'>,
     private readonly tracer?: Tracer,
-    peerRequestBytesMax = WAITING_BYTES_MAX,
   ) {
-    this.nextRequestId = Math.floor(env.random.float() * REQUEST_ID_START_MAX);
+    this.origin = Math.floor(env.random.float() * REQUEST_ID_START_MAX);
+    this.nextRequestId = this.origin;
     this.blocked = new BlockedCalls(env);
     const scheduler = new FairScheduler(
       (run) => env.defer(run),
@@ -119,7 +141,16 @@ export class Forwarder {
       undefined,
       () => env.loopIterationMs(),
     );
-    this.outstanding = new OutstandingRequests(env, requestTimeoutMs, scheduler);
+    this.outstanding = new OutstandingRequests({
+      env,
+      scheduler,
+      origin: this.origin,
+      timeoutMs: requestTimeoutMs,
+      isReachable: (peer) => cluster.isReachable(peer),
+      appliedPosition: (groupId) => local.appliedPosition(groupId),
+      nodesToAsk: (groupId) => cluster.nodesWithLog(groupId),
+      ask: (node, groupId, query) => this.queryOutcomes(node, groupId, query),
+    });
     this.largeReplies = new LargeReplies(env, transport, scheduler, () => this.peerRequests.scheduleRun());
     this.peerRequests = new PeerRequests(
       scheduler,
@@ -130,7 +161,12 @@ export class Forwarder {
   }
 
   send(peer: NodeId, groupId: number, expectedTerm: number, request: ForwardedRequest): void {
+    const { origin, outstanding } = this;
     const requestId = ++this.nextRequestId;
+    // Internal commands need no id, because they are idempotent or can be abandoned.
+    const hasId =
+      request.kind === 'write' && request.body.kind !== 'step' && this.cluster.usesWriteIds(groupId);
+    const sequence = hasId ? toSmi(requestId - origin) : 0;
     const message = encodeRequest({
       kind: 'execute',
       requestId,
@@ -143,12 +179,42 @@ export class Forwarder {
       acceptsMultipartReply: true,
       waits: request.blockingPart,
       expectedRange: request.expectedRange,
+      writeId: hasId ? { origin, sequence, lowWater: outstanding.lowWater ?? sequence } : undefined,
       trace: request.trace?.context,
     });
+    const attempt: Attempt = {
+      requestId,
+      request,
+      peer,
+      groupId,
+      term: expectedTerm,
+      deadlineMs: request.deadlineMs + REPLY_GRACE_MS,
+      sequence,
+      afterIndex: hasId ? outstanding.committedIndex(groupId, expectedTerm) : 0,
+      state: 'sent',
+    };
     // Register the request first, because a transport may deliver the reply from within `send`.
-    this.outstanding.add(requestId, { peer, deadlineMs: request.deadlineMs + REPLY_GRACE_MS, request });
-    if (this.transport.send(peer, 'request', message)) return;
-    this.outstanding.settle(requestId, { kind: 'rejected', reason: 'notLeader', leader: undefined });
+    outstanding.add(attempt);
+    if (!this.transport.send(peer, 'request', message)) outstanding.onNotSent(attempt);
+  }
+
+  /** Asks a node, which may be this one, what happened to writes that are in doubt. */
+  private queryOutcomes(node: NodeId, groupId: number, query: OutcomeQuery): void {
+    const request = { kind: 'outcomes', requestId: this.origin, groupId, query } as const;
+    // The local answer is encoded like a peer's, which decodes the replies that were logged in encoded form.
+    if (node === this.cluster.nodeId) this.onReply(encodeReplyMessage(this.answer(groupId, query)), node);
+    else if (this.cluster.isReachable(node)) this.transport.send(node, 'request', encodeRequest(request));
+  }
+
+  private answer(groupId: number, query: OutcomeQuery): WireReply {
+    const verdicts: WriteVerdict[] = [];
+    let bytes = 0;
+    for (const verdict of this.local.outcomes.answer(groupId, query)) {
+      if (bytes >= VERDICTS_BYTES_TARGET) break;
+      if (verdict.kind === 'done') for (const reply of verdict.replies) bytes += estimateReplyBytes(reply);
+      verdicts.push(verdict);
+    }
+    return { kind: 'outcomes', requestId: query.origin, verdicts };
   }
 
   /** Queries a peer for a group's leader. `onReply` is never called if no reply arrives in time. */
@@ -229,6 +295,7 @@ export class Forwarder {
       this.sendReply(from, { kind: 'removalProof', requestId, ...proof });
       return;
     }
+    if (request.kind === 'outcomes') return void this.sendReply(from, this.answer(groupId, request.query));
     if (request.kind === 'acks') return this.handleAckQuery(from, request);
     if (request.kind === 'leave') return this.local.removeWaiter(groupId, request.session, request.part);
     if (this.peerRequests.add(from, request, message.length)) return;
@@ -278,6 +345,9 @@ export class Forwarder {
         });
         break;
       }
+      case 'outcomes':
+        if (reply.requestId === this.origin) this.outstanding.inDoubt.onVerdicts(from, reply.verdicts);
+        break;
       case 'unknown':
         this.outstanding.settle(reply.requestId, { kind: 'unknown' });
     }
@@ -322,6 +392,7 @@ export class Forwarder {
         blockingPart,
         expectedRange,
         from,
+        writeId: request.writeId,
         trace,
         done,
       },
@@ -349,7 +420,7 @@ export class Forwarder {
   private toWireReply(requestId: number, groupId: number, outcome: Outcome<Reply>): WireReply {
     if (outcome.kind === 'unknown') return { kind: 'unknown', requestId };
     if (outcome.kind === 'done') {
-      const replies = outcome.replies.map((reply) => this.encodeSingleReply(reply));
+      const replies = outcome.replies.map(encodePeerReply);
       const { logPosition } = outcome;
       return logPosition === undefined
         ? { kind: 'done', requestId, replies }
@@ -362,10 +433,5 @@ export class Forwarder {
 
   private sendReply(to: NodeId, reply: WireReply): boolean {
     return this.transport.send(to, 'reply', encodeReplyMessage(reply));
-  }
-
-  private encodeSingleReply(reply: Reply): Buffer {
-    encodeReply(reply, 'peer', this.writer);
-    return this.writer.take();
   }
 }

@@ -3,97 +3,106 @@
  * `node/routing/forwarder.ts`.
  *
  * A request does not time out while its peer keeps replying to other requests, because the peer is then
- * working through a queue. Once the peer stops replying, a read is reported as rejected and the outcome of a
- * write as unknown.
+ * working through a queue. If the reply seems to be lost, a write that has an id is *in doubt* until
+ * `node/routing/in-doubt-writes.ts` has resolved it. The outcome of any other write is unknown.
  */
 
-import { ReplyDecoder } from '../../resp/decoder.js';
 import type { FairScheduler } from '../../resp/fair-scheduler.js';
 import { ChunkedReplyReader } from '../../resp/packer.js';
 import type { Reply } from '../../resp/reply.js';
 import type { NodeId } from '../../rpc/transport/transport.js';
 import type { Env, Timer } from '../../runtime/env.js';
-import type { Interval } from '../../slot/model/position.js';
-import type { Outcome, RejectionReason, SlotRequest } from '../../slot/requests/request.js';
+import type { LogPosition } from '../../slot/apply/applier.js';
+import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
 import { StallTimeout } from '../../slot/requests/stall-timeout.js';
-import { FormatError } from '../../util/bytes.js';
 import { ChurnMap } from '../../util/churn-map.js';
-import type { SlotRequestTrace } from '../stats/tracer.js';
-import type { Payload } from './payload.js';
-import { restoreErrorKind } from './wire.js';
+import { Queue } from '../../util/queue.js';
+import type { Attempt, ForwardOutcome } from './attempt.js';
+import { InDoubtWrites, type InDoubtWritesDeps, inquiryKey } from './in-doubt-writes.js';
+import { decodePeerReply, throwTruncatedReply } from './peer-reply.js';
 
-export interface Leadership {
-  /** The leader's node id, or 0 if no leader is known. */
-  readonly nodeId: NodeId;
-  readonly term: number;
-}
-
-/**
- * The outcome of a forwarded request. A rejection also includes the leader known to the rejecting node and,
- * for `moved`, the key range of its replica.
- */
-export type ForwardOutcome =
-  | Exclude<Outcome<Reply>, { kind: 'rejected' }>
-  | {
-      readonly kind: 'rejected';
-      readonly reason: RejectionReason;
-      readonly leader: Leadership | undefined;
-      readonly range?: Interval | undefined;
-    };
-
-/** A request from a session's queue (`node/routing/session-queue.ts`) that is sent to another node. */
-export interface ForwardedRequest extends Omit<SlotRequest<Reply, Payload>, 'done'> {
-  readonly trace?: SlotRequestTrace | undefined;
-  /** Called exactly once for each attempt. */
-  onForwardOutcome(outcome: ForwardOutcome): void;
-}
-
-interface Attempt {
-  readonly peer: NodeId;
-  readonly deadlineMs: number;
-  readonly request: ForwardedRequest;
+export interface OutstandingRequestsDeps extends Omit<InDoubtWritesDeps, 'complete'> {
+  readonly env: Pick<Env, 'after' | 'monotonicMs'>;
+  readonly timeoutMs: number;
+  readonly scheduler: Pick<FairScheduler, 'runInOrder'>;
+  isReachable(peer: NodeId): boolean;
+  /** Returns the last entry that this node's own replica of the group has applied, if there is one. */
+  appliedPosition(groupId: number): LogPosition | undefined;
 }
 
 const SWEEP_INTERVAL_MS = 250;
+/** The time for resolving a write that has already waited for the whole request timeout. */
+const LATE_INQUIRY_MS = 500;
+const UNKNOWN: ForwardOutcome = { kind: 'unknown', reason: 'untracked' };
+const TIMED_OUT: ForwardOutcome = { kind: 'rejected', reason: 'timeout', leader: undefined };
 
 export class OutstandingRequests {
+  readonly inDoubt: InDoubtWrites;
   private readonly requests = new ChurnMap<number, Attempt>();
+  /** The writes that have ids, in the order in which they were sent. The first one has not completed. */
+  private readonly identified = new Queue<Attempt>();
+  /** For each group, the entry of the write that completed last. */
+  private readonly lastWrites = new Map<number, LogPosition>();
   /** The readers of large replies that have arrived only in part, by request id. */
   private readonly partialReplies = new Map<number, ChunkedReplyReader>();
-  /** Reused for replies that arrive in a single message. */
-  private decoder: ReplyDecoder | undefined;
   private readonly timeouts = new Map<NodeId, StallTimeout>();
   /** The peers that have sent any reply since the last sweep. */
   private readonly responsivePeers = new Set<NodeId>();
   private sweepTimer: Timer | undefined;
 
-  constructor(
-    private readonly env: Pick<Env, 'after' | 'monotonicMs'>,
-    private readonly timeoutMs: number,
-    private readonly scheduler: Pick<FairScheduler, 'runInOrder'>,
-  ) {}
+  constructor(private readonly deps: OutstandingRequestsDeps) {
+    this.inDoubt = new InDoubtWrites({ ...deps, complete: (attempt, outcome) => this.end(attempt, outcome) });
+  }
 
   get size(): number {
     return this.requests.size;
   }
 
-  add(requestId: number, attempt: Attempt): void {
-    this.requests.set(requestId, attempt);
+  /** The lowest sequence number of a write that has not completed, if there is one. */
+  get lowWater(): number | undefined {
+    return this.identified.first?.sequence;
+  }
+
+  /**
+   * Returns the highest index that is known to have been committed in the group, or 0. Only entries of `term`
+   * count, because recovery from the loss of a quorum may reuse the indexes of earlier terms.
+   */
+  committedIndex(groupId: number, term: number): number {
+    const applied = this.deps.appliedPosition(groupId);
+    const written = this.lastWrites.get(groupId);
+    return Math.max(applied?.term === term ? applied.index : 0, written?.term === term ? written.index : 0);
+  }
+
+  add(attempt: Attempt): void {
+    this.requests.set(attempt.requestId, attempt);
+    if (attempt.sequence > 0) this.identified.push(attempt);
     this.scheduleSweep();
   }
 
-  /** Completes a request that the peer has replied to, or that could not be sent. */
+  /** Handles the peer's reply to a request. */
   settle(requestId: number, outcome: ForwardOutcome): void {
     const attempt = this.requests.get(requestId);
     if (attempt === undefined) return;
     this.responsivePeers.add(attempt.peer);
-    this.end(requestId, attempt, outcome);
+    if (outcome.kind === 'unknown') return this.onRepliesLost([attempt], LATE_INQUIRY_MS);
+    if (outcome.kind === 'done' && outcome.logPosition !== undefined && attempt.sequence > 0) {
+      this.lastWrites.set(attempt.groupId, outcome.logPosition);
+      if (this.lastWrites.size > HASH_SLOTS) this.lastWrites.delete(this.lastWrites.keys().next().value!);
+    }
+    this.end(attempt, outcome);
+  }
+
+  /** Rejects a request that the transport did not accept. */
+  onNotSent(attempt: Attempt): void {
+    attempt.request.onInterrupted();
+    this.end(attempt, { kind: 'rejected', reason: 'notLeader', leader: undefined });
   }
 
   peerDown(peer: NodeId): void {
-    for (const [requestId, attempt] of [...this.requests]) {
-      if (attempt.peer === peer) this.end(requestId, attempt, { kind: 'unknown' });
-    }
+    this.onRepliesLost(
+      this.sentAttempts().filter((attempt) => attempt.peer === peer),
+      this.deps.timeoutMs,
+    );
   }
 
   /**
@@ -111,37 +120,57 @@ export class OutstandingRequests {
   /** Decodes the last, or only, part of a reply. */
   decode(requestId: number, bytes: Buffer): Reply {
     const reader = this.partialReplies.get(requestId);
-    // A multi-part reply does not need `restoreErrorKind`, because errors are short and arrive in one
-    // message.
-    if (reader !== undefined) return reader.next(bytes) ?? throwTruncatedReply();
-    const decoder = this.decoder ?? new ReplyDecoder();
-    // Keep the decoder only if it finishes cleanly. It cannot be reused after malformed input.
-    this.decoder = undefined;
-    decoder.feed(bytes);
-    const reply = decoder.next() ?? throwTruncatedReply();
-    if (!decoder.partial) this.decoder = decoder;
-    return restoreErrorKind(reply);
+    return reader === undefined ? decodePeerReply(bytes) : (reader.next(bytes) ?? throwTruncatedReply());
   }
 
-  private end(requestId: number, attempt: Attempt, outcome: ForwardOutcome): void {
-    this.requests.delete(requestId);
-    this.partialReplies.delete(requestId);
+  /**
+   * Puts the writes with ids in doubt for at least `forMs`, and completes the other attempts as unknown.
+   *
+   * All other writes to the same leader and term are put in doubt with them, because the leader's fence will
+   * cover those too.
+   */
+  private onRepliesLost(attempts: readonly Attempt[], forMs: number): void {
+    const inquiries = new Set<string>();
+    for (const attempt of attempts) {
+      if (attempt.sequence === 0) this.end(attempt, UNKNOWN);
+      else if (attempt.state === 'sent') inquiries.add(inquiryKey(attempt));
+    }
+    if (inquiries.size === 0) return;
+    const untilMs = this.deps.env.monotonicMs() + forMs;
+    for (const attempt of this.identified) {
+      if (attempt.state !== 'sent' || !inquiries.has(inquiryKey(attempt))) continue;
+      attempt.state = 'inDoubt';
+      attempt.request.onInterrupted();
+      this.inDoubt.add(attempt, Math.max(untilMs, attempt.deadlineMs));
+    }
+  }
+
+  private end(attempt: Attempt, outcome: ForwardOutcome): void {
+    if (attempt.state === 'inDoubt') this.inDoubt.delete(attempt);
+    attempt.state = 'completed';
+    this.requests.delete(attempt.requestId);
+    this.partialReplies.delete(attempt.requestId);
+    while (this.identified.first?.state === 'completed') this.identified.shift();
     // Spread the callbacks over several event-loop iterations, because ten thousand requests may complete at
     // once.
-    this.scheduler.runInOrder(() => attempt.request.onForwardOutcome(outcome));
+    this.deps.scheduler.runInOrder(() => attempt.request.onForwardOutcome(outcome));
+  }
+
+  private sentAttempts(): readonly Attempt[] {
+    return [...this.requests].flatMap(([, attempt]) => (attempt.state === 'sent' ? [attempt] : []));
   }
 
   private timeoutForPeer(peer: NodeId): StallTimeout {
     let timeout = this.timeouts.get(peer);
     if (timeout === undefined) {
-      timeout = new StallTimeout(() => this.env.monotonicMs(), this.timeoutMs);
+      timeout = new StallTimeout(() => this.deps.env.monotonicMs(), this.deps.timeoutMs);
       this.timeouts.set(peer, timeout);
     }
     return timeout;
   }
 
   private scheduleSweep(): void {
-    this.sweepTimer ??= this.env.after(SWEEP_INTERVAL_MS, () => {
+    this.sweepTimer ??= this.deps.env.after(SWEEP_INTERVAL_MS, () => {
       this.sweepTimer = undefined;
       this.sweep();
       if (this.requests.size > 0) this.scheduleSweep();
@@ -149,20 +178,33 @@ export class OutstandingRequests {
   }
 
   private sweep(): void {
-    const nowMs = this.env.monotonicMs();
+    const nowMs = this.deps.env.monotonicMs();
     for (const peer of this.responsivePeers) this.timeoutForPeer(peer).recordProgress();
     this.responsivePeers.clear();
-    const expired = [...this.requests].filter(
-      ([, { peer, deadlineMs }]) =>
-        deadlineMs <= nowMs && this.timeoutForPeer(peer).effectiveDeadlineMs(deadlineMs) <= nowMs,
-    );
-    for (const [requestId, attempt] of expired) {
-      const timedOut: ForwardOutcome = { kind: 'rejected', reason: 'timeout', leader: undefined };
-      this.end(requestId, attempt, attempt.request.kind === 'read' ? timedOut : { kind: 'unknown' });
+    const expired: Attempt[] = [];
+    const unanswered: Attempt[] = [];
+    for (const [, attempt] of this.requests) {
+      const { state, peer, deadlineMs } = attempt;
+      if (state !== 'sent') continue;
+      if (deadlineMs <= nowMs && this.timeoutForPeer(peer).effectiveDeadlineMs(deadlineMs) <= nowMs)
+        expired.push(attempt);
+      else if (this.isReplyUnlikely(attempt)) unanswered.push(attempt);
     }
+    for (const attempt of expired)
+      if (attempt.sequence === 0) this.end(attempt, attempt.request.kind === 'read' ? TIMED_OUT : UNKNOWN);
+    this.onRepliesLost(unanswered, this.deps.timeoutMs);
+    this.onRepliesLost(
+      expired.filter(({ sequence }) => sequence > 0),
+      LATE_INQUIRY_MS,
+    );
   }
-}
 
-function throwTruncatedReply(): never {
-  throw new FormatError('truncated reply from a peer');
+  /**
+   * Returns true if a reply is unlikely to arrive, because the peer was already silent when the request was sent,
+   * or has since been deposed. A write without an id keeps waiting, because a late reply is its only chance.
+   */
+  private isReplyUnlikely({ request, peer, groupId, term, sequence }: Attempt): boolean {
+    if (sequence === 0) return request.kind === 'read' && !this.deps.isReachable(peer);
+    return !this.deps.isReachable(peer) || (this.deps.appliedPosition(groupId)?.term ?? 0) > term;
+  }
 }

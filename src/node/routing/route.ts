@@ -11,11 +11,18 @@ import type { TableInfo } from '../../cluster/topology.js';
 import type { Args, CommandSpec } from '../../commands/core/command-spec.js';
 import type { Request } from '../../commands/core/command-table.js';
 import type { Reply } from '../../resp/reply.js';
+import type { NodeId } from '../../rpc/transport/transport.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
 import type { Interval } from '../../slot/model/position.js';
 import type { RejectionReason } from '../../slot/requests/request.js';
-import type { Leadership } from './forwarder.js';
+import type { UncertainReason } from '../stats/uncertain-replies.js';
 import type { Payload } from './payload.js';
+
+export interface Leadership {
+  /** The leader's node id, or 0 if no leader is known. */
+  readonly nodeId: NodeId;
+  readonly term: number;
+}
 
 /**
  * The outcome of a request as the client sees it. `rejected` means that the request definitely had no effect.
@@ -24,7 +31,8 @@ export type RouteOutcome =
   /** For a write, `logPosition` is the index and term of its entry in the group's log. */
   | { readonly kind: 'done'; readonly replies: readonly Reply[]; readonly logPosition?: LogPosition }
   | { readonly kind: 'rejected'; readonly reason: RejectionReason | 'noLeader' }
-  | { readonly kind: 'unknown' };
+  /** The default reason is `unresolved`. */
+  | { readonly kind: 'unknown'; readonly reason?: UncertainReason };
 
 export const MOVED: RouteOutcome = { kind: 'rejected', reason: 'moved' };
 
@@ -58,7 +66,7 @@ export interface RouteRequest {
   /**
    * Receives the outcome. For a single-slot command, `node/clients/slot-requests.ts` turns it into the
    * client's reply. `leader` is the node and term to which the request was last sent, or undefined for a read
-   * that was served synchronously.
+   * that was served synchronously, and if contact with that leader was lost in the meantime.
    */
   done(outcome: RouteOutcome, leader?: Leadership): void;
 }

@@ -185,6 +185,8 @@ export function gather(
   });
 }
 
+const PARTIAL: RouteOutcome = { kind: 'unknown', reason: 'partial' };
+
 /**
  * Merges the outcomes of the parts, given in the order of `parts`. `random` picks the reply when one part
  * replies for all, as with RANDOMKEY.
@@ -199,7 +201,7 @@ export function mergeOutcomes(
   if (failed.length === 0) return mergeDone(spec, plan, outcomes.map(firstReply), random);
   const allRejected = outcomes.every((outcome) => outcome.kind === 'rejected');
   if (allRejected || (!isWrite(spec) && failed[0]!.kind === 'rejected')) return failed[0]!;
-  return { kind: 'unknown' };
+  return failed.find((outcome) => outcome.kind === 'unknown') ?? PARTIAL;
 }
 
 /**
@@ -213,7 +215,7 @@ function mergeDone(
   random: Random,
 ): RouteOutcome {
   const errorCount = replies.filter((reply) => reply.kind === 'error').length;
-  if (isWrite(spec) && errorCount > 0 && errorCount < replies.length) return { kind: 'unknown' };
+  if (isWrite(spec) && errorCount > 0 && errorCount < replies.length) return PARTIAL;
   return { kind: 'done', replies: [mergeReplies(plan, replies, random)] };
 }
 

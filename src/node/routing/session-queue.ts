@@ -1,8 +1,8 @@
 /**
  * The request queue of one client session. It routes each request to the leader of its slot (a shard with its
  * own Raft group), retries and reroutes it as needed, and preserves the session's order until the request
- * completes. No other component on the client's node orders requests. A request's state shows what it is
- * waiting for:
+ * completes. No other component on the client's node orders requests. A request's state
+ * (`node/routing/slot-queue.ts`) shows what it is waiting for:
  *
  *     held ──▶ queued ──▶ sent ─┬──────────────────────────────────────▶ completed
  *                ▲              ├─▶ moved ──▶ rerouting ──▶ rerouted ──▶ completed
@@ -11,7 +11,8 @@
  * The session has one `SlotQueue` for each Raft group. Several of its requests may be in flight to the same
  * (leader, term), because the stream preserves their order. No request goes to a different leader until all
  * of those have completed. A definite "not the leader" rejection is retried for a limited time, in the
- * original order. A write with an unknown outcome is reported as unknown and is never retried. A read changes
+ * original order. The forwarder turns a write whose reply was lost into either its real reply or such a
+ * rejection. If it cannot, the outcome is reported as unknown, and the write is never retried. A read changes
  * nothing, so it is retried, and is eventually reported as rejected. A retry that would run out of order is
  * rejected instead (`node/routing/overtaken.ts`).
  *
@@ -29,79 +30,40 @@
  */
 
 import type { Reply } from '../../resp/reply.js';
-import type { Timer } from '../../runtime/env.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
 import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
 import type { Interval } from '../../slot/model/position.js';
 import type { RequestBody } from '../../slot/model/request-body.js';
 import type { Outcome } from '../../slot/requests/request.js';
 import { invariant } from '../../util/assert.js';
-import type { SlotRequestTrace } from '../stats/tracer.js';
-import type { ForwardedRequest, ForwardOutcome, Leadership, ReadReplies } from './forwarder.js';
+import type { ForwardOutcome, Leadership, ReadReplies } from './forwarder.js';
 import { isSameLeadership } from './leader-cache.js';
-import { findOvertaken, isOvertaken, type LatestSequences, NO_SEQUENCES } from './overtaken.js';
+import { startsWithReadsToLog } from './logged-reads.js';
+import { findOvertaken, isOvertaken } from './overtaken.js';
 import type { Payload } from './payload.js';
 import { findNewRoute, REROUTE_PAUSE_MS } from './reroute.js';
 import { MOVED, type RouteOutcome, type RouteRequest } from './route.js';
 import type { Router } from './router.js';
+import {
+  bySequence,
+  isBehindMoved,
+  isIdle,
+  isReroutable,
+  markMoved,
+  markRetry,
+  QueuedRequest,
+  queueRetries,
+  recordExecuted,
+  SlotQueue,
+  takeFromQueue,
+} from './slot-queue.js';
 import { trackingSessionName } from './wire.js';
-
-type RequestState =
-  /**
-   * Waiting for the session's earlier requests to complete, because keys have moved since they were sent or
-   * one of them runs exclusively.
-   */
-  | 'held'
-  /**
-   * Waiting in its slot queue for a leader, or for the requests in flight to a different leader to complete.
-   */
-  | 'queued'
-  /** Waiting for the leader's reply. */
-  | 'sent'
-  /**
-   * Rejected, or a read whose reply was lost. Waiting at the front of its slot queue until that queue has no
-   * requests in flight.
-   */
-  | 'retry'
-  /** Its keys have moved to another slot. Waiting until its slot queue has no requests in flight. */
-  | 'moved'
-  /** Waiting for its turn to be rerouted. */
-  | 'rerouting'
-  /** Waiting for its replacement requests to complete. */
-  | 'rerouted'
-  | 'completed';
-
-/**
- * Returns whether a request may go from `state` to `next`. This is a switch rather than a table so that,
- * where `next` is a constant, it compiles to one or two comparisons.
- */
-function isValidTransition(next: RequestState, state: RequestState): boolean {
-  switch (next) {
-    case 'held':
-      return false;
-    case 'queued':
-      return state === 'held' || state === 'retry';
-    case 'sent':
-      return state === 'queued';
-    case 'retry':
-      return state === 'sent';
-    case 'moved':
-      return state === 'sent' || state === 'queued';
-    case 'rerouting':
-      return state === 'moved' || state === 'queued';
-    case 'rerouted':
-      return state === 'rerouting';
-    case 'completed':
-      return state !== 'held' && state !== 'rerouting' && state !== 'completed';
-  }
-}
 
 /** A session that has this many slot queues drops the idle ones before it creates another. */
 const SLOT_QUEUES_MAX = 256;
 /** How often a slot queue without a leader checks whether its group still exists. */
 const GROUP_EXISTS_CHECK_MS = 200;
 const NO_LEADER: RouteOutcome = { kind: 'rejected', reason: 'noLeader' };
-const NOT_SENT: Leadership = { nodeId: 0, term: 0 };
 
 /** The subset of `SessionQueue` that is needed to send requests. */
 export type RequestSender = Pick<SessionQueue, 'execute' | 'afterPendingRequests'>;
@@ -313,10 +275,25 @@ export class SessionQueue {
       if (isBehindMoved(slotQueue, next)) return;
       const leader = this.chooseTarget(next);
       if (leader === undefined) return this.waitForLeader(slotQueue);
-      if (slotQueue.inFlight > 0 && !isSameLeadership(leader, slotQueue.target)) return;
+      if (slotQueue.inFlight > 0 && !this.mayJoinInFlight(slotQueue, next, leader)) return;
       slotQueue.requests.shift();
       this.send(slotQueue, next, leader);
     }
+  }
+
+  /**
+   * Returns whether the request may be sent before those in flight have completed. If it is a read that can do so
+   * only by being logged, this turns it into a write (`node/routing/logged-reads.ts`).
+   */
+  private mayJoinInFlight(slotQueue: SlotQueue, request: QueuedRequest, leader: Leadership): boolean {
+    if (!isSameLeadership(leader, slotQueue.target)) return false;
+    if (request.kind === slotQueue.kind || request.body.kind === 'step') return true;
+    const { nodeId, forwarder } = this.router;
+    if (leader.nodeId === nodeId || !forwarder.cluster.usesWriteIds(slotQueue.groupId)) return true;
+    if (request.kind === 'write' || !request.mayBeLogged || !startsWithReadsToLog(slotQueue.requests))
+      return false;
+    request.kind = 'write';
+    return true;
   }
 
   /**
@@ -335,9 +312,11 @@ export class SessionQueue {
     const { env, settings, node, local, forwarder } = this.router;
     request.transitionTo('sent');
     request.leader = leader;
+    request.isInterrupted = false;
     request.epoch = node.topology().epoch;
     request.deadlineMs = env.monotonicMs() + settings.requestTimeoutMs;
     slotQueue.target = leader;
+    slotQueue.kind = request.kind;
     slotQueue.inFlight++;
     if (leader.nodeId === node.nodeId) local.execute(slotQueue.groupId, request, leader.term);
     else forwarder.send(leader.nodeId, slotQueue.groupId, leader.term, request);
@@ -365,6 +344,11 @@ export class SessionQueue {
     // that point, so that no later request can overtake it.
     if (outcome.kind !== 'done') this.updateLeaderCache(request, outcome);
     slotQueue.inFlight--;
+    // A full disk rejects a logged read, but not an ordinary one.
+    const mustRetryAsRead =
+      request.kind !== request.source.kind && outcome.kind === 'rejected' && outcome.reason === 'diskFull';
+    if (mustRetryAsRead) request.mayBeLogged = false;
+    request.kind = request.source.kind;
     if (request.allowFollowerRead) {
       // A retry goes to the leader with a fresh no-leader timeout. Time spent on the local replica does not
       // count.
@@ -375,7 +359,7 @@ export class SessionQueue {
     if (isMoved && outcome.range)
       this.router.node.rangeReported(request.groupId, outcome.range, request.epoch);
     if (isMoved && isReroutable(request)) markMoved(slotQueue, request);
-    else if (this.mayRetry(request, outcome)) markRetry(slotQueue, request);
+    else if (mustRetryAsRead || this.mayRetry(request, outcome)) markRetry(slotQueue, request);
     else if (outcome.kind !== 'rejected') recordExecuted(slotQueue, request);
     const isFinal = request.state === 'sent';
     const overtakenRequests =
@@ -526,7 +510,7 @@ export class SessionQueue {
     if (outcome.kind === 'done' && outcome.logPosition !== undefined && !wasRerouted)
       this.recordWrite(request.groupId, outcome.logPosition);
     request.trace?.ended(outcome.kind);
-    request.source.done(outcome, request.leader);
+    request.source.done(outcome, request.isInterrupted ? undefined : request.leader);
     if (request.isReplacement && !wasRerouted && --this.replacementCount === 0) this.reroute();
     this.releaseBarriers(request.arrival);
   }
@@ -557,150 +541,6 @@ export class SessionQueue {
     }
     while (barriers[0]?.remaining === 0) barriers.shift()!.run();
   }
-}
-
-/**
- * A request in a session's queue. The local slot or the forwarder receives this same object, and retries
- * reuse it, so only one attempt may be in flight at a time.
- */
-class QueuedRequest implements ForwardedRequest {
-  state: RequestState = 'held';
-  slotQueue: SlotQueue | undefined;
-  /** The request's position in the session's order, or 0 while it is held. */
-  sequence = 0;
-  readonly kind: 'read' | 'write';
-  allowFollowerRead: boolean;
-  readonly body: Payload;
-  readonly blockingPart: number | undefined;
-  readonly expectedRange: Interval | undefined;
-  trace: SlotRequestTrace | undefined;
-  /** Whether this request was created to send a rerouted command, or part of one, to its new slot. */
-  readonly isReplacement: boolean;
-  /** The leader to which the request was last sent. */
-  leader = NOT_SENT;
-  /** The epoch of this node's topology when the request was last sent. */
-  epoch = 0;
-  deadlineMs = Number.POSITIVE_INFINITY;
-  /**
-   * When to stop waiting for a leader. Undefined until the first time that a leader is missing or rejects the
-   * request.
-   */
-  noLeaderDeadlineMs: number | undefined;
-  /** A read whose reply was lost is retried until this time. */
-  retryUntilMs: number | undefined;
-
-  constructor(
-    private readonly queue: SessionQueue,
-    readonly groupId: number,
-    readonly arrival: number,
-    readonly session: string,
-    readonly trackingNodeId: number | undefined,
-    readonly source: RouteRequest,
-  ) {
-    this.kind = source.kind;
-    this.allowFollowerRead = source.allowFollowerRead;
-    this.body = source.body;
-    this.blockingPart = source.waits;
-    this.expectedRange = source.expectedRange;
-    this.isReplacement = source.command?.rerouteDeadlineMs !== undefined;
-  }
-
-  transitionTo(next: RequestState): void {
-    const { state, groupId, sequence } = this;
-    invariant(isValidTransition(next, state), 'invalid request state transition', {
-      state,
-      next,
-      groupId,
-      sequence,
-    });
-    this.state = next;
-  }
-
-  /** Called by a local slot with the outcome of an attempt. */
-  done(outcome: Outcome<Reply>): void {
-    this.queue.onLocalOutcome(this, outcome);
-  }
-
-  onForwardOutcome(outcome: ForwardOutcome): void {
-    this.queue.onAttemptOutcome(this, outcome);
-  }
-}
-
-/** A session's requests to one Raft group. */
-class SlotQueue {
-  /** The requests in state `retry`, followed by those in state `queued`. */
-  requests: QueuedRequest[] = [];
-  /** Number of requests in state `sent`. All of them were sent to `target`. */
-  inFlight = 0;
-  target: Leadership | undefined;
-  readonly moved: QueuedRequest[] = [];
-  /** The sequence numbers of the newest read and write that have run or may have run. */
-  readonly executed: LatestSequences = { ...NO_SEQUENCES };
-  /** The value of `executed` when the first request in `moved` was rejected. */
-  executedBeforeMoved = NO_SEQUENCES;
-  /** The requests that have run since the first request in `moved` was rejected. */
-  readonly executedSinceMoved: QueuedRequest[] = [];
-  /** Set while this queue is waiting for a leader. */
-  leaderTimer: Timer | undefined;
-
-  constructor(readonly groupId: number) {}
-}
-
-function isIdle({ requests, inFlight, moved }: SlotQueue): boolean {
-  return requests.length === 0 && inFlight === 0 && moved.length === 0;
-}
-
-function isReroutable({ source }: QueuedRequest): boolean {
-  return source.command !== undefined || source.retryAsDistTxn !== undefined;
-}
-
-/**
- * Returns whether an earlier request has moved. If so, this request must wait, because it may need the same
- * keys in their new slot.
- */
-function isBehindMoved({ moved }: SlotQueue, { sequence }: QueuedRequest): boolean {
-  return moved.length > 0 && moved.some((other) => other.sequence < sequence);
-}
-
-function markMoved(slotQueue: SlotQueue, request: QueuedRequest): void {
-  request.transitionTo('moved');
-  if (slotQueue.moved.length === 0) slotQueue.executedBeforeMoved = { ...slotQueue.executed };
-  slotQueue.moved.push(request);
-}
-
-function markRetry(slotQueue: SlotQueue, request: QueuedRequest): void {
-  request.transitionTo('retry');
-  slotQueue.requests.unshift(request);
-}
-
-function recordExecuted(slotQueue: SlotQueue, request: QueuedRequest): void {
-  slotQueue.executed[request.kind] = Math.max(slotQueue.executed[request.kind], request.sequence);
-  if (slotQueue.moved.length > 0) slotQueue.executedSinceMoved.push(request);
-}
-
-/**
- * Queues the retries in their original order, ahead of all newer requests. Returns the retries that were
- * overtaken and must be rejected instead.
- */
-function queueRetries(slotQueue: SlotQueue): readonly QueuedRequest[] {
-  const retries = takeFromQueue(slotQueue, ({ state }) => state === 'retry').sort(bySequence);
-  const inOrder = retries.filter((request) => !isOvertaken(request, slotQueue.executed));
-  for (const request of inOrder) request.transitionTo('queued');
-  slotQueue.requests = [...inOrder, ...slotQueue.requests];
-  return retries.filter(({ state }) => state === 'retry');
-}
-
-function takeFromQueue(
-  slotQueue: SlotQueue,
-  predicate: (request: QueuedRequest) => boolean,
-): QueuedRequest[] {
-  const removed = slotQueue.requests.filter(predicate);
-  slotQueue.requests = slotQueue.requests.filter((request) => !predicate(request));
-  return removed;
-}
-
-function bySequence(a: QueuedRequest, b: QueuedRequest): number {
-  return a.sequence - b.sequence;
 }
 
 /**

@@ -1,17 +1,20 @@
 /**
  * Wire format of the `request` and `reply` streams between nodes. They carry forwarded client requests, and
- * queries for a group's leader, for whether a group has removed a member, and for how many members have
- * persisted an entry (WAIT).
+ * queries for a group's leader, for whether a group has removed a member, for how many members have
+ * persisted an entry (WAIT), and for the outcomes of writes whose replies were lost.
  *
  *     request  u8 version (1) | u8 kind | varint requestId | varint groupId | ...
  *       execute  varint expectedTerm | varint remainingMs | text session | u8 read/write | u8 form | commands | if form 3: varint part
  *                form: 0 non-atomic, 1 atomic, 2 non-atomic and accepts a multi-part reply, 3 like 2 for a blocking command
  *                flag 32 in form: the expected key range follows (`slot/model/position.ts`)
+ *                flag 64 in form: varint sequence | varint (sequence - lowWater) of the write's id follow. Its origin
+ *                is requestId - sequence (`slot/model/receipts.ts`)
  *                flag 16 in form: 24 bytes of trace context come last (`node/stats/tracer.ts`)
  *       leader   no further fields
  *       removalProof  varint memberId | varint term (the member's own)
  *       acks     varint index | varint term (of the entry) | varint needed | varint remainingMs
  *       leave    text session | varint part: a blocked client has stopped waiting
+ *       outcomes a query (`node/routing/outcome-query.ts`)
  *     reply    u8 version (1) | u8 kind | varint requestId | ...
  *       part     bytes: one part of a single large reply; `done` carries the last part
  *       done     varint replies | each: bytes, RESP3 | for a write: varint index | varint term of its log entry
@@ -21,6 +24,7 @@
  *       leader   varint leaderNodeId | varint term
  *       removalProof  u8 verdict | varint term
  *       acks     varint count | u8 lost
+ *       outcomes verdicts (`node/routing/outcome-query.ts`)
  *       woken    varint groupId | text session | varint part: a blocked client may now succeed. With an empty session,
  *                all of the receiver's clients that are blocked in that group must register again. requestId is 0.
  *
@@ -28,23 +32,32 @@
  * request takes at most one hop.
  */
 
-import { FOREIGN_KEYS, FUNCTION_NOT_FOUND, NO_SCRIPT } from '../../commands/core/errors.js';
 import type { MemberId } from '../../raft/message.js';
-import { type ErrorKind, error, type Reply } from '../../resp/reply.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
 import { decodeArgv, decodeList, encodeArgv } from '../../slot/model/list-codec.js';
 import { decodeInterval, encodeInterval, type Interval } from '../../slot/model/position.js';
+import type { WriteId } from '../../slot/model/receipts.js';
 import type { RejectionReason } from '../../slot/requests/request.js';
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import { CONTEXT_BYTES } from '../stats/tracer.js';
+import {
+  decodeOutcomeQuery,
+  decodeVerdicts,
+  encodeOutcomeQuery,
+  encodeVerdicts,
+  type OutcomeQuery,
+  type WriteVerdict,
+} from './outcome-query.js';
 import { decodePayload, encodePayload, isAtomic, type Payload } from './payload.js';
 
 const VERSION = 1;
 /**
- * The forms of an `execute` request, and the flags that are added for a trace context and an expected key
- * range.
+ * The forms of an `execute` request, and the flags that are added for a trace context, an expected key
+ * range and a write id.
  */
-const [PIPELINED, ATOMIC, MULTIPART, BLOCKING, HAS_TRACE, HAS_RANGE] = [0, 1, 2, 3, 16, 32] as const;
+const [PIPELINED, ATOMIC, MULTIPART, BLOCKING, HAS_TRACE, HAS_RANGE, HAS_ID] = [
+  0, 1, 2, 3, 16, 32, 64,
+] as const;
 const REASONS: readonly RejectionReason[] = [
   'notLeader',
   'busy',
@@ -82,7 +95,14 @@ export type WireRequest =
        * (`slot/requests/request.ts`).
        */
       readonly expectedRange?: Interval | undefined;
+      readonly writeId?: WriteId | undefined;
       readonly trace?: Buffer | undefined;
+    }
+  | {
+      readonly kind: 'outcomes';
+      readonly requestId: number;
+      readonly groupId: number;
+      readonly query: OutcomeQuery;
     }
   | {
       readonly kind: 'leave';
@@ -127,6 +147,7 @@ export type WireReply =
       readonly range?: Interval | undefined;
     }
   | { readonly kind: 'unknown'; readonly requestId: number }
+  | { readonly kind: 'outcomes'; readonly requestId: number; readonly verdicts: readonly WriteVerdict[] }
   | {
       readonly kind: 'woken';
       readonly requestId: 0;
@@ -150,7 +171,14 @@ export type WireReply =
 /** A node's verdict on whether a group has removed a member (`node/replicas/removal-proof.ts`). */
 export type RemovalVerdict = 'unknown' | 'member' | 'removed';
 
-const REQUEST_KINDS: readonly WireRequest['kind'][] = ['execute', 'leader', 'removalProof', 'acks', 'leave'];
+const REQUEST_KINDS: readonly WireRequest['kind'][] = [
+  'execute',
+  'leader',
+  'removalProof',
+  'acks',
+  'leave',
+  'outcomes',
+];
 const VERDICTS: readonly RemovalVerdict[] = ['unknown', 'member', 'removed'];
 
 export function encodeRequest(request: WireRequest): Buffer {
@@ -160,6 +188,10 @@ export function encodeRequest(request: WireRequest): Buffer {
   if (request.kind === 'leader') return out.finish();
   if (request.kind === 'leave') return out.text(request.session).varint(request.part).finish();
   if (request.kind === 'removalProof') return out.varint(request.memberId).varint(request.term).finish();
+  if (request.kind === 'outcomes') {
+    encodeOutcomeQuery(out, request.query);
+    return out.finish();
+  }
   const remainingMs = Math.max(0, Math.ceil(request.remainingMs));
   if (request.kind === 'acks') {
     out.varint(request.index).varint(request.term).varint(request.needed).varint(remainingMs);
@@ -172,6 +204,8 @@ export function encodeRequest(request: WireRequest): Buffer {
   for (const argv of commands) encodeArgv(out, argv);
   if (request.waits !== undefined) out.varint(request.waits);
   if (request.expectedRange !== undefined) encodeInterval(out, request.expectedRange);
+  const { writeId } = request;
+  if (writeId !== undefined) out.varint(writeId.sequence).varint(writeId.sequence - writeId.lowWater);
   if (request.trace !== undefined) out.raw(request.trace);
   return out.finish();
 }
@@ -182,8 +216,12 @@ function encodeForm({
   trace,
   waits,
   expectedRange,
+  writeId,
 }: WireRequest & { kind: 'execute' }): number {
-  const flags = (trace === undefined ? 0 : HAS_TRACE) + (expectedRange === undefined ? 0 : HAS_RANGE);
+  const flags =
+    (trace === undefined ? 0 : HAS_TRACE) +
+    (expectedRange === undefined ? 0 : HAS_RANGE) +
+    (writeId === undefined ? 0 : HAS_ID);
   if (waits !== undefined) return flags + BLOCKING;
   return flags + (isAtomic(body) ? ATOMIC : acceptsMultipartReply ? MULTIPART : PIPELINED);
 }
@@ -204,6 +242,7 @@ export function decodeRequest(bytes: Buffer): WireRequest {
   const commands = decodeList(input, () => decodeArgv(input));
   const waits = form === BLOCKING ? input.varint() : undefined;
   const expectedRange = formAndFlags & HAS_RANGE ? decodeInterval(input) : undefined;
+  const writeId = formAndFlags & HAS_ID ? decodeWriteId(input, requestId) : undefined;
   const trace = formAndFlags & HAS_TRACE ? input.raw(CONTEXT_BYTES) : undefined;
   input.end();
   const body = decodePayload(form === ATOMIC ? 'atomic' : 'pipelined', commands);
@@ -220,8 +259,16 @@ export function decodeRequest(bytes: Buffer): WireRequest {
   if (form === MULTIPART || form === BLOCKING) request.acceptsMultipartReply = true;
   if (waits !== undefined) request.waits = waits;
   if (expectedRange !== undefined) request.expectedRange = expectedRange;
+  if (writeId !== undefined) request.writeId = writeId;
   if (trace !== undefined) request.trace = trace;
   return request;
+}
+
+function decodeWriteId(input: ByteReader, requestId: number): WriteId {
+  const sequence = input.varint();
+  const lowWater = sequence - input.varint();
+  if (lowWater < 0 || sequence > requestId) throw new FormatError('invalid id of a forwarded write');
+  return { origin: requestId - sequence, sequence, lowWater };
 }
 
 /**
@@ -232,7 +279,7 @@ type MutableExecuteRequest = { -readonly [Name in keyof ExecuteRequest]: Execute
 type ExecuteRequest = WireRequest & { kind: 'execute' };
 
 function decodeQuery(
-  kind: 'leader' | 'removalProof' | 'acks' | 'leave',
+  kind: Exclude<WireRequest['kind'], 'execute'>,
   requestId: number,
   groupId: number,
   input: ByteReader,
@@ -240,6 +287,11 @@ function decodeQuery(
   if (kind === 'leader') {
     input.end();
     return { kind, requestId, groupId };
+  }
+  if (kind === 'outcomes') {
+    const query = decodeOutcomeQuery(input, requestId);
+    input.end();
+    return { kind, requestId, groupId, query };
   }
   if (kind === 'leave') {
     const waiter = { session: input.text(), part: input.varint() };
@@ -267,6 +319,7 @@ const REPLY_KINDS: readonly WireReply['kind'][] = [
   'acks',
   'part',
   'woken',
+  'outcomes',
 ];
 
 export function encodeReplyMessage(reply: WireReply): Buffer {
@@ -296,6 +349,9 @@ export function encodeReplyMessage(reply: WireReply): Buffer {
       break;
     case 'removalProof':
       out.u8(VERDICTS.indexOf(reply.verdict)).varint(reply.term);
+      break;
+    case 'outcomes':
+      encodeVerdicts(out, reply.verdicts);
       break;
     case 'unknown':
   }
@@ -333,6 +389,8 @@ export function decodeReplyMessage(bytes: Buffer): WireReply {
         ...{ kind, requestId: 0, groupId: input.varint() },
         ...{ session: input.text(), part: input.varint() },
       };
+    case 'outcomes':
+      return { kind, requestId, verdicts: decodeVerdicts(input) };
     case 'unknown':
       return { kind, requestId };
     default:
@@ -346,22 +404,6 @@ function openMessage(bytes: Buffer): ByteReader {
   if (version !== VERSION)
     throw new FormatError(`unsupported forwarding protocol version ${version}; expected ${VERSION}`);
   return input;
-}
-
-// The errors that determine what the client's node does next (`ErrorKind` in `resp/reply.ts`). Between nodes,
-// an error is sent only as text, because older releases compare the text. This table is the only place that
-// maps the text back to its kind.
-
-const ERROR_KINDS: ReadonlyMap<string, ErrorKind> = new Map([
-  [FOREIGN_KEYS, 'foreignKeys'],
-  [NO_SCRIPT, 'noScript'],
-  [FUNCTION_NOT_FOUND, 'noFunction'],
-]);
-
-/** Restores the kind of an error reply that came from another node. */
-export function restoreErrorKind(reply: Reply): Reply {
-  const errorKind = reply.kind === 'error' ? ERROR_KINDS.get(reply.text) : undefined;
-  return errorKind === undefined || reply.kind !== 'error' ? reply : error(reply.text, errorKind);
 }
 
 // Returns the name of a session that uses client tracking: `@`, its node's id, a colon, and its original

@@ -87,6 +87,12 @@ export function commandMetrics(registry: Registry, stats: () => CommandStats): v
     'code',
     () => errors,
   );
+  counter(
+    'talus_uncertain_writes_total',
+    'Number of UNCERTAIN replies sent to clients, by reason',
+    'reason',
+    () => stats().uncertainWrites,
+  );
 }
 
 function addDelta(

@@ -23,6 +23,7 @@ import {
   latencyPercentile,
 } from '../../util/latency-histogram.js';
 import type { Caller } from './slow-log.js';
+import { UNCERTAIN, type UncertainReason } from './uncertain-replies.js';
 
 /**
  * Maximum number of error codes that are counted individually. Further codes share one counter, because
@@ -74,6 +75,8 @@ export class CommandStats {
   private readonly countersByCommand = new Map<CommandSpec, CommandCounters>();
   private readonly errors = new Map<string, number>();
   errorCount = 0;
+  /** The number of UNCERTAIN replies by reason. It is not reset. */
+  readonly uncertainWrites = new Map(Object.keys(UNCERTAIN).map((reason) => [reason as UncertainReason, 0]));
   /** Filters for the watcher, checked here so that most calls never reach it. */
   notifiesCallStart = true;
   slowMicros = 0;
@@ -249,6 +252,9 @@ export class CommandStats {
   private countError(reply: Reply): void {
     if (reply.kind !== 'error') return;
     this.errorCount++;
+    if (reply.why === 'uncertain')
+      for (const [reason, count] of this.uncertainWrites)
+        if (reply === UNCERTAIN[reason]) this.uncertainWrites.set(reason, count + 1);
     const [code = ''] = reply.text.split(' ', 1);
     const countedCode = this.errors.has(code) || this.errors.size < ERROR_CODES_MAX ? code : OTHER_CODES;
     this.errors.set(countedCode, (this.errors.get(countedCode) ?? 0) + 1);

@@ -67,8 +67,11 @@ export interface TxnCoordinatorDeps {
    * only in the term in which the transaction began.
    */
   send(kind: 'read' | 'write', groupId: number, body: RequestBody): Promise<RouteOutcome>;
-  /** Proposes the commit in the coordinator slot, and waits for its outcome without a deadline. */
-  commit(command: CommitCommand): Promise<Outcome<Reply>>;
+  /**
+   * Proposes the commit in the coordinator slot, and waits for its outcome without a deadline. `replies` are
+   * those of the transaction's commands.
+   */
+  commit(command: CommitCommand, replies: readonly Reply[]): Promise<Outcome<Reply>>;
   /** Whether keyspace events must be recorded. */
   readonly keyspaceEventsEnabled: boolean;
   /**
@@ -214,7 +217,7 @@ export class TxnCoordinator {
     const { coordinator, id } = this.deps;
     const done = { kind: 'done', replies } as const;
     const writeSets = txns.writeSets();
-    if (writeSets.size === 0) return this.finishReadOnly(done, txns);
+    if (writeSets.size === 0 && !hasMessages(txns)) return this.finishReadOnly(done, txns);
     const { groups } = this.locks;
     invariant(
       groups.includes(coordinator),
@@ -229,12 +232,13 @@ export class TxnCoordinator {
     const participants = groups
       .filter((groupId) => groupId !== coordinator)
       .map((groupId) => ({ groupId, writeSet: writeSetOf(groupId) }));
-    const outcome = await this.deps.commit({
+    const command: CommitCommand = {
       kind: 'commit',
       txnId: id,
       writeSet: writeSetOf(coordinator),
       participants,
-    });
+    };
+    const outcome = await this.deps.commit(command, replies);
     if (outcome.kind === 'rejected') return this.releaseAndReturn(outcome);
     // Keep the locks. The coordinator slot's next leader will either resolve the transaction or release them.
     if (outcome.kind === 'unknown') return outcome;
@@ -300,6 +304,14 @@ export function createWholeSlotReader(
 /** Returns the transaction's outcome when one of its slots has rejected a request. */
 export function toRejection(reason: Extract<RouteOutcome, { kind: 'rejected' }>['reason']): Outcome<Reply> {
   return { kind: 'rejected', reason: reason === 'noLeader' ? 'timeout' : reason };
+}
+
+/**
+ * Returns whether the transaction publishes Pub/Sub messages. It must then be committed even if it changes no
+ * key, because a transaction without a log entry may be run again after a failover.
+ */
+export function hasMessages({ notices }: TableTxns): boolean {
+  return notices.some((table) => table.notices.some((notice) => !('event' in notice)));
 }
 
 /** Publishes the transaction's Pub/Sub messages and keyspace events, table by table. */

@@ -16,8 +16,9 @@ import { isRead, lookupCommand } from '../../commands/core/command-table.js';
 import { keyInOtherDatabase } from '../../commands/keys/databases.js';
 import { integer, type Reply } from '../../resp/reply.js';
 import type { Env, Timer } from '../../runtime/env.js';
-import { coversWholeSlot } from '../../slot/model/internal-commands.js';
+import { type CommitCommand, coversWholeSlot } from '../../slot/model/internal-commands.js';
 import type { Interval } from '../../slot/model/position.js';
+import type { PrecomputedReplies, WriteId } from '../../slot/model/receipts.js';
 import { internalBatch, type RequestBody } from '../../slot/model/request-body.js';
 import type { StateMachine } from '../../slot/model/state-machine.js';
 import { intervalOfGroup } from '../../slot/model/table-layout.js';
@@ -34,6 +35,7 @@ import type { Router } from '../routing/router.js';
 import { SessionQueue, sendToSlot } from '../routing/session-queue.js';
 import type { CommandCosts } from '../stats/command-costs.js';
 import type { TopologyView } from '../topology/topology-view.js';
+import { commitReplies } from './commit-replies.js';
 import { CommitResolver } from './commit-resolver.js';
 import { publishNotices, TxnCoordinator, type TxnCoordinatorDeps, toRejection } from './coordinator.js';
 import { DistTxnQueue, type QueuedDistTxn } from './dist-txn-queue.js';
@@ -63,6 +65,7 @@ interface PendingDistTxn extends QueuedDistTxn {
   /** The topology that was used to assign the keys in `locks` to groups. */
   readonly topology: TopologyView;
   readonly deadlineMs: number;
+  readonly writeId: WriteId | undefined;
   complete(outcome: Outcome<Reply>): void;
 }
 
@@ -149,7 +152,7 @@ export class DistTxnManager implements DistTxnDriver {
 
   begin(
     groupId: number,
-    request: Pick<SlotRequest<Reply>, 'deadlineMs' | 'done'>,
+    request: Pick<SlotRequest<Reply>, 'deadlineMs' | 'writeId' | 'done'>,
     distTxn: DistTxn,
     expectedTerm: number,
   ): void {
@@ -166,7 +169,7 @@ export class DistTxnManager implements DistTxnDriver {
     });
     const pending: PendingDistTxn = {
       ...{ distTxn, complete, deadlineMs: request.deadlineMs, isUnbatchable: distTxn.watched.length > 0 },
-      ...{ topology, locks: this.computeLocks(topology, distTxn) },
+      ...{ topology, locks: this.computeLocks(topology, distTxn), writeId: request.writeId },
     };
     const fastPathNames = this.findFastPathNames(distTxn, topology);
     if (fastPathNames === undefined) coordinator.queue.add(pending);
@@ -303,11 +306,12 @@ export class DistTxnManager implements DistTxnDriver {
       let commitTimer: Timer | undefined;
       const txnCoordinator = new TxnCoordinator({
         ...coordinatorDeps,
-        commit: (command) => {
+        commit: (command, replies) => {
           // A deposed leader may learn the outcome much later. The transaction stays in progress until then,
           // but its client gets `unknown` on time.
           commitTimer = env.after(node.router.settings.requestTimeoutMs, () => complete({ kind: 'unknown' }));
-          return sender.sendToCoordinator('write', internalBatch(command), Number.POSITIVE_INFINITY);
+          const { proposalBytesMax } = coordinator.slot.settings.raft;
+          return sender.commit(command, commitReplies(txns, replies, proposalBytesMax));
         },
         resolve: (others) => this.resolver.resolve(id, coordinatorDeps.coordinator, others),
       });
@@ -436,11 +440,20 @@ class DistTxnSender {
     return outcome;
   }
 
+  /** Proposes the commit, and waits for its outcome without a deadline. */
+  commit(command: CommitCommand, commits: readonly PrecomputedReplies[]): Promise<Outcome<Reply>> {
+    const request = { session: this.queue.name, kind: 'write', allowFollowerRead: false } as const;
+    const [body, deadlineMs] = [internalBatch(command), Number.POSITIVE_INFINITY];
+    return new Promise((done) =>
+      this.coordinator.execute({ ...request, body, commits, deadlineMs, done }, this.term),
+    );
+  }
+
   /**
    * Sends a request to the local replica of the coordinator slot, which rejects it outside the term in which
    * the transaction began.
    */
-  sendToCoordinator(
+  private sendToCoordinator(
     kind: 'read' | 'write',
     body: RequestBody,
     deadlineMs: number,

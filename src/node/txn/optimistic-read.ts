@@ -18,7 +18,7 @@ import type { LocksByGroup } from '../routing/dist-txn.js';
 import type { RouteOutcome } from '../routing/route.js';
 import { chunk } from './chunk.js';
 import { CommandExecutor, type ExecutionResult } from './command-executor.js';
-import { createWholeSlotReader, type TxnCoordinatorDeps } from './coordinator.js';
+import { createWholeSlotReader, hasMessages, type TxnCoordinatorDeps } from './coordinator.js';
 import { DistTxnTables, ReadLimitExceeded } from './dist-txn-tables.js';
 import { SlotsChanged } from './whole-slot-reader.js';
 
@@ -105,7 +105,8 @@ export class OptimisticRead {
       );
       // A command needs the whole table in one slot. Fall back to the locking path, which reports that error.
       if (!('txns' in result)) return 'writes';
-      if (this.deps.mayWrite && result.txns.changedKeys.length > 0) return 'writes';
+      if (this.deps.mayWrite && (result.txns.changedKeys.length > 0 || hasMessages(result.txns)))
+        return 'writes';
       const [isValid] = await Promise.all([
         wholeSlotReader?.validate(),
         this.validateReads(wholeSlotReader === undefined),

@@ -93,6 +93,8 @@ export class Applier<R> {
    */
   settledIndex: number;
   settledTerm: number;
+  /** This process has applied every entry after this position, and has seen the replies to their commands. */
+  startPosition: LogPosition;
   /** Committed entries from Raft, all of which come after `settledIndex`. */
   private readonly committed = new Queue<BinlogEntry>();
   /** This leader's own entries that are in the binlog file and may be applied early. */
@@ -114,6 +116,7 @@ export class Applier<R> {
     this.term = applied.term;
     this.settledIndex = applied.index;
     this.settledTerm = applied.term;
+    this.startPosition = applied;
   }
 
   /** True while an entry is partially applied. */
@@ -200,6 +203,7 @@ export class Applier<R> {
   private resetTo({ index, term }: LogPosition): void {
     this.abortExecution();
     this.replayed.clear();
+    this.startPosition = { index, term };
     this.index = index;
     this.term = term;
   }

@@ -296,7 +296,7 @@ export class BlockedClients<R> {
     this.leaveQueues(client);
     this.reserve(client, waitQueue);
     client.state = 'popping';
-    const { session, trackingNodeId, body, deadlineMs } = request;
+    const { session, trackingNodeId, body, deadlineMs, writeId } = request;
     const done = (outcome: Outcome<R>): void => {
       const isEmptyReply = outcome.kind === 'done' && this.blockingRules.isEmptyReply(outcome.replies[0]!);
       if (this.clients.get(client.id) === client) {
@@ -312,6 +312,7 @@ export class BlockedClients<R> {
       allowFollowerRead: false,
       body,
       deadlineMs,
+      writeId,
       done,
     });
   }

@@ -3,8 +3,8 @@
  * depend on, including the timestamp and the random seed. The leader chooses these once, so that all replicas
  * compute the same result.
  *
- *   entry = u8 version (1) | varint featureLevel | u64 timeMs | u32 seedHigh | u32 seedLow |
- *           varint count | count x body
+ *   entry = u8 version (1 or 2) | varint featureLevel | u64 timeMs | u32 seedHigh | u32 seedLow |
+ *           varint count | count x body | in version 2: receipts
  *   body  = u8 kind (0 pipelined, 1 atomic) | varint commands |
  *           per command: varint argc | argc x (varint length, bytes)
  *
@@ -12,15 +12,20 @@
  * client commands (`slot/model/request-body-codec.ts`). An entry without bodies is a *clock entry*, which
  * only advances slot time.
  *
+ * Version 2 is used only for an entry that has receipts for forwarded writes (`slot/model/receipts.ts`). They do
+ * not affect the replicated state.
+ *
  * `featureLevel` is the cluster's feature level when the entry was proposed. It lets replicas of different
  * releases apply the entry identically.
  */
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import { decodeArgv, decodeList, encodeArgv } from './list-codec.js';
+import { decodeReceipts, encodeReceipts, maxReceiptBytes, type Receipt } from './receipts.js';
 import type { RequestBody } from './request-body.js';
 import { bodyFromCommands, bodyToCommands } from './request-body-codec.js';
 
 export const ENTRY_VERSION = 1;
+const ENTRY_VERSION_WITH_RECEIPTS = 2;
 
 export interface CommandEntry {
   readonly featureLevel: number;
@@ -32,17 +37,21 @@ export interface CommandEntry {
   readonly seedHigh: number;
   readonly seedLow: number;
   readonly bodies: readonly RequestBody[];
+  readonly receipts?: readonly Receipt[] | undefined;
 }
 
 export function encodeEntry(entry: CommandEntry): Buffer {
-  const out = new ByteWriter(ENTRY_HEADER_BYTES_MAX + maxEncodedBytesOfAll(entry.bodies));
-  out.u8(ENTRY_VERSION).varint(entry.featureLevel).u64(entry.timeMs).u32(entry.seedHigh).u32(entry.seedLow);
+  const { receipts } = entry;
+  const out = new ByteWriter(maxEntryBytes(entry));
+  out.u8(receipts === undefined ? ENTRY_VERSION : ENTRY_VERSION_WITH_RECEIPTS);
+  out.varint(entry.featureLevel).u64(entry.timeMs).u32(entry.seedHigh).u32(entry.seedLow);
   out.varint(entry.bodies.length);
   for (const body of entry.bodies) {
     const commands = bodyToCommands(body);
     out.u8(body.kind === 'atomic' ? 1 : 0).varint(commands.length);
     for (const argv of commands) encodeArgv(out, argv);
   }
+  if (receipts !== undefined) encodeReceipts(out, receipts);
   return out.finish();
 }
 
@@ -53,15 +62,18 @@ export function encodeEntry(entry: CommandEntry): Buffer {
 export function decodeEntry(bytes: Buffer): CommandEntry {
   const input = new ByteReader(bytes);
   const version = input.u8();
-  if (version !== ENTRY_VERSION)
-    throw new FormatError(`unsupported log entry version ${version}; expected ${ENTRY_VERSION}`);
+  if (version !== ENTRY_VERSION && version !== ENTRY_VERSION_WITH_RECEIPTS)
+    throw new FormatError(`unsupported log entry version ${version}; expected 1 or 2`);
   const featureLevel = input.varint();
   const timeMs = input.u64();
   const seedHigh = input.u32();
   const seedLow = input.u32();
   const bodies = decodeList(input, decodeRequestBody);
+  const receipts = version === ENTRY_VERSION ? undefined : decodeReceipts(input, bodies.length);
   input.end();
-  return { featureLevel, timeMs, seedHigh, seedLow, bodies };
+  return receipts === undefined
+    ? { featureLevel, timeMs, seedHigh, seedLow, bodies }
+    : { featureLevel, timeMs, seedHigh, seedLow, bodies, receipts };
 }
 
 /** Reads an entry's timestamp without decoding its commands. */
@@ -72,7 +84,7 @@ export function decodeEntryTimestamp(bytes: Buffer): number {
   return input.u64();
 }
 
-/** Maximum size of an entry, excluding its request bodies. */
+/** Maximum size of an entry, excluding its request bodies and receipts. */
 export const ENTRY_HEADER_BYTES_MAX = 33;
 
 /** Returns an upper bound on the bytes that a request body adds to an entry. */
@@ -95,9 +107,10 @@ export function argumentCountOf(body: RequestBody): number {
   return count;
 }
 
-function maxEncodedBytesOfAll(bodies: readonly RequestBody[]): number {
-  let bytes = 0;
+function maxEntryBytes({ bodies, receipts }: CommandEntry): number {
+  let bytes = ENTRY_HEADER_BYTES_MAX;
   for (const body of bodies) bytes += maxEncodedBytes(body);
+  if (receipts !== undefined) for (const { replies } of receipts) bytes += maxReceiptBytes(replies);
   return bytes;
 }
 

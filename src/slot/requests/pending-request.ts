@@ -4,15 +4,16 @@
  * waiting for:
  *
  * - Any request starts as `arrived`. It may become `locked` or `held`, and then returns to `arrived`.
- * - A write continues to `queued` and then to `logged`.
+ * - A write continues to `queued` and then to `logged`. It becomes `superseded` if its entry is not committed.
  * - A read continues to `readIndexQueued`, `readIndexPending`, possibly `parked`, and `ready`. It alternates
- *   between `ready` and `loading` until its data is in memory.
+ *   between `ready` and `loading` until its data is in memory. If the leader is deposed, the read may become
+ *   `beforeWrite`.
  *
  * *Slot time* is the clock that the slot's leader stamps on log entries, and by which keys expire.
  *
  * Invariants:
  * - A request completes exactly once, from any of these states.
- * - A write can be rejected only before it is logged, and can have an unknown outcome only after that.
+ * - A write cannot be rejected while it is `logged`, and can have an unknown outcome only in that state.
  */
 import { invariant } from '../../util/assert.js';
 import type { LoadProgress } from '../state/scan/scan-index-loader.js';
@@ -32,6 +33,8 @@ export type RequestState =
   | 'queued'
   /** A write that is waiting for its entry to be applied. */
   | 'logged'
+  /** A write whose entry can no longer be committed, because the log has continued without it. */
+  | 'superseded'
   /** A read that is waiting for the next read index round to start. */
   | 'readIndexQueued'
   /** A read that is waiting for its read index round to complete. */
@@ -42,6 +45,8 @@ export type RequestState =
   | 'ready'
   /** A read that is waiting for records or pages from disk. */
   | 'loading'
+  /** A read on a deposed leader, which runs if its session's next write is committed, and is rejected otherwise. */
+  | 'beforeWrite'
   /** The request has completed. It may still be in a list, where it is skipped. */
   | 'completed';
 
@@ -50,14 +55,16 @@ const NEXT_STATES: Readonly<Record<RequestState, readonly RequestState[]>> = {
   locked: ['arrived', 'completed'],
   held: ['arrived', 'completed'],
   queued: ['logged', 'completed'],
-  logged: ['completed'],
-  readIndexQueued: ['readIndexPending', 'completed'],
-  readIndexPending: ['ready', 'parked', 'completed'],
-  parked: ['ready', 'completed'],
+  logged: ['completed', 'superseded'],
+  superseded: ['completed'],
+  readIndexQueued: ['readIndexPending', 'completed', 'beforeWrite'],
+  readIndexPending: ['ready', 'parked', 'completed', 'beforeWrite'],
+  parked: ['ready', 'completed', 'beforeWrite'],
   // After an attempt, a read may have to wait for slot time, for the disk, or for another read index if the
   // lease has expired.
-  ready: ['completed', 'ready', 'loading', 'readIndexQueued'],
+  ready: ['completed', 'ready', 'loading', 'readIndexQueued', 'beforeWrite'],
   loading: ['ready', 'completed'],
+  beforeWrite: ['completed'],
   completed: [],
 };
 

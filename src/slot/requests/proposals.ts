@@ -18,11 +18,14 @@ import { RANGE_CHECK_LEVEL } from '../../cluster/features.js';
 import type { Raft } from '../../raft/raft.js';
 import type { InternalCommand } from '../model/internal-commands.js';
 import { argumentCountOf, ENTRY_HEADER_BYTES_MAX, encodeEntry, maxEncodedBytes } from '../model/log-entry.js';
+import { maxReceiptBytes, RECEIPT_BYTES_MAX, type Receipt } from '../model/receipts.js';
 import { internalBatch, type RequestBody } from '../model/request-body.js';
 import type { ClockEntryProposer } from '../state/expiry/active-expiry.js';
 import type { PendingWrite } from './pending-request.js';
+import type { SlotRequest } from './request.js';
 import type { RequestTracker } from './request-tracker.js';
 import type { ServedSlot } from './served-slot.js';
+import { WriteFences } from './write-fences.js';
 import { WriteThrottle } from './write-throttle.js';
 
 /**
@@ -33,6 +36,7 @@ import { WriteThrottle } from './write-throttle.js';
 const ENTRY_ARGUMENTS_TARGET = 4096;
 
 export class Proposals<R> implements ClockEntryProposer {
+  readonly fences = new WriteFences();
   private needsClockEntry = false;
   /**
    * Index of the latest entry without commands, or Infinity if one has been requested but not proposed yet.
@@ -91,6 +95,7 @@ export class Proposals<R> implements ClockEntryProposer {
     this.sweepIndex = 0;
     this.stepBackIndex = 0;
     this.throttle.reset();
+    this.fences.clear();
   }
 
   proposeAll(): void {
@@ -106,8 +111,9 @@ export class Proposals<R> implements ClockEntryProposer {
     const size = this.batchSize;
     size.bytes = ENTRY_HEADER_BYTES_MAX;
     size.argumentCount = 0;
-    return this.requests.takeQueued(({ body }) => {
-      const bodyBytes = maxEncodedBytes(body);
+    return this.requests.takeQueued((request) => {
+      const { body } = request;
+      const bodyBytes = maxEncodedBytes(body) + maxBytesOfReceipts(request);
       const isFull = size.bytes >= entryBytesTarget || size.argumentCount >= ENTRY_ARGUMENTS_TARGET;
       // Stay within Raft's size limit, so that one large command does not get the other commands in its entry
       // rejected.
@@ -124,10 +130,11 @@ export class Proposals<R> implements ClockEntryProposer {
    */
   private propose(batch: readonly PendingWrite<R>[]): boolean {
     const timeMs = this.slot.clock.nextStamp();
-    const writes = this.rejectExpiredWatches(batch, timeMs);
+    const writes = this.rejectExpiredWatches(this.rejectFenced(batch), timeMs);
     const result = this.append(
       timeMs,
       writes.map((write) => write.request.body),
+      receiptsFor(writes),
     );
     if (result.kind === 'accepted') {
       this.needsClockEntry = false;
@@ -175,7 +182,11 @@ export class Proposals<R> implements ClockEntryProposer {
    * first. The range from the topology is correct at this point, because this leader has applied all entries
    * of earlier terms and none of them was a split or merge.
    */
-  private append(timeMs: number, bodies: readonly RequestBody[]): ReturnType<Raft['propose']> {
+  private append(
+    timeMs: number,
+    bodies: readonly RequestBody[],
+    receipts?: readonly Receipt[],
+  ): ReturnType<Raft['propose']> {
     const { peers, raft, state } = this.slot;
     const { isLogged, mergeTarget, initialInterval: interval } = state.ownership;
     // A completed merge empties the source slot, including its range record. That slot owns no keys any more.
@@ -189,10 +200,14 @@ export class Proposals<R> implements ClockEntryProposer {
       if (result.kind !== 'accepted') return result;
       this.rangeProposedInTerm = raft.term;
     }
-    return this.appendEntry(timeMs, bodies);
+    return this.appendEntry(timeMs, bodies, receipts);
   }
 
-  private appendEntry(timeMs: number, bodies: readonly RequestBody[]): ReturnType<Raft['propose']> {
+  private appendEntry(
+    timeMs: number,
+    bodies: readonly RequestBody[],
+    receipts?: readonly Receipt[],
+  ): ReturnType<Raft['propose']> {
     const { env, peers, raft } = this.slot;
     const featureLevel = peers.featureLevel();
     const data = encodeEntry({
@@ -201,8 +216,17 @@ export class Proposals<R> implements ClockEntryProposer {
       seedHigh: env.random.u32(),
       seedLow: env.random.u32(),
       bodies,
+      receipts,
     });
     return raft.propose(data, env.monotonicMs());
+  }
+
+  /** Rejects the writes whose senders may already have been told that they are not logged, and returns the rest. */
+  private rejectFenced(writes: readonly PendingWrite<R>[]): readonly PendingWrite<R>[] {
+    if (this.fences.isEmpty) return writes;
+    const isFenced = ({ request }: PendingWrite<R>): boolean => this.fences.blocks(request);
+    this.requests.rejectWrites(writes.filter(isFenced), 'notLeader');
+    return writes.filter((write) => !isFenced(write));
   }
 
   /**
@@ -219,4 +243,20 @@ export class Proposals<R> implements ClockEntryProposer {
     this.requests.rejectWrites(writes.filter(hasWatchExpired), 'watchConflict');
     return writes.filter((write) => !hasWatchExpired(write));
   }
+}
+
+function receiptsFor<R>(writes: readonly PendingWrite<R>[]): readonly Receipt[] | undefined {
+  const receipts: Receipt[] = [];
+  for (let bodyIndex = 0; bodyIndex < writes.length; bodyIndex++) {
+    const { writeId, commits } = writes[bodyIndex]!.request;
+    if (writeId !== undefined) receipts.push({ id: writeId, bodyIndex, replies: undefined });
+    if (commits !== undefined)
+      for (const { id, replies } of commits) receipts.push({ id, bodyIndex, replies });
+  }
+  return receipts.length === 0 ? undefined : receipts;
+}
+
+function maxBytesOfReceipts<R>({ writeId, commits }: SlotRequest<R>): number {
+  if (commits !== undefined) return commits.reduce((sum, { replies }) => sum + maxReceiptBytes(replies), 0);
+  return writeId === undefined ? 0 : RECEIPT_BYTES_MAX;
 }

@@ -8,7 +8,7 @@
  * its session are unfinished, and is then *ready* to run. A *barrier* is a read that the session's later
  * writes must wait for. Those writes, and the requests behind them, are *held*.
  *
- * Once a write is logged, its outcome is either determined by the log entry at its index or unknown. Timeouts
+ * Once a write is logged, its outcome is either determined by the committed log or unknown. Timeouts
  * run only while the slot makes no progress (`slot/requests/stall-timeout.ts`).
  *
  * See also `slot/admission.ts` (when a request enters a list), `slot/requests/proposals.ts` (building
@@ -151,11 +151,12 @@ export class RequestTracker<R> {
   }
 
   /**
-   * Completes the writes at the index of an applied entry. They get the replies, or an `unknown` outcome if
-   * they were appended in a different term.
+   * Completes the writes at the index of an applied entry. They get the replies. Writes of an earlier term
+   * are rejected, except in an async group, where the entry may not be committed and their outcome is `unknown`.
    */
   onApplied(index: number, term: number, replies: readonly (readonly R[])[]): void {
     this.recordProgress();
+    if (this.slot.descriptor.isAsync !== true) this.rejectSuperseded(term);
     const entry = this.takeLogged(index);
     if (entry === undefined) return;
     const logPosition = { index, term };
@@ -170,6 +171,18 @@ export class RequestTracker<R> {
         entry.term === term ? { kind: 'done', replies: replies[i]!, logPosition } : { kind: 'unknown' };
       this.settleWrite(write, outcome);
     });
+  }
+
+  /**
+   * Rejects the writes that were logged before `term`, from which an entry has been applied. Terms never
+   * decrease along a log, so those that have not been applied yet never will be.
+   */
+  private rejectSuperseded(term: number): void {
+    while ((this.logged[0]?.term ?? term) < term) {
+      const { writes } = this.logged.shift()!;
+      for (const write of writes) if (write.state === 'logged') write.transitionTo('superseded');
+      this.rejectWrites(writes, 'notLeader');
+    }
   }
 
   /**
@@ -199,12 +212,30 @@ export class RequestTracker<R> {
     const { sessionOrder } = write;
     if (++sessionOrder.writesSettled > sessionOrder.writesQueued)
       invariant(false, 'write was settled twice', { writesTaken: sessionOrder.writesQueued });
+    if (sessionOrder.pendingReadCount > 0) this.rejectReadsBefore(write);
     this.complete(write, outcome);
     if (sessionOrder.pendingReadCount === 0) return;
     for (const read of sessionOrder.pendingReads()) {
       if (read.writesBefore > sessionOrder.writesSettled) return;
       if (read.state === 'parked') this.markReady(read);
     }
+  }
+
+  /**
+   * Keeps the reads that precede a logged write of their session when leadership is lost. If they were rejected
+   * and the write was committed, they could not be retried in order.
+   */
+  private keepReadsBeforeWrites(): void {
+    for (const { writes } of this.logged)
+      for (const write of writes.filter(({ state }) => state === 'logged'))
+        for (const read of write.sessionOrder.pendingReadsBefore(write))
+          if (read.state !== 'beforeWrite' && !read.isBarrier) read.transitionTo('beforeWrite');
+  }
+
+  /** Rejects the reads that were kept for a write that will not run them. */
+  private rejectReadsBefore(write: PendingWrite<R>): void {
+    for (const read of write.sessionOrder.pendingReadsBefore(write))
+      if (read.state === 'beforeWrite') this.settleRead(read, NOT_LEADER);
   }
 
   // Read path.
@@ -373,17 +404,21 @@ export class RequestTracker<R> {
     this.queued = this.queued.filter((write) => !isTimedOut(write));
     this.rejectWrites(timedOutWrites, 'timeout');
     for (const { writes } of this.logged)
-      for (const write of writes) if (isTimedOut(write)) this.complete(write, { kind: 'unknown' });
+      for (const write of writes.filter(isTimedOut)) {
+        this.rejectReadsBefore(write);
+        this.complete(write, { kind: 'unknown' });
+      }
     const timedOutReads = this.waitingReads().filter(isTimedOut);
     for (const read of timedOutReads) this.settleRead(read, { kind: 'rejected', reason: 'timeout' });
   }
 
   /**
    * Rejects all requests that are not in the log, for example when leadership is lost. Logged writes stay
-   * until they are applied or time out.
+   * until they are applied, are superseded or time out.
    */
   rejectUnlogged(reason: RejectionReason = 'notLeader'): void {
     const { queued } = this;
+    if (reason === 'notLeader' && this.slot.descriptor.isAsync !== true) this.keepReadsBeforeWrites();
     // Include barriers, which may be loading. By the time the load finishes, the state may have been replaced
     // by one without their keys.
     const reads = [
@@ -411,7 +446,9 @@ export class RequestTracker<R> {
   private waitingReads(): PendingRead<R>[] {
     const awaitingReadIndex = [...this.awaitingReadIndex].flatMap(([, reads]) => reads);
     const parked = this.sessionOrders.pendingReads().filter(({ state }) => state === 'parked');
-    return [...this.needsReadIndex, ...awaitingReadIndex, ...this.ready, ...parked].filter(isPending);
+    return [...this.needsReadIndex, ...awaitingReadIndex, ...this.ready, ...parked].filter(
+      (read) => isPending(read) && read.state !== 'beforeWrite',
+    );
   }
 }
 

@@ -1,6 +1,7 @@
 /** A client request as submitted to a slot, and its possible outcomes. */
 import type { LogPosition } from '../apply/applier.js';
 import type { Interval } from '../model/position.js';
+import type { PrecomputedReplies, WriteId } from '../model/receipts.js';
 import type { RequestBody } from '../model/request-body.js';
 
 export type Outcome<R> =
@@ -62,6 +63,10 @@ export interface SlotRequest<R, B = RequestBody> {
   readonly blockingPart?: number | undefined;
   /** The node that forwarded the request, or undefined if the client is connected to this node. */
   readonly from?: number | undefined;
+  /** Set for a forwarded write whose outcome the sender may ask for (`slot/model/receipts.ts`). */
+  readonly writeId?: WriteId | undefined;
+  /** Set for the commit of a cross-slot transaction: the forwarded writes that take effect with it. */
+  readonly commits?: readonly PrecomputedReplies[] | undefined;
   /** Set if the request is traced. */
   readonly trace?: WriteTrace | undefined;
   /**

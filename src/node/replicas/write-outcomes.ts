@@ -1,0 +1,110 @@
+/**
+ * The replica's side of exactly-once forwarding: answers queries for the outcomes of forwarded writes whose
+ * replies were lost (docs/internals/failover.md). The other side is `node/routing/in-doubt-writes.ts`.
+ *
+ * A write whose reply is retained has been committed. Any other write is reported as not logged only if both
+ * of these hold:
+ *
+ * - The replica's view is *final*: it has applied every entry that can ever contain the write.
+ * - The replica's view is *complete*: it applied those entries itself, rather than receiving them in a snapshot
+ *   or a checkpoint, and the write's reply cannot have been evicted.
+ */
+import type { Reply } from '../../resp/reply.js';
+import type { LogPosition } from '../../slot/apply/applier.js';
+import type { EntryExecution } from '../../slot/apply/entry-execution.js';
+import type { NodeSlot } from '../node-slot.js';
+import type { OutcomeQuery, WriteVerdict } from '../routing/outcome-query.js';
+import { RetainedReplies } from './retained-replies.js';
+
+/** The part of a group's log that a replica has applied since its state was loaded. */
+interface AppliedRange {
+  readonly after: LogPosition;
+  readonly lastTerm: number;
+  /** True if the group has been merged into another, so that its log takes no more client writes. */
+  readonly isSealed: boolean;
+}
+
+/** Each start of a peer is a new origin. Beyond this many, all are forgotten. */
+const ORIGINS_MAX = 16_384;
+const CLOSED_REPLICAS_MAX = 1024;
+
+export class WriteOutcomes {
+  readonly retained: RetainedReplies;
+  /** What the most recently destroyed replicas had applied, by group id. A merge destroys all replicas of a group. */
+  private readonly closed = new Map<number, AppliedRange>();
+
+  constructor(
+    private readonly replicas: {
+      readonly all: Iterable<NodeSlot>;
+      get(groupId: number): NodeSlot | undefined;
+    },
+    bytesMax: number,
+  ) {
+    this.retained = new RetainedReplies(bytesMax);
+  }
+
+  /** Retains the replies to the forwarded writes in a committed entry. */
+  onApplied(logPosition: LogPosition, { entry, replies }: EntryExecution<Reply>): void {
+    for (const { id, bodyIndex, replies: precomputed } of entry.receipts ?? []) {
+      const own = replies[bodyIndex]!;
+      if (precomputed === undefined) this.retained.add(id, logPosition, own);
+      // A commit fails if its transaction has lost its locks. The transaction has then had no effect.
+      else if (own[0]!.kind !== 'error') this.retained.add(id, logPosition, precomputed.map(toRawReply));
+    }
+    if (this.retained.originCount > ORIGINS_MAX) this.startOver();
+  }
+
+  onReplicaDestroyed(slot: NodeSlot): void {
+    this.closed.set(slot.descriptor.groupId, appliedRangeOf(slot));
+    if (this.closed.size > CLOSED_REPLICAS_MAX) this.closed.delete(this.closed.keys().next().value!);
+  }
+
+  /** Returns a verdict for each write whose outcome this node knows, or will never know. */
+  answer(groupId: number, query: OutcomeQuery): readonly WriteVerdict[] {
+    const { origin, term, afterIndex, sequences } = query;
+    const slot = this.replicas.get(groupId);
+    const range = slot === undefined ? this.closed.get(groupId) : appliedRangeOf(slot);
+    const isFinal = range !== undefined && (range.lastTerm > term || range.isSealed || isFenced(slot, query));
+    const hasAllEntries = range !== undefined && (range.after.term < term || range.after.index <= afterIndex);
+    const found = this.retained.find(origin, sequences);
+    const evictedUpTo = this.retained.evictedUpTo(origin);
+    return sequences.flatMap((sequence): WriteVerdict | [] => {
+      const write = found.get(sequence);
+      if (write !== undefined && write.replies.length > 0)
+        return { kind: 'done', sequence, replies: write.replies, logPosition: write.logPosition };
+      if (write === undefined && !isFinal && slot !== undefined) return [];
+      const isComplete = hasAllEntries && sequence > evictedUpTo;
+      return { kind: write === undefined && isFinal && isComplete ? 'notLogged' : 'unknown', sequence };
+    });
+  }
+
+  /** Forgets all replies, as a restart would. */
+  private startOver(): void {
+    this.retained.clear();
+    this.closed.clear();
+    for (const { applier } of this.replicas.all)
+      applier.startPosition = { index: applier.index, term: applier.term };
+  }
+}
+
+function appliedRangeOf({ applier, state }: NodeSlot): AppliedRange {
+  return {
+    after: applier.startPosition,
+    lastTerm: applier.term,
+    isSealed: state.ownership.mergeTarget !== undefined,
+  };
+}
+
+/**
+ * If the replica is still the leader to which the writes were sent, fences them, and returns whether it has
+ * applied those that it had already logged.
+ */
+function isFenced(slot: NodeSlot | undefined, { origin, term, fence }: OutcomeQuery): boolean {
+  if (slot === undefined || !slot.isLeader || slot.raft.term !== term) return false;
+  return slot.applier.index >= slot.serving.proposals.fences.set(origin, fence, slot.status.lastIndex);
+}
+
+/** Copies the bytes, so that a retained reply does not keep its whole entry in memory. */
+function toRawReply(bytes: Buffer): Reply {
+  return { kind: 'raw', bytes: Buffer.from(bytes) };
+}

@@ -1,0 +1,11 @@
+/** The view of the cluster for a `Forwarder` whose peers are all reachable, and whose writes get no ids. */
+import type { ForwardingCluster } from '../../src/node/routing/forwarder.js';
+
+export const CLUSTER: ForwardingCluster = {
+  nodeId: 1,
+  isReachable: () => true,
+  usesWriteIds: () => false,
+  nodesWithLog: () => [],
+};
+
+export const SETTINGS = { requestTimeoutMs: 5000 };
