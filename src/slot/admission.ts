@@ -48,6 +48,7 @@ import type { RejectionReason, SlotRequest } from './requests/request.js';
 import { RequestTracker, type RequestTrackerListener } from './requests/request-tracker.js';
 import { ReroutedSessions } from './requests/rerouted-sessions.js';
 import type { ServedSlot } from './requests/served-slot.js';
+import { UnloggedReplies } from './requests/unlogged-replies.js';
 import { areWatchedKeysUnchanged, firstWatchedExpiryMs } from './requests/watch-check.js';
 import { LoadProgress } from './state/scan/scan-index-loader.js';
 import { ReadView } from './state/view.js';
@@ -63,12 +64,14 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
   readonly reads: Reads<R>;
   private readonly fastPath = new ReadOnlyFastPath();
   private readonly reroutedSessions: ReroutedSessions;
+  private readonly unloggedReplies: UnloggedReplies;
 
   constructor(
     private readonly slot: ServedSlot<R>,
     private readonly channels: BlockedClientNotifier,
   ) {
     this.reroutedSessions = new ReroutedSessions(slot.env, slot.peers);
+    this.unloggedReplies = new UnloggedReplies(slot.settings.raft.proposalBytesMax);
     this.lockQueue = new LockQueue(slot, this);
     this.requests = new RequestTracker(slot, this);
     this.reads = new Reads(slot, this.requests, this.lockQueue);
@@ -84,9 +87,10 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
         return request.done({ kind: 'rejected', reason: 'diskFull' });
     }
     const { blocking } = this.slot.stateMachine;
+    const accepted = this.unloggedReplies.attachTo(request);
     if (request.blockingPart !== undefined && blocking !== undefined)
-      this.blockedClients(blocking).submit(request);
-    else this.enqueue(request);
+      this.blockedClients(blocking).submit(accepted);
+    else this.enqueue(accepted);
   }
 
   /** Stage 2: checks the request against the locks of cross-slot transactions. */
@@ -176,6 +180,7 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
         ...this.requests.sessionOrders.busySessions(),
       ])
         this.reroutedSessions.add(session);
+    this.unloggedReplies.clear();
     this.lockQueue.rejectAll(reason);
     this.requests.rejectUnlogged(reason);
   }
@@ -255,7 +260,7 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
    * nothing and has been served.
    */
   private tryReadOnlyFastPath(request: SlotRequest<R>): boolean {
-    const { session, body, expectedRange, trackingNodeId } = request;
+    const { session, body, expectedRange, trackingNodeId, writeId } = request;
     if (body.kind !== 'pipelined' || body.commands.length !== 1) return false;
     const name = this.slot.stateMachine.fastPathKey?.(body.commands[0]!);
     if (name === undefined || !this.fastPath.shouldTry(name)) return false;
@@ -265,6 +270,8 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
         : undefined;
       if (replies === undefined) return false;
       this.fastPath.recordReadOnly(name);
+      const encoded = writeId && this.slot.outcomes?.encode(replies, this.unloggedReplies.bytesMax);
+      if (writeId && encoded) this.unloggedReplies.add(session, writeId, encoded);
       // Reply asynchronously, as for all other requests, because the caller may still be submitting more.
       this.slot.env.defer(() => request.done({ kind: 'done', replies }));
       return true;

@@ -59,9 +59,16 @@ export interface SlotDeps<R, S> {
   readonly disks: SlotStorage<S>;
   readonly peers: SlotPeers<S>;
   readonly pubsub: SlotPubSub;
-  /** Retains the replies to forwarded writes. Called for each committed entry that has receipts. */
-  readonly outcomes?: { onApplied(logPosition: LogPosition, execution: EntryExecution<R>): void };
+  readonly outcomes?: SlotOutcomes<R>;
   onEvent(slot: S, event: SlotEvent): void;
+}
+
+/** Keeps the replies to forwarded writes available across a failover (`node/replicas/write-outcomes.ts`). */
+export interface SlotOutcomes<R> {
+  /** Called for each applied entry that has receipts. */
+  onApplied(logPosition: LogPosition, execution: EntryExecution<R>): void;
+  /** Encodes replies for the log. Returns undefined if they are larger than `bytesMax`. */
+  encode(replies: readonly R[], bytesMax: number): readonly Buffer[] | undefined;
 }
 
 /** The limits and counters that all slots of a node share. */

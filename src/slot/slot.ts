@@ -61,6 +61,7 @@ import type {
   SharedSlotResources,
   SlotDeps,
   SlotEvent,
+  SlotOutcomes,
   SlotPeers,
   SlotSettings,
   SlotStorage,
@@ -86,6 +87,7 @@ export class Slot<R>
   readonly shared: SharedSlotResources;
   readonly disks: SlotStorage<Slot<R>>;
   readonly peers: SlotPeers<Slot<R>>;
+  readonly outcomes: SlotOutcomes<R> | undefined;
 
   readonly raft: Raft;
   readonly clock: SlotClock;
@@ -128,6 +130,7 @@ export class Slot<R>
     this.shared = shared;
     this.disks = disks;
     this.peers = deps.peers;
+    this.outcomes = deps.outcomes;
     const applied = { index: meta?.appliedIndex ?? 0, term: meta?.appliedTerm ?? 0 };
     this.durableIndex = applied.index;
     this.stored = meta && { stateId: state.stateId, meta };
@@ -569,7 +572,7 @@ export class Slot<R>
       this.report({ kind: 'digestDue', command: first.command });
     if (execution !== undefined && this.isLeader) this.shared.stats.fieldsExpired += execution.expiredFields;
     if (execution?.entry.receipts !== undefined)
-      this.deps.outcomes?.onApplied({ index: entry.index, term: entry.term }, execution);
+      this.outcomes?.onApplied({ index: entry.index, term: entry.term }, execution);
     this.serving.onEntryApplied(entry, execution);
   }
 

@@ -90,6 +90,8 @@ export interface RunOptions {
   readonly misroutes?: boolean;
   /** Runs the auto-split scenario (`auto-split-scenario.ts`) instead of a random run. */
   readonly isGrowing?: boolean;
+  /** Runs the failover scenario (`failover-scenario.ts`) instead of a random run. */
+  readonly failsOver?: boolean;
 }
 
 export function simulate(seed: number, options: RunOptions = {}): Promise<RunResult> {

@@ -9,11 +9,14 @@
  * - The replica's view is *complete*: it applied those entries itself, rather than receiving them in a snapshot
  *   or a checkpoint, and the write's reply cannot have been evicted.
  */
+import { estimateReplyBytes } from '../../resp/encoder.js';
 import type { Reply } from '../../resp/reply.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
 import type { EntryExecution } from '../../slot/apply/entry-execution.js';
+import type { SlotOutcomes } from '../../slot/slot-deps.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { OutcomeQuery, WriteVerdict } from '../routing/outcome-query.js';
+import { encodePeerReply } from '../routing/peer-reply.js';
 import { RetainedReplies } from './retained-replies.js';
 
 /** The part of a group's log that a replica has applied since its state was loaded. */
@@ -28,7 +31,7 @@ interface AppliedRange {
 const ORIGINS_MAX = 16_384;
 const CLOSED_REPLICAS_MAX = 1024;
 
-export class WriteOutcomes {
+export class WriteOutcomes implements SlotOutcomes<Reply> {
   readonly retained: RetainedReplies;
   /** What the most recently destroyed replicas had applied, by group id. A merge destroys all replicas of a group. */
   private readonly closed = new Map<number, AppliedRange>();
@@ -47,11 +50,16 @@ export class WriteOutcomes {
   onApplied(logPosition: LogPosition, { entry, replies }: EntryExecution<Reply>): void {
     for (const { id, bodyIndex, replies: precomputed } of entry.receipts ?? []) {
       const own = replies[bodyIndex]!;
-      if (precomputed === undefined) this.retained.add(id, logPosition, own);
       // A commit fails if its transaction has lost its locks. The transaction has then had no effect.
-      else if (own[0]!.kind !== 'error') this.retained.add(id, logPosition, precomputed.map(toRawReply));
+      if (entry.bodies[bodyIndex]!.kind === 'step' && own[0]!.kind === 'error') continue;
+      this.retained.add(id, logPosition, precomputed?.map(toRawReply) ?? own);
     }
     if (this.retained.originCount > ORIGINS_MAX) this.startOver();
+  }
+
+  encode(replies: readonly Reply[], bytesMax: number): readonly Buffer[] | undefined {
+    const bytes = replies.reduce((sum, reply) => sum + estimateReplyBytes(reply), 0);
+    return bytes > bytesMax ? undefined : replies.map((reply) => Buffer.from(encodePeerReply(reply)));
   }
 
   onReplicaDestroyed(slot: NodeSlot): void {

@@ -287,6 +287,8 @@ export class SessionQueue {
    */
   private mayJoinInFlight(slotQueue: SlotQueue, request: QueuedRequest, leader: Leadership): boolean {
     if (!isSameLeadership(leader, slotQueue.target)) return false;
+    // After a merge, the slot could accept a rerouted request but reject the earlier ones for their stale range.
+    if (request.source.skipsHold && !slotQueue.skippedHold) return false;
     if (request.kind === slotQueue.kind || request.body.kind === 'step') return true;
     const { nodeId, forwarder } = this.router;
     if (leader.nodeId === nodeId || !forwarder.cluster.usesWriteIds(slotQueue.groupId)) return true;
@@ -317,6 +319,7 @@ export class SessionQueue {
     request.deadlineMs = env.monotonicMs() + settings.requestTimeoutMs;
     slotQueue.target = leader;
     slotQueue.kind = request.kind;
+    slotQueue.skippedHold = request.source.skipsHold === true;
     slotQueue.inFlight++;
     if (leader.nodeId === node.nodeId) local.execute(slotQueue.groupId, request, leader.term);
     else forwarder.send(leader.nodeId, slotQueue.groupId, leader.term, request);

@@ -155,8 +155,9 @@ export class SlotQueue {
   inFlight = 0;
   /** Undefined after an interruption, which keeps further requests from being sent until `inFlight` is 0. */
   target: Leadership | undefined;
-  /** How the latest request was sent. */
+  /** How the latest request was sent, and whether it bypassed the session's hold. */
   kind: 'read' | 'write' = 'read';
+  skippedHold = false;
   readonly moved: QueuedRequest[] = [];
   /** The sequence numbers of the newest read and write that have run or may have run. */
   readonly executed: LatestSequences = { ...NO_SEQUENCES };

@@ -441,11 +441,11 @@ class DistTxnSender {
   }
 
   /** Proposes the commit, and waits for its outcome without a deadline. */
-  commit(command: CommitCommand, commits: readonly PrecomputedReplies[]): Promise<Outcome<Reply>> {
+  commit(command: CommitCommand, precomputed: readonly PrecomputedReplies[]): Promise<Outcome<Reply>> {
     const request = { session: this.queue.name, kind: 'write', allowFollowerRead: false } as const;
     const [body, deadlineMs] = [internalBatch(command), Number.POSITIVE_INFINITY];
     return new Promise((done) =>
-      this.coordinator.execute({ ...request, body, commits, deadlineMs, done }, this.term),
+      this.coordinator.execute({ ...request, body, precomputed, deadlineMs, done }, this.term),
     );
   }
 

@@ -296,7 +296,7 @@ export class BlockedClients<R> {
     this.leaveQueues(client);
     this.reserve(client, waitQueue);
     client.state = 'popping';
-    const { session, trackingNodeId, body, deadlineMs, writeId } = request;
+    const { session, trackingNodeId, body, deadlineMs, writeId, precomputed } = request;
     const done = (outcome: Outcome<R>): void => {
       const isEmptyReply = outcome.kind === 'done' && this.blockingRules.isEmptyReply(outcome.replies[0]!);
       if (this.clients.get(client.id) === client) {
@@ -313,6 +313,7 @@ export class BlockedClients<R> {
       body,
       deadlineMs,
       writeId,
+      precomputed,
       done,
     });
   }

@@ -248,15 +248,15 @@ export class Proposals<R> implements ClockEntryProposer {
 function receiptsFor<R>(writes: readonly PendingWrite<R>[]): readonly Receipt[] | undefined {
   const receipts: Receipt[] = [];
   for (let bodyIndex = 0; bodyIndex < writes.length; bodyIndex++) {
-    const { writeId, commits } = writes[bodyIndex]!.request;
+    const { writeId, precomputed } = writes[bodyIndex]!.request;
+    if (precomputed !== undefined)
+      for (const { id, replies } of precomputed) receipts.push({ id, bodyIndex, replies });
     if (writeId !== undefined) receipts.push({ id: writeId, bodyIndex, replies: undefined });
-    if (commits !== undefined)
-      for (const { id, replies } of commits) receipts.push({ id, bodyIndex, replies });
   }
   return receipts.length === 0 ? undefined : receipts;
 }
 
-function maxBytesOfReceipts<R>({ writeId, commits }: SlotRequest<R>): number {
-  if (commits !== undefined) return commits.reduce((sum, { replies }) => sum + maxReceiptBytes(replies), 0);
-  return writeId === undefined ? 0 : RECEIPT_BYTES_MAX;
+function maxBytesOfReceipts<R>({ writeId, precomputed }: SlotRequest<R>): number {
+  const ownBytes = writeId === undefined ? 0 : RECEIPT_BYTES_MAX;
+  return precomputed?.reduce((sum, { replies }) => sum + maxReceiptBytes(replies), ownBytes) ?? ownBytes;
 }

@@ -226,6 +226,7 @@ export class RequestTracker<R> {
    * and the write was committed, they could not be retried in order.
    */
   private keepReadsBeforeWrites(): void {
+    if (this.slot.descriptor.isAsync === true) return;
     for (const { writes } of this.logged)
       for (const write of writes.filter(({ state }) => state === 'logged'))
         for (const read of write.sessionOrder.pendingReadsBefore(write))
@@ -257,7 +258,7 @@ export class RequestTracker<R> {
     invariant(this.awaitingReadIndex.get(context) === undefined, 'read index round was started twice', {
       context,
     });
-    const reads = this.needsReadIndex.filter(isPending);
+    const reads = this.needsReadIndex.filter(isWaiting);
     for (const read of reads) read.transitionTo('readIndexPending');
     this.awaitingReadIndex.set(context, reads);
     this.needsReadIndex = [];
@@ -273,6 +274,7 @@ export class RequestTracker<R> {
   }
 
   onReadIndexRejected(context: number): void {
+    this.keepReadsBeforeWrites();
     for (const read of this.takeRoundReads(context)) this.settleRead(read, NOT_LEADER);
   }
 
@@ -288,7 +290,7 @@ export class RequestTracker<R> {
     const runnable: PendingRead<R>[] = [];
     const later: PendingRead<R>[] = [];
     for (const read of this.ready)
-      if (isPending(read))
+      if (isWaiting(read))
         (read.index <= appliedIndex && read.untilStampMs <= stampMs ? runnable : later).push(read);
     this.ready = later;
     return runnable;
@@ -351,7 +353,7 @@ export class RequestTracker<R> {
   private takeRoundReads(context: number): readonly PendingRead<R>[] {
     const reads = this.awaitingReadIndex.get(context) ?? [];
     this.awaitingReadIndex.delete(context);
-    return reads.filter(isPending);
+    return reads.filter(isWaiting);
   }
 
   private markReady(read: PendingRead<R>): void {
@@ -418,7 +420,7 @@ export class RequestTracker<R> {
    */
   rejectUnlogged(reason: RejectionReason = 'notLeader'): void {
     const { queued } = this;
-    if (reason === 'notLeader' && this.slot.descriptor.isAsync !== true) this.keepReadsBeforeWrites();
+    if (reason === 'notLeader') this.keepReadsBeforeWrites();
     // Include barriers, which may be loading. By the time the load finishes, the state may have been replaced
     // by one without their keys.
     const reads = [
@@ -446,9 +448,7 @@ export class RequestTracker<R> {
   private waitingReads(): PendingRead<R>[] {
     const awaitingReadIndex = [...this.awaitingReadIndex].flatMap(([, reads]) => reads);
     const parked = this.sessionOrders.pendingReads().filter(({ state }) => state === 'parked');
-    return [...this.needsReadIndex, ...awaitingReadIndex, ...this.ready, ...parked].filter(
-      (read) => isPending(read) && read.state !== 'beforeWrite',
-    );
+    return [...this.needsReadIndex, ...awaitingReadIndex, ...this.ready, ...parked].filter(isWaiting);
   }
 }
 
@@ -456,4 +456,9 @@ const NOT_LEADER = { kind: 'rejected', reason: 'notLeader' } as const;
 
 function isPending<R>({ state }: PendingRead<R>): boolean {
   return state !== 'completed';
+}
+
+/** Returns false for a read that has left its list, because it has completed or is being kept for a write. */
+function isWaiting<R>({ state }: PendingRead<R>): boolean {
+  return state !== 'completed' && state !== 'beforeWrite';
 }

@@ -65,8 +65,11 @@ export interface SlotRequest<R, B = RequestBody> {
   readonly from?: number | undefined;
   /** Set for a forwarded write whose outcome the sender may ask for (`slot/model/receipts.ts`). */
   readonly writeId?: WriteId | undefined;
-  /** Set for the commit of a cross-slot transaction: the forwarded writes that take effect with it. */
-  readonly commits?: readonly PrecomputedReplies[] | undefined;
+  /**
+   * Replies to log with this write: those of the transactions that it commits, or those of the session's earlier
+   * writes that were not logged (`slot/requests/unlogged-replies.ts`).
+   */
+  readonly precomputed?: readonly PrecomputedReplies[] | undefined;
   /** Set if the request is traced. */
   readonly trace?: WriteTrace | undefined;
   /**

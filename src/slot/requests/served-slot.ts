@@ -46,6 +46,10 @@ export interface ServedSlot<R> {
     readonly expiryPacer: ExpiryPacer;
   };
   readonly peers: { featureLevel(): number };
+  /** `encode` prepares replies for the log. It returns undefined if they are larger than `bytesMax`. */
+  readonly outcomes:
+    | { encode(replies: readonly R[], bytesMax: number): readonly Buffer[] | undefined }
+    | undefined;
   readonly descriptor: ReplicaDescriptor;
   readonly raft: Raft;
   readonly clock: SlotClock;

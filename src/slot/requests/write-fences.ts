@@ -32,11 +32,8 @@ export class WriteFences {
   }
 
   /** Returns true if the request is a fenced write, or commits one. */
-  blocks({ writeId, commits }: Pick<SlotRequest<unknown>, 'writeId' | 'commits'>): boolean {
-    return (
-      (writeId !== undefined && this.isFenced(writeId)) ||
-      commits?.some(({ id }) => this.isFenced(id)) === true
-    );
+  blocks({ writeId, precomputed = [] }: Pick<SlotRequest<unknown>, 'writeId' | 'precomputed'>): boolean {
+    return writeId === undefined ? precomputed.some(({ id }) => this.isFenced(id)) : this.isFenced(writeId);
   }
 
   clear(): void {

@@ -1,0 +1,67 @@
+/**
+ * The replies to forwarded writes that a leader has served without logging them, because they changed nothing
+ * (`slot/read-only-fast-path.ts`).
+ *
+ * If such a reply is lost, the write is normally just sent again. That would be out of order once a later write
+ * of the same session has been committed, so that later write takes the replies that its sender has not
+ * acknowledged yet into the log (docs/internals/failover.md).
+ *
+ * Dropping a reply is always safe. At worst, its command fails with an error that says that it was not executed.
+ */
+import { maxReceiptBytes, type PrecomputedReplies, type WriteId } from '../model/receipts.js';
+import type { SlotRequest } from './request.js';
+
+/** Limits on the replies of one slot: in bytes, and as a share of the largest possible entry. */
+const BYTES_MAX = 256 * 1024;
+const ENTRY_SHARE_MAX = 1 / 8;
+
+export class UnloggedReplies {
+  private readonly bySession = new Map<string, PrecomputedReplies[]>();
+  private bytes = 0;
+  readonly bytesMax: number;
+
+  constructor(proposalBytesMax: number) {
+    this.bytesMax = Math.min(BYTES_MAX, proposalBytesMax * ENTRY_SHARE_MAX);
+  }
+
+  add(session: string, id: WriteId, replies: readonly Buffer[]): void {
+    const bytes = maxReceiptBytes(replies);
+    if (this.bytes + bytes > this.bytesMax) this.makeRoom(id);
+    if (this.bytes + bytes > this.bytesMax) return;
+    const pending = this.bySession.get(session) ?? [];
+    this.dropAcknowledged(pending, id);
+    pending.push({ id, replies });
+    this.bySession.set(session, pending);
+    this.bytes += bytes;
+  }
+
+  /** Returns the request, with the session's unacknowledged replies attached if it has any. */
+  attachTo<R>(request: SlotRequest<R>): SlotRequest<R> {
+    const { session, writeId } = request;
+    const precomputed = writeId && this.bySession.get(session);
+    if (writeId === undefined || precomputed === undefined) return request;
+    this.bySession.delete(session);
+    this.dropAcknowledged(precomputed, writeId);
+    for (const { replies } of precomputed) this.bytes -= maxReceiptBytes(replies);
+    return precomputed.length === 0 ? request : { ...request, precomputed };
+  }
+
+  clear(): void {
+    this.bySession.clear();
+    this.bytes = 0;
+  }
+
+  private dropAcknowledged(pending: PrecomputedReplies[], { origin, lowWater }: WriteId): void {
+    while (pending[0]?.id.origin === origin && pending[0].id.sequence < lowWater)
+      this.bytes -= maxReceiptBytes(pending.shift()!.replies);
+  }
+
+  /** Frees at least half of the space, so that this runs rarely. */
+  private makeRoom(id: WriteId): void {
+    for (const [session, pending] of this.bySession) {
+      this.dropAcknowledged(pending, id);
+      if (pending.length === 0) this.bySession.delete(session);
+    }
+    if (this.bytes > this.bytesMax / 2) this.clear();
+  }
+}
