@@ -449,7 +449,7 @@ export class SessionQueue {
       groupId: slotQueue.groupId,
     });
     if (slotQueue.requests[0] !== undefined && !isBehindMoved(slotQueue, slotQueue.requests[0])) return;
-    const all = [...slotQueue.moved.splice(0), ...takeFromQueue(slotQueue, isReroutable)];
+    const all = [...slotQueue.moved.splice(0), ...takeFromQueue(slotQueue, mustFollowMoved)];
     const overtakenRequests = findOvertaken(all, slotQueue.executedSinceMoved.splice(0));
     // The replacements are new requests, so the session's later requests must wait for them.
     this.hold();
@@ -544,6 +544,14 @@ export class SessionQueue {
     }
     while (barriers[0]?.remaining === 0) barriers.shift()!.run();
   }
+}
+
+/**
+ * Returns whether a queued request must not run ahead of the replacements for earlier requests. If it cannot be
+ * rerouted, as a blocking command cannot, it is rejected as `moved`, and its caller sends it again.
+ */
+function mustFollowMoved(request: QueuedRequest): boolean {
+  return isReroutable(request) || (!request.source.skipsHold && request.body.kind !== 'step');
 }
 
 /**

@@ -29,6 +29,8 @@ const CHECK_INTERVAL_MS = 200;
  */
 const BACKOFF_FACTOR = 10;
 const BACKOFF_MS_MAX = 3000;
+/** Once the source of a merge has logged `leave`, its clients are blocked until the merge completes. */
+const BLOCKED_BACKOFF_MS_MAX = 300;
 
 export class SplitMergeScheduler {
   private readonly running = new Set<NodeSlot>();
@@ -82,7 +84,7 @@ export class SplitMergeScheduler {
           (leading) => runMerge(target, source, leading, clock),
         );
     } else if (slot === source && target.leaderNodeId !== 0 && this.canStart(source)) {
-      this.backOff(source, BACKOFF_MS_MAX);
+      this.backOff([source], BACKOFF_MS_MAX);
       source.transferLeadershipTo(target.leaderNodeId);
     }
   }
@@ -93,7 +95,7 @@ export class SplitMergeScheduler {
    */
   private transferToNextVoter(slot: NodeSlot, { guestId: sourceId }: Merge): void {
     if (slot.state.ownership.expectedSource !== sourceId || !this.canStart(slot)) return;
-    this.backOff(slot, BACKOFF_MS_MAX);
+    this.backOff([slot], BACKOFF_MS_MAX);
     const next = nextVoterNode(slot);
     if (next !== undefined) slot.transferLeadershipTo(next);
   }
@@ -116,7 +118,7 @@ export class SplitMergeScheduler {
       for (const slot of slots) this.running.delete(slot);
       if (isDone()) return env.log.info('slot split or merge completed', fields);
       env.log.info('slot split or merge was aborted and will be retried', fields);
-      for (const slot of slots) this.backOff(slot, BACKOFF_FACTOR * tookMs);
+      this.backOff(slots, BACKOFF_FACTOR * tookMs);
     });
   }
 
@@ -125,7 +127,10 @@ export class SplitMergeScheduler {
     return !this.running.has(slot) && backoffUntilMs <= this.deps.env.monotonicMs();
   }
 
-  private backOff(slot: NodeSlot, forMs: number): void {
-    this.backoffUntilMs.set(slot, this.deps.env.monotonicMs() + Math.min(forMs, BACKOFF_MS_MAX));
+  private backOff(slots: readonly NodeSlot[], forMs: number): void {
+    const isBlocked = slots.some(({ state }) => state.ownership.isMergingAway);
+    const untilMs =
+      this.deps.env.monotonicMs() + Math.min(forMs, isBlocked ? BLOCKED_BACKOFF_MS_MAX : BACKOFF_MS_MAX);
+    for (const slot of slots) this.backoffUntilMs.set(slot, untilMs);
   }
 }

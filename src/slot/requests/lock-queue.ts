@@ -121,6 +121,9 @@ export class LockQueue<R> {
 
   private check(entry: QueueEntry<R>): void {
     const { pending, lockRequest } = entry;
+    // This slot grants no more locks. If the request waited for the merge, the transaction could keep a lock in the
+    // target slot, for which the merge waits in turn.
+    if (lockRequest !== undefined && this.slot.state.ownership.isMergingAway) return reject(entry, 'timeout');
     if (this.mayPass(entry)) return this.pass(entry);
     // The transaction holds locks in other slots, so waiting could deadlock (`node/txn/lock-set.ts`). It may
     // only wait for a transaction that is already releasing its locks.
