@@ -1,10 +1,10 @@
 /**
  * The history format and its parser. The recorder writes one JSON event per line, in one total order.
  *
- * `seq` is the position in that order, which the checkers use; `t` is only for human readers. An operation
- * consists of an `invoke` and at most one completion by the same process: `ok` (it took effect), `fail` (it
- * definitely did not) or `info` (the outcome is unknown). A process is never reused after an unknown outcome,
- * because its operation may still be in flight.
+ * `seq` is the position in that order, which the safety checkers use; `t` is only used to judge availability.
+ * An operation consists of an `invoke` and at most one completion by the same process: `ok` (it took effect),
+ * `fail` (it definitely did not) or `info` (the outcome is unknown). A process is never reused after an unknown
+ * outcome, because its operation may still be in flight.
  */
 import { createReadStream } from 'node:fs';
 import { createInterface } from 'node:readline';
@@ -43,8 +43,14 @@ export interface Operation {
   readonly end: number;
 }
 
+export interface TimedOperation extends Operation {
+  readonly startMs: number;
+  /** When the client stopped waiting, whatever the outcome. Infinity if it never did. */
+  readonly endMs: number;
+}
+
 export interface History {
-  readonly operations: readonly Operation[];
+  readonly operations: readonly TimedOperation[];
   readonly faults: readonly HistoryEvent[];
   /** `seq` of every acknowledged completion, ascending. */
   readonly acknowledged: readonly number[];
@@ -80,7 +86,7 @@ function parseLine(line: string, number: number): HistoryEvent {
 }
 
 class HistoryBuilder {
-  private readonly operations: Operation[] = [];
+  private readonly operations: TimedOperation[] = [];
   private readonly faults: HistoryEvent[] = [];
   private readonly acknowledged: number[] = [];
   private readonly open = new Map<number, HistoryEvent>();
@@ -120,7 +126,7 @@ class HistoryBuilder {
   }
 }
 
-function operationOf(invoke: HistoryEvent, completion: HistoryEvent | undefined): Operation {
+function operationOf(invoke: HistoryEvent, completion: HistoryEvent | undefined): TimedOperation {
   const type = completion?.type ?? 'info';
   return {
     process: invoke.process,
@@ -133,5 +139,7 @@ function operationOf(invoke: HistoryEvent, completion: HistoryEvent | undefined)
     error: completion?.err ?? '',
     start: invoke.seq,
     end: completion && type !== 'info' ? completion.seq : Infinity,
+    startMs: invoke.t,
+    endMs: completion?.t ?? Infinity,
   };
 }

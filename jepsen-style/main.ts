@@ -9,7 +9,7 @@ import { disksUnavailableReason } from './disks.js';
 import { readHistory } from './history.js';
 import { OptionError, type Options, parseOptions, USAGE } from './options.js';
 import { type CheckResult, EXIT_CODES, formatResult, overallVerdict } from './report.js';
-import { newWorkload, Run } from './run.js';
+import { checkHistory, newWorkload, Run } from './run.js';
 
 const print = (line: string): void => console.log(line);
 
@@ -53,7 +53,7 @@ async function checkRecordedHistory(options: Options, path: string): Promise<Che
   const hasIncrements = history.operations.some((operation) => operation.f === 'increment');
   const name =
     options.workloads.length === 1 ? options.workloads[0]! : hasIncrements ? 'set-counter' : 'register';
-  const results = newWorkload(name).check(history);
+  const results = checkHistory(options, newWorkload(name), history);
   printResults(results);
   return results;
 }

@@ -10,9 +10,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Random, seededRandom } from '../src/runtime/random.js';
 import { waitUntil } from '../testkit/processes.js';
+import { FAULT_HEALED } from './checkers/uncertain.js';
 import { FAULT_INJECTED } from './checkers/validity.js';
 import { NODE_RESUMED } from './checkers/wake-reads.js';
 import { type Cluster, nodeName } from './cluster.js';
+import type { Pacer } from './pacer.js';
 import type { Recorder } from './recorder.js';
 
 export const NEMESES = [
@@ -176,6 +178,7 @@ export class Nemesis {
     private readonly print: (line: string) => void,
     /** Source of the random choices made while a fault is active. */
     private readonly random: Random = seededRandom(0),
+    private readonly pacer?: Pacer,
   ) {}
 
   /**
@@ -206,6 +209,7 @@ export class Nemesis {
   async inject(fault: Fault): Promise<void> {
     const victims = await this.victimsOf(fault);
     const names = victims.map(nodeName);
+    await this.pacer?.startBurst();
     this.print(`${fault.kind}: ${names.join(', ')} for ${fault.downMs} ms`);
     this.recorder.fault(
       FAULT_INJECTED,
@@ -217,7 +221,7 @@ export class Nemesis {
     const unresponsive = await this.cluster.unresponsiveNodes();
     if (unresponsive.length > 0)
       throw new Error(`these nodes did not recover after ${fault.kind}: ${unresponsive}`);
-    this.recorder.fault('healed', names.join(' '));
+    this.recorder.fault(FAULT_HEALED, names.join(' '));
   }
 
   private async injectAndHeal(fault: Fault, victims: readonly number[]): Promise<void> {

@@ -30,6 +30,8 @@ export interface Options {
   /** Keeps splitting, merging and moving slots during the run. */
   readonly changesSlots: boolean;
   readonly clients: number;
+  /** Maximum number of operations per second for all clients together, or undefined for no limit. */
+  readonly rate: number | undefined;
   readonly timeoutMs: number;
   /** Minimum number of acknowledged operations for a valid run. The default depends on the workload. */
   readonly operationsMin: number | undefined;
@@ -72,6 +74,7 @@ export const USAGE = `npm run jepsen -- [options]
   --slots N             number of slots of the default table (default: 8)
   --reshape             keep splitting, merging and moving slots during the run
   --clients N           number of clients, spread over the nodes (default: 20)
+  --rate N              operations per second, except at the start of a fault (default: no limit)
   --timeout-ms N        timeout of one operation (default: 3000)
   --operations-min N    acknowledged operations required for a valid run
                         (default: ${OPERATIONS_MIN}, or ${TRANSACTIONS_MIN} for transactions)
@@ -102,6 +105,7 @@ export function parseOptions(args: readonly string[], defaultSeed: number): Opti
     slots: parseInteger('slots', values.slots ?? '8', 1),
     changesSlots: values.reshape === true,
     clients: parseInteger('clients', values.clients ?? '20', 1),
+    rate: values.rate === undefined ? undefined : parseInteger('rate', values.rate, 1),
     timeoutMs: parseInteger('timeout-ms', values['timeout-ms'] ?? '3000', 1),
     operationsMin:
       values['operations-min'] === undefined
@@ -140,6 +144,7 @@ function parseFlags(args: readonly string[]) {
         slots: TEXT,
         reshape: FLAG,
         clients: TEXT,
+        rate: TEXT,
         'timeout-ms': TEXT,
         'operations-min': TEXT,
         dir: TEXT,
@@ -163,6 +168,8 @@ function parseFlags(args: readonly string[]) {
 function rejectConflicts(options: Options): void {
   if (options.nemesis === 'power' && options.etcdStopHalf)
     throw new OptionError('--etcd-stop-half cannot be combined with --nemesis power');
+  if (options.rate !== undefined && (options.nemesis === 'power' || options.workloads.includes('async')))
+    throw new OptionError('--rate cannot be combined with --nemesis power or --workload async');
   if (options.etcdStopHalf && options.metadata !== 'etcd') {
     throw new OptionError(
       '--etcd-stop-half requires --metadata etcd: the harness only stops an etcd that it started',

@@ -9,6 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, RespClient } from '../testkit/resp-client.js';
 import type { RespReply } from '../testkit/resp-parser.js';
 import type { Value } from './history.js';
+import type { Pacer } from './pacer.js';
 import type { Recorder } from './recorder.js';
 
 export interface Request {
@@ -54,6 +55,7 @@ export class PinnedClient {
     private readonly onAnomaly: (text: string) => void,
     /** Table to select on each new connection, or undefined for the default table. */
     private readonly table?: string,
+    private readonly pacer?: Pacer,
   ) {}
 
   newProcess(): LogicalProcess {
@@ -61,6 +63,7 @@ export class PinnedClient {
   }
 
   async perform(worker: LogicalProcess, request: Request): Promise<Result> {
+    if (this.pacer) await this.pacer.waitForTurn();
     const connection = await this.connected();
     if (!connection) return { kind: 'unreachable' };
     const { f, key, value, args } = request;

@@ -12,11 +12,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { seededRandom } from '../src/runtime/random.js';
 import { Etcd } from '../testkit/etcd.js';
 import { freePorts } from '../testkit/ports.js';
+import { checkUncertain, REQUEST_TIMEOUT_MS } from './checkers/uncertain.js';
 import { BETWEEN_FAULTS_MIN, checkValidity, LOAD_ENDED, OPERATIONS_MIN } from './checkers/validity.js';
 import { Cluster, PM_NAME } from './cluster.js';
-import { readHistory } from './history.js';
+import { type History, readHistory } from './history.js';
 import { type Fault, formatFault, Nemesis, planFaults } from './nemesis.js';
 import type { Options, WorkloadName } from './options.js';
+import { Pacer } from './pacer.js';
 import { runPowerFailures } from './power-failures.js';
 import { Recorder } from './recorder.js';
 import { compareDisks } from './replicas.js';
@@ -54,6 +56,15 @@ export function newWorkload(name: WorkloadName): Workload {
   if (name === 'bank') return new BankWorkload();
   if (name === 'moves') return new MovesWorkload();
   return name === 'register' ? new RegisterWorkload() : new SetCounterWorkload();
+}
+
+/** Runs the checkers that only need the history. */
+export function checkHistory(options: Options, workload: Workload, history: History): CheckResult[] {
+  const results = workload.check(history);
+  // Async tables return UNCERTAIN by design, and the history does not show the faults of external servers.
+  if (workload.table !== undefined || options.against.length > 0) return results;
+  const setting = options.nodeSettings.find((line) => line.startsWith('request-timeout-ms:'));
+  return [...results, checkUncertain(history, setting ? Number(setting.split(':')[1]) : REQUEST_TIMEOUT_MS)];
 }
 
 export class Run {
@@ -109,7 +120,7 @@ export class Run {
       recorder.close();
     }
     const history = await readHistory(recorder.path);
-    results.push(...this.workload.check(history), ...this.harnessResults());
+    results.push(...checkHistory(this.options, this.workload, history), ...this.harnessResults());
     results.push(
       checkValidity(history, {
         acknowledgedMin: this.options.operationsMin ?? this.workload.operationsMin ?? OPERATIONS_MIN,
@@ -130,11 +141,12 @@ export class Run {
     const context = await this.prepare(recorder);
     const lag = monitorEventLoopDelay({ resolution: 10 });
     lag.enable();
-    const faults = this.applyFaults(recorder);
+    const pacer = this.options.rate === undefined ? undefined : new Pacer(this.options.rate);
+    const faults = this.applyFaults(recorder, pacer);
     let isOver = false;
     const slotChanger = this.newSlotChanger(recorder);
     const changes = slotChanger?.run(() => isOver);
-    const clients = this.workload.drive(context, () => isOver);
+    const clients = this.workload.drive({ ...context, pacer }, () => isOver);
     // The promise is awaited below. Until then, a rejection must not terminate the process before the cluster
     // is stopped.
     clients.catch(() => {});
@@ -252,7 +264,7 @@ export class Run {
     return [...this.options.nodeSettings, ...debug];
   }
 
-  private async applyFaults(recorder: Recorder): Promise<void> {
+  private async applyFaults(recorder: Recorder, pacer: Pacer | undefined): Promise<void> {
     const { cluster, etcd } = this.resources;
     if (!cluster) return;
     const stopEtcd = async (): Promise<void> => {
@@ -263,7 +275,7 @@ export class Run {
       await etcd.kill('SIGTERM');
     };
     const random = seededRandom(this.options.seed, 2);
-    const nemesis = new Nemesis(cluster, recorder, this.print, random);
+    const nemesis = new Nemesis(cluster, recorder, this.print, random, pacer);
     await Promise.all([nemesis.run(this.schedule, this.betweenFaultsMin()), stopEtcd()]);
   }
 

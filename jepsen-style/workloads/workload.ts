@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Random } from '../../src/runtime/random.js';
 import type { Address } from '../../testkit/resp-client.js';
 import type { History } from '../history.js';
+import type { Pacer } from '../pacer.js';
 import { PinnedClient, type Request, readRequest } from '../pinned-client.js';
 import type { Recorder } from '../recorder.js';
 import { type CheckResult, fail, pass } from '../report.js';
@@ -20,6 +21,8 @@ export interface WorkloadContext {
   /** Prefix of every key, so that the harness can run against a server that holds other data. */
   readonly prefix: string;
   readonly onAnomaly: (text: string) => void;
+  /** Limits the rate of the load. The final reads are not limited. */
+  readonly pacer?: Pacer | undefined;
 }
 
 export interface Workload {
@@ -38,8 +41,8 @@ export interface Workload {
 }
 
 export function createClient(context: WorkloadContext, node: number, table?: string): PinnedClient {
-  const { recorder, nodes, timeoutMs, onAnomaly } = context;
-  return new PinnedClient(recorder, node, nodes[node - 1]!, timeoutMs, onAnomaly, table);
+  const { recorder, nodes, timeoutMs, onAnomaly, pacer } = context;
+  return new PinnedClient(recorder, node, nodes[node - 1]!, timeoutMs, onAnomaly, table, pacer);
 }
 
 /** Runs `processesPerClient` pipelined processes on each client. Each process sends one request at a time. */
