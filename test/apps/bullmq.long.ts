@@ -1,7 +1,6 @@
 /**
  * Runs BullMQ with default options, the default table and no hash tags. Its scripts touch a dozen keys in
- * different slots and compute some key names. Every job must run although a node is killed. As BullMQ
- * promises, only jobs that were active at that moment may run twice.
+ * different slots and compute some key names. Every job must run exactly once although a node is killed.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -21,21 +20,9 @@ function optionsFor(node: number): QueueOptions {
   return { connection: { host: '127.0.0.1', port: cluster.respPort(node), maxRetriesPerRequest: null } };
 }
 
-/** Adds a job, retrying if the outcome is uncertain. The job ID makes the addition idempotent. */
-async function addJob(queue: Queue, number: number): Promise<void> {
-  const options = { jobId: `letter-${number}`, delay: number % 5 === 0 ? 200 : 0, attempts: 3 };
-  await within(`letter ${number} is added`, async () =>
-    queue.add('send', { number }, options).then(
-      () => true,
-      (reason) => {
-        assert.match(String(reason), /UNCERTAIN|TRYAGAIN/);
-        return false;
-      },
-    ),
-  );
-}
-
-test('every job runs, including delayed ones, while a node is killed', { timeout: 240_000 }, async () => {
+test('every job runs once, including delayed ones, while a node is killed', {
+  timeout: 240_000,
+}, async () => {
   const done = new Map<number, number>();
   const work = async ({ data }: { readonly data: { readonly number: number } }): Promise<number> => {
     done.set(data.number, (done.get(data.number) ?? 0) + 1);
@@ -45,21 +32,22 @@ test('every job runs, including delayed ones, while a node is killed', { timeout
   const workers = [1, 2].map(
     (node) => new Worker('letters', work, { ...optionsFor(node), concurrency: CONCURRENCY / 2 }),
   );
-  // The library reports a broken connection and reconnects automatically.
-  queue.on('error', () => {});
-  for (const worker of workers) worker.on('error', () => {});
+  const errors: Error[] = [];
+  queue.on('error', (error) => errors.push(error));
+  for (const worker of workers) worker.on('error', (error) => errors.push(error));
   try {
     for (let number = 0; number < JOBS; number++) {
       if (number === JOBS / 2) signal(cluster.pidOf('node-3'), 'SIGKILL');
-      await addJob(queue, number);
+      await queue.add('send', { number }, { delay: number % 5 === 0 ? 200 : 0 });
     }
     await within('all are done', async () => (await queue.getCompletedCount()) === JOBS);
     assert.equal(done.size, JOBS);
     const duplicates = [...done].filter(([, times]) => times > 1);
-    assert.ok(duplicates.length <= CONCURRENCY, `done again: ${duplicates.join(' ')}`);
+    assert.deepEqual(duplicates, []);
+    assert.deepEqual(errors, []);
     assert.equal(await queue.getFailedCount(), 0);
   } finally {
-    // Force the close, instead of waiting for requests that were in flight on the killed node.
+    // Force the close, so that a failed test does not wait for active jobs.
     await Promise.all([queue.close(), ...workers.map((worker) => worker.close(true))]);
   }
 });

@@ -19,8 +19,6 @@ interface Framework {
 }
 
 const ROUNDS = 16;
-/** The errors that docs/reference/guarantees.md allows during a leader failover. */
-const ALLOWED = /UNCERTAIN|TRYAGAIN|CLUSTERDOWN|closed|Timeout/;
 
 const FRAMEWORKS: readonly Framework[] = [
   { name: 'express-session with connect-redis', program: compiled('express_sessions') },
@@ -67,9 +65,9 @@ class RunningRounds implements RunningApplication {
   check(context: TestContext): void {
     const { lines, code, stderrTail } = this.program;
     const retries = lines.filter((line) => line.startsWith('again'));
-    context.diagnostic(`${lines.length - retries.length} rounds, ${retries.length} retried`);
+    context.diagnostic(`${lines.length - retries.length} rounds`);
     assert.equal(code, 0, stderrTail);
-    for (const line of retries) assert.match(line, ALLOWED);
+    assert.deepEqual(retries, []);
   }
 
   stop(): Promise<void> {

@@ -11,8 +11,6 @@ import { waitUntil } from '../../testkit/processes.js';
 
 const STDERR_TAIL_MAX = 4000;
 const EXIT_MS_MAX = 30_000;
-/** Delay before a supervised program is restarted. */
-const RESTART_DELAY_MS = 500;
 
 const PROGRAMS = join(packageRoot(), 'test', 'apps', 'programs');
 
@@ -27,15 +25,11 @@ export class Program {
   stderrTail = '';
   /** The exit code: undefined while the program runs, and -1 if a signal ended it. */
   code: number | undefined;
-  starts = 0;
-  private child: ChildProcess;
-  private shouldRun = true;
+  private readonly child: ChildProcess;
 
-  /** A supervised program is restarted whenever it exits, as systemd does with workers. */
   constructor(
     private readonly command: readonly string[],
     private readonly environment: Readonly<Record<string, string>>,
-    private readonly supervision: 'supervised' | 'alone' = 'alone',
   ) {
     this.child = this.start();
   }
@@ -46,7 +40,6 @@ export class Program {
 
   /** Sends SIGTERM, and kills the program if it does not exit. */
   async stop(): Promise<void> {
-    this.shouldRun = false;
     this.child.kill('SIGTERM');
     if (await waitUntil(() => this.code !== undefined, EXIT_MS_MAX)) return;
     this.child.kill('SIGKILL');
@@ -55,8 +48,6 @@ export class Program {
 
   private start(): ChildProcess {
     const [program, ...args] = this.command;
-    this.code = undefined;
-    this.starts++;
     const child = spawn(program!, args, {
       cwd: PROGRAMS,
       env: { ...process.env, ...this.environment },
@@ -72,13 +63,7 @@ export class Program {
     });
     child.once('exit', (code) => {
       this.code = code ?? -1;
-      if (this.supervision === 'supervised' && this.shouldRun)
-        setTimeout(() => this.restart(), RESTART_DELAY_MS);
     });
     return child;
-  }
-
-  private restart(): void {
-    if (this.shouldRun) this.child = this.start();
   }
 }

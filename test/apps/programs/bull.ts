@@ -2,23 +2,12 @@
 import { appendFileSync } from 'node:fs';
 import Queue from 'bull';
 
-const { REDIS_URL, JOBS, DONE } = process.env as Readonly<Record<string, string>>;
+const { REDIS_URL, FIRST, JOBS, DONE } = process.env as Readonly<Record<string, string>>;
 const queue = new Queue<{ readonly number: number }>('letters', REDIS_URL!);
-// The library reports a broken connection and reconnects automatically.
 queue.on('error', (error) => console.error(error));
 
-async function add(number: number): Promise<void> {
-  try {
-    await queue.add({ number }, { jobId: `letter-${number}` });
-    console.log('added', number);
-  } catch (error) {
-    console.log('again', number, String(error));
-    await add(number);
-  }
-}
-
 if (process.argv[2] === 'add') {
-  for (let number = 0; number < Number(JOBS); number++) await add(number);
+  for (let number = Number(FIRST); number < Number(JOBS); number++) await queue.add({ number });
   await queue.close();
 } else {
   void queue.process(({ data }) => {

@@ -39,12 +39,6 @@ if ($argv[1] === 'work') {
     $worker = new Worker($queue->getQueueManager(), new Dispatcher(), new Told(), fn () => false);
     exit($worker->daemon('default', 'default', new WorkerOptions()));
 }
-for ($number = 0; $number < getenv('JOBS'); ) {
-    try {
-        $queue->getConnection()->push('Double', ['number' => $number]);
-        echo "added $number\n";
-        $number++;
-    } catch (RedisException $error) {
-        echo "again $number {$error->getMessage()}\n";
-    }
+for ($number = (int) getenv('FIRST'); $number < getenv('JOBS'); $number++) {
+    $queue->getConnection()->push('Double', ['number' => $number]);
 }

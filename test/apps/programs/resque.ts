@@ -2,26 +2,17 @@
 import { appendFileSync } from 'node:fs';
 import { Queue, Worker } from 'node-resque';
 
-const { REDIS_URL, JOBS, DONE } = process.env as Readonly<Record<string, string>>;
+const { REDIS_URL, FIRST, JOBS, DONE } = process.env as Readonly<Record<string, string>>;
 const { hostname, port } = new URL(REDIS_URL!);
 const connection = { pkg: 'ioredis', host: hostname, port: Number(port), database: 0 };
 const logError = (error: unknown): void => console.error(error);
-
-async function add(queue: Queue, number: number): Promise<void> {
-  try {
-    await queue.enqueue('letters', 'double', [number]);
-    console.log('added', number);
-  } catch (error) {
-    console.log('again', number, String(error));
-    await add(queue, number);
-  }
-}
 
 if (process.argv[2] === 'add') {
   const queue = new Queue({ connection });
   queue.on('error', logError);
   await queue.connect();
-  for (let number = 0; number < Number(JOBS); number++) await add(queue, number);
+  for (let number = Number(FIRST); number < Number(JOBS); number++)
+    await queue.enqueue('letters', 'double', [number]);
   await queue.end();
 } else {
   const perform = (number: number): Promise<number> => {

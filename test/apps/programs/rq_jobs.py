@@ -2,7 +2,6 @@
 import os
 
 from redis import Redis
-from redis.exceptions import RedisError
 from rq import Queue
 
 
@@ -14,11 +13,5 @@ def double(number):
 
 if __name__ == '__main__':
     queue = Queue(connection=Redis.from_url(os.environ['REDIS_URL']))
-    for number in range(int(os.environ['JOBS'])):
-        while True:
-            try:
-                queue.enqueue('rq_jobs.double', number)
-                print('added', number, flush=True)
-                break
-            except RedisError as why:
-                print('again', number, repr(why), flush=True)
+    for number in range(int(os.environ['FIRST']), int(os.environ['JOBS'])):
+        queue.enqueue('rq_jobs.double', number)

@@ -10,14 +10,5 @@ class Double
 end
 
 if $PROGRAM_NAME == __FILE__
-  $stdout.sync = true
-  ENV['JOBS'].to_i.times do |number|
-    begin
-      Double.perform_async(number)
-      puts "added #{number}"
-    rescue Redis::BaseError => error
-      puts "again #{number} #{error.class} #{error.message}"
-      retry
-    end
-  end
+  (ENV['FIRST'].to_i...ENV['JOBS'].to_i).each { |number| Double.perform_async(number) }
 end
