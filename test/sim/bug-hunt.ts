@@ -7,6 +7,7 @@
  * - `members`: the long form with many membership changes.
  * - `carried`: the short form with the built-in PM.
  * - `routing`: the short form with many splits, merges and misrouted requests.
+ * - `failover`: leader failures that clients must not notice (`failover-scenario.ts`).
  * - `disks`: disk loss (`disks/lost-disks.ts`).
  */
 import { createJobs, runBatch } from './batch.js';
@@ -31,7 +32,7 @@ if (scenarioKind === 'disks') {
         } as const)
       : ({ form: 'long', changesMembers: scenarioKind === 'members' } as const);
   await runBatch({
-    jobs: createJobs(1, seeds, form, 0),
+    jobs: createJobs(1, seeds, scenarioKind === 'failover' ? { failsOver: true } : form, 0),
     workers: 1,
     onReport: (report) => {
       if (report.kind === 'ran') return false;

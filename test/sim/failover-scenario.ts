@@ -2,7 +2,7 @@
  * The failover scenario (`--failover`), which tests exactly-once forwarding (docs/internals/failover.md). Leaders
  * fail one at a time while clients on every node have pipelines in flight, sometimes during a split or merge.
  *
- * Every fault leaves a quorum and is shorter than the request timeout, so any error, and any closed connection on
+ * Every fault leaves a quorum and ends within the request timeout, so any error, and any closed connection on
  * a node that stays up, is avoidable and fails the run. The exception is one seed in three, in which replicas also
  * lose their retained replies. UNCERTAIN is then allowed, but a command must still never run twice.
  */
@@ -146,12 +146,15 @@ class FailoverScenario {
     ]);
     for (const [from, to] of links) sim.network.partition(from, to);
     if (kind === 'kill' || kind === 'power') this.stop(victim, kind === 'kill' ? 'kill' : 'drop');
-    if (kind === 'pause') victim.proc!.pause(durationUs);
+    if (kind === 'pause') victim.proc!.pause(SETTLE_MS_MAX * 1000);
     if (kind === 'reset') for (const { nodeId } of others) sim.network.reset(nodeId, victim.nodeId);
     if (kind === 'transfer')
       for (const slot of victim.node!.replicas.all) slot.transferLeadershipTo(pick(random, others).nodeId);
     if (this.losesReplies) await this.restartAfterCheckpoint(pick(random, sim.machines));
     await this.pass(durationUs);
+    // The other nodes must not depend on the return of the failed one.
+    if (kind !== 'one link' && !this.losesReplies && random.below(2) === 0) await this.waitForClients(others);
+    if (kind === 'pause') victim.proc?.wakeUp();
     for (const [from, to] of links) sim.network.heal(from, to);
     sim.bootIfDown(victim);
   }
@@ -169,10 +172,16 @@ class FailoverScenario {
     this.sim.stopMachine(machine, mode);
   }
 
-  private async settle(): Promise<void> {
+  private async waitForClients(machines: readonly SimMachine[]): Promise<void> {
     const { sim, budgets } = this;
-    const isIdle = (): boolean => budgets.every((left) => left < 0) && sim.clients.every(({ idle }) => idle);
-    await sim.wait('the clients to get their replies', SETTLE_MS_MAX, isIdle);
+    const isDone = (client: SimClient, at: number): boolean =>
+      (client.idle && budgets[at]! <= 0) || !machines.includes(sim.machines[at % sim.machines.length]!);
+    await sim.wait('the clients to get their replies', SETTLE_MS_MAX, () => sim.clients.every(isDone));
+  }
+
+  private async settle(): Promise<void> {
+    const { sim } = this;
+    await this.waitForClients(sim.machines);
     const isConnected = ({ node, nodeId }: SimMachine): boolean =>
       sim.machines.every((other) => other.nodeId === nodeId || node!.isReachable(other.nodeId));
     const isHealthy = (): boolean =>

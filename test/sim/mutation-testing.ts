@@ -89,7 +89,7 @@ export function findMismatches({ name, edits }: Mutant): readonly string[] {
   });
 }
 
-type ScenarioKind = 'carried' | 'disks' | 'members' | 'routing' | 'long';
+type ScenarioKind = 'carried' | 'disks' | 'failover' | 'members' | 'routing' | 'long';
 
 /** Selects the kind of scenario by the files that a mutant changes. All other mutants use the long form. */
 const SCENARIO_KINDS: readonly (readonly [paths: RegExp, kind: ScenarioKind])[] = [
@@ -98,6 +98,10 @@ const SCENARIO_KINDS: readonly (readonly [paths: RegExp, kind: ScenarioKind])[] 
     'carried',
   ],
   [/^src\/pm\/replicas\//, 'disks'],
+  [
+    /\/(write-outcomes|retained-replies|write-fences|unlogged-replies|outstanding-requests|commit-replies)\.ts$/,
+    'failover',
+  ],
   [/^src\/pm\/tables\.ts$/, 'members'],
   [/^src\/(slot\/requests\/range-check|node\/topology\/routing-topology)\.ts$/, 'routing'],
 ];
@@ -193,6 +197,8 @@ export async function testAllMutants(
 /** Maps a failure message to the checker that produced it. */
 const CHECKERS: readonly (readonly [pattern: RegExp, checker: string])[] = [
   [/^lost disks/, 'lost disks'],
+  [/^not exactly once/, 'exactly once'],
+  [/^avoidable error/, 'avoidable errors'],
   [/lost writes/, 'lost async writes'],
   [/is committed, but on disk only/, 'durability at commit'],
   [/on its disk|its disk has|its engine holds/, 'persist before sending'],

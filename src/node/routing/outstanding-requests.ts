@@ -201,10 +201,12 @@ export class OutstandingRequests {
 
   /**
    * Returns true if a reply is unlikely to arrive, because the peer was already silent when the request was sent,
-   * or has since been deposed. A write without an id keeps waiting, because a late reply is its only chance.
+   * or has since been deposed. A client's write without an id keeps waiting, because a late reply is its only
+   * chance.
    */
   private isReplyUnlikely({ request, peer, groupId, term, sequence }: Attempt): boolean {
-    if (sequence === 0) return request.kind === 'read' && !this.deps.isReachable(peer);
+    if (sequence === 0)
+      return (request.kind === 'read' || request.body.kind === 'step') && !this.deps.isReachable(peer);
     return !this.deps.isReachable(peer) || (this.deps.appliedPosition(groupId)?.term ?? 0) > term;
   }
 }

@@ -2,7 +2,7 @@
  * Cross-checks the clients' writes against the Raft logs, using the unique value in each write.
  *
  * An acknowledged write must be committed and applied by the time its reply reaches the client. No write may
- * be logged twice, because a write that may have been logged is never retried. A rejected write must never be
+ * be logged twice, because a write is retried only if it is known not to be in the log. A rejected write must never be
  * logged.
  */
 import type { CommandEntry } from '../../../src/slot/model/log-entry.js';

@@ -1,0 +1,162 @@
+/** Tests how a node resolves forwarded writes whose replies were lost, and how it keeps pipelines recoverable. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { type Request, resolveCommand } from '../../src/commands/core/command-table.js';
+import type { WriteVerdict } from '../../src/node/routing/outcome-query.js';
+import type { CommandSender, RouteOutcome } from '../../src/node/routing/route.js';
+import { encodeReplyMessage } from '../../src/node/routing/wire.js';
+import { bulk } from '../../src/resp/reply.js';
+import { GROUP, RouterHarness } from './router-harness.js';
+
+function withLeader(...writes: readonly string[]): RouterHarness {
+  const harness = new RouterHarness();
+  harness.usesWriteIds = true;
+  harness.setLeader(2, 1);
+  for (const write of writes) harness.submit('write', write);
+  return harness;
+}
+
+function answer(
+  harness: RouterHarness,
+  from: number,
+  verdicts: readonly WriteVerdict[],
+  originOffset = 0,
+): void {
+  const requestId = harness.sent[0]!.request.writeId!.origin + originOffset;
+  harness.forwarder.onReply(encodeReplyMessage({ kind: 'outcomes', requestId, verdicts }), from);
+}
+
+const idOf = (harness: RouterHarness, at: number) => harness.sent[at]!.request.writeId!;
+
+test('a committed write gets its reply, and the others are sent again in order, before newer ones', async () => {
+  const harness = withLeader('a', 'b', 'c');
+  harness.down(2);
+  harness.setLeader(3, 2);
+  harness.submit('write', 'd');
+  await harness.clock.pass(100);
+  const [a, b, c] = [0, 1, 2].map((at) => idOf(harness, at).sequence) as [number, number, number];
+  assert.deepEqual(harness.outcomeQueries.at(-1)?.query.sequences, [a, b, c]);
+  assert.equal(harness.sent.length, 3);
+  answer(harness, 3, [
+    { kind: 'notLogged', sequence: c },
+    { kind: 'done', sequence: a, replies: [bulk('first')], logPosition: { index: 9, term: 1 } },
+    { kind: 'notLogged', sequence: b },
+  ]);
+  await harness.clock.pass(10);
+  assert.deepEqual(harness.replies, ['a -> first']);
+  assert.deepEqual(harness.sentCommands.slice(3), ['3: b', '3: c', '3: d']);
+  assert.deepEqual(harness.session.writes.get(GROUP), { index: 9, term: 1 });
+  assert.ok(idOf(harness, 3).sequence > c);
+});
+
+test('a write is uncertain only after every replica has said that it cannot tell', async () => {
+  const harness = withLeader('a');
+  harness.down(2);
+  const unknown = [{ kind: 'unknown', sequence: idOf(harness, 0).sequence }] as const;
+  answer(harness, 3, unknown);
+  await harness.clock.pass(1000);
+  assert.deepEqual(harness.replies, []);
+  answer(harness, 2, unknown);
+  await harness.clock.pass(100);
+  assert.deepEqual(harness.replies, ['a -> unknown']);
+});
+
+test('without a verdict, a write is uncertain after the request timeout and is never sent again', async () => {
+  const harness = withLeader('a');
+  harness.down(2);
+  harness.setLeader(3, 2);
+  await harness.clock.pass(4900);
+  assert.deepEqual(harness.replies, []);
+  await harness.clock.pass(1000);
+  assert.deepEqual([harness.replies, harness.sentCommands], [['a -> unknown'], ['2: a']]);
+});
+
+test("a verdict for this node's previous process is ignored, and the leader's late reply is accepted", async () => {
+  const harness = withLeader('a');
+  harness.down(2);
+  answer(harness, 3, [{ kind: 'notLogged', sequence: idOf(harness, 0).sequence }], 1);
+  harness.done(harness.sent[0]!, 'late');
+  await harness.clock.pass(100);
+  assert.deepEqual([harness.replies, harness.sentCommands], [['a -> late'], ['2: a']]);
+});
+
+test('a write to a silent or deposed leader is put in doubt without waiting for the timeout', async () => {
+  for (const fail of [
+    (one: RouterHarness) => one.silent.add(2),
+    (one: RouterHarness) => Object.assign(one, { localApplied: { index: 8, term: 2 } }),
+  ]) {
+    const harness = withLeader('a');
+    await harness.clock.pass(600);
+    assert.equal(harness.outcomeQueries.length, 0);
+    fail(harness);
+    await harness.clock.pass(400);
+    assert.ok(harness.outcomeQueries.some(({ peer }) => peer === 3));
+  }
+});
+
+test('the low-water mark is the oldest write that has not completed', () => {
+  const harness = withLeader('a', 'b', 'c');
+  harness.done(harness.sent[1]!);
+  harness.submit('write', 'd');
+  harness.done(harness.sent[0]!);
+  harness.submit('write', 'e');
+  assert.deepEqual(
+    [idOf(harness, 3).lowWater, idOf(harness, 4).lowWater],
+    [idOf(harness, 0).sequence, idOf(harness, 2).sequence],
+  );
+});
+
+function submitRead(harness: RouterHarness, text: string): void {
+  const { spec, argv } = resolveCommand(text.split(' ').map((arg) => Buffer.from(arg))) as Request;
+  const command = {
+    sender: {} as CommandSender,
+    table: harness.table,
+    slot: 0,
+    spec,
+    argv,
+    rerouteDeadlineMs: undefined,
+  };
+  const done = ({ kind }: RouteOutcome): void => void harness.replies.push(`${text} -> ${kind}`);
+  const body = { kind: 'pipelined', commands: [argv] } as const;
+  harness.session.execute(GROUP, { kind: 'read', allowFollowerRead: false, body, command, done });
+}
+
+const accesses = ({ sent }: RouterHarness) =>
+  sent.map(({ commandText, request }) => `${request.access} ${commandText}`);
+
+test('a cheap read between two writes is logged, and any other read waits for the writes before it', async () => {
+  const harness = withLeader('a');
+  submitRead(harness, 'GET k');
+  assert.deepEqual(accesses(harness), ['write a']);
+  harness.submit('write', 'b');
+  submitRead(harness, 'HGETALL k');
+  harness.submit('write', 'c');
+  assert.deepEqual(accesses(harness), ['write a', 'write GET k', 'write b']);
+  for (const sent of [...harness.sent]) harness.done(sent);
+  await harness.clock.pass(10);
+  assert.deepEqual(accesses(harness).slice(3), ['read HGETALL k']);
+  harness.done(harness.sent[3]!);
+  await harness.clock.pass(10);
+  assert.deepEqual(accesses(harness).slice(4), ['write c']);
+});
+
+test('a logged read that a full disk rejects is sent again as a read', async () => {
+  const harness = withLeader('a');
+  submitRead(harness, 'GET k');
+  harness.submit('write', 'b');
+  for (const sent of [...harness.sent]) harness.rejected(sent, 'diskFull');
+  await harness.clock.pass(10);
+  assert.deepEqual(accesses(harness).slice(3), ['read GET k']);
+});
+
+test('without write ids, reads and writes are in flight together, and a lost write is uncertain at once', async () => {
+  const harness = new RouterHarness();
+  harness.setLeader(2, 1);
+  harness.submit('write', 'a');
+  submitRead(harness, 'GET k');
+  assert.deepEqual(accesses(harness), ['write a', 'read GET k']);
+  assert.equal(harness.sent[0]!.request.writeId, undefined);
+  harness.down(2);
+  await harness.clock.pass(10);
+  assert.deepEqual([harness.replies, harness.outcomeQueries], [['a -> unknown'], []]);
+});
