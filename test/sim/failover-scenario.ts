@@ -20,6 +20,7 @@ export const FAILOVER_MINIMUMS: CoverageMinimums = { replies: 20, faults: 3, dat
 
 const FAULTS = 3;
 const FAULT_US_MAX = 700_000;
+const PAUSE_EXTENSION_US = 100_000;
 const SETTLE_MS_MAX = 20_000;
 /** The commands that each client sends around one fault. */
 const COMMANDS_PER_FAULT = 30;
@@ -146,15 +147,15 @@ class FailoverScenario {
     ]);
     for (const [from, to] of links) sim.network.partition(from, to);
     if (kind === 'kill' || kind === 'power') this.stop(victim, kind === 'kill' ? 'kill' : 'drop');
-    if (kind === 'pause') victim.proc!.pause(SETTLE_MS_MAX * 1000);
+    if (kind === 'pause') victim.proc!.pause(durationUs + 1);
     if (kind === 'reset') for (const { nodeId } of others) sim.network.reset(nodeId, victim.nodeId);
     if (kind === 'transfer')
       for (const slot of victim.node!.replicas.all) slot.transferLeadershipTo(pick(random, others).nodeId);
     if (this.losesReplies) await this.restartAfterCheckpoint(pick(random, sim.machines));
     await this.pass(durationUs);
     // The other nodes must not depend on the return of the failed one.
-    if (kind !== 'one link' && !this.losesReplies && random.below(2) === 0) await this.waitForClients(others);
-    if (kind === 'pause') victim.proc?.wakeUp();
+    if (kind !== 'one link' && !this.losesReplies && random.below(2) === 0)
+      await this.waitForClients(others, () => kind === 'pause' && victim.proc!.pause(PAUSE_EXTENSION_US));
     for (const [from, to] of links) sim.network.heal(from, to);
     sim.bootIfDown(victim);
   }
@@ -172,11 +173,14 @@ class FailoverScenario {
     this.sim.stopMachine(machine, mode);
   }
 
-  private async waitForClients(machines: readonly SimMachine[]): Promise<void> {
+  private async waitForClients(machines: readonly SimMachine[], onPoll = (): unknown => undefined): Promise<void> {
     const { sim, budgets } = this;
     const isDone = (client: SimClient, at: number): boolean =>
       (client.idle && budgets[at]! <= 0) || !machines.includes(sim.machines[at % sim.machines.length]!);
-    await sim.wait('the clients to get their replies', SETTLE_MS_MAX, () => sim.clients.every(isDone));
+    await sim.wait('the clients to get their replies', SETTLE_MS_MAX, () => {
+ onPoll();
+ return sim.clients.every(isDone);
+ });
   }
 
   private async settle(): Promise<void> {
