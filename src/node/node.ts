@@ -39,6 +39,7 @@ import { PasswordVerifier } from './clients/auth/password-verifier.js';
 import { Users } from './clients/auth/users.js';
 import { DatabaseCreator } from './clients/database-creator.js';
 import { ScriptManager } from './clients/script-manager.js';
+import { MasterLocator } from './clients/sentinel/master-locator.js';
 import { ClientSession, type Port, type SessionDeps } from './clients/session.js';
 import type { NodeServices } from './clients/session-deps.js';
 import type { NodeSettings } from './config/settings.js';
@@ -110,6 +111,7 @@ export class Node implements SessionDeps {
   readonly passwordVerifier = new PasswordVerifier();
   readonly databases: DatabaseCreator;
   readonly pubsub: PubSub;
+  readonly sentinel: MasterLocator;
   readonly checker: ConsistencyChecker;
   readonly clusterClock: ClusterClock;
   /** Gives the built-in PM on this node access to the slot that stores PM's metadata. */
@@ -184,6 +186,7 @@ export class Node implements SessionDeps {
       onPeerUp: (peer) => this.peerUp(peer),
     });
     this.leaders = this.createLeaders(runtime);
+    this.sentinel = new MasterLocator(env, this, this.nodeHeartbeat);
     this.manager = this.createManagerReplica(runtime);
     this.reporter = new Reporter(env, settings.reportIntervalMs, {
       ...{ replicas, engine, health: () => this.health },

@@ -36,6 +36,7 @@ import { startNodeHttp } from './admin/http.js';
 import { createNodeServices } from './admin/node-services.js';
 import { withProtectedMode } from './clients/auth/protected-mode.js';
 import { type ClientTls, watchClientTls } from './clients/auth/tls.js';
+import { FailoverAnnouncer } from './clients/sentinel/failover-announcer.js';
 import { ClientSession, type Port } from './clients/session.js';
 import { StartupSessionDeps } from './clients/startup-deps.js';
 import { type NodeConfig, toNodeSettings } from './config/config.js';
@@ -79,6 +80,10 @@ import { readTopology } from './topology/topology-file.js';
 /** How long a node that is shutting down tries to transfer its leaderships. */
 const LEADERSHIP_TRANSFER_TIMEOUT_MS = 2000;
 const DRAIN_POLL_MS = 50;
+/** How long a connection may keep starting commands after the drain, while the node waits for it to be idle. */
+const IDLE_WAIT_MS = 1000;
+/** Time beyond `request-timeout-ms` for the last commands to be replied to, and for clients to read the replies. */
+const LAST_REPLY_WAIT_MS = 1000;
 
 /** The components of a node that the built-in placement manager (PM) uses. */
 export interface BuiltInManagerDeps {
@@ -173,6 +178,7 @@ class NodeProcess {
   /** The built-in PM, if this node runs one. */
   private manager: Awaited<ReturnType<StartManager>> | undefined;
   private presence!: Presence;
+  private announcer!: FailoverAnnouncer;
   private activity!: ActivityReader;
   private readonly backups: BackupRetention;
   private readonly startedAtMs: number;
@@ -256,6 +262,8 @@ class NodeProcess {
     const liveSettings = { ...settings, slot, snapshot, verify, router };
     this.node = await Node.open(this.createRuntime(), liveSettings, () => view, process.pid);
     this.sessionDeps.node = this.node;
+    this.announcer = new FailoverAnnouncer(env, this.node);
+    this.announcer.start();
     this.manager = await this.startManager?.(await this.managerDeps(tls));
     this.http = await startNodeHttp(env, config.host, this.ports.http, this.node, stats);
     env.log.info('listening on all ports', this.ports);
@@ -263,13 +271,14 @@ class NodeProcess {
 
   /**
    * Shuts down gracefully: reports the node as not ready, transfers its leaderships, gives clients time to
-   * disconnect, and closes all components.
+   * disconnect, finishes the commands in flight, and closes all components.
    */
   async stop(): Promise<void> {
     // Keep listening for this long even without connections, because a load balancer keeps sending new
     // clients until it next polls /readyz.
     const noticeEndMs = this.env.monotonicMs() + this.config.drainNoticeMs;
     await this.node.transferLeaderships(LEADERSHIP_TRANSFER_TIMEOUT_MS);
+    await this.announcer.announceFailovers();
     const deadlineMs = this.env.monotonicMs() + this.config.drainTimeoutMs;
     const shouldKeepServing = (nowMs: number): boolean =>
       nowMs < noticeEndMs || (this.connections() > 0 && nowMs < deadlineMs);
@@ -279,10 +288,9 @@ class NodeProcess {
       await this.node.transferLeaderships(DRAIN_POLL_MS);
       await pause(this.env, DRAIN_POLL_MS);
     }
-    // As in Redis, connections are closed without a reply. Clients then reconnect to another node.
-    const stopped = Promise.all(this.servers.map((server) => server.stop(1000)));
-    this.node.router.forwarder.blocked.disconnectAll();
-    await stopped;
+    // The commands in flight need the other nodes, so nothing else may be closed before they have finished.
+    await this.closeClientConnections();
+    this.announcer.close();
     await this.manager?.close();
     await this.node.close();
     await this.presence.close();
@@ -291,6 +299,19 @@ class NodeProcess {
     this.stopCertificateRenewal();
     this.stopWatchingSecrets();
     this.clientTls?.stop();
+  }
+
+  private async closeClientConnections(): Promise<void> {
+    const timeoutMs = IDLE_WAIT_MS + this.config.requestTimeoutMs + LAST_REPLY_WAIT_MS;
+    const stopped = Promise.all(this.servers.map((server) => server.stop(timeoutMs, IDLE_WAIT_MS)));
+    while (this.connections() > 0) {
+      // A client that is only waiting for data is disconnected without a reply, as in Redis, and blocks again
+      // on another node. This is repeated because a connection may still start a blocking command.
+      this.node.router.forwarder.blocked.disconnectAll();
+      await this.node.transferLeaderships(DRAIN_POLL_MS);
+      await Promise.race([stopped, pause(this.env, DRAIN_POLL_MS)]);
+    }
+    await stopped;
   }
 
   private async managerDeps(

@@ -82,6 +82,7 @@ export class Connection {
   private stalled = false;
   private paused = false;
   private inputEnded = false;
+  private closesWhenIdle = false;
 
   /** `open` creates the handler. It may keep a reference to the connection, but must not close it yet. */
   constructor(
@@ -145,7 +146,25 @@ export class Connection {
   closeAfterReplies(): void {
     if (this.state !== 'open') return;
     this.state = 'closing';
+    // Further input is discarded. It must still be read, because a client that is blocked in a write does not
+    // read its replies.
+    this.resumeReading();
     this.schedule();
+  }
+
+  /** Keeps serving requests, and closes the connection as soon as it is idle (shutdown). */
+  closeWhenIdle(): void {
+    this.closesWhenIdle = true;
+    this.schedule();
+  }
+
+  /** Whether every received request has been replied to, and no transaction is open. */
+  get isIdle(): boolean {
+    return this.outgoing.isEmpty && !this.parser.hasInput && this.handler.isInTransaction !== true;
+  }
+
+  get isSubscriber(): boolean {
+    return this.handler.isSubscriber === true;
   }
 
   /** Closes the connection immediately and discards unsent replies (CLIENT KILL, exceeded limits). */
@@ -304,7 +323,11 @@ export class Connection {
 
   private inputExhausted(): void {
     if (this.inputEnded) this.closeAfterReplies();
-    if (!this.paused || this.state !== 'open') return;
+    if (this.state === 'open') this.resumeReading();
+  }
+
+  private resumeReading(): void {
+    if (!this.paused) return;
     this.paused = false;
     this.stream.resume();
   }
@@ -365,6 +388,7 @@ export class Connection {
 
   private flush(): void {
     this.outgoing.flush();
+    if (this.closesWhenIdle && this.state === 'open' && this.isIdle) this.state = 'closing';
     if (this.state === 'closing' && this.outgoing.isEmpty) this.finish();
   }
 

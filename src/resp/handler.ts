@@ -42,6 +42,10 @@ export interface RequestHandler {
    * Called when the client closes its sending side. It may still be reading, or may be about to disconnect.
    */
   inputEnded?(): void;
+  /** Whether the client has started a transaction, which a shutdown gives it time to finish. */
+  readonly isInTransaction?: boolean;
+  /** Whether the client has Pub/Sub subscriptions. A shutdown closes such connections last. */
+  readonly isSubscriber?: boolean;
   /** Called once, when the client has disconnected or the server is closing the connection. */
   closed(): void;
 }

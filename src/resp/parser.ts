@@ -76,6 +76,11 @@ export class RequestParser {
     return this.inputBuffer.bufferedBytes;
   }
 
+  /** Whether any received bytes have not been returned as a request yet. */
+  get hasInput(): boolean {
+    return this.stage !== 'request' || this.bufferedBytes > 0;
+  }
+
   /**
    * Returns the next complete request, which is never empty and starts with the command name, or undefined if
    * more bytes are needed.

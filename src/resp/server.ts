@@ -70,12 +70,14 @@ export class RespServer {
    * All accepted sockets, including those still in a TLS handshake. All of them count toward `maxClients`.
    */
   private readonly sockets = new Set<net.Socket>();
-  private readonly openConnections = new Set<Connection>();
+  private readonly openConnections = new Map<Connection, SocketStream>();
   private accepted = 0;
   private rejected = 0;
   /** Totals of closed connections. */
   private readonly closedTotals = { bytesReceived: 0, bytesSent: 0, requests: 0 };
   private whenEmpty: (() => void) | undefined;
+  /** During `stop`, the open connections other than subscribers. */
+  private draining: Set<Connection> | undefined;
 
   constructor(options: RespServerOptions) {
     this.options = options;
@@ -116,7 +118,7 @@ export class RespServer {
   }
 
   connections(): IterableIterator<Connection> {
-    return this.openConnections.values();
+    return this.openConnections.keys();
   }
 
   get connectionCount(): number {
@@ -125,7 +127,7 @@ export class RespServer {
 
   counters(): RespCounters {
     const total = { ...this.closedTotals };
-    for (const connection of this.openConnections) addCounts(total, connection);
+    for (const connection of this.connections()) addCounts(total, connection);
     return { connectionsAccepted: this.accepted, connectionsRejected: this.rejected, ...total };
   }
 
@@ -135,23 +137,47 @@ export class RespServer {
   }
 
   /**
-   * Stops accepting connections and lets each one finish its requests in flight. Connections that are still
-   * open after `drainMs` are killed.
+   * Stops accepting connections, and closes the open ones without interrupting a request:
+   *
+   * 1. Each connection is closed as soon as it is idle, so that pipelines and transactions are not cut in two.
+   *    Subscribers are closed after all others, because a Sentinel client that loses its subscription may
+   *    drop the commands that it has in flight on another connection.
+   * 2. After `idleWaitMs`, the remaining connections start no more requests, and are closed once they have
+   *    sent the replies to those already started.
+   * 3. After `timeoutMs`, all connections are killed.
    */
-  async stop(drainMs: number): Promise<void> {
+  async stop(timeoutMs: number, idleWaitMs = timeoutMs / 2): Promise<void> {
     this.stopAccepting();
-    for (const connection of this.openConnections) connection.closeAfterReplies();
     if (this.sockets.size === 0) return;
+    this.draining = new Set();
+    for (const [connection, stream] of this.openConnections) this.drain(connection, stream);
+    if (this.draining.size === 0) this.closeAllWhenIdle();
     const emptied = new Promise<void>((resolve) => {
       this.whenEmpty = resolve;
     });
-    const deadline = this.options.env.after(drainMs, () => this.killAll());
+    const idleDeadline = this.options.env.after(idleWaitMs, () => {
+      for (const connection of this.connections()) connection.closeAfterReplies();
+    });
+    const deadline = this.options.env.after(timeoutMs, () => this.killAll());
     await emptied;
+    idleDeadline.cancel();
     deadline.cancel();
   }
 
+  private drain(connection: Connection, stream: SocketStream): void {
+    // A reset would discard the replies that a busy client has not read yet, so wait for it to disconnect.
+    stream.waitsForClient = !connection.isIdle || connection.unsentBytes > 0;
+    if (connection.isSubscriber) return;
+    this.draining?.add(connection);
+    connection.closeWhenIdle();
+  }
+
+  private closeAllWhenIdle(): void {
+    for (const connection of this.connections()) connection.closeWhenIdle();
+  }
+
   private killAll(): void {
-    for (const connection of this.openConnections) connection.kill();
+    for (const connection of this.connections()) connection.kill();
     for (const socket of this.sockets) socket.destroy();
   }
 
@@ -234,7 +260,9 @@ export class RespServer {
       },
       open,
     );
-    this.openConnections.add(connection);
+    this.openConnections.set(connection, stream);
+    // A TLS handshake may complete after `stop` was called.
+    if (this.draining !== undefined) this.drain(connection, stream);
     stream.drained = () => connection.drained();
     socket.on('timeout', () => connection.onStallTimeout());
     socket.on('end', () => connection.ended());
@@ -246,6 +274,7 @@ export class RespServer {
     connection.closed();
     this.openConnections.delete(connection);
     addCounts(this.closedTotals, connection);
+    if (this.draining?.delete(connection) && this.draining.size === 0) this.closeAllWhenIdle();
   }
 }
 
@@ -256,6 +285,8 @@ export class RespServer {
 class SocketStream implements ByteStream {
   /** Set before the first write. */
   drained: () => void = () => {};
+  /** If set, `end` keeps the socket open until the client closes it, instead of for `LINGER_MS`. */
+  waitsForClient = false;
   private readonly socket: net.Socket;
   private readonly env: Pick<Env, 'after'>;
   private readonly written = (): void => {
@@ -291,7 +322,8 @@ class SocketStream implements ByteStream {
   }
 
   end(): void {
-    closeGracefully(this.socket, this.env);
+    if (this.waitsForClient) this.socket.end().resume();
+    else closeGracefully(this.socket, this.env);
   }
 
   destroy(): void {

@@ -31,6 +31,7 @@ const GROUPS: readonly (readonly [CommandSpec['group'], string])[] = [
   ['server', 'Server'],
   ['connection', 'Connection'],
   ['cluster', 'Cluster'],
+  ['sentinel', 'Sentinel'],
 ];
 
 const HEAD = `# Commands
@@ -167,7 +168,8 @@ const DIFFERENCES = `## What differs from Redis
   [\`talus import\`](../guides/migrating-from-redis.md).
 - **\`DEBUG\`** requires \`enable-debug-command\`, and supports the subcommands that \`DEBUG HELP\` lists. \`DIGEST\` and
   \`DIGEST-VALUE\` return the same digests as Redis for the same data. \`DIGEST\` covers only the selected database.
-- **While a node is starting**, commands that access keys return \`LOADING\`.
+- **While a node is starting**, commands that access keys return \`LOADING\`, and \`SUBSCRIBE\` waits until the
+  node has loaded its data.
 
 ### Cluster
 
@@ -179,6 +181,24 @@ const DIFFERENCES = `## What differs from Redis
   \`network-bytes-in\` and \`network-bytes-out\` require \`cluster-slot-stats-enabled\`, and include forwarded
   commands.
 - **\`READONLY\`** works on both ports, and follower reads are [linearizable](guarantees.md#reads).
+
+### Sentinel
+
+- **Every node is a sentinel** on its client port, and every table is a master. See
+  [Connecting with Sentinel](../guides/sentinel.md). \`ROLE\`, \`HELLO\` and \`INFO\` always describe the node as a
+  master.
+- **\`SENTINEL MASTER\` and \`MASTERS\`** return \`name\`, \`ip\`, \`port\`, \`runid\`, \`flags\`, \`role-reported\`,
+  \`config-epoch\`, \`num-slaves\`, \`num-other-sentinels\` and \`quorum\`. \`SENTINELS\` returns the first five of
+  these fields for each other node. \`REPLICAS\` and \`SLAVES\` return an empty list.
+- **A node that cannot name a master**, because it is starting or cannot reach a quorum, makes the client ask
+  another node: \`MASTER\` returns \`IDONTKNOW\`, \`MASTERS\` omits the table, and \`GET-MASTER-ADDR-BY-NAME\`
+  closes the connection.
+- **\`SENTINEL CKQUORUM\`** checks that the node can reach a majority of the replicas of every slot of the table.
+- **The administrative subcommands** return an error: \`CONFIG\`, \`DEBUG\`, \`FAILOVER\`, \`FLUSHCONFIG\`,
+  \`INFO-CACHE\`, \`IS-MASTER-DOWN-BY-ADDR\`, \`MONITOR\`, \`PENDING-SCRIPTS\`, \`REMOVE\`, \`RESET\`, \`SET\` and
+  \`SIMULATE-FAILURE\`.
+- **The only events** are \`+switch-master\` and \`+sdown\`. Messages that clients publish on \`+switch-master\` are
+  not delivered.
 
 [Redis test suite results](redis-suite.md) lists which of Redis' own tests pass, and why the others fail.
 `;

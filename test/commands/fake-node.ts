@@ -9,6 +9,7 @@ import type { CallingClient, ClientContextView, ClientView } from '../../src/com
 import type { NodeView, Session, TableView } from '../../src/commands/server/session.js';
 import { PubSubClient } from '../../src/node/clients/pubsub-client.js';
 import { ReplyMode } from '../../src/node/clients/reply-mode.js';
+import { LOADING_SENTINEL } from '../../src/node/clients/sentinel/master-locator.js';
 import { Transaction } from '../../src/node/clients/transaction.js';
 import { PubSub } from '../../src/node/pubsub/pubsub.js';
 import { AclLog } from '../../src/node/stats/acl-log.js';
@@ -152,6 +153,7 @@ export class FakeSession implements Session {
   fromLoopback = true;
   readonly node = fakeNode;
   readonly table = fakeTable;
+  readonly sentinel = LOADING_SENTINEL;
   /** The calls made to the session, in order. */
   readonly calls: string[] = [];
 

@@ -20,7 +20,7 @@ const tools = {
 const EDGE_CASE_RULES = [
   ...['+SHUTDOWN', '-shutdown|nosave', '+shutdown|nosave', '+shutdown|', '+cluster|meet', '-cluster|meet'],
   ...['+cluster|nosuch', '+nosuch', '-nosuch', '+@nosuch', '+@ALL', '+get|a', '-get|a', '+config|nosuch'],
-  ...['+client|kill|x', '+select|0|1', '+sentinel', '+', '-', '+@', '+get|', '+config|', '+|', 'nosuch'],
+  ...['+client|kill|x', '+select|0|1', '+', '-', '+@', '+get|', '+config|', '+|', 'nosuch'],
   ...['~a*', '~', '%R~a', '%RW~a', '%X~a', '%~a', '&', '&a', 'allkeys ~a', '~* ~*', '~* resetkeys ~b'],
   ...['&* &a', '(+get ~a) (+set ~b)', '(+get', '+get)', '()', '(on)', 'on off', 'clearselectors', 'reset'],
   ...['sanitize-payload', 'skip-sanitize-payload', 'nopass', 'resetpass', `#${'a'.repeat(64)}`, '#abc'],

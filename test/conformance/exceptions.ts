@@ -10,6 +10,7 @@ import { countMinCommands } from '../../src/commands/probabilistic/count-min-com
 import { cuckooCommands } from '../../src/commands/probabilistic/cuckoo-commands.js';
 import { tdigestCommands } from '../../src/commands/probabilistic/tdigest-commands.js';
 import { topKCommands } from '../../src/commands/probabilistic/topk-commands.js';
+import { sentinelCommand } from '../../src/commands/server/sentinel.js';
 import { streamDeleteCommands } from '../../src/commands/streams/delete.js';
 import { streamIdempotenceCommands } from '../../src/commands/streams/idempotence.js';
 import { streamNackCommands } from '../../src/commands/streams/nack.js';
@@ -65,6 +66,9 @@ export const commandExceptions: ReadonlyMap<string, string> = new Map([
   ...jsonCommands.map(({ name }) => [name, 'of Redis 8; see documents.test.ts'] as const),
   ...['hotkeys', 'hotkeys|get', 'hotkeys|help', 'hotkeys|reset', 'hotkeys|start', 'hotkeys|stop'].map(
     (name) => [name, 'of Redis 8'] as const,
+  ),
+  ...[sentinelCommand, ...sentinelCommand.subcommands!].map(
+    ({ name }) => [name, 'only Redis Sentinel has it (test/node/sentinel.test.ts)'] as const,
   ),
   ['cluster|slot-stats', 'of Redis 8'],
   ['config|rewrite', 'refused: nodes have configuration files of their own'],

@@ -12,6 +12,7 @@ import { PasswordVerifier } from '../../src/node/clients/auth/password-verifier.
 import { Users } from '../../src/node/clients/auth/users.js';
 import { computeActiveChecks } from '../../src/node/clients/request-checks.js';
 import { ScriptManager } from '../../src/node/clients/script-manager.js';
+import { MasterLocator } from '../../src/node/clients/sentinel/master-locator.js';
 import { ClientSession, type Port, type SessionDeps } from '../../src/node/clients/session.js';
 import { PubSub } from '../../src/node/pubsub/pubsub.js';
 import type { TableCommand } from '../../src/node/routing/dist-txn.js';
@@ -96,6 +97,9 @@ export class SessionHarness {
   });
   readonly slots = new Map<number, FakeSlot>();
   topology = TopologyView.empty;
+  /** The state of the nodes, including this one, as Sentinel sees it. Nodes that are not listed are healthy. */
+  readonly nodeStates = new Map<number, 'down' | 'stopping'>();
+  readonly sentinel = this.createSentinel();
   readonly deps: SessionDeps;
   private nextId = 0;
 
@@ -114,6 +118,7 @@ export class SessionHarness {
         count: 16,
         open: (number) => this.openDatabase(number),
       },
+      sentinel: this.sentinel,
       users: this.users,
       view: this.view,
       nodeId: SELF,
@@ -125,6 +130,24 @@ export class SessionHarness {
       monotonicMs: () => routing.env.monotonicMs(),
     };
     if (tables.length > 0) this.publish(1, tables);
+  }
+
+  private createSentinel(): MasterLocator {
+    const { nodeStates, routing } = this;
+    const node = {
+      ...{ nodeId: SELF, leaders: routing.leaders, router: routing.router },
+      get stopping() {
+        return nodeStates.has(SELF);
+      },
+      replicas: { get: (groupId: number) => this.slots.get(groupId) },
+      topology: () => this.topology,
+      members: () => [1, 2, 3],
+    };
+    const isPeer = (nodeId: number): boolean => this.topology.node(nodeId) !== undefined;
+    return new MasterLocator(routing.env, node, {
+      isReachable: (peer) => isPeer(peer) && nodeStates.get(peer) !== 'down',
+      isAvailable: (peer) => isPeer(peer) && !nodeStates.has(peer),
+    });
   }
 
   /** Changes a user as PM does. */

@@ -20,14 +20,19 @@ interface ServerHarness {
   readonly closeEvents: { count: number };
 }
 
-/** Handles PING, ECHO x, BIG n, QUIT and LATER, to which the test replies manually. */
+/** Handles PING, ECHO x, BIG n, QUIT, SUBSCRIBE and LATER, to which the test replies manually. */
 function handler(
   connection: Connection,
   harness: Pick<ServerHarness, 'pendingReplies' | 'closeEvents'>,
 ): RequestHandler {
+  let isSubscriber = false;
   return {
+    get isSubscriber() {
+      return isSubscriber;
+    },
     execute: (argv, reply) => {
       const name = argv[0]!.toString().toUpperCase();
+      if (name === 'SUBSCRIBE') isSubscriber = true;
       if (name === 'QUIT') connection.closeAfterReplies();
       if (name === 'LATER') harness.pendingReplies.push(reply);
       else if (name === 'ECHO') reply(bulk(argv[1]!));
@@ -196,6 +201,59 @@ test('stop completes pending requests, closes all connections and accepts no new
   await stopped;
   assert.equal(server.connectionCount, 0);
   assert.equal(closeEvents.count, 2);
+});
+
+test('stop starts no more requests on a connection that is never idle, and replies to those it has started', async (t) => {
+  const { server, pendingReplies } = await start(t);
+  const client = await RawSocket.connect(server.port, false);
+  client.write('LATER\r\n');
+  await until(() => pendingReplies.length === 1);
+  const stopped = server.stop(60_000, 0);
+  await new Promise((resolve) => setTimeout(resolve, 1));
+  client.write('LATER\r\n');
+  await until(() => server.counters().bytesReceived === 14);
+  pendingReplies[0]!(simple('done'));
+  assert.equal(await client.untilOver(), '+done\r\n');
+  assert.equal(pendingReplies.length, 1);
+  await stopped;
+});
+
+test('stop closes subscribers after the other connections', async (t) => {
+  const { server, pendingReplies } = await start(t);
+  const subscriber = await RawSocket.connect(server.port, false);
+  const busy = await RawSocket.connect(server.port, false);
+  subscriber.write('SUBSCRIBE\r\n');
+  busy.write('LATER\r\n');
+  await until(() => pendingReplies.length > 0 && subscriber.text !== '');
+  const stopped = server.stop(600_000);
+  for (const expected of [/PONG\r\n$/, /PONG\r\n\+PONG/]) {
+    subscriber.write('PING\r\n');
+    await subscriber.untilText(expected);
+  }
+  pendingReplies[0]!(OK);
+  await subscriber.untilOver();
+  await stopped;
+});
+
+test('stop does not reset a busy client that keeps writing and reads its reply late', async (t) => {
+  // The timer that ends the ordinary linger period fires at once.
+  const after: typeof realEnv.after = (ms, run) => realEnv.after(ms <= 1000 ? 0 : ms, run);
+  const { server, pendingReplies, closeEvents } = await start(t, { env: { ...realEnv, after } });
+  const client = await RawSocket.connect(server.port, false);
+  client.socket.pause();
+  client.write('LATER\r\n');
+  await until(() => pendingReplies.length > 0);
+  const stopped = server.stop(60_000);
+  pendingReplies[0]!(bulk('x'.repeat(300_000)));
+  await until(() => closeEvents.count === 1);
+  for (let sent = 1; sent <= 10; sent++) {
+    client.write('PING\r\n');
+    await until(() => server.counters().bytesReceived === 7 + 6 * sent || server.connectionCount === 0);
+  }
+  assert.equal(server.connectionCount, 1);
+  client.socket.resume();
+  assert.equal((await client.untilOver()).length, 300_011);
+  await stopped;
 });
 
 test('stop closes the remaining connections after its timeout', async (t) => {

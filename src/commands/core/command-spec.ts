@@ -106,6 +106,7 @@ export interface CommandBase {
     | 'connection'
     | 'server'
     | 'cluster'
+    | 'sentinel'
     | 'transactions'
     | 'scripting'
     | 'pubsub'

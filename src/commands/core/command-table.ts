@@ -45,6 +45,7 @@ import { introspectionCommand } from '../server/introspection.js';
 import { latencyCommand } from '../server/latency.js';
 import { moduleCommands } from '../server/module.js';
 import { replicationCommands } from '../server/replication.js';
+import { sentinelCommand } from '../server/sentinel.js';
 import { serverCommands } from '../server/server.js';
 import { slowlogCommand } from '../server/slowlog.js';
 import { waitCommands } from '../server/wait.js';
@@ -160,6 +161,7 @@ export const commandTable: readonly CommandSpec[] = [
   introspectionCommand(() => commandRegistry),
   aclCommand(() => commandRegistry),
   ...clusterCommands,
+  sentinelCommand,
 ].sort((a, b) => (a.name < b.name ? -1 : 1));
 
 export const commandRegistry = createCommandRegistry(commandTable);

@@ -92,6 +92,7 @@ export interface Session {
   readonly node: NodeView;
   /** The table that the connection has selected. */
   readonly table: TableView;
+  readonly sentinel: SentinelView;
   /**
    * Implements WAIT. For each slot that this connection has written to, counts the other replicas that have
    * its last write on disk, and returns the minimum. Resolves when that reaches `needed`, when it no longer
@@ -171,6 +172,44 @@ export interface TableView {
   keysIn(first: number, last: number): AsyncIterable<readonly Buffer[]>;
   /** Runs a single-key command as if the client had sent it. */
   execute(argv: Args): Promise<Reply>;
+}
+
+/** The cluster as Sentinel clients see it. A master name is the name of a table. */
+export interface SentinelView {
+  /** While the node is loading its data, it lists no masters and no other nodes. */
+  readonly isLoading: boolean;
+  masterNames(): readonly string[];
+  /**
+   * Returns the node that clients of the table should connect to, or undefined if this node cannot name one.
+   * Waits briefly for an election in progress.
+   */
+  findMaster(name: string): Promise<MasterView | undefined>;
+  otherNodes(): readonly SentinelNodeView[];
+  /** Returns undefined if this node does not know the table. */
+  checkQuorum(name: string): QuorumStatus | undefined;
+}
+
+export interface SentinelNodeView {
+  /** 40 hex digits, the same as the node's id in CLUSTER NODES. */
+  readonly runId: string;
+  readonly host: string;
+  /** The standalone client port. */
+  readonly port: number;
+  /** Whether the node is reachable and not shutting down. */
+  readonly isAvailable: boolean;
+}
+
+export interface MasterView {
+  readonly node: SentinelNodeView;
+  /** The epoch of the topology. */
+  readonly epoch: number;
+  /** The number of replicas that form a majority in each slot of the table. */
+  readonly quorum: number;
+}
+
+export interface QuorumStatus {
+  readonly availableNodes: number;
+  readonly slotsWithoutQuorum: number;
 }
 
 export interface ClusterNodeView {

@@ -17,7 +17,7 @@ import type { PubSub } from '../pubsub/pubsub.js';
 import type { Subscriber } from '../pubsub/subscriptions.js';
 import { isOfKind, type Topic, topicName, toTopic } from '../pubsub/topic.js';
 import { TopicSet } from '../pubsub/topic-set.js';
-import { STARTING } from '../routing/error-replies.js';
+import { LOADING, STARTING } from '../routing/error-replies.js';
 import type { SessionQueue } from '../routing/session-queue.js';
 import type { Subscription } from '../stats/client-info.js';
 import type { SessionDeps } from './session-deps.js';
@@ -35,9 +35,11 @@ export class PubSubClient implements PubSubView, Subscriber {
   private unconfirmed = NO_TOPICS;
   /** The connection's request count at its last SUBSCRIBE. */
   private lastSubscribeRequest = -1;
+  /** Whether a SUBSCRIBE is waiting for the node to load its data. */
+  private isSubscribeDelayed = false;
 
   constructor(
-    private readonly deps: Pick<SessionDeps, 'pubsub' | 'topology'> & TrackingDeps,
+    private readonly deps: Pick<SessionDeps, 'pubsub' | 'topology' | 'loading'> & TrackingDeps,
     private readonly connection: Pick<Connection, 'protocol' | 'push' | 'requests' | 'requestsInFlight'>,
     private readonly queue: () => Pick<SessionQueue, 'name' | 'enableTracking' | 'afterPendingRequests'>,
     isByRange: () => boolean,
@@ -86,6 +88,7 @@ export class PubSubClient implements PubSubView, Subscriber {
   }
 
   subscribe(kind: ChannelKind, names: readonly Buffer[]): Reply | Promise<Reply> {
+    if (this.deps.loading !== undefined) return this.subscribeAfter(this.deps.loading, kind, names);
     const pubsub = this.requirePubSub(`${PREFIXES[kind]}subscribe`);
     const newTopics: Topic[] = [];
     const confirmations = names.map((name) => {
@@ -102,6 +105,22 @@ export class PubSubClient implements PubSubView, Subscriber {
         done(this.sendConfirmations(confirmations));
       }),
     );
+  }
+
+  /**
+   * Delays a subscription until the node has loaded its data. Redis never rejects SUBSCRIBE with LOADING, so
+   * clients that resubscribe after a reconnect do not handle that error.
+   */
+  private async subscribeAfter(
+    loading: Promise<void>,
+    kind: ChannelKind,
+    names: readonly Buffer[],
+  ): Promise<Reply> {
+    this.isSubscribeDelayed = true;
+    await loading;
+    if (!this.isSubscribeDelayed) return LOADING;
+    this.isSubscribeDelayed = false;
+    return this.subscribe(kind, names);
   }
 
   unsubscribe(kind: ChannelKind, names: readonly Buffer[]): Reply {
@@ -124,6 +143,7 @@ export class PubSubClient implements PubSubView, Subscriber {
    * or reset.
    */
   close(): void {
+    this.isSubscribeDelayed = false;
     this.tracking.disable();
     if (!this.isSubscribed) return;
     const topics = [...this.topics];

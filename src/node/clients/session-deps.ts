@@ -3,7 +3,7 @@
  * `StartupSessionDeps` while the node is loading its data.
  */
 
-import type { NodeView } from '../../commands/server/session.js';
+import type { NodeView, SentinelView } from '../../commands/server/session.js';
 import type { Port } from '../config/port.js';
 import type { PubSub } from '../pubsub/pubsub.js';
 import type { LeaderCache } from '../routing/leader-cache.js';
@@ -28,6 +28,7 @@ export interface SessionDeps {
   readonly scripts: ScriptManager;
   readonly databases: Pick<DatabaseCreator, 'count' | 'open'>;
   readonly pubsub: PubSub;
+  readonly sentinel: SentinelView;
   readonly users: Users;
   readonly view: NodeServices;
   readonly nodeId: number;
@@ -38,6 +39,8 @@ export interface SessionDeps {
   readonly incarnation: string;
   /** True while the node is loading its data. Only commands that need no data run during that time. */
   readonly isLoading?: boolean;
+  /** Resolves when the node has loaded its data. Undefined once it has. */
+  readonly loading?: Promise<void> | undefined;
   /**
    * Returns this node's current view of the cluster metadata: nodes, tables, their slots (shards), and users.
    */

@@ -16,7 +16,7 @@ import {
 } from '../../commands/core/command-spec.js';
 import { isWrite, type Request, resolveCommand } from '../../commands/core/command-table.js';
 import { runLocal } from '../../commands/server/local.js';
-import type { NodeView, Session, TableView } from '../../commands/server/session.js';
+import type { NodeView, SentinelView, Session, TableView } from '../../commands/server/session.js';
 import type { Connection, RequestHandler } from '../../resp/connection.js';
 import type { Protocol } from '../../resp/encoder.js';
 import type { ReplyCallback } from '../../resp/handler.js';
@@ -231,6 +231,14 @@ export class ClientSession implements Session, RequestHandler {
 
   readonly inputEnded = (): void => this.blocked.inputEnded();
 
+  get isInTransaction(): boolean {
+    return this.transaction.isOpen || this.transaction.watched.length > 0;
+  }
+
+  get isSubscriber(): boolean {
+    return this.pubsub.isSubscribed;
+  }
+
   closed(): void {
     this.pubsub.close();
     // Requests in flight run to completion, and the connection drops their replies.
@@ -272,6 +280,10 @@ export class ClientSession implements Session, RequestHandler {
         this.slots.route(table, slot, spec, argv, (outcome) => resolve(outcomeToReply(outcome)));
       });
     });
+  }
+
+  get sentinel(): SentinelView {
+    return this.deps.sentinel;
   }
 
   get authenticated(): boolean {

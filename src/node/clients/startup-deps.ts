@@ -19,13 +19,17 @@ import { TopologyView } from '../topology/topology-view.js';
 import { PasswordVerifier } from './auth/password-verifier.js';
 import { Users } from './auth/users.js';
 import type { ScriptManager } from './script-manager.js';
+import { LOADING_SENTINEL } from './sentinel/master-locator.js';
 import type { SessionDeps } from './session.js';
 import type { NodeServices } from './session-deps.js';
 
 export class StartupSessionDeps implements SessionDeps {
   readonly passwordVerifier = new PasswordVerifier();
-  /** The node, once it has loaded its data. */
-  node: SessionDeps | undefined;
+  private openedNode: SessionDeps | undefined;
+  private onLoaded: () => void = () => {};
+  private readonly loaded = new Promise<void>((resolve) => {
+    this.onLoaded = resolve;
+  });
   private readonly storedTopology: TopologyView;
   private readonly storedUsers: Users;
 
@@ -44,6 +48,20 @@ export class StartupSessionDeps implements SessionDeps {
       view,
       router: undefined,
     });
+  }
+
+  /** The node, once it has loaded its data. */
+  get node(): SessionDeps | undefined {
+    return this.openedNode;
+  }
+
+  set node(node: SessionDeps) {
+    this.openedNode = node;
+    this.onLoaded();
+  }
+
+  get loading(): Promise<void> | undefined {
+    return this.isLoading ? this.loaded : undefined;
   }
 
   get isLoading(): boolean {
@@ -73,6 +91,10 @@ export class StartupSessionDeps implements SessionDeps {
 
   get pubsub(): PubSub {
     return this.loadedNode.pubsub;
+  }
+
+  get sentinel(): SessionDeps['sentinel'] {
+    return this.node?.sentinel ?? LOADING_SENTINEL;
   }
 
   get nodeId(): number {

@@ -10,7 +10,7 @@
 import { bulk, type Reply } from '../../resp/reply.js';
 import { invariant } from '../../util/assert.js';
 import { copyIfSmallSlice } from '../../util/bytes.js';
-import { isOfKind, type Topic, topicName } from './topic.js';
+import { isOfKind, SWITCH_MASTER_TOPIC, type Topic, topicName } from './topic.js';
 import { TopicSet } from './topic-set.js';
 import { keysWithPrefix } from './tracking-table.js';
 
@@ -59,8 +59,17 @@ export class Subscriptions {
     return this.subscribers.get(topic)?.size ?? 0;
   }
 
-  /** Delivers a message and returns the number of clients that received it. */
+  /**
+   * Delivers a client's message and returns the number of clients that received it. Messages on
+   * `+switch-master` are dropped, because they would let any client redirect Sentinel clients, along with
+   * their passwords, to a server of its choice.
+   */
   deliver(topic: Topic, payload: Buffer, sender?: Subscriber): number {
+    return topic === SWITCH_MASTER_TOPIC ? 0 : this.announce(topic, payload, sender);
+  }
+
+  /** Delivers a message on any topic, including those on which only the node itself may publish. */
+  announce(topic: Topic, payload: Buffer, sender?: Subscriber): number {
     const hasSubscribers = this.topics.has(topic);
     const patterns = this.topics.matchingPatterns(topic);
     if (!hasSubscribers && patterns.length === 0) return 0;

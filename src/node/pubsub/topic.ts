@@ -25,6 +25,9 @@ export function toTopic(kind: ChannelKind, name: Buffer): Topic {
   return KIND_LETTERS[kind] + name.toString('latin1');
 }
 
+/** The channel on which a node tells Sentinel clients to connect to another address. */
+export const SWITCH_MASTER_TOPIC = toTopic('channel', Buffer.from('+switch-master'));
+
 export function isOfKind(topic: Topic, kind: ChannelKind): boolean {
   return topic.startsWith(KIND_LETTERS[kind]);
 }
