@@ -27,6 +27,10 @@ const LIBRARIES = {
     packages: ['php-redis', 'php-cli'],
     probe: ['php', '-r', 'exit(extension_loaded("redis") ? 0 : 1);'],
   },
+  'php-predis': {
+    packages: ['php-predis', 'php-cli'],
+    probe: ['php', '-r', 'require "Predis/autoload.php";'],
+  },
   'libredis-perl': { packages: ['libredis-perl'], probe: ['perl', '-MRedis', '-e', '1'] },
   'lua-redis': { packages: ['lua-redis', 'lua5.1'], probe: ['lua5.1', '-e', 'require "redis"'] },
   'libhiredis-dev': {

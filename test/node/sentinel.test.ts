@@ -43,7 +43,7 @@ class SentinelHarness extends SessionHarness {
     await subscriber.send('PSUBSCRIBE *');
     let seen = subscriber.stream.text.length;
     return async () => {
-      await this.routing.clock.pass(2000);
+      await this.routing.clock.pass(1200);
       const text = withoutLengths(subscriber.stream.text.slice(seen).replaceAll('\r\n', '|'));
       seen = subscriber.stream.text.length;
       return [...text.matchAll(/pmessage\|\*\|([^|]+)\|([^|]+)/g)].map(([, name, body]) => `${name} ${body}`);
@@ -185,11 +185,23 @@ test('leader balancing publishes nothing, but the failure of an earlier master d
   assert.deepEqual(await events(), []);
   harness.lead(DEFAULT, 3, 3, 3, 3);
   assert.deepEqual(await events(), []);
-  harness.nodeStates.set(2, 'down');
+  harness.nodeStates.set(2, 'silent');
   assert.deepEqual(await events(), [
-    '+switch-master default 10.0.0.2 9222 10.0.0.3 9223',
     '+sdown master default 10.0.0.2 9222',
+    '+switch-master default 10.0.0.2 9222 10.0.0.3 9223',
   ]);
+  assert.deepEqual(await events(), []);
+});
+
+test('after a crash, +switch-master waits until clients have had time to reconnect', async () => {
+  const harness = new SentinelHarness(DEFAULT);
+  harness.lead(DEFAULT, 2, 2, 2, 2);
+  const events = await harness.watchEvents();
+  await events();
+  harness.nodeStates.set(2, 'down');
+  harness.lead(DEFAULT, 3, 3, 3, 3);
+  assert.deepEqual(await events(), ['+sdown master default 10.0.0.2 9222']);
+  assert.deepEqual(await events(), ['+switch-master default 10.0.0.2 9222 10.0.0.3 9223']);
   assert.deepEqual(await events(), []);
 });
 

@@ -98,7 +98,7 @@ export class SessionHarness {
   readonly slots = new Map<number, FakeSlot>();
   topology = TopologyView.empty;
   /** The state of the nodes, including this one, as Sentinel sees it. Nodes that are not listed are healthy. */
-  readonly nodeStates = new Map<number, 'down' | 'stopping'>();
+  readonly nodeStates = new Map<number, 'down' | 'silent' | 'stopping'>();
   readonly sentinel = this.createSentinel();
   readonly deps: SessionDeps;
   private nextId = 0;
@@ -145,7 +145,8 @@ export class SessionHarness {
     };
     const isPeer = (nodeId: number): boolean => this.topology.node(nodeId) !== undefined;
     return new MasterLocator(routing.env, node, {
-      isReachable: (peer) => isPeer(peer) && nodeStates.get(peer) !== 'down',
+      isConnected: (peer) => isPeer(peer) && nodeStates.get(peer) !== 'down',
+      isReachable: (peer) => isPeer(peer) && [undefined, 'stopping'].includes(nodeStates.get(peer)),
       isAvailable: (peer) => isPeer(peer) && !nodeStates.has(peer),
     });
   }

@@ -7,7 +7,9 @@
  * again. Clients may therefore be connected to any node that has ever been the master, so all of those nodes
  * are watched.
  *
- * - `+switch-master` is published once the node is unreachable or shutting down.
+ * - `+switch-master` is published as soon as the node is silent or shutting down. If its connections have
+ *   broken, its clients are reconnecting already, and the event is delayed until they have finished: ioredis
+ *   gives up permanently if it receives the event while it is looking up the master.
  * - `+sdown` is published only once the node is unreachable. node-redis listens to this event instead of
  *   `+switch-master`, and reacts by dropping its commands in flight, which a node that is shutting down would
  *   still execute.
@@ -21,6 +23,8 @@ import type { MasterLocator } from './master-locator.js';
 const CHECK_INTERVAL_MS = 100;
 /** How often the current masters are recorded while there are subscribers, who may have asked another node. */
 const SAMPLE_INTERVAL_MS = 1000;
+/** How long the clients of a crashed node get to reconnect before `+switch-master` is published. */
+const RECONNECT_WAIT_MS = 1500;
 const DOWN_TOPIC = toTopic('channel', Buffer.from('+sdown'));
 
 export interface AnnouncerNode {
@@ -37,6 +41,8 @@ interface WatchedMaster {
   readonly address: string;
   /** Whether `+switch-master` has been published since the node was last available. */
   isSwitched: boolean;
+  /** When `+sdown` was published, if it was since the node was last available. */
+  downAtMs?: number | undefined;
 }
 
 export class FailoverAnnouncer {
@@ -67,7 +73,8 @@ export class FailoverAnnouncer {
   async announceFailovers(): Promise<void> {
     const lost: WatchedMaster[] = [];
     for (const master of this.watched.values()) {
-      if (this.node.sentinel.isAvailable(master.nodeId)) master.isSwitched = false;
+      if (this.node.sentinel.isAvailable(master.nodeId))
+        Object.assign(master, { isSwitched: false, downAtMs: undefined });
       else lost.push(master);
     }
     await Promise.all(lost.map((master) => this.announce(master)));
@@ -82,12 +89,17 @@ export class FailoverAnnouncer {
     if (this.watched.get(key) !== master || sentinel.isAvailable(nodeId)) return;
     // Without a new master, this node may be the one that is cut off, so it must not send clients anywhere.
     if (next === undefined) return void this.watched.delete(key);
-    if (!master.isSwitched)
+    const nowMs = this.env.monotonicMs();
+    if (master.downAtMs === undefined && !sentinel.isReachable(nodeId)) {
+      master.downAtMs = nowMs;
+      this.publish(DOWN_TOPIC, `master ${table} ${address}`);
+    }
+    if (!master.isSwitched) {
+      if (!sentinel.isConnected(nodeId) && nowMs - master.downAtMs! < RECONNECT_WAIT_MS) return;
+      master.isSwitched = true;
       this.publish(SWITCH_MASTER_TOPIC, `${table} ${address} ${next.host} ${next.port}`);
-    master.isSwitched = true;
-    if (sentinel.isReachable(nodeId)) return;
-    this.watched.delete(key);
-    this.publish(DOWN_TOPIC, `master ${table} ${address}`);
+    }
+    if (master.downAtMs !== undefined) this.watched.delete(key);
   }
 
   private sampleMasters(): void {

@@ -39,6 +39,7 @@ export interface LocatorNode {
 }
 
 export interface PeerLiveness {
+  isConnected(peer: number): boolean;
   isReachable(peer: number): boolean;
   isAvailable(peer: number): boolean;
 }
@@ -114,6 +115,11 @@ export class MasterLocator implements SentinelView {
 
   isReachable(nodeId: number): boolean {
     return nodeId === this.node.nodeId || this.peers.isReachable(nodeId);
+  }
+
+  /** Returns whether the connection to the node is open, even if the node has gone silent. */
+  isConnected(nodeId: number): boolean {
+    return nodeId === this.node.nodeId || this.peers.isConnected(nodeId);
   }
 
   private get nodes(): readonly NodeInfo[] {
