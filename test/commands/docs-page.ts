@@ -168,8 +168,7 @@ const DIFFERENCES = `## What differs from Redis
   [\`talus import\`](../guides/migrating-from-redis.md).
 - **\`DEBUG\`** requires \`enable-debug-command\`, and supports the subcommands that \`DEBUG HELP\` lists. \`DIGEST\` and
   \`DIGEST-VALUE\` return the same digests as Redis for the same data. \`DIGEST\` covers only the selected database.
-- **While a node is starting**, commands that access keys return \`LOADING\`, and \`SUBSCRIBE\` waits until the
-  node has loaded its data.
+- **While a node is starting**, commands that access keys return \`LOADING\`.
 
 ### Cluster
 
@@ -198,7 +197,7 @@ const DIFFERENCES = `## What differs from Redis
   \`INFO-CACHE\`, \`IS-MASTER-DOWN-BY-ADDR\`, \`MONITOR\`, \`PENDING-SCRIPTS\`, \`REMOVE\`, \`RESET\`, \`SET\` and
   \`SIMULATE-FAILURE\`.
 - **The only events** are \`+switch-master\` and \`+sdown\`. Messages that clients publish on \`+switch-master\` are
-  not delivered.
+  not delivered. While a node is starting, a subscription to that channel waits instead of returning \`LOADING\`.
 
 [Redis test suite results](redis-suite.md) lists which of Redis' own tests pass, and why the others fail.
 `;

@@ -149,16 +149,16 @@ test('a node that is cut off or loading makes clients ask another node', async (
   }
 });
 
-test('a subscription during loading takes effect afterwards, unless the client has disconnected', async () => {
+test('a subscription to +switch-master during loading takes effect afterwards, unless the client has disconnected', async () => {
   const harness = new SentinelHarness(DEFAULT);
   const deps = new StartupSessionDeps(harness.routing.env, harness.view, harness.topology.topology, 16);
   const [staying, leaving] = [harness.connect('plain', deps), harness.connect('plain', deps)];
-  const confirmed = staying.send('SUBSCRIBE news');
-  leaving.connection.received(Buffer.from('SUBSCRIBE news\r\n'));
+  const confirmed = staying.send('SUBSCRIBE +switch-master');
+  leaving.connection.received(Buffer.from('SUBSCRIBE +switch-master\r\n'));
   leaving.connection.closed();
   deps.node = harness.deps;
-  assert.equal(withoutLengths(await confirmed), '*3|subscribe|news|:1');
-  assert.equal(await harness.connect().send('PUBLISH news hello'), ':1');
+  assert.equal(withoutLengths(await confirmed), '*3|subscribe|+switch-master|:1');
+  assert.match(await harness.connect().send('PUBSUB NUMSUB +switch-master'), /:1$/);
 });
 
 test('SENTINEL requires a login, follows ACL rules, and lists only the tables that the client may see', async () => {
@@ -201,6 +201,7 @@ test('after a crash, +switch-master waits until clients have had time to reconne
   harness.nodeStates.set(2, 'down');
   harness.lead(DEFAULT, 3, 3, 3, 3);
   assert.deepEqual(await events(), ['+sdown master default 10.0.0.2 9222']);
+  assert.deepEqual(await events(), []);
   assert.deepEqual(await events(), ['+switch-master default 10.0.0.2 9222 10.0.0.3 9223']);
   assert.deepEqual(await events(), []);
 });

@@ -15,7 +15,7 @@ import type { Connection } from '../../resp/connection.js';
 import { bulk, error, integer, NULL, type Reply } from '../../resp/reply.js';
 import type { PubSub } from '../pubsub/pubsub.js';
 import type { Subscriber } from '../pubsub/subscriptions.js';
-import { isOfKind, type Topic, topicName, toTopic } from '../pubsub/topic.js';
+import { isOfKind, SWITCH_MASTER_TOPIC, type Topic, topicName, toTopic } from '../pubsub/topic.js';
 import { TopicSet } from '../pubsub/topic-set.js';
 import { LOADING, STARTING } from '../routing/error-replies.js';
 import type { SessionQueue } from '../routing/session-queue.js';
@@ -88,7 +88,9 @@ export class PubSubClient implements PubSubView, Subscriber {
   }
 
   subscribe(kind: ChannelKind, names: readonly Buffer[]): Reply | Promise<Reply> {
-    if (this.deps.loading !== undefined) return this.subscribeAfter(this.deps.loading, kind, names);
+    const { loading } = this.deps;
+    if (loading !== undefined && names.some((name) => toTopic(kind, name) === SWITCH_MASTER_TOPIC))
+      return this.subscribeAfter(loading, kind, names);
     const pubsub = this.requirePubSub(`${PREFIXES[kind]}subscribe`);
     const newTopics: Topic[] = [];
     const confirmations = names.map((name) => {
@@ -108,8 +110,8 @@ export class PubSubClient implements PubSubView, Subscriber {
   }
 
   /**
-   * Delays a subscription until the node has loaded its data. Redis never rejects SUBSCRIBE with LOADING, so
-   * clients that resubscribe after a reconnect do not handle that error.
+   * Delays a subscription until the node has loaded its data. Redis Sentinel never returns LOADING, so
+   * ioredis does not handle that error when it resubscribes to a sentinel that has restarted.
    */
   private async subscribeAfter(
     loading: Promise<void>,

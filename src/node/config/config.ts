@@ -199,7 +199,9 @@ export const nodeConfigSchema = z.object({
   drainNoticeMs: ms(0, 1000).describe(
     'How long to keep accepting new connections during shutdown, so that load balancers have time to detect that the node is not ready.',
   ),
-  drainTimeoutMs: ms(0, 5000).describe('Maximum time to keep serving connected clients during shutdown.'),
+  drainTimeoutMs: ms(0, 5000).describe(
+    'Maximum time to wait for clients to disconnect during shutdown. The node then finishes their commands in flight and closes their connections.',
+  ),
   proposalBytesMax: bytes(1024, 72 * MIB).describe(
     'Maximum size of a Raft log entry. A command or transaction that needs a larger entry is rejected.',
   ),

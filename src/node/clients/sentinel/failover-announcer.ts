@@ -24,7 +24,7 @@ const CHECK_INTERVAL_MS = 100;
 /** How often the current masters are recorded while there are subscribers, who may have asked another node. */
 const SAMPLE_INTERVAL_MS = 1000;
 /** How long the clients of a crashed node get to reconnect before `+switch-master` is published. */
-const RECONNECT_WAIT_MS = 1500;
+const RECONNECT_WAIT_MS = 3000;
 const DOWN_TOPIC = toTopic('channel', Buffer.from('+sdown'));
 
 export interface AnnouncerNode {
