@@ -15,6 +15,7 @@ const SIZE = Number(process.env.TALUS_GROWTH_PARTS ?? 50);
 const EXEMPT: readonly (readonly [names: RegExp, reason: string])[] = [
   [/subscribe$|publish$|^pubsub/, 'crowd-stories.ts'],
   [/^cluster/, 'only available on the cluster port'],
+  [/^sentinel/, 'depends on the number of nodes and slots, not on the input'],
   [/^(evalsha|fcall_ro)/, 'same as EVAL and FCALL'],
   [/^restore/, 'called from scripts, because it needs binary input'],
   [/^json.strappend/, 'its argument contains quotes; same as JSON.SET of the string'],
