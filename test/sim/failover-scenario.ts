@@ -173,14 +173,17 @@ class FailoverScenario {
     this.sim.stopMachine(machine, mode);
   }
 
-  private async waitForClients(machines: readonly SimMachine[], onPoll = (): unknown => undefined): Promise<void> {
+  private async waitForClients(
+    machines: readonly SimMachine[],
+    onPoll = (): unknown => undefined,
+  ): Promise<void> {
     const { sim, budgets } = this;
     const isDone = (client: SimClient, at: number): boolean =>
       (client.idle && budgets[at]! <= 0) || !machines.includes(sim.machines[at % sim.machines.length]!);
     await sim.wait('the clients to get their replies', SETTLE_MS_MAX, () => {
- onPoll();
- return sim.clients.every(isDone);
- });
+      onPoll();
+      return sim.clients.every(isDone);
+    });
   }
 
   private async settle(): Promise<void> {
