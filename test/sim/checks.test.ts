@@ -21,6 +21,7 @@ import { Ledger } from './checks/ledger.js';
 import { Logs } from './checks/logs.js';
 import { LostWrites } from './checks/lost-writes.js';
 import { Members } from './checks/members.js';
+import { Promotions } from './checks/promotions.js';
 import { Reads } from './checks/reads.js';
 import type { Reporter } from './checks/reporter.js';
 import { History } from './history.js';
@@ -460,3 +461,28 @@ test('detects a reused member ID, but accepts a new ID on the same node', () => 
 function command(index: number, term: number, data: Buffer): BinlogEntry {
   return { index, term, kind: 'command', data };
 }
+
+test('detects the promotion of a learner that has not acknowledged any entries', () => {
+  const failuresAfter = (rejected: boolean): readonly string[] => {
+    const failures: string[] = [];
+    const promotions = new Promotions({ fail: (reason) => void failures.push(reason), counted: () => {} });
+    const state = { configuration: { voters: [1], learners: [2] as number[] } };
+    const slot = { descriptor: { groupId: 1 }, raft: { state } } as unknown as NodeSlot;
+    promotions.observe(slot);
+    const reply = {
+      kind: 'appendReply',
+      from: 2,
+      to: 1,
+      term: 1,
+      index: 0,
+      hintIndex: 0,
+      hintTerm: 0,
+    } as const;
+    promotions.messageSent(1, { ...reply, rejected });
+    state.configuration = { voters: [1, 2], learners: [] };
+    promotions.observe(slot);
+    return failures;
+  };
+  assert.deepEqual(failuresAfter(false), []);
+  assert.match(failuresAfter(true).join(), /was promoted before it had any entries/);
+});

@@ -117,6 +117,7 @@ export class Applied {
       this.reporter.fail(
         `group ${groupId}: slot time goes back from ${before} to ${timeMs} at entry ${index}`,
       );
+    if (timeMs < before) this.reporter.counted('slot time stepped back');
     list.push({ term, timeMs, checksum });
     if (kind === 'configuration') this.countMembershipChange(data);
     if (entry === undefined) return;

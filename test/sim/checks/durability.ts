@@ -3,6 +3,7 @@
  * moment would undo.
  * - When an entry is first known to be committed, a quorum of voters has it on disk.
  * - A vote, a candidacy or an acknowledgment is on disk before its message is sent.
+ * - A replica counts an entry as saved, which allows it to apply the entry, only if the entry is on its disk.
  * - After a crash, a replica recovers at least the term, vote, commit index and applied index that were on
  *   its disk.
  */
@@ -27,6 +28,8 @@ export class Durability {
   private readonly checkpoints = new Map<string, number>();
   /** Each replica's configuration after the previous event. */
   private readonly configurations = new WeakMap<NodeSlot, Configuration>();
+  /** Each replica's saved index after the previous event. */
+  private readonly savedIndexes = new WeakMap<NodeSlot, number>();
 
   constructor(
     private readonly reporter: Reporter,
@@ -85,6 +88,23 @@ export class Durability {
     const { memberId, groupId } = slot.descriptor;
     this.checkpoints.set(`${memberId}/${groupId}`, durableIndex(slot));
     this.configurations.set(slot, raftState(slot).configuration);
+    this.checkSavedIndex(slot);
+  }
+
+  private checkSavedIndex(slot: NodeSlot): void {
+    const { log } = raftState(slot);
+    const { savedIndex } = log;
+    if (savedIndex === this.savedIndexes.get(slot)) return;
+    this.savedIndexes.set(slot, savedIndex);
+    if (savedIndex <= log.compactedIndex) return;
+    const { memberId, groupId } = slot.descriptor;
+    const term = log.term(savedIndex)!;
+    if (this.logOf(memberId, groupId)?.holds(savedIndex, term) === false)
+      this.fail(
+        groupId,
+        memberId,
+        `counts entry ${savedIndex} of term ${term} as saved, but it is not on its disk`,
+      );
   }
 
   /** Checks that a checkpoint contains only committed entries. */

@@ -28,6 +28,7 @@ import { Logs } from './logs.js';
 import { LostWrites } from './lost-writes.js';
 import { Members } from './members.js';
 import { raftState } from './peek.js';
+import { Promotions } from './promotions.js';
 import { Reads } from './reads.js';
 import type { Reporter } from './reporter.js';
 import { SlotTime, type TrueTime } from './slot-time.js';
@@ -58,6 +59,7 @@ export class Invariants {
   private readonly elections: Elections;
   private readonly leases: Leases;
   readonly members: Members;
+  private readonly promotions: Promotions;
   readonly keyRanges: KeyRanges;
   private readonly logs: Logs;
   private readonly applied: Applied;
@@ -73,6 +75,7 @@ export class Invariants {
     this.elections = new Elections(reporter);
     this.leases = new Leases(reporter);
     this.members = new Members(reporter);
+    this.promotions = new Promotions(reporter);
     this.durability = new Durability(reporter, disks);
     this.logs = new Logs(reporter, this.durability);
     this.applied = new Applied(reporter, (entry, groupId) => {
@@ -110,6 +113,7 @@ export class Invariants {
       this.lostWrites.observe(owner.ownerId, slot);
       this.reads.observe(slot);
       if (!this.deps.hasSuspends) this.leases.observe(slot);
+      this.promotions.observe(slot);
       this.limits.observe(slot);
       this.slotTime.observe(slot);
     }
@@ -124,6 +128,7 @@ export class Invariants {
     if (decodeHeartbeat(bytes) !== undefined || decodeClockMessage(bytes) !== undefined) return;
     for (const { groupId, message } of this.deps.codec.decodeFrames(bytes)) {
       this.durability.messageSent(groupId, message);
+      this.promotions.messageSent(groupId, message);
       this.deps.messageSent?.(groupId, message);
       if (message.kind === 'vote') this.elections.campaigned(groupId, message.term, message.from);
       if (message.kind !== 'voteReply') continue;
