@@ -8,12 +8,14 @@
  * - `carried`: the short form with the built-in PM.
  * - `routing`: the short form with many splits, merges and misrouted requests.
  * - `disks`: disk loss (`disks/lost-disks.ts`).
+ * - The name of a focused scenario (`focused/scenarios.ts`).
  */
 import { createJobs, runBatch } from './batch.js';
 import { simulateDiskLoss } from './disks/lost-disks.js';
+import { FOCUSED_SCENARIOS } from './focused/scenarios.js';
 
 const seeds = Number(process.argv[2]);
-const scenarioKind = process.argv[3];
+const scenarioKind = process.argv[3]!;
 
 if (scenarioKind === 'disks') {
   for (let seed = 1; seed <= seeds; seed++)
@@ -31,7 +33,7 @@ if (scenarioKind === 'disks') {
         } as const)
       : ({ form: 'long', changesMembers: scenarioKind === 'members' } as const);
   await runBatch({
-    jobs: createJobs(1, seeds, form, 0),
+    jobs: createJobs(1, seeds, FOCUSED_SCENARIOS.has(scenarioKind) ? { focus: scenarioKind } : form, 0),
     workers: 1,
     onReport: (report) => {
       if (report.kind === 'ran') return false;

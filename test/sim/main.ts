@@ -8,6 +8,7 @@
  * - `--members`: many membership changes.
  * - `--routing`: many splits, merges and misrouted requests.
  * - `--growth`: automatic splits and merges under changing load.
+ * - `--focus NAME`: a focused scenario (`focused/scenarios.ts`).
  *
  * `npm run sim -- --seed S [--faults 3,7] [--clients 1] [--commands 40] [--short] [--range]` replays one seed
  * with its log.
@@ -21,6 +22,7 @@ import { parseArgs } from 'node:util';
 import { AUTO_SPLIT_MINIMUMS } from './auto-split-scenario.js';
 import { createJobs, type Report, runBatch } from './batch.js';
 import { SEEDS_FOR_FULL_COVERAGE, uncoveredPaths } from './coverage.js';
+import { FOCUSED_MINIMUMS } from './focused/scenarios.js';
 import { runSeed } from './run-seed.js';
 import { coverageMinimums } from './scenario.js';
 import { type ShrinkOptions, shrink } from './shrink.js';
@@ -51,6 +53,7 @@ const OPTIONS = {
   members: { type: 'boolean' },
   routing: { type: 'boolean' },
   growth: { type: 'boolean' },
+  focus: { type: 'string' },
   shrink: { type: 'boolean' },
   'shrink-seconds': { type: 'string' },
 } as const;
@@ -76,6 +79,7 @@ function parseOptions(argv: readonly string[]): Options & { readonly single: boo
     ...(values.members && { changesMembers: true }),
     ...(values.routing && { misroutes: true }),
     ...(values.growth && { isGrowing: true }),
+    ...(values.focus !== undefined && { focus: values.focus }),
     shrink: values.shrink === true,
     shrinkSeconds: number('shrink-seconds', values['shrink-seconds'] ?? String(SHRINK_SECONDS)),
     ...(values.faults !== undefined && { faults: numbers('faults', values.faults) }),
@@ -107,6 +111,7 @@ export function replayCommand(seed: number, options: RunOptions): string {
   if (options.changesMembers) args.push('--members');
   if (options.misroutes) args.push('--routing');
   if (options.isGrowing) args.push('--growth');
+  if (options.focus !== undefined) args.push(`--focus ${options.focus}`);
   if (options.faults !== undefined) args.push(`--faults ${listOf(options.faults)}`);
   if (options.clients !== undefined) args.push(`--clients ${listOf(options.clients)}`);
   if (options.commands !== undefined) args.push(`--commands ${options.commands}`);
@@ -155,8 +160,11 @@ async function runSeeds(options: Options): Promise<number> {
     ...(isGrowing && { isGrowing }),
     ...(changesMembers && { changesMembers }),
     ...(misroutes && { misroutes }),
+    ...(options.focus !== undefined && { focus: options.focus }),
   };
-  const totals = new Totals(isGrowing ? AUTO_SPLIT_MINIMUMS : coverageMinimums(form));
+  const isRandom = !isGrowing && options.focus === undefined;
+  const scriptedMinimums = isGrowing ? AUTO_SPLIT_MINIMUMS : FOCUSED_MINIMUMS;
+  const totals = new Totals(isRandom ? coverageMinimums(form) : scriptedMinimums);
   const failed: number[] = [];
   const startedMs = performance.now();
   const onReport = (report: Report): boolean => {
@@ -173,13 +181,13 @@ async function runSeeds(options: Options): Promise<number> {
     onReport,
   });
   print(totals, (performance.now() - startedMs) / 1000);
-  const missed = isGrowing ? [] : uncoveredPaths(totals.counters);
+  const missed = isRandom ? uncoveredPaths(totals.counters) : [];
   const requiresFullCoverage = form === 'long' && count >= SEEDS_FOR_FULL_COVERAGE;
   if (missed.length > 0)
     console.log(
       `${requiresFullCoverage ? 'insufficient coverage: ' : ''}paths never reached: ${missed.join('; ')}`,
     );
-  for (const seed of isGrowing ? [] : failed.slice(0, SHRUNK_MAX))
+  for (const seed of isRandom ? failed.slice(0, SHRUNK_MAX) : [])
     await shrinkAndPrint(seed, runOptions, shrinkSeconds);
   const enough = totals.coverageGaps().length === 0 && !(requiresFullCoverage && missed.length > 0);
   return totals.failures === 0 && enough ? 0 : 1;

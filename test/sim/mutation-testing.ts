@@ -13,6 +13,7 @@ import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, write
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Child } from '../../testkit/child.js';
+import { focusedScenarioFor } from './focused/mutants.js';
 
 export interface Edit {
   /** Relative to the package root. */
@@ -137,7 +138,8 @@ export class MutantBuild {
       const built = await run([tsc, '-p', this.directory, ...RELAXED_COMPILER_FLAGS]);
       if (built.status !== 0) return ended(undefined, `does not compile: ${built.output}`);
       const hunter = join(this.directory, 'dist/test/sim/bug-hunt.js');
-      const simulation = await run([SEMI_SPACE, hunter, String(seedsMax), scenarioKindFor(mutant)]);
+      const scenario = focusedScenarioFor(mutant.name) ?? scenarioKindFor(mutant);
+      const simulation = await run([SEMI_SPACE, hunter, String(seedsMax), scenario]);
       const found = /^found (\d+) (.*)$/m.exec(simulation.output);
       if (found !== null) return ended(Number(found[1]), found[2]!);
       return ended(
@@ -193,6 +195,10 @@ export async function testAllMutants(
 /** Maps a failure message to the checker that produced it. */
 const CHECKERS: readonly (readonly [pattern: RegExp, checker: string])[] = [
   [/^lost disks/, 'lost disks'],
+  [/^not serializable/, 'serializability'],
+  [/was promoted before/, 'promotions'],
+  [/a snapshot was sent although/, 'needless snapshots'],
+  [/could reach a majority was deposed/, 'leader stability'],
   [/lost writes/, 'lost async writes'],
   [/is committed, but on disk only/, 'durability at commit'],
   [/on its disk|its disk has|its engine holds/, 'persist before sending'],

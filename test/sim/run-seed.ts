@@ -1,7 +1,9 @@
 /** Runs one seed, with the kind of scenario that the options select. */
 import { simulateAutoSplit } from './auto-split-scenario.js';
+import { simulateFocused } from './focused/scenarios.js';
 import { type RunOptions, type RunResult, simulate } from './simulate.js';
 
 export function runSeed(seed: number, options: RunOptions = {}): Promise<RunResult> {
+  if (options.focus !== undefined) return simulateFocused(seed, options.focus, options);
   return options.isGrowing ? simulateAutoSplit(seed, options) : simulate(seed, options);
 }

@@ -7,6 +7,7 @@
  */
 import { isResponseStream, type NodeId, type StreamKind } from '../../src/rpc/transport/transport.js';
 import type { SimNetwork, SimTransport } from './sim-network.js';
+import type { StreamFault } from './stream-faults.js';
 
 export const STREAM_CODES: Readonly<Record<StreamKind, number>> = {
   control: 1,
@@ -53,7 +54,7 @@ export class Connection {
     const queue = this.queueOf(stream);
     const full = queue.bytes > 0 && queue.bytes + message.length > this.network.streamBytesMax;
     if (full && stream !== 'control') return this.network.streamFull();
-    const strayDelaysUs = this.network.strayDelaysUs(stream);
+    const strayDelaysUs = this.network.strayDelaysUs(stream, this.faultOf(queue));
     if (strayDelaysUs !== undefined) {
       for (const delayUs of strayDelaysUs) this.deliverOutOfOrder(stream, Buffer.from(message), delayUs);
       return true;
@@ -109,6 +110,10 @@ export class Connection {
     return queue;
   }
 
+  private faultOf({ sender, receiver, stream }: StreamQueue): StreamFault | undefined {
+    return this.network.streamFaults.get(sender.nodeId, receiver.nodeId, stream);
+  }
+
   private arriveLater(queue: StreamQueue): void {
     const { scheduler } = this.network;
     const atUs = Math.max(queue.lastArrivalUs + 1, scheduler.nowUs + this.network.delayUs());
@@ -126,7 +131,7 @@ export class Connection {
     const { sender, receiver } = queue;
     if (queue.messages.length === 0 || this.replaced) return;
     if ((this.broken || !this.up) && isResponseStream(queue.stream)) return this.discard(queue);
-    if (this.network.isBlocked(sender.nodeId, receiver.nodeId)) {
+    if (this.network.isBlocked(sender.nodeId, receiver.nodeId) || this.faultOf(queue) === 'stall') {
       if (!this.broken) queue.stalled++;
       return;
     }

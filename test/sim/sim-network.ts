@@ -26,6 +26,7 @@ import {
 import type { Random } from '../../src/runtime/random.js';
 import type { Owner, Scheduler } from './scheduler.js';
 import { Connection, STREAM_CODES } from './sim-connection.js';
+import { type StreamFault, StreamFaults } from './stream-faults.js';
 
 /** Streams whose messages may be reordered, duplicated or dropped. */
 const RAFT_STREAMS: ReadonlySet<StreamKind> = new Set(['control', 'sync', 'ack']);
@@ -70,6 +71,7 @@ export class SimNetwork {
   private blockNumber = 0;
   private isHealed = false;
   private readonly connections = new Set<Connection>();
+  readonly streamFaults = new StreamFaults((from, to) => this.resume(from, to));
 
   constructor(
     readonly scheduler: Scheduler,
@@ -139,7 +141,10 @@ export class SimNetwork {
   }
 
   heal(from: NodeId, to: NodeId): void {
-    if (!this.blockedLinks.delete(from * 1000 + to)) return;
+    if (this.blockedLinks.delete(from * 1000 + to)) this.resume(from, to);
+  }
+
+  private resume(from: NodeId, to: NodeId): void {
     for (const connection of this.connections) connection.resume(from, to);
   }
 
@@ -161,9 +166,12 @@ export class SimNetwork {
    * Returns one delay for each out-of-order delivery of a message (none if it is dropped), or undefined for
    * normal delivery.
    */
-  strayDelaysUs(stream: StreamKind): readonly number[] | undefined {
+  strayDelaysUs(stream: StreamKind, fault: StreamFault | undefined): readonly number[] | undefined {
+    if (!RAFT_STREAMS.has(stream)) return undefined;
+    if (fault === 'drop') return this.strays('message lost', 0, 0);
+    if (fault === 'duplicate') return this.strays('message repeated', 2, this.settings.delayUsMax);
     const { unreliable } = this.settings;
-    if (unreliable === undefined || this.isHealed || !RAFT_STREAMS.has(stream)) return undefined;
+    if (unreliable === undefined || this.isHealed) return undefined;
     const { lostEvery, repeatedEvery, strayEvery, strayUsMax } = unreliable;
     const chance = (every: number): boolean => every > 0 && this.random.below(every) === 0;
     if (chance(lostEvery)) return this.strays('message lost', 0, 0);

@@ -90,6 +90,8 @@ export interface RunOptions {
   readonly misroutes?: boolean;
   /** Runs the auto-split scenario (`auto-split-scenario.ts`) instead of a random run. */
   readonly isGrowing?: boolean;
+  /** Runs the focused scenario with this name (`focused/scenarios.ts`) instead of a random run. */
+  readonly focus?: string;
 }
 
 export function simulate(seed: number, options: RunOptions = {}): Promise<RunResult> {

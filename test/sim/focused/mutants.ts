@@ -1,0 +1,36 @@
+/** Assigns mutants (`mutation-testing.ts`) to the focused scenarios that detect them. */
+
+/** The names of the mutants, by scenario. Mutants that are not listed here run in random scenarios. */
+export const MUTANTS_BY_SCENARIO: Readonly<Record<string, readonly string[]>> = {
+  contention: [
+    'overtaken-request-retried',
+    'read-before-unlock-applied',
+    'reads-ignore-locks',
+    'stale-rows-after-relock',
+  ],
+  'txn-failover': ['new-leader-ignores-pending-locks', 'txn-record-deleted-early', 'write-set-applied-twice'],
+  'late-write-set': ['locked-key-expires', 'read-sees-partial-txn'],
+  'cold-read': ['held-write-bypasses-lock'],
+  'deposed-coordinator': ['deposed-coordinator-serves-read'],
+  'txn-topology': ['split-drops-locks', 'txn-locks-with-stale-topology'],
+  'stale-leader': ['lease-kept-during-transfer', 'read-joins-earlier-round'],
+  'late-appends': ['stale-reply-triggers-snapshot'],
+  'quick-restart': ['recovery-not-synced', 'restarted-voter-votes'],
+  'slow-disk': ['overwritten-entry-counted-durable'],
+  minority: ['duplicate-vote-counted'],
+  quiescence: ['quiesce-with-lagging-follower', 'quiesced-group-not-woken'],
+  'replica-move': ['learner-promoted-early', 'removal-without-proof'],
+  'missed-split': ['reads-kept-across-snapshot'],
+  'clock-after-split': ['split-resets-slot-time'],
+  'clock-during-replay': ['timestamp-before-catch-up'],
+  'value-log': [
+    'collector-skips-second-check',
+    'value-directory-not-synced',
+    'value-file-deleted-before-row',
+  ],
+  'binlog-purge': ['binlog-bounds-race'],
+};
+
+export function focusedScenarioFor(mutant: string): string | undefined {
+  return Object.entries(MUTANTS_BY_SCENARIO).find(([, mutants]) => mutants.includes(mutant))?.[0];
+}
