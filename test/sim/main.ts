@@ -8,6 +8,7 @@
  * - `--members`: many membership changes.
  * - `--routing`: many splits, merges and misrouted requests.
  * - `--growth`: automatic splits and merges under changing load.
+ * - `--failover`: leader failures that clients must not notice.
  * - `--focus NAME`: a focused scenario (`focused/scenarios.ts`).
  *
  * `npm run sim -- --seed S [--faults 3,7] [--clients 1] [--commands 40] [--short] [--range]` replays one seed
@@ -22,9 +23,10 @@ import { parseArgs } from 'node:util';
 import { AUTO_SPLIT_MINIMUMS } from './auto-split-scenario.js';
 import { createJobs, type Report, runBatch } from './batch.js';
 import { SEEDS_FOR_FULL_COVERAGE, uncoveredPaths } from './coverage.js';
+import { FAILOVER_MINIMUMS } from './failover-scenario.js';
 import { FOCUSED_MINIMUMS } from './focused/scenarios.js';
 import { runSeed } from './run-seed.js';
-import { coverageMinimums } from './scenario.js';
+import { type CoverageMinimums, coverageMinimums } from './scenario.js';
 import { type ShrinkOptions, shrink } from './shrink.js';
 import { RunFailure, type RunOptions } from './simulate.js';
 import { Totals } from './totals.js';
@@ -53,6 +55,7 @@ const OPTIONS = {
   members: { type: 'boolean' },
   routing: { type: 'boolean' },
   growth: { type: 'boolean' },
+  failover: { type: 'boolean' },
   focus: { type: 'string' },
   shrink: { type: 'boolean' },
   'shrink-seconds': { type: 'string' },
@@ -79,6 +82,7 @@ function parseOptions(argv: readonly string[]): Options & { readonly single: boo
     ...(values.members && { changesMembers: true }),
     ...(values.routing && { misroutes: true }),
     ...(values.growth && { isGrowing: true }),
+    ...(values.failover && { failsOver: true }),
     ...(values.focus !== undefined && { focus: values.focus }),
     shrink: values.shrink === true,
     shrinkSeconds: number('shrink-seconds', values['shrink-seconds'] ?? String(SHRINK_SECONDS)),
@@ -111,6 +115,7 @@ export function replayCommand(seed: number, options: RunOptions): string {
   if (options.changesMembers) args.push('--members');
   if (options.misroutes) args.push('--routing');
   if (options.isGrowing) args.push('--growth');
+  if (options.failsOver) args.push('--failover');
   if (options.focus !== undefined) args.push(`--focus ${options.focus}`);
   if (options.faults !== undefined) args.push(`--faults ${listOf(options.faults)}`);
   if (options.clients !== undefined) args.push(`--clients ${listOf(options.clients)}`);
@@ -150,21 +155,27 @@ async function shrinkAndPrint(seed: number, options: ShrinkOptions, seconds: num
   return 1;
 }
 
+function minimumsFor({ focus, failsOver, isGrowing, form = 'long' }: RunOptions): CoverageMinimums {
+  if (focus !== undefined) return FOCUSED_MINIMUMS;
+  if (failsOver) return FAILOVER_MINIMUMS;
+  return isGrowing ? AUTO_SPLIT_MINIMUMS : coverageMinimums(form);
+}
+
 async function runSeeds(options: Options): Promise<number> {
   const { first, count, workers, twiceEvery, form = 'long', shrinkSeconds } = options;
-  const { by, isCarried, isGrowing, changesMembers, misroutes } = options;
+  const { by, isCarried, isGrowing, failsOver, changesMembers, misroutes } = options;
   const runOptions = {
     form,
     ...(by && { by }),
     ...(isCarried && { isCarried }),
     ...(isGrowing && { isGrowing }),
+    ...(failsOver && { failsOver }),
     ...(changesMembers && { changesMembers }),
     ...(misroutes && { misroutes }),
     ...(options.focus !== undefined && { focus: options.focus }),
   };
-  const isRandom = !isGrowing && options.focus === undefined;
-  const scriptedMinimums = isGrowing ? AUTO_SPLIT_MINIMUMS : FOCUSED_MINIMUMS;
-  const totals = new Totals(isRandom ? coverageMinimums(form) : scriptedMinimums);
+  const isRandom = !isGrowing && !failsOver && options.focus === undefined;
+  const totals = new Totals(minimumsFor(options));
   const failed: number[] = [];
   const startedMs = performance.now();
   const onReport = (report: Report): boolean => {

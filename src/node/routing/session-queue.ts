@@ -287,6 +287,8 @@ export class SessionQueue {
    */
   private mayJoinInFlight(slotQueue: SlotQueue, request: QueuedRequest, leader: Leadership): boolean {
     if (!isSameLeadership(leader, slotQueue.target)) return false;
+    // After a merge, the slot could accept a rerouted request but reject the earlier ones for their stale range.
+    if (request.source.skipsHold && !slotQueue.skippedHold) return false;
     if (request.kind === slotQueue.kind || request.body.kind === 'step') return true;
     const { nodeId, forwarder } = this.router;
     if (leader.nodeId === nodeId || !forwarder.cluster.usesWriteIds(slotQueue.groupId)) return true;
@@ -317,6 +319,7 @@ export class SessionQueue {
     request.deadlineMs = env.monotonicMs() + settings.requestTimeoutMs;
     slotQueue.target = leader;
     slotQueue.kind = request.kind;
+    slotQueue.skippedHold = request.source.skipsHold === true;
     slotQueue.inFlight++;
     if (leader.nodeId === node.nodeId) local.execute(slotQueue.groupId, request, leader.term);
     else forwarder.send(leader.nodeId, slotQueue.groupId, leader.term, request);
@@ -446,7 +449,7 @@ export class SessionQueue {
       groupId: slotQueue.groupId,
     });
     if (slotQueue.requests[0] !== undefined && !isBehindMoved(slotQueue, slotQueue.requests[0])) return;
-    const all = [...slotQueue.moved.splice(0), ...takeFromQueue(slotQueue, isReroutable)];
+    const all = [...slotQueue.moved.splice(0), ...takeFromQueue(slotQueue, mustFollowMoved)];
     const overtakenRequests = findOvertaken(all, slotQueue.executedSinceMoved.splice(0));
     // The replacements are new requests, so the session's later requests must wait for them.
     this.hold();
@@ -541,6 +544,14 @@ export class SessionQueue {
     }
     while (barriers[0]?.remaining === 0) barriers.shift()!.run();
   }
+}
+
+/**
+ * Returns whether a queued request must not run ahead of the replacements for earlier requests. If it cannot be
+ * rerouted, as a blocking command cannot, it is rejected as `moved`, and its caller sends it again.
+ */
+function mustFollowMoved(request: QueuedRequest): boolean {
+  return isReroutable(request) || (!request.source.skipsHold && request.body.kind !== 'step');
 }
 
 /**
