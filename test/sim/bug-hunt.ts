@@ -7,6 +7,7 @@
  * - `members`: the long form with many membership changes.
  * - `carried`: the short form with the built-in PM.
  * - `routing`: the short form with many splits, merges and misrouted requests.
+ * - `failover`: leader failures that clients must not notice (`failover-scenario.ts`).
  * - `disks`: disk loss (`disks/lost-disks.ts`).
  * - The name of a focused scenario (`focused/scenarios.ts`).
  */
@@ -32,8 +33,9 @@ if (scenarioKind === 'disks') {
           misroutes: scenarioKind === 'routing',
         } as const)
       : ({ form: 'long', changesMembers: scenarioKind === 'members' } as const);
+  const options = scenarioKind === 'failover' ? { failsOver: true } : form;
   await runBatch({
-    jobs: createJobs(1, seeds, FOCUSED_SCENARIOS.has(scenarioKind) ? { focus: scenarioKind } : form, 0),
+    jobs: createJobs(1, seeds, FOCUSED_SCENARIOS.has(scenarioKind) ? { focus: scenarioKind } : options, 0),
     workers: 1,
     onReport: (report) => {
       if (report.kind === 'ran') return false;

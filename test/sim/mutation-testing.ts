@@ -90,7 +90,7 @@ export function findMismatches({ name, edits }: Mutant): readonly string[] {
   });
 }
 
-type ScenarioKind = 'carried' | 'disks' | 'members' | 'routing' | 'long';
+type ScenarioKind = 'carried' | 'disks' | 'failover' | 'members' | 'routing' | 'long';
 
 /** Selects the kind of scenario by the files that a mutant changes. All other mutants use the long form. */
 const SCENARIO_KINDS: readonly (readonly [paths: RegExp, kind: ScenarioKind])[] = [
@@ -99,6 +99,10 @@ const SCENARIO_KINDS: readonly (readonly [paths: RegExp, kind: ScenarioKind])[] 
     'carried',
   ],
   [/^src\/pm\/replicas\//, 'disks'],
+  [
+    /\/(write-outcomes|retained-replies|write-fences|unlogged-replies|outstanding-requests|commit-replies)\.ts$/,
+    'failover',
+  ],
   [/^src\/pm\/tables\.ts$/, 'members'],
   [/^src\/(slot\/requests\/range-check|node\/topology\/routing-topology)\.ts$/, 'routing'],
 ];
@@ -195,6 +199,8 @@ export async function testAllMutants(
 /** Maps a failure message to the checker that produced it. */
 const CHECKERS: readonly (readonly [pattern: RegExp, checker: string])[] = [
   [/^lost disks/, 'lost disks'],
+  [/^not exactly once/, 'exactly once'],
+  [/^avoidable error/, 'avoidable errors'],
   [/^not serializable/, 'serializability'],
   [/was promoted before/, 'promotions'],
   [/a snapshot was sent although/, 'needless snapshots'],
