@@ -9,12 +9,14 @@
  * - `routing`: the short form with many splits, merges and misrouted requests.
  * - `failover`: leader failures that clients must not notice (`failover-scenario.ts`).
  * - `disks`: disk loss (`disks/lost-disks.ts`).
+ * - The name of a focused scenario (`focused/scenarios.ts`).
  */
 import { createJobs, runBatch } from './batch.js';
 import { simulateDiskLoss } from './disks/lost-disks.js';
+import { FOCUSED_SCENARIOS } from './focused/scenarios.js';
 
 const seeds = Number(process.argv[2]);
-const scenarioKind = process.argv[3];
+const scenarioKind = process.argv[3]!;
 
 if (scenarioKind === 'disks') {
   for (let seed = 1; seed <= seeds; seed++)
@@ -31,8 +33,9 @@ if (scenarioKind === 'disks') {
           misroutes: scenarioKind === 'routing',
         } as const)
       : ({ form: 'long', changesMembers: scenarioKind === 'members' } as const);
+  const options = scenarioKind === 'failover' ? { failsOver: true } : form;
   await runBatch({
-    jobs: createJobs(1, seeds, scenarioKind === 'failover' ? { failsOver: true } : form, 0),
+    jobs: createJobs(1, seeds, FOCUSED_SCENARIOS.has(scenarioKind) ? { focus: scenarioKind } : options, 0),
     workers: 1,
     onReport: (report) => {
       if (report.kind === 'ran') return false;

@@ -9,6 +9,7 @@
  * - `--routing`: many splits, merges and misrouted requests.
  * - `--growth`: automatic splits and merges under changing load.
  * - `--failover`: leader failures that clients must not notice.
+ * - `--focus NAME`: a focused scenario (`focused/scenarios.ts`).
  *
  * `npm run sim -- --seed S [--faults 3,7] [--clients 1] [--commands 40] [--short] [--range]` replays one seed
  * with its log.
@@ -23,8 +24,9 @@ import { AUTO_SPLIT_MINIMUMS } from './auto-split-scenario.js';
 import { createJobs, type Report, runBatch } from './batch.js';
 import { SEEDS_FOR_FULL_COVERAGE, uncoveredPaths } from './coverage.js';
 import { FAILOVER_MINIMUMS } from './failover-scenario.js';
+import { FOCUSED_MINIMUMS } from './focused/scenarios.js';
 import { runSeed } from './run-seed.js';
-import { coverageMinimums } from './scenario.js';
+import { type CoverageMinimums, coverageMinimums } from './scenario.js';
 import { type ShrinkOptions, shrink } from './shrink.js';
 import { RunFailure, type RunOptions } from './simulate.js';
 import { Totals } from './totals.js';
@@ -54,6 +56,7 @@ const OPTIONS = {
   routing: { type: 'boolean' },
   growth: { type: 'boolean' },
   failover: { type: 'boolean' },
+  focus: { type: 'string' },
   shrink: { type: 'boolean' },
   'shrink-seconds': { type: 'string' },
 } as const;
@@ -80,6 +83,7 @@ function parseOptions(argv: readonly string[]): Options & { readonly single: boo
     ...(values.routing && { misroutes: true }),
     ...(values.growth && { isGrowing: true }),
     ...(values.failover && { failsOver: true }),
+    ...(values.focus !== undefined && { focus: values.focus }),
     shrink: values.shrink === true,
     shrinkSeconds: number('shrink-seconds', values['shrink-seconds'] ?? String(SHRINK_SECONDS)),
     ...(values.faults !== undefined && { faults: numbers('faults', values.faults) }),
@@ -112,6 +116,7 @@ export function replayCommand(seed: number, options: RunOptions): string {
   if (options.misroutes) args.push('--routing');
   if (options.isGrowing) args.push('--growth');
   if (options.failsOver) args.push('--failover');
+  if (options.focus !== undefined) args.push(`--focus ${options.focus}`);
   if (options.faults !== undefined) args.push(`--faults ${listOf(options.faults)}`);
   if (options.clients !== undefined) args.push(`--clients ${listOf(options.clients)}`);
   if (options.commands !== undefined) args.push(`--commands ${options.commands}`);
@@ -150,6 +155,12 @@ async function shrinkAndPrint(seed: number, options: ShrinkOptions, seconds: num
   return 1;
 }
 
+function minimumsFor({ focus, failsOver, isGrowing, form = 'long' }: RunOptions): CoverageMinimums {
+  if (focus !== undefined) return FOCUSED_MINIMUMS;
+  if (failsOver) return FAILOVER_MINIMUMS;
+  return isGrowing ? AUTO_SPLIT_MINIMUMS : coverageMinimums(form);
+}
+
 async function runSeeds(options: Options): Promise<number> {
   const { first, count, workers, twiceEvery, form = 'long', shrinkSeconds } = options;
   const { by, isCarried, isGrowing, failsOver, changesMembers, misroutes } = options;
@@ -161,10 +172,10 @@ async function runSeeds(options: Options): Promise<number> {
     ...(failsOver && { failsOver }),
     ...(changesMembers && { changesMembers }),
     ...(misroutes && { misroutes }),
+    ...(options.focus !== undefined && { focus: options.focus }),
   };
-  const totals = new Totals(
-    failsOver ? FAILOVER_MINIMUMS : isGrowing ? AUTO_SPLIT_MINIMUMS : coverageMinimums(form),
-  );
+  const isRandom = !isGrowing && !failsOver && options.focus === undefined;
+  const totals = new Totals(minimumsFor(options));
   const failed: number[] = [];
   const startedMs = performance.now();
   const onReport = (report: Report): boolean => {
@@ -181,13 +192,13 @@ async function runSeeds(options: Options): Promise<number> {
     onReport,
   });
   print(totals, (performance.now() - startedMs) / 1000);
-  const missed = isGrowing || failsOver ? [] : uncoveredPaths(totals.counters);
+  const missed = isRandom ? uncoveredPaths(totals.counters) : [];
   const requiresFullCoverage = form === 'long' && count >= SEEDS_FOR_FULL_COVERAGE;
   if (missed.length > 0)
     console.log(
       `${requiresFullCoverage ? 'insufficient coverage: ' : ''}paths never reached: ${missed.join('; ')}`,
     );
-  for (const seed of isGrowing || failsOver ? [] : failed.slice(0, SHRUNK_MAX))
+  for (const seed of isRandom ? failed.slice(0, SHRUNK_MAX) : [])
     await shrinkAndPrint(seed, runOptions, shrinkSeconds);
   const enough = totals.coverageGaps().length === 0 && !(requiresFullCoverage && missed.length > 0);
   return totals.failures === 0 && enough ? 0 : 1;

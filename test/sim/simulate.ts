@@ -92,6 +92,8 @@ export interface RunOptions {
   readonly isGrowing?: boolean;
   /** Runs the failover scenario (`failover-scenario.ts`) instead of a random run. */
   readonly failsOver?: boolean;
+  /** Runs the focused scenario with this name (`focused/scenarios.ts`) instead of a random run. */
+  readonly focus?: string;
 }
 
 export function simulate(seed: number, options: RunOptions = {}): Promise<RunResult> {
