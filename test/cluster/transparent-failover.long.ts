@@ -115,6 +115,7 @@ class FailoverRun {
     const all = [...clients, ...blocked];
     const pacer = new Pacer(RATE);
     let isOver = false;
+    let injectedAt = '';
     let unblock = (): void => {};
     const hasFailedOver = new Promise<void>((resolve) => {
       unblock = resolve;
@@ -128,6 +129,7 @@ class FailoverRun {
       await pacer.startBurst();
       const inFlight = (): number => clients.filter(({ isWaitingForReply }) => isWaitingForReply).length;
       this.interrupted += await eventually('writes are in flight', inFlight);
+      injectedAt = new Date().toISOString();
       await this.inject(fault, victim);
       await progressOf(clients);
       unblock();
@@ -141,7 +143,8 @@ class FailoverRun {
       for (const client of all) client.close();
     }
     for (const { failure, steps, verification } of all) {
-      if (failure) this.failures.push(`failover ${round + 1} (${fault} of node ${victim}): ${failure}`);
+      if (failure)
+        this.failures.push(`failover ${round + 1} (${fault} of node ${victim} at ${injectedAt}): ${failure}`);
       this.steps += steps;
       this.verifications.push(verification);
     }
@@ -208,16 +211,12 @@ class FailoverRun {
   }
 }
 
-async function startCluster(context: TestContext, slots: number): Promise<Cluster> {
-  const directory = temporaryDirectory();
+async function startCluster(context: TestContext, directory: string, slots: number): Promise<Cluster> {
   const cluster = await Cluster.prepare({
     ...{ directory, nodes: 3, slots, metadata: undefined, program: undefined },
     ...{ withPeerProxies: true, nodeSettings: ['split-busy: 0', 'drain-notice-ms: 0'] },
   });
-  context.after(async () => {
-    await cluster.stop();
-    removeDirectory(directory);
-  });
+  context.after(() => cluster.stop());
   await cluster.start();
   return cluster;
 }
@@ -226,7 +225,9 @@ for (const slots of [1, 8]) {
   test(`clients do not notice ${FAILOVERS} failovers of a table with ${slots === 1 ? 'one slot' : `${slots} slots`}`, {
     timeout: 300_000 + FAILOVERS * 60_000,
   }, async (context) => {
-    const cluster = await startCluster(context, slots);
+    const directory = temporaryDirectory();
+    context.diagnostic(`after a failure, the logs remain in ${directory}`);
+    const cluster = await startCluster(context, directory, slots);
     const run = new FailoverRun(cluster, slots);
     for (let round = 0; round < FAILOVERS && run.failures.length < FAILURES_MAX; round++)
       await run.failOver(round).catch((error: Error) => {
@@ -242,5 +243,10 @@ for (const slots of [1, 8]) {
       context.after(() => connection.close());
       await Promise.all(run.verifications.map((reads) => exchange(connection, reads)));
     }
+    await cluster.stop();
+    removeDirectory(directory);
   });
 }
+
+// Exit explicitly. Otherwise Node 20 may spin forever, waiting for proxy connections that were reset.
+process.once('exit', () => process.exit());
