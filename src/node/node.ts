@@ -599,7 +599,10 @@ export class Node implements SessionDeps {
 
   usesWriteIds(groupId: number): boolean {
     const view = this.topology();
-    return view.featureLevel >= WRITE_IDS_LEVEL && view.locate(groupId)?.table.mode === 'quorum';
+    // A request may have been routed to a group that has since been merged away. That group logs no more
+    // writes, but only an id can prove it if the rejection is lost.
+    const table = (view.locate(groupId) ?? this.publishedTopology().locate(groupId))?.table;
+    return view.featureLevel >= WRITE_IDS_LEVEL && table?.mode !== 'async';
   }
 
   nodesWithLog(groupId: number): readonly number[] {
