@@ -77,6 +77,8 @@ export const CLUSTER_CLOCK_LEVEL = 7;
 export const VALUE_LOG_LEVEL = 7;
 /** Nodes below this level can read neither the ids of forwarded writes nor log entries with receipts. */
 export const WRITE_IDS_LEVEL = 7;
+/** Nodes below this level cannot detect that two leaders have published the messages of the same entry. */
+export const MESSAGE_TAKEOVER_LEVEL = 7;
 /** Nodes below this level do not accept the flag that marks a request as traced. */
 export const TRACES_LEVEL = 4;
 /** Nodes below this level ignore ACL users and give every client full permissions. */

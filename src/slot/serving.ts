@@ -29,14 +29,17 @@ export class Serving<R> implements ApplyListener<R> {
   private readContext = 0;
   /** The latest term in which this replica was the leader. */
   private lastLeaderTerm = 0;
-  /** The latest entry of that term whose Pub/Sub messages have been sent. */
+  /** This replica publishes the Pub/Sub messages of the entries after this index, up to those of that term. */
   private publishedIndex = 0;
+  /** The entries up to this index are from before the replica was opened, so their messages may be very old. */
+  private readonly initialLastIndex: number;
 
   constructor(
     private readonly slot: ClockCorrectionSlot<R>,
     private readonly channels: SlotPubSub,
   ) {
     const { settings, raft, clock, state } = slot;
+    this.initialLastIndex = raft.status.lastIndex;
     this.admission = new Admission(slot, channels);
     this.requests = this.admission.requests;
     this.acks = new AckWaiters(raft, slot.descriptor.isAsync === true, settings.outstandingRequestsMax);
@@ -100,8 +103,9 @@ export class Serving<R> implements ApplyListener<R> {
 
   /**
    * Replies to the requests in an applied entry, and resumes the requests that were waiting for keys that it
-   * unlocked. The entry's Pub/Sub messages are sent only once in the cluster: by the replica that was the
-   * leader in the entry's term, and not again when the entry is reapplied after a rollback.
+   * unlocked. The entry's Pub/Sub messages are sent by the replica that was the leader in the entry's term,
+   * and by a later leader that did not know the entry to be committed when it was elected. They are not sent
+   * again when the entry is reapplied after a rollback.
    */
   onEntryApplied(entry: LogPosition, execution: EntryExecution<R> | undefined): void {
     const { index, term } = entry;
@@ -114,7 +118,8 @@ export class Serving<R> implements ApplyListener<R> {
     this.sendInvalidations();
     if (!shouldPublish) return;
     this.publishedIndex = index;
-    this.channels.publish(this.slot.descriptor.groupId, execution.notices);
+    const isInherited = term < this.lastLeaderTerm;
+    this.channels.publish(this.slot.descriptor.groupId, execution.notices, { index, term, isInherited });
   }
 
   keyspaceEventsEnabled(entry: LogPosition): boolean {
@@ -126,14 +131,18 @@ export class Serving<R> implements ApplyListener<R> {
   }
 
   private isPublisherOf({ index, term }: LogPosition): boolean {
-    return term === this.lastLeaderTerm && index > this.publishedIndex;
+    return term <= this.lastLeaderTerm && index > this.publishedIndex;
   }
 
-  becomeLeader({ lastIndex, isFailover }: RaftStatus): void {
+  becomeLeader({ lastIndex, commitIndex, isFailover }: RaftStatus): void {
     if (isFailover) this.slot.shared.stats.elections++;
     this.slot.state.locks.resetToApplied();
     this.lastLeaderTerm = this.slot.raft.term;
-    this.publishedIndex = 0;
+    // A replica of an async group has already applied the entries that it inherits.
+    const settledIndex = this.slot.descriptor.isAsync
+      ? lastIndex
+      : Math.max(commitIndex, this.initialLastIndex);
+    this.publishedIndex = Math.min(settledIndex, lastIndex);
     // The previous leader may have failed before sending all of its messages, so publish `ANY_KEY`, a notice
     // that any key may have changed.
     if (this.channels.keyspaceEventsEnabled()) this.channels.publish(this.slot.descriptor.groupId, [ANY_KEY]);

@@ -138,10 +138,16 @@ export interface SlotPeers<S> {
   readonly snapshots: SlotSnapshots<S>;
 }
 
+/** The log entry that produced some notices. */
+export interface NoticeSource extends LogPosition {
+  /** True if an earlier leader proposed the entry, and may have published its notices too. */
+  readonly isInherited: boolean;
+}
+
 /** Sends push notifications (anything other than the reply to a request) to clients on any node. */
 export interface SlotPubSub extends BlockedClientNotifier {
   /** Sends an entry's Pub/Sub messages and keyspace events to their subscribers. */
-  publish(groupId: number, notices: readonly Notice[]): void;
+  publish(groupId: number, notices: readonly Notice[], source?: NoticeSource): void;
   /** Returns true if any client subscribes to keyspace events. */
   keyspaceEventsEnabled(): boolean;
   /** Sends invalidations for changed keys to the clients that track them (client-side caching). */

@@ -320,3 +320,39 @@ test('frames round-trip', () => {
     assert.deepEqual(decodePubSubFrame(encodePubSubFrame(frame)), frame);
   }
 });
+
+for (const [featureLevel, expected] of [
+  [7, ['1', '2', '3', '4', 'again']],
+  [6, ['1', '2', '4', 'again']],
+] as const) {
+  test(`at feature level ${featureLevel}, no message arrives twice when a new leader inherits entries`, async () => {
+    const mesh = new Mesh(3);
+    mesh.featureLevel = featureLevel;
+    const subscribers = [new RecordingSubscriber(), new RecordingSubscriber(), new RecordingSubscriber()];
+    for (const [at, subscriber] of subscribers.entries())
+      await mesh.subscribe(at + 1, subscriber, topic('c'));
+    const publish = async (
+      nodeId: number,
+      text: string,
+      term: number,
+      index: number,
+      isInherited = false,
+    ) => {
+      const notice = { channel: Buffer.from('c'), payload: Buffer.from(text), isSharded: false };
+      mesh.nodes.get(nodeId)!.publishNotices([notice], 1, { term, index, isInherited });
+      await mesh.settle();
+    };
+    await publish(1, '1', 1, 1);
+    await publish(1, '2', 1, 2);
+    await publish(2, '2', 1, 2, true);
+    await publish(2, '3', 1, 3, true);
+    await publish(2, '4', 2, 4);
+    // After a rollback, an index is reused in a later term.
+    await publish(3, 'again', 3, 4);
+    for (const { messages } of subscribers)
+      assert.deepEqual(
+        messages,
+        expected.map((text) => `message c ${text}`),
+      );
+  });
+}

@@ -39,6 +39,21 @@ test('an entry round-trips', () => {
   fc.assert(fc.property(entry, (value) => assert.deepEqual(decodeEntry(encodeEntry(value)), value)));
 });
 
+test('an entry with receipts round-trips', () => {
+  const plain = { noNullPrototype: true };
+  const id = fc
+    .tuple(fc.constantFrom(1, 2 ** 50), fc.nat(), fc.nat())
+    .map(([origin, lowWater, distance]) => ({ origin, sequence: lowWater + distance, lowWater }));
+  const replies = fc.option(fc.array(argument, { maxLength: 3 }), { nil: undefined });
+  const receipts = fc.array(fc.record({ id, bodyIndex: fc.nat(1), replies }, plain), { minLength: 1 });
+  fc.assert(
+    fc.property(entry, fc.tuple(body, body), receipts, (value, bodies, receipts) => {
+      const withReceipts = { ...value, bodies, receipts };
+      assert.deepEqual(decodeEntry(encodeEntry(withReceipts)), withReceipts);
+    }),
+  );
+});
+
 test('an encoded entry never exceeds the size estimate that limits are checked against', () => {
   fc.assert(
     fc.property(entry, (value) => {

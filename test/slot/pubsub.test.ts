@@ -1,6 +1,6 @@
 /**
- * Tests Pub/Sub messages, keyspace events and invalidations from logged commands. Each is sent once per
- * cluster, by the leader that proposed the entry.
+ * Tests Pub/Sub messages, keyspace events and invalidations from logged commands. Each is sent by the
+ * leader that proposed the entry, or by the leader that inherited it.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -103,4 +103,16 @@ test('losing leadership or clearing the slot invalidates all tracked keys', asyn
   group.submit(group.leader, 'write', 'clear');
   await group.clock.pass(300);
   assert.deepEqual(invalidations(group), ['stale at 7: all', 'stale at 7: all']);
+});
+
+test('a new leader publishes the messages of an entry that its predecessor had not committed', async () => {
+  const group = new GroupHarness(3);
+  const leader = await group.elect();
+  const lastIndex = leader.slot.status.lastIndex;
+  group.submit(leader, 'write', 'say a 1');
+  while (group.members.some(({ slot }) => slot.status.lastIndex === lastIndex)) await group.clock.pass(1);
+  group.isolate(leader);
+  await group.clock.pass(5000);
+  assert.ok(group.leader !== leader);
+  assert.deepEqual(publishedBy(group.leader), ['said a 1']);
 });

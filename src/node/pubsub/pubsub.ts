@@ -14,14 +14,16 @@
  *
  * Nothing is buffered for an unreachable node. As in Redis, a message that cannot be sent is lost.
  */
-import { PUBSUB_LEVEL } from '../../cluster/features.js';
+import { MESSAGE_TAKEOVER_LEVEL, PUBSUB_LEVEL } from '../../cluster/features.js';
 import type { ChannelKind } from '../../commands/server/session.js';
 import type { NodeId, PeerTransport, StreamKind } from '../../rpc/transport/transport.js';
 import type { Env } from '../../runtime/env.js';
 import type { Notice } from '../../slot/model/txn.js';
+import type { NoticeSource } from '../../slot/slot-deps.js';
 import type { Invalidation } from '../../slot/state/client-tracking.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { CountAggregator } from './count-aggregator.js';
+import { DuplicateFilter } from './duplicate-filter.js';
 import { KeyspaceEventConfig } from './keyspace-events.js';
 import { type Subscriber, Subscriptions } from './subscriptions.js';
 import { isOfKind, type Topic, toTopic } from './topic.js';
@@ -76,6 +78,7 @@ export class PubSub {
   /** The topics that clients of other nodes are subscribed to, by node. */
   private readonly peerTopics = new Map<NodeId, TopicSet>();
   private readonly peers = new Set<NodeId>();
+  private readonly duplicates = new DuplicateFilter();
   private readonly announcer: TopicAnnouncer;
   private readonly countAggregator: CountAggregator;
   private readonly events: KeyspaceEventConfig;
@@ -189,18 +192,28 @@ export class PubSub {
   }
 
   /**
-   * Publishes the notices that a log entry of this Raft group produced. A notice is a Pub/Sub message or a
-   * key event. Their receivers are not counted.
+   * Publishes the notices that a Raft group produced. A notice is a Pub/Sub message or a key event. Their
+   * receivers are not counted. `source` is the log entry that produced them, if every replica knows them.
    */
-  publishNotices(notices: readonly Notice[], groupId: number): void {
+  publishNotices(notices: readonly Notice[], groupId: number, source?: NoticeSource): void {
+    const topology = this.node.topology();
+    const filtersDuplicates = topology.featureLevel >= MESSAGE_TAKEOVER_LEVEL;
+    if (source?.isInherited === true && !filtersDuplicates) return;
+    const entry =
+      source && filtersDuplicates ? { groupId, term: source.term, index: source.index } : undefined;
     this.notifyPrefixTrackers(notices);
-    const table = this.node.topology().locate(groupId)?.table;
+    const table = topology.locate(groupId)?.table;
     const messages = notices.flatMap((notice) => this.events.messagesFor(notice, table));
+    const isNewHere = entry === undefined || this.duplicates.admit(this.node.nodeId, entry);
     for (const { channel, payload, isSharded } of messages) {
       const topic = toTopic(isSharded ? 'shard' : 'channel', channel);
-      this.localSubscriptions.deliver(topic, payload);
+      if (isNewHere) this.localSubscriptions.deliver(topic, payload);
       const peers = this.peersMatching((topics) => topics.matches(topic));
-      const send = this.frameSender({ kind: 'message', id: UNCOUNTED, topic, payload });
+      const send = this.frameSender(
+        entry
+          ? { kind: 'entryMessage', entry, topic, payload }
+          : { kind: 'message', id: UNCOUNTED, topic, payload },
+      );
       for (const peer of peers) send(peer);
     }
   }
@@ -279,6 +292,10 @@ export class PubSub {
           this.sendFrame(from, 'request', { kind: 'counts', id: frame.id, counts: [count] });
         break;
       }
+      case 'entryMessage':
+        if (this.duplicates.admit(from, frame.entry))
+          this.localSubscriptions.deliver(frame.topic, frame.payload);
+        break;
       case 'countRequest': {
         const counts = frame.topics.map((topic) => this.localSubscriptions.subscriberCount(topic));
         this.sendFrame(from, 'request', { kind: 'counts', id: frame.id, counts });

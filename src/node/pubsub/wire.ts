@@ -16,11 +16,14 @@
  * - `invalidate`: `varint flags | text writer | [bytes key]`. Invalidates keys that the session `writer`
  *   changed (reply stream). Flag 1 addresses prefix trackers instead of readers of the keys, and flag 2 means
  *   all keys.
+ * - `entryMessage`: `varint groupId | varint term | varint index | bytes topic | bytes payload`. A message from
+ *   a log entry, which more than one node may send. Used from feature level 7.
  *
  * The first byte distinguishes these frames from forwarded requests (node/routing/wire.ts). Peers at feature
  * level 1 do not support them, and are sent none.
  */
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
+import type { EntryId } from './duplicate-filter.js';
 import type { Topic } from './topic.js';
 
 const TAG = 80;
@@ -39,6 +42,12 @@ export type PubSubFrame =
     }
   | { readonly kind: 'topicsAck'; readonly number: number }
   | { readonly kind: 'message'; readonly id: number; readonly topic: Topic; readonly payload: Buffer }
+  | {
+      readonly kind: 'entryMessage';
+      readonly entry: EntryId;
+      readonly topic: Topic;
+      readonly payload: Buffer;
+    }
   | { readonly kind: 'countRequest'; readonly id: number; readonly topics: readonly Topic[] }
   | { readonly kind: 'classes'; readonly atMs: number; readonly letters: string }
   | {
@@ -63,6 +72,7 @@ const KINDS: readonly PubSubFrame['kind'][] = [
   'counts',
   'classes',
   'invalidate',
+  'entryMessage',
 ];
 
 export function isPubSubFrame(bytes: Buffer): boolean {
@@ -70,7 +80,7 @@ export function isPubSubFrame(bytes: Buffer): boolean {
 }
 
 export function encodePubSubFrame(frame: PubSubFrame): Buffer {
-  const size = frame.kind === 'message' ? frame.topic.length + frame.payload.length + 32 : 64;
+  const size = 'payload' in frame ? frame.topic.length + frame.payload.length + 48 : 64;
   const out = new ByteWriter(size).u8(TAG).u8(KINDS.indexOf(frame.kind));
   switch (frame.kind) {
     case 'topics':
@@ -82,6 +92,10 @@ export function encodePubSubFrame(frame: PubSubFrame): Buffer {
       break;
     case 'message':
       writeTopic(out.varint(frame.id), frame.topic).bytes(frame.payload);
+      break;
+    case 'entryMessage':
+      out.varint(frame.entry.groupId).varint(frame.entry.term).varint(frame.entry.index);
+      writeTopic(out, frame.topic).bytes(frame.payload);
       break;
     case 'countRequest':
       out.varint(frame.id);
@@ -115,6 +129,10 @@ export function decodePubSubFrame(bytes: Buffer): PubSubFrame {
       return { kind, number };
     case 'message':
       return { kind, id: number, topic: input.latin1(), payload: input.bytes() };
+    case 'entryMessage': {
+      const entry = { groupId: number, term: input.varint(), index: input.varint() };
+      return { kind, entry, topic: input.latin1(), payload: input.bytes() };
+    }
     case 'countRequest':
       return { kind, id: number, topics: readUntilEnd(input, () => input.latin1()) };
     case 'invalidate': {

@@ -75,7 +75,7 @@ export function createSlotServices(deps: ReplicasDeps, owner: ReplicaOwner): Slo
     disks: { binlog, engine, checkpointer, pressure, backupsNeedLog: deps.backupsNeedLog },
     peers: { send, isDown, announceStall, featureLevel, clusterTime, snapshots },
     pubsub: {
-      publish: (groupId, notices) => deps.channels().publishNotices(notices, groupId),
+      publish: (groupId, notices, source) => deps.channels().publishNotices(notices, groupId, source),
       keyspaceEventsEnabled: () => deps.channels().needsKeyEvents,
       invalidate: (stale) => deps.channels().invalidateKeys(stale),
       wakeClient,
