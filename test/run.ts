@@ -14,9 +14,7 @@ import { requireDebian } from '../testkit/debian.js';
 import { isSelfContained, writeBatches } from './batches.js';
 
 const UNIT_DIRECTORIES = ['.', 'commands', 'raft', 'resp', 'slot'];
-const TIMING_SENSITIVE = ['async-failover', 'hostile', 'kill', 'snapshot'].map(
-  (name) => `cluster/${name}.test.js`,
-);
+const TIMING_SENSITIVE = ['async-failover', 'hostile', 'kill'].map((name) => `cluster/${name}.test.js`);
 
 const here = dirname(fileURLToPath(import.meta.url));
 const args = process.argv.slice(2);

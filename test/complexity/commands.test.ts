@@ -1,15 +1,14 @@
-/** Checks that no command is quadratic in the size of its arguments or of its values. */
+/** Checks that `commands.long.ts` covers every command, and that it can detect quadratic running time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { commandTable, lookupCommand } from '../../src/commands/core/command-table.js';
 import { KINDS } from './command-cases.js';
-import { commandScenarios, parseCommands } from './command-scenarios.js';
+import { parseCommands } from './command-scenarios.js';
 import { CLUSTER, findQuadraticGrowth, type Scenario } from './complexity.js';
 import { buildByCopying, buildInPlace } from './planted.js';
 import { StepCounter } from './steps.js';
 
-/** The long test uses a larger size. */
-const SIZE = Number(process.env.TALUS_GROWTH_PARTS ?? 50);
+const SIZE = 50;
 
 /** Commands that are not O(1) but have no test case, each with the reason. */
 const EXEMPT: readonly (readonly [names: RegExp, reason: string])[] = [
@@ -56,9 +55,3 @@ test('a copy inside a loop is detected and reported', async () => {
   assert.equal(found.length, 1, found.join('\n'));
   assert.match(found[0]!, /^by copies: .* copies takes/);
 });
-
-for (const kind of Object.keys(KINDS)) {
-  test(`commands are not quadratic: ${kind}`, async () => {
-    assert.deepEqual(await findQuadraticGrowth(CLUSTER, SIZE, [...commandScenarios([kind])]), []);
-  });
-}

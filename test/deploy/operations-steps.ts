@@ -26,7 +26,7 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   'PM cannot write to etcd': 'pm/etcd-failures.long.ts',
   'A disk is full': 'cluster/full-disk.long.ts',
   'A disk was rolled back': 'cluster/node-identity.long.ts',
-  'A node was down for a long time': 'cluster/snapshot.test.ts',
+  'A node was down for a long time': 'cluster/snapshot.long.ts',
   'An async table failed over': 'cluster/async-failover.test.ts',
   'A node runs out of memory': 'cluster/memory.long.ts',
   'Check compatibility': 'conformance',

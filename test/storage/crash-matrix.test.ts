@@ -4,8 +4,8 @@ import { crashMatrix, formatTallies, type MatrixOptions } from './crash-matrix.j
 
 /** crash-matrix.long.ts covers the remaining combinations. */
 const SAMPLES: readonly MatrixOptions[] = [
-  { who: 'one', mode: 'torn', every: 11 },
-  { who: 'all', mode: 'drop', every: 13 },
+  { who: 'one', mode: 'torn', every: 23 },
+  { who: 'all', mode: 'drop', every: 29 },
 ];
 
 for (const sample of SAMPLES) {
