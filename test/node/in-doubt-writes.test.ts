@@ -75,9 +75,23 @@ test("a verdict for this node's previous process is ignored, and the leader's la
   const harness = withLeader('a');
   harness.down(2);
   answer(harness, 3, [{ kind: 'notLogged', sequence: idOf(harness, 0).sequence }], 1);
-  harness.done(harness.sent[0]!, 'late');
+  harness.done(harness.sent[0]!, 'late', { index: 9, term: 1 });
   await harness.clock.pass(100);
   assert.deepEqual([harness.replies, harness.sentCommands], [['a -> late'], ['2: a']]);
+});
+
+test('a late reply from a write that changed nothing does not overtake an earlier, fenced write', async () => {
+  const harness = withLeader('push', 'pop');
+  harness.down(2);
+  harness.setLeader(3, 2);
+  harness.done(harness.sent[1]!, 'empty');
+  answer(
+    harness,
+    3,
+    [0, 1].map((at) => ({ kind: 'notLogged', sequence: idOf(harness, at).sequence })),
+  );
+  await harness.clock.pass(100);
+  assert.deepEqual([harness.replies, harness.sentCommands.slice(2)], [[], ['3: push', '3: pop']]);
 });
 
 test('a write to a silent or deposed leader is put in doubt without waiting for the timeout', async () => {

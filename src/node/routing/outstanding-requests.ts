@@ -85,6 +85,7 @@ export class OutstandingRequests {
     if (attempt === undefined) return;
     this.responsivePeers.add(attempt.peer);
     if (outcome.kind === 'unknown') return this.onRepliesLost([attempt], LATE_INQUIRY_MS);
+    if (mayHaveOvertakenFencedWrite(attempt, outcome)) return;
     if (outcome.kind === 'done' && outcome.logPosition !== undefined && attempt.sequence > 0) {
       this.lastWrites.set(attempt.groupId, outcome.logPosition);
       if (this.lastWrites.size > HASH_SLOTS) this.lastWrites.delete(this.lastWrites.keys().next().value!);
@@ -209,4 +210,13 @@ export class OutstandingRequests {
       return (request.kind === 'read' || request.body.kind === 'step') && !this.deps.isReachable(peer);
     return !this.deps.isReachable(peer) || (this.deps.appliedPosition(groupId)?.term ?? 0) > term;
   }
+}
+
+/**
+ * A write that changed nothing, such as a pop from an empty list, is answered without passing the leader's fence,
+ * so it may have run after an earlier write was fenced. Its late reply is ignored in favor of the verdict.
+ */
+function mayHaveOvertakenFencedWrite({ state, request }: Attempt, outcome: ForwardOutcome): boolean {
+  const isUnlogged = outcome.kind === 'done' && outcome.logPosition === undefined;
+  return state === 'inDoubt' && isUnlogged && request.body.kind !== 'distTxn';
 }
