@@ -119,6 +119,11 @@ export class SessionQueue {
   private isReroutingBusy = false;
   /** Number of replacement requests that have not completed and are not being rerouted themselves. */
   private replacementCount = 0;
+  /** The topology's `layout` by which those replacements were routed. */
+  private replacementLayout = 0;
+  private lastRerouteOrder = 0;
+  /** The `rerouteOrder` of the request that was rerouted last. Its replacements inherit it. */
+  private replacedOrder = 0;
 
   /**
    * `name` identifies the session to slot leaders. It must be unique across the cluster and across restarts.
@@ -181,7 +186,10 @@ export class SessionQueue {
     this.holdIfKeysMoved();
     this.pendingCount++;
     const request = new QueuedRequest(this, groupId, ++this.arrivals, this.name, this.trackingNodeId, source);
-    if (request.isReplacement) this.replacementCount++;
+    if (request.isReplacement) {
+      this.replacementCount++;
+      request.rerouteOrder = this.replacedOrder;
+    }
     if (this.held === undefined || source.skipsHold) this.enqueue(request);
     else this.held.push(request);
   }
@@ -465,12 +473,11 @@ export class SessionQueue {
   private queueRerouting(request: QueuedRequest): void {
     const { rerouting } = this;
     request.transitionTo('rerouting');
-    if (request.isReplacement) {
-      // A replacement that has moved again goes ahead of newer requests that have moved only once. If it
-      // still counted in `replacementCount`, it could deadlock with a cross-slot transaction.
-      this.replacementCount--;
-      rerouting.splice(rerouting.filter(({ isReplacement }) => isReplacement).length, 0, request);
-    } else rerouting.push(request);
+    // If a replacement still counted here, it could deadlock with a cross-slot transaction.
+    if (request.isReplacement) this.replacementCount--;
+    else request.rerouteOrder = ++this.lastRerouteOrder;
+    const at = rerouting.findLastIndex(({ rerouteOrder }) => rerouteOrder <= request.rerouteOrder) + 1;
+    rerouting.splice(at, 0, request);
     this.reroute();
   }
 
@@ -487,9 +494,13 @@ export class SessionQueue {
       if (route === undefined)
         return void this.router.env.after(REROUTE_PAUSE_MS, () => this.resumeRerouting(true));
       const { isDistTxn } = route;
-      if (isDistTxn && this.replacementCount > 0) break;
+      // A replacement that was routed by an older layout may be rejected again, and must not be overtaken.
+      const { layout } = this.router.node.topology();
+      if ((isDistTxn || layout !== this.replacementLayout) && this.replacementCount > 0) break;
+      this.replacementLayout = layout;
       this.rerouting.shift();
       request.transitionTo('rerouted');
+      this.replacedOrder = request.rerouteOrder;
       route.send((outcome) => {
         this.complete(request, outcome);
         if (isDistTxn) this.resumeRerouting(false);

@@ -92,6 +92,8 @@ export class QueuedRequest implements ForwardedRequest {
   trace: SlotRequestTrace | undefined;
   /** Whether this request was created to send a rerouted command, or part of one, to its new slot. */
   readonly isReplacement: boolean;
+  /** The command's place among the session's rerouted commands, which it keeps if it is rerouted again. */
+  rerouteOrder = 0;
   /** The leader to which the request was last sent. */
   leader = NOT_SENT;
   /** The epoch of this node's topology when the request was last sent. */
