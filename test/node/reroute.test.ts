@@ -104,3 +104,20 @@ test('a command held behind rerouted commands can itself be rerouted', async () 
   harness.done(harness.sent[6]!);
   assert.deepEqual(client.replied, ['set done', 'set done', 'get done']);
 });
+
+test('a command that is rerouted again stays ahead of later commands that are still waiting', async () => {
+  const client = new Client();
+  const { harness } = client;
+  const commands = [1, 2, 3].map((value) => `SET ${left} ${value}`);
+  for (const command of commands) client.send(command);
+  for (let round = 0; round < 2; round++)
+    for (const sent of harness.sent.slice(3 * round)) harness.rejected(sent, 'moved');
+  // Each command now pauses before it is sent again. The first is rejected while the others are waiting.
+  while (harness.sent.length === 6) await harness.clock.pass(1);
+  harness.rejected(harness.sent[6]!, 'moved');
+  await harness.clock.pass(200);
+  assert.deepEqual(
+    harness.sentCommands.slice(7),
+    commands.map((command) => `2: ${command}`),
+  );
+});
