@@ -150,7 +150,7 @@ test('dump prints descriptors, hard states, snapshot records, membership changes
     `${at} entry [batch]: index 2, term 2, type command, timeMs 1700000000000, rules 1, atomic true, commands ` +
       '(SET key:1 "\\x00\\xff\\x22A") (DEL "a b") (GET x)',
     `${at} entry [batch]: index 3, term 2, type configuration, step enterJoint, changes voter:4.2`,
-    `${at} entry [batch]: index 4, term 2, type command, unreadable unsupported log entry version 110; expected 1, data 6e6f6e73656e7365`,
+    `${at} entry [batch]: index 4, term 2, type command, unreadable unsupported log entry version 110; expected 1 or 2, data 6e6f6e73656e7365`,
     `${at} hardState: term 2, votedFor 3.1, commit 1`,
     `${at} snapshot [batch]: index 4, term 2, keepsSuffix true, state 12`,
   ]);
