@@ -4,6 +4,7 @@ import { runDrops, runFailover } from './availability/failover.js';
 import { runIdle } from './availability/idle.js';
 import { runStability } from './availability/stability.js';
 import { runCapacity } from './capacity/capacity.js';
+import { runEviction } from './capacity/eviction.js';
 import { runRebalance } from './capacity/rebalance.js';
 import { runReclaim } from './capacity/reclaim.js';
 import { runScale } from './capacity/scale.js';
@@ -58,6 +59,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description:
   capacity: [runCapacity, 'one node with ten times more data than cache, compared with Kvrocks'],
   scale: [runScale, 'throughput, memory and restart time of one node at 3 GB and at 30 GB'],
   reclaim: [runReclaim, 'disk space after deletes, expiry, a flush and overwrites'],
+  eviction: [runEviction, 'size and hit rate of a table with a size limit, compared with Redis'],
   rebalance: [runRebalance, 'split a large table and move it to a fourth node under load'],
   soak: [runSoak, 'check that memory, file handles and disk usage stay flat for an hour'],
   'update-readme': [updateReadme, 'copy the tables in bench/out/ into bench/README.md'],

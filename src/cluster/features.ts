@@ -19,7 +19,7 @@
  *   transactions; probabilistic data types; JSON documents; tables are sent and stored as deltas; PM's
  *   metadata can be stored in a slot.
  * - Level 7: the commands and options of Redis 7.4; replica consistency checks; range checks when an entry is
- *   applied; the value log; exactly-once forwarding.
+ *   applied; the value log; exactly-once forwarding; size limits and eviction.
  */
 export const FEATURE_LEVEL = 7;
 
@@ -79,6 +79,8 @@ export const VALUE_LOG_LEVEL = 7;
 export const WRITE_IDS_LEVEL = 7;
 /** Nodes below this level cannot detect that two leaders have published the messages of the same entry. */
 export const MESSAGE_TAKEOVER_LEVEL = 7;
+/** Nodes below this level neither enforce size limits, nor can they read the recorded size of a large value. */
+export const TABLE_LIMITS_LEVEL = 7;
 /** Nodes below this level do not accept the flag that marks a request as traced. */
 export const TRACES_LEVEL = 4;
 /** Nodes below this level ignore ACL users and give every client full permissions. */

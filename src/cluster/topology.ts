@@ -10,6 +10,7 @@
  */
 import type { Mismatch } from './consistency.js';
 import type { NodeHealth } from './node-health.js';
+import type { TableLimit, TableLimitChange } from './table-limit.js';
 
 /**
  * A key's position in its table (`slot/model/position.ts`): its hash slot, or the key itself in a
@@ -110,7 +111,7 @@ export interface Boot {
 /**
  * A table: an independent keyspace that is divided into slots (shards), each replicated by one Raft group.
  */
-export interface TableInfo {
+export interface TableInfo extends TableLimit {
   readonly tableId: number;
   readonly name: string;
   readonly slots: number;
@@ -338,6 +339,8 @@ export interface PlacementClient {
    * other client's change. Rejects if PM rejected the change or the outcome is unknown.
    */
   changeUser(change: UserChange): Promise<{ readonly epoch: number; readonly isDone: boolean }>;
+  /** Changes a table's size limit, and resolves with the epoch of a topology that includes the change. */
+  setTableLimit(name: string, change: TableLimitChange): Promise<{ readonly epoch: number }>;
   close(): Promise<void>;
 }
 

@@ -55,6 +55,7 @@ import {
   readJson,
   writeJson,
 } from './identity/json-files.js';
+import { SizeLimits } from './limits/size-limits.js';
 import type { NodeSlot } from './node-slot.js';
 import { ClusterClock } from './peers/cluster-clock.js';
 import { HealthMonitor } from './peers/health-monitor.js';
@@ -113,6 +114,7 @@ export class Node implements SessionDeps {
   readonly databases: DatabaseCreator;
   readonly pubsub: PubSub;
   readonly sentinel: MasterLocator;
+  readonly sizeLimits: SizeLimits;
   readonly checker: ConsistencyChecker;
   readonly clusterClock: ClusterClock;
   /** Gives the built-in PM on this node access to the slot that stores PM's metadata. */
@@ -175,6 +177,7 @@ export class Node implements SessionDeps {
     const tracer = Tracer.create(runtime, () => this.topologyView.featureLevel);
     this.forwarder = new Forwarder(env, peerSender, replicas, this, settings.router, tracer);
     this.pubsub = new PubSub(env, peerSender, this, view.settings);
+    this.sizeLimits = new SizeLimits(env, this, peerSender);
     const checkerDeps = { env, engine, replicas, transport: peerSender, node: this, fatal: runtime.fatal };
     this.checker = new ConsistencyChecker(checkerDeps);
     replicas.digests = this.checker.digests;
@@ -199,15 +202,8 @@ export class Node implements SessionDeps {
     const { leaders, forwarder, reporter, pubsub, clusterClock, heartbeats, nodeHeartbeat, checker } = this;
     const codec = createRaftCodec({ encodeEntries, decodeEntries });
     this.receivers = {
-      channels: pubsub,
-      checker,
-      clusterClock,
-      forwarder,
-      heartbeats,
-      nodeHeartbeat,
-      replicas,
-      snapshots,
-      codec,
+      ...{ channels: pubsub, checker, clusterClock, forwarder, heartbeats, nodeHeartbeat },
+      ...{ replicas, sizeLimits: this.sizeLimits, snapshots, codec },
     };
     const deps = { env, replicas, node: this, leaders, forwarder, reporter };
     this.health = new HealthMonitor({ ...deps, runtime, nodeHeartbeat });
@@ -384,6 +380,7 @@ export class Node implements SessionDeps {
     this.membershipReconciler.close();
     this.distTxns.close();
     this.checker.close();
+    this.sizeLimits.close();
     this.binlog.stopWaiting();
     this.engine.stopWaiting?.();
     await this.placement?.close();
@@ -533,6 +530,7 @@ export class Node implements SessionDeps {
     const members = nodes.map(({ nodeId }) => nodeId);
     this.transport?.setPeers(peerAddresses(nodes, this.nodeId), removedNodeIds, members);
     this.pubsub.topologyChanged(nodes);
+    this.sizeLimits.update();
     await this.replicas.applyTopology(this.topologyView, this.nodeId);
   }
 

@@ -56,6 +56,7 @@ import { type AutoSplitLimits, AutoSplitter } from './slots/auto-split.js';
 import { SplitMergePlanner } from './slots/split-merge-planner.js';
 import { StaleMetadataGuard } from './stale-metadata-guard.js';
 import type { MetadataStore, StoreCompare } from './store.js';
+import { TableLimits } from './table-limits.js';
 import {
   type PlacementView,
   planCreateDatabase,
@@ -116,6 +117,7 @@ export class Manager {
   readonly nodeRegistry: NodeRegistry;
   readonly passwords: Passwords;
   readonly users: Users;
+  readonly tableLimits: TableLimits;
   readonly nodeChanges: NodeChanges;
   readonly operations: Operations;
   readonly slotRecovery: SlotRecovery;
@@ -159,6 +161,7 @@ export class Manager {
     );
     this.metadataGuard = metadataGuard;
     this.passwords = new Passwords(catalog, options, env.log, metadataGuard);
+    this.tableLimits = new TableLimits(catalog, env.log, metadataGuard);
     this.users = new Users(catalog, env.log, metadataGuard);
     this.nodeChanges = new NodeChanges(env, catalog, nodeRegistry, metadataGuard);
     this.operations = new Operations(env, catalog, nodeRegistry, this.nodeChanges, metadataGuard);

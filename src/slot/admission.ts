@@ -85,12 +85,20 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
       if (this.tryReadOnlyFastPath(request)) return;
       if (this.slot.isDiskFullFor(request.body))
         return request.done({ kind: 'rejected', reason: 'diskFull' });
+      if (this.isTableFullFor(request.body)) return request.done({ kind: 'rejected', reason: 'tableFull' });
     }
     const { blocking } = this.slot.stateMachine;
     const accepted = this.unloggedReplies.attachTo(request);
     if (request.blockingPart !== undefined && blocking !== undefined)
       this.blockedClients(blocking).submit(accepted);
     else this.enqueue(accepted);
+  }
+
+  /** Cross-slot transactions are checked by their coordinator, which knows their commands. */
+  private isTableFullFor(body: RequestBody): boolean {
+    const { state, stateMachine } = this.slot;
+    if (state.usage?.isFull !== true || body.kind === 'step') return false;
+    return body.commands.some((argv) => stateMachine.mayNeedSpace?.(argv));
   }
 
   /** Stage 2: checks the request against the locks of cross-slot transactions. */

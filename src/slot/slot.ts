@@ -69,6 +69,7 @@ import type {
 import { type InstallerDeps, type ReceivedSnapshot, SnapshotInstaller } from './snapshot/install.js';
 import { type SplitMergeSlot, SplitMergeState } from './split-merge.js';
 import { Loader, type LoaderDeps } from './state/pool/loader.js';
+import { countRemovals } from './state/pool/pool-stats.js';
 import type { StateMeta } from './state/record-codec.js';
 import type { SlotState } from './state/slot-state.js';
 
@@ -421,7 +422,10 @@ export class Slot<R>
   }
 
   writePressure(unappliedBytes: number): number {
-    return this.disks.checkpointer.writePressure(this, unappliedBytes);
+    return Math.max(
+      this.disks.checkpointer.writePressure(this, unappliedBytes),
+      this.state.usage?.writePressure ?? 0,
+    );
   }
 
   shouldYield(): boolean {
@@ -566,11 +570,10 @@ export class Slot<R>
 
   onEntryApplied(entry: BinlogEntry, execution: EntryExecution<R> | undefined): void {
     if (execution !== undefined) this.serving.clockCorrection.onEntryApplied(execution.entry);
-    if (execution !== undefined && this.isLeader) this.shared.stats.keysExpired += execution.expiredKeys;
+    if (execution !== undefined && this.isLeader) countRemovals(this.shared.stats, execution);
     const first = execution?.entry.bodies[0];
     if (first?.kind === 'step' && first.command.kind === 'digest')
       this.report({ kind: 'digestDue', command: first.command });
-    if (execution !== undefined && this.isLeader) this.shared.stats.fieldsExpired += execution.expiredFields;
     if (execution?.entry.receipts !== undefined)
       this.outcomes?.onApplied({ index: entry.index, term: entry.term }, execution);
     this.serving.onEntryApplied(entry, execution);

@@ -33,6 +33,10 @@ const EXAMPLES: Readonly<Record<string, Example>> = {
     request: { name: 'orders', password: 'sesame' },
     replies: /"passwordProtected":\s*true/,
   },
+  SetTableLimit: {
+    request: { name: 'orders', sizeLimitBytes: 1000, evictionPolicy: 'allkeys-lru' },
+    replies: /"evictionPolicy":\s*"allkeys-lru"/,
+  },
   UpdateTable: { request: { name: 'orders', replicas: 1 }, replies: /"replicas":\s*1/ },
   DropTable: { request: { name: 'orders' }, replies: /^\{\}$/m },
   DropUser: { request: { name: 'nobody' }, replies: /nobody/ },

@@ -95,7 +95,8 @@ const DIFFERENCES = `## What differs from Redis
 - **\`XINFO STREAM\`** shows \`nacked-count\` and the idempotency fields only for streams that use those features,
   and never shows \`iids-added\` or \`iids-duplicates\`. \`DUMP\` and exports omit idempotent IDs, and assign
   entries released by \`XNACK\` to a consumer with an empty name.
-- **Keys are never evicted.** \`UNLINK\` is the same as \`DEL\`, and \`TOUCH\` only counts the keys that exist.
+- **Keys are evicted only from a table with a [size limit](../guides/operations.md#limit-the-size-of-a-table).** \`OBJECT IDLETIME\` and
+  \`OBJECT FREQ\` do not report their use. \`UNLINK\` is the same as \`DEL\`, and \`TOUCH\` only counts the keys that exist.
   \`CLIENT NO-EVICT\` and \`CLIENT NO-TOUCH\` have no effect.
 - **\`OBJECT ENCODING\`** and **\`MEMORY USAGE\`** approximate what Redis would report with its default settings.
   \`OBJECT IDLETIME\` is always 0, and \`OBJECT REFCOUNT\` is always 1.

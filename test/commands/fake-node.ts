@@ -11,6 +11,7 @@ import { PubSubClient } from '../../src/node/clients/pubsub-client.js';
 import { ReplyMode } from '../../src/node/clients/reply-mode.js';
 import { LOADING_SENTINEL } from '../../src/node/clients/sentinel/master-locator.js';
 import { Transaction } from '../../src/node/clients/transaction.js';
+import { tableLimitView } from '../../src/node/limits/table-limit-view.js';
 import { PubSub } from '../../src/node/pubsub/pubsub.js';
 import { AclLog } from '../../src/node/stats/acl-log.js';
 import { HotKeys } from '../../src/node/stats/hot-keys.js';
@@ -119,6 +120,7 @@ export function standalonePubSubClient(push: (message: Reply) => void = () => {}
 const WRONG = error('WRONGPASS invalid username-password pair or user is disabled.');
 
 export class FakeSession implements Session {
+  readonly tableLimit = tableLimitView(undefined, undefined);
   readonly transaction = new Transaction(
     () => true,
     () => 0,

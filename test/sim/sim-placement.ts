@@ -9,6 +9,7 @@
 
 import type { Activity } from '../../src/cluster/activity.js';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
+import type { TableLimitChange } from '../../src/cluster/table-limit.js';
 import type {
   Boot,
   NodeReport,
@@ -216,6 +217,11 @@ export class SimPlacementClient implements PlacementClient {
   async changeUser(change: UserChange): Promise<{ epoch: number; isDone: boolean }> {
     const { state, isDone } = await this.call(({ manager }) => manager.users.change(change));
     return { epoch: state.cluster.epoch, isDone };
+  }
+
+  async setTableLimit(name: string, change: TableLimitChange): Promise<{ epoch: number }> {
+    const state = await this.call(({ manager }) => manager.tableLimits.change(name, change));
+    return { epoch: state.cluster.epoch };
   }
 
   /** Calls PM with a timeout, because PM may die before it replies. */

@@ -217,6 +217,7 @@ class MissingPages {
 
 /** The page reads and buffered writes of one attempt at an operation. */
 class PoolAttempt implements PageWriter {
+  readonly recordsSizes = true;
   readonly limits = BODY_LIMITS;
   private readonly written = new Map<
     string,

@@ -34,6 +34,7 @@ import { editText, readText } from '../../src/slot/state/values/string-handles.j
 import type { ModuleKind } from '../../src/util/module-kinds.js';
 
 export abstract class WithHandles {
+  readonly recordsSizes = true;
   readonly limits: BodyLimits = {
     inlineEntriesMax: Number.POSITIVE_INFINITY,
     inlineBytesMax: Number.POSITIVE_INFINITY,

@@ -1,5 +1,5 @@
 /**
- * Implements `talus table create|list|replicas|slots|password|drop`. A table is an independent keyspace, like
+ * Implements `talus table create|list|replicas|slots|limit|password|drop`. A table is an independent keyspace, like
  * a Redis database, with its own replication settings.
  */
 
@@ -12,6 +12,7 @@ import { plural } from '../../util/plural.js';
 import { addClientOptions, formatTable, integerOption, withAdminClient } from '../common/admin-client.js';
 import { formatEnumName, formatReplicaCount, tableJson } from '../diagnostics/status.js';
 import { addWaitOptions, reportOperation, type WaitOptions } from './operations.js';
+import { formatLimit, registerTableLimit } from './table-limit.js';
 import { registerTableReplicas } from './table-replicas.js';
 
 interface PasswordSource extends Readonly<Record<string, unknown>> {
@@ -34,6 +35,7 @@ export function registerTable(program: Command): void {
   registerCreate(table);
   registerTableReplicas(table);
   registerSlots(table);
+  registerTableLimit(table);
   registerPassword(table);
   addClientOptions(table.command('list').description('list tables'))
     .option('--json', 'print output as JSON')
@@ -161,9 +163,10 @@ async function list(options: Readonly<Record<string, unknown>>): Promise<void> {
     formatEnumName(table.mode),
     table.passwordProtected ? (table.olderPasswordValid ? 'rotating' : 'yes') : 'no',
     table.byRange ? 'range' : 'hash',
+    formatLimit(table),
   ]);
   process.stdout.write(
-    `${formatTable(['ID', 'NAME', 'SLOTS', 'REPLICAS', 'MODE', 'PASSWORD', 'PARTITIONING'], rows)}\n`,
+    `${formatTable(['ID', 'NAME', 'SLOTS', 'REPLICAS', 'MODE', 'PASSWORD', 'PARTITIONING', 'LIMIT'], rows)}\n`,
   );
 }
 

@@ -114,6 +114,8 @@ export function tableJson(table: AdminTable): object {
     mode: formatEnumName(table.mode),
     passwordProtected: table.passwordProtected,
     olderPasswordValid: table.olderPasswordValid,
+    sizeLimitBytes: table.sizeLimitBytes,
+    evictionPolicy: table.evictionPolicy || 'noeviction',
   };
 }
 

@@ -22,6 +22,7 @@ import { array, bulk, error, integer, NULL, OK, type Reply } from '../../resp/re
 import {
   type CommitCommand,
   type CompareKeysCommand,
+  type EvictCommand,
   type InternalCommand,
   keysOfInternalCommand,
   type ListKeysCommand,
@@ -111,6 +112,8 @@ export function applyInternalCommand(txn: Txn, command: InternalCommand): Reply 
       // the key from its pages. Copying the key onto itself stores the pages with the key.
       for (const key of command.keys) txn.copy(key, key);
       return OK;
+    case 'evict':
+      return evict(txn, command);
     case 'initialRange':
       return putInternalRecords(txn, { [INITIAL_INTERVAL]: encodeInterval(command.interval) });
     // These commands only record the split or merge. The slot carries it out after applying them
@@ -140,6 +143,14 @@ export function applyInternalCommand(txn: Txn, command: InternalCommand): Reply 
     default:
       return readInternalCommand(txn, command);
   }
+}
+
+function evict(txn: Txn, { keys, onlyVolatile }: EvictCommand): Reply {
+  for (const key of keys) {
+    if (onlyVolatile && txn.get(key)?.expireAtMs === undefined) continue;
+    if (txn.delete(key)) txn.publish({ key, eventClass: 'e', event: 'evicted' });
+  }
+  return OK;
 }
 
 function putInternalRecords(txn: Txn, records: Readonly<Record<string, Buffer | undefined>>): Reply {

@@ -73,6 +73,7 @@ export interface CommandStateMachine {
    */
   keys(argv: Args): readonly Buffer[];
   isBlindWrite(argv: Args): boolean;
+  mayNeedSpace(argv: Args): boolean;
   /** Returns the keys that the command reads but does not change. */
   keysRead(argv: Args): readonly Buffer[];
   /**
@@ -135,6 +136,7 @@ export function createStateMachine(
     applyInternal: applyInternalCommand,
     keys,
     isBlindWrite,
+    mayNeedSpace,
     keysRead,
     fastPathKey: mayOnlyRead,
     returnsData: (argv) => lookupCommand(argv)?.group === 'scripting',

@@ -3,8 +3,7 @@
  *
  * Tools use these commands to analyze a data set, so the replies follow Redis: the encoding that its default
  * settings would choose, and a size estimated from a few sampled elements. See docs/internals/key-layout.md for how
- * Talus actually stores values. Talus never evicts keys, so it tracks neither idle times nor access
- * frequencies.
+ * Talus actually stores values. Idle times and access frequencies are not stored with keys.
  */
 import { bulk, error, integer, NULL, type Reply } from '../../resp/reply.js';
 import type { Pair, ReadContext, StringRecord, View } from '../../slot/model/txn.js';

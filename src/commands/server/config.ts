@@ -3,7 +3,7 @@
  *
  * Settings are loaded at startup from the configuration file, flags and environment. Some can be changed at
  * runtime. Such changes last until the node stops, because Talus never writes to the configuration file.
- * RESETSTAT resets the INFO counters, but not the Prometheus metrics.
+ * The exceptions are in `table-limit-settings.ts`. RESETSTAT resets the INFO counters, but not the Prometheus metrics.
  */
 import { bulk, error, map, OK, type Reply } from '../../resp/reply.js';
 import { CONNECTION_FLAGS, flagsAndCategories } from '../core/command-flags.js';
@@ -13,6 +13,7 @@ import { operatorOnly } from '../core/operator-only.js';
 import { helpReply } from '../core/text-replies.js';
 import { globMatches } from '../util/glob.js';
 import type { Session } from './session.js';
+import { isTableLimitSetting, parseTableLimitChange, tableLimitSettings } from './table-limit-settings.js';
 
 const ADMIN = flagsAndCategories([], ['admin', ...CONNECTION_FLAGS]);
 
@@ -29,10 +30,12 @@ const get = {
 
 function getConfig(session: Session, args: Args): Reply {
   const patterns = args.slice(2);
-  const matching = session.node.config().filter(([name]) => {
-    const text = Buffer.from(name);
-    return patterns.some((pattern) => globMatches(pattern, text, { ignoreCase: true }));
-  });
+  const matching = [...new Map([...session.node.config(), ...tableLimitSettings(session.tableLimit)])].filter(
+    ([name]) => {
+      const text = Buffer.from(name);
+      return patterns.some((pattern) => globMatches(pattern, text, { ignoreCase: true }));
+    },
+  );
   return map(matching.map(([name, value]) => [bulk(name), bulk(value)] as const));
 }
 
@@ -43,14 +46,16 @@ const set = {
   group: 'server',
   complexity: 'O(N) when N is the number of configuration parameters provided',
   arity: -4,
+  pausesPipeline: true,
   ...ADMIN,
   local: operatorOnly((session, args) => {
     if (args.length % 2 === 1) return error(SYNTAX_ERROR);
     const texts = args.slice(2).map(String);
-    session.node.changeSettings(
-      texts.flatMap((name, at) => (at % 2 === 0 ? [[name, texts[at + 1]!] as const] : [])),
-    );
-    return OK;
+    const settings = texts.flatMap((name, at) => (at % 2 === 0 ? [[name, texts[at + 1]!] as const] : []));
+    const { tableLimit } = session;
+    const limitChange = parseTableLimitChange(settings, tableLimit);
+    session.node.changeSettings(settings.filter((setting) => !isTableLimitSetting(setting)));
+    return limitChange === undefined ? OK : tableLimit.change(limitChange).then(() => OK);
   }),
 } as const satisfies LocalCommand;
 

@@ -2,6 +2,8 @@
  * The interfaces through which local commands access their connection and node. They are implemented in
  * node/clients/session.ts, and declared here so that commands/ does not depend on sockets or on the cluster.
  */
+
+import type { EvictionPolicy, TableLimitChange } from '../../cluster/table-limit.js';
 import type { Reply } from '../../resp/reply.js';
 import type { Args } from '../core/key-specs.js';
 import type { ClientContextView, NodeAdmin } from './node-admin.js';
@@ -92,6 +94,7 @@ export interface Session {
   readonly node: NodeView;
   /** The table that the connection has selected. */
   readonly table: TableView;
+  readonly tableLimit: TableLimitView;
   readonly sentinel: SentinelView;
   /**
    * Implements WAIT. For each slot that this connection has written to, counts the other replicas that have
@@ -147,8 +150,18 @@ export interface NodeView extends NodeAdmin {
   config(): readonly (readonly [string, string])[];
   /** Returns the INFO sections for this client, in order. Each has a title and pairs of field and value. */
   info(
-    client: Pick<Session, 'port' | 'context'>,
+    client: Pick<Session, 'port' | 'context' | 'tableLimit'>,
   ): Promise<readonly (readonly [string, readonly (readonly [string, string])[]])[]>;
+}
+
+/** The size limit of the selected table. */
+export interface TableLimitView {
+  /** 0 if there is no limit. */
+  readonly sizeLimitBytes: number;
+  readonly evictionPolicy: EvictionPolicy;
+  /** Undefined if there is no limit. */
+  readonly usedBytes: number | undefined;
+  change(change: TableLimitChange): Promise<void>;
 }
 
 export interface TableView {

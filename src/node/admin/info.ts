@@ -53,7 +53,7 @@ async function buildSections(
   return [
     ['Server', serverSection(node, processStats, port)],
     ['Clients', clientsSection(node, settings.maxClients, processStats, blocked, clients)],
-    ['Memory', memorySection(node, processStats, clients)],
+    ['Memory', memorySection(node, processStats, clients, client.tableLimit)],
     ...ifLoaded('Pool', poolSection),
     ['Persistence', persistenceSection(node, processStats.wallMs())],
     ['Stats', [...statsSection.section(node?.replicas.stats), ...pubSubFields(node)]],
@@ -290,7 +290,7 @@ const ZERO_FIELDS: Readonly<Record<string, string>> = {
     aof_last_rewrite_time_sec aof_rewrites aof_rewrites_consecutive_failures aof_last_cow_size aof_pending_rewrite aof_buffer_length
     aof_pending_bio_fsync aof_delayed_fsync module_fork_in_progress module_fork_last_cow_size`,
   Stats: `
-    evicted_keys evicted_clients total_eviction_exceeded_time current_eviction_exceeded_time expired_time_cap_reached_count
+    evicted_clients total_eviction_exceeded_time current_eviction_exceeded_time expired_time_cap_reached_count
     total_net_repl_input_bytes instantaneous_input_repl_kbps instantaneous_output_repl_kbps latest_fork_usec
     total_forks sync_full sync_partial_ok sync_partial_err migrate_cached_sockets slave_expires_tracked_keys active_defrag_hits
     active_defrag_misses active_defrag_key_hits active_defrag_key_misses total_active_defrag_time current_active_defrag_time

@@ -1,8 +1,10 @@
 /**
- * The Memory section of INFO. Talus never evicts keys, because data that does not fit in memory stays on
- * disk. `used_memory` is therefore the memory of the entire process, and the dataset size covers only the
- * part that is in memory.
+ * The Memory section of INFO. `used_memory` is the memory of the entire process, and the dataset size covers only
+ * the part of the data that is in memory. If the selected table has a size limit, `used_memory` is the table's size
+ * instead, because tools compare it with `maxmemory`.
  */
+
+import type { TableLimitView } from '../../commands/server/session.js';
 import { scriptMemoryBytes } from '../../scripting/state-machine.js';
 import type { ClientRegistry } from '../clients/client-registry.js';
 import type { Node } from '../node.js';
@@ -14,6 +16,7 @@ export function memorySection(
   node: Node | undefined,
   stats: ProcessStats,
   clients: Pick<ClientRegistry, 'bufferBytes'>,
+  tableLimit: TableLimitView,
 ): Section {
   const { systemBytes, peakBytes, startBytes } = stats.memoryLimits();
   const usedBytes = stats.memoryBytes();
@@ -21,7 +24,7 @@ export function memorySection(
   const scripts = node?.scripts.cacheStats ?? { count: 0, bytes: 0 };
   const { allocatedBytes, activeBytes } = stats.heap();
   return [
-    ...withHuman('used_memory', usedBytes),
+    ...withHuman('used_memory', tableLimit.usedBytes ?? usedBytes),
     ...withHuman('used_memory_rss', usedBytes),
     ...withHuman('used_memory_peak', peakBytes),
     ['used_memory_peak_perc', percent(usedBytes, peakBytes)],
@@ -38,8 +41,8 @@ export function memorySection(
     ...withHuman('used_memory_vm_total', scriptMemoryBytes()),
     ...withHuman('used_memory_scripts', scripts.bytes),
     ['number_of_cached_scripts', String(scripts.count)],
-    ...withHuman('maxmemory', 0),
-    ['maxmemory_policy', 'noeviction'],
+    ...withHuman('maxmemory', tableLimit.sizeLimitBytes),
+    ['maxmemory_policy', tableLimit.evictionPolicy],
     ['allocator_frag_ratio', ratio(activeBytes, allocatedBytes)],
     ['allocator_frag_bytes', String(activeBytes - allocatedBytes)],
     ['allocator_rss_ratio', ratio(usedBytes, activeBytes)],

@@ -4,6 +4,7 @@
  */
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import type { PoolStats } from '../../slot/state/pool/pool-stats.js';
+import { registerLimitMetrics } from '../limits/limit-metrics.js';
 import type { Node } from '../node.js';
 import { commandMetrics } from '../stats/command-metrics.js';
 import type { ProcessStats } from '../stats/process-stats.js';
@@ -55,6 +56,12 @@ export function nodeMetrics(node: Node, stats: ProcessStats): Registry {
   healthMetrics(metric, node);
   clockMetrics(metric, node);
   poolMetrics(metric, node);
+  registerLimitMetrics(registry, node);
+  metric(
+    'evicted_keys_total',
+    'Number of keys evicted from the slots that this node leads',
+    () => node.replicas.stats.keysEvicted,
+  );
   metric('requests_outstanding', 'Number of accepted requests that are awaiting a reply', () =>
     sum((slot) => slot.requests.outstanding),
   );

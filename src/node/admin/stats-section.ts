@@ -56,6 +56,7 @@ export class StatsSection {
       rejected_connections: connectionsRejected,
       expired_subkeys: pool?.fieldsExpired ?? 0,
       expired_keys: pool?.keysExpired ?? 0,
+      evicted_keys: pool?.keysEvicted ?? 0,
       keyspace_hits: pool?.keysFound ?? 0,
       keyspace_misses: pool?.keysMissed ?? 0,
       ...this.aclLog.stats,

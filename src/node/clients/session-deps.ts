@@ -5,6 +5,7 @@
 
 import type { NodeView, SentinelView } from '../../commands/server/session.js';
 import type { Port } from '../config/port.js';
+import type { SizeLimits } from '../limits/size-limits.js';
 import type { PubSub } from '../pubsub/pubsub.js';
 import type { LeaderCache } from '../routing/leader-cache.js';
 import type { Router } from '../routing/router.js';
@@ -30,6 +31,8 @@ export interface SessionDeps {
   readonly pubsub: PubSub;
   readonly sentinel: SentinelView;
   readonly users: Users;
+  /** Absent while the node is loading its data. */
+  readonly sizeLimits?: Pick<SizeLimits, 'change' | 'usedBytes'>;
   readonly view: NodeServices;
   readonly nodeId: number;
   /**

@@ -16,12 +16,19 @@ import {
 } from '../../commands/core/command-spec.js';
 import { isWrite, type Request, resolveCommand } from '../../commands/core/command-table.js';
 import { runLocal } from '../../commands/server/local.js';
-import type { NodeView, SentinelView, Session, TableView } from '../../commands/server/session.js';
+import type {
+  NodeView,
+  SentinelView,
+  Session,
+  TableLimitView,
+  TableView,
+} from '../../commands/server/session.js';
 import type { Connection, RequestHandler } from '../../resp/connection.js';
 import type { Protocol } from '../../resp/encoder.js';
 import type { ReplyCallback } from '../../resp/handler.js';
 import type { Reply } from '../../resp/reply.js';
 import { isLoopback } from '../../rpc/security/credentials.js';
+import { tableLimitView } from '../limits/table-limit-view.js';
 import { LOADING, NOT_AUTHENTICATED, outcomeToReply } from '../routing/error-replies.js';
 import type { ScriptUserOf } from '../routing/send-dist-txn.js';
 import { SessionQueue } from '../routing/session-queue.js';
@@ -280,6 +287,10 @@ export class ClientSession implements Session, RequestHandler {
         this.slots.route(table, slot, spec, argv, (outcome) => resolve(outcomeToReply(outcome)));
       });
     });
+  }
+
+  get tableLimit(): TableLimitView {
+    return tableLimitView(this.deps.sizeLimits, this.context.currentTable);
   }
 
   get sentinel(): SentinelView {

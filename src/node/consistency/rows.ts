@@ -7,9 +7,9 @@
 import { isSparse } from '../../slot/state/values/sparse-pages.js';
 import { concatenatedBytes } from '../../slot/tree/byte-list.js';
 import { decodePage } from '../../slot/tree/page.js';
-import type { Engine, EngineRange } from '../../storage/engine/engine.js';
+import type { Engine, EngineRange, EngineRow } from '../../storage/engine/engine.js';
 
-export type Row = readonly [key: Buffer, value: Buffer];
+export type Row = EngineRow;
 
 /** The changes to a range of rows that are not checkpointed yet. */
 export interface Overlay {

@@ -5,8 +5,10 @@
 import { decodeClockMessage } from '../../rpc/codec/clock-codec.js';
 import { decodeHeartbeat } from '../../rpc/codec/heartbeat-codec.js';
 import type { RaftCodec } from '../../rpc/codec/raft-codec.js';
+import { decodeUsageMessage } from '../../rpc/codec/usage-codec.js';
 import type { NodeId, StreamKind } from '../../rpc/transport/transport.js';
 import type { ConsistencyChecker } from '../consistency/checker.js';
+import type { SizeLimits } from '../limits/size-limits.js';
 import type { PubSub } from '../pubsub/pubsub.js';
 import type { Replicas } from '../replicas/replicas.js';
 import type { Snapshots } from '../replicas/snapshots.js';
@@ -23,6 +25,7 @@ export interface Receivers {
   readonly heartbeats: HeartbeatContent;
   readonly nodeHeartbeat: NodeHeartbeat;
   readonly replicas: Replicas;
+  readonly sizeLimits: Pick<SizeLimits, 'onReports'>;
   readonly snapshots: Pick<Snapshots<never>, 'onMessage' | 'onAck' | 'peerDown'>;
   readonly codec: RaftCodec;
 }
@@ -41,6 +44,8 @@ export function dispatchPeerMessage(
     return;
   const clockMessage = stream === 'control' ? decodeClockMessage(message) : undefined;
   if (clockMessage !== undefined) return receivers.clusterClock.onMessage(from, clockMessage);
+  const usage = stream === 'control' ? decodeUsageMessage(message) : undefined;
+  if (usage !== undefined) return receivers.sizeLimits.onReports(usage);
   const heartbeat = stream === 'control' ? decodeHeartbeat(message) : undefined;
   if (heartbeat !== undefined) receivers.heartbeats.onHeartbeat(from, heartbeat, receivers.nodeHeartbeat);
   else if (stream === 'request') receivers.forwarder.onRequest(from, message);

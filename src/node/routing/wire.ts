@@ -67,6 +67,7 @@ const REASONS: readonly RejectionReason[] = [
   'replyTooLarge',
   'watchConflict',
   'moved',
+  'tableFull',
 ];
 
 export type WireRequest =

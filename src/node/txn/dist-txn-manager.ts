@@ -45,6 +45,7 @@ import { OrphanLocks, SWEEP_INTERVAL_MS } from './orphan-locks.js';
 interface DistTxnNode {
   readonly incarnation: string;
   readonly router: Router;
+  readonly sizeLimits: { isFull(tableId: number): boolean };
   readonly pubsub: Pick<PubSub, 'needsKeyEvents' | 'publishNotices'>;
   readonly view: { readonly costs: Pick<CommandCosts, 'instrument'> };
   topology(): TopologyView;
@@ -172,7 +173,7 @@ export class DistTxnManager implements DistTxnDriver {
       ...{ topology, locks: this.computeLocks(topology, distTxn), writeId: request.writeId },
     };
     const fastPathNames = this.findFastPathNames(distTxn, topology);
-    if (fastPathNames === undefined) coordinator.queue.add(pending);
+    if (fastPathNames === undefined) this.enqueue(coordinator, pending);
     else this.tryOptimisticRead(coordinator, pending, fastPathNames).catch(this.deps.fatal);
   }
 
@@ -229,7 +230,19 @@ export class DistTxnManager implements DistTxnDriver {
       publishNotices(outcome.txns, coordinatorDeps.publish);
       return pending.complete({ kind: 'done', replies: outcome.replies });
     }
-    coordinator.queue.add(pending);
+    this.enqueue(coordinator, pending);
+  }
+
+  private enqueue(coordinator: CoordinatorState, pending: PendingDistTxn): void {
+    const { node, stateMachine } = this.deps;
+    const exceedsLimit = ({ tableId, argv }: DistTxn['commands'][number]): boolean => {
+      const destination = keyInOtherDatabase(argv)?.tableId;
+      if (destination !== undefined) return node.sizeLimits.isFull(destination);
+      return node.sizeLimits.isFull(tableId) && stateMachine.mayNeedSpace?.(argv) === true;
+    };
+    if (pending.distTxn.commands.some(exceedsLimit))
+      pending.complete({ kind: 'rejected', reason: 'tableFull' });
+    else coordinator.queue.add(pending);
   }
 
   private computeLocks(topology: TopologyView, distTxn: DistTxn): LocksByGroup {

@@ -54,6 +54,10 @@ export class DistTxnTables {
     return this.topology.tableById(tableId)!;
   }
 
+  get featureLevel(): number {
+    return this.topology.featureLevel;
+  }
+
   tableOfGroup(groupId: number): TableInfo | undefined {
     return this.topology.locate(groupId)?.table;
   }
@@ -129,6 +133,7 @@ export class TableTxns {
       readInternal: (name) =>
         tableId === this.deps.coordinatorTableId ? this.deps.readInternal(name) : undefined,
       tableId,
+      featureLevel: this.tables.featureLevel,
       isCounted: () => this.deps.isCounted(tableId),
       state: this.deps.getState(tableId),
       groupOf: (position) => groupIdAt(table, position),

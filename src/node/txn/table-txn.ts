@@ -55,6 +55,7 @@ export interface TableTxnDeps {
   groupOfKey(key: Buffer): number;
   /** Whether keyspace events must be recorded. */
   readonly keyspaceEventsEnabled: boolean;
+  readonly featureLevel: number;
   /** Reads an internal record of the coordinator slot, such as a script. */
   readInternal(name: string): Buffer | undefined;
   /** Returns the storage transaction of the same attempt for another table. */
@@ -79,6 +80,7 @@ export class TableTxn extends WriteTxn {
       new LoadProgress(Number.POSITIVE_INFINITY),
       { index: NO_ENTRY, allocated: 0 },
       deps.keyspaceEventsEnabled,
+      deps.featureLevel,
     );
     this.reset();
   }
@@ -154,6 +156,7 @@ export class TableTxn extends WriteTxn {
 function crossTablePageHandle(from: PageWriter, to: PageWriter): PageWriter {
   return {
     limits: to.limits,
+    recordsSizes: to.recordsSizes,
     readPage: (at) => from.readPage(at),
     isFullyCached: (generation) => from.isFullyCached(generation),
     prefetchPages: (generation, pages) => from.prefetchPages(generation, pages),

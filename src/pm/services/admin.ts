@@ -13,6 +13,7 @@ import type {
   ListSlotsRequest,
   RecoverSlotRequest,
   ReplaceNodeRequest,
+  SetTableLimitRequest,
   SetTablePasswordRequest,
   TransferLeaderRequest,
   TransferLeaderResponse,
@@ -69,6 +70,13 @@ export function adminHandlers(manager: Manager, calls: CallDispatcher): UntypedS
       const state = await manager.passwords.change(name, { dropOld, ...(password !== '' && { password }) });
       return { table: tableView(findTable(state, name)!) };
     }),
+    SetTableLimit: change(
+      'SetTableLimit',
+      async ({ name, sizeLimitBytes, evictionPolicy }: SetTableLimitRequest) => {
+        const state = await manager.tableLimits.change(name, { sizeLimitBytes, evictionPolicy });
+        return { table: tableView(findTable(state, name)!) };
+      },
+    ),
     DropTable: change('DropTable', async ({ name }: { name: string }) => {
       await manager.dropTable(name);
       return {};

@@ -13,6 +13,8 @@ import type { Activity } from '../../cluster/activity.js';
 import { FIRST_LEVEL } from '../../cluster/features.js';
 import type { Topology, TransferOrder } from '../../cluster/topology.js';
 import {
+  type ChangeTableLimitRequest,
+  type ChangeTableLimitResponse,
   type ChangeUserRequest,
   type ChangeUserResponse,
   decodeReport,
@@ -84,6 +86,19 @@ export function placementHandlers(options: PlacementOptions): UntypedServiceImpl
         });
         if (isDone) await manager.waitForTopologyPropagation();
         return { epoch: state.cluster.epoch, done: isDone };
+      },
+    ),
+    ChangeTableLimit: calls.unary(
+      'ChangeTableLimit',
+      { isRead: false },
+      async ({
+        name,
+        sizeLimitBytes,
+        evictionPolicy,
+      }: ChangeTableLimitRequest): Promise<ChangeTableLimitResponse> => {
+        const state = await manager.tableLimits.change(name, { sizeLimitBytes, evictionPolicy });
+        await manager.waitForTopologyPropagation();
+        return { epoch: state.cluster.epoch };
       },
     ),
     GetMembership: calls.unary(

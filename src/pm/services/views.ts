@@ -2,6 +2,7 @@
 
 import { desiredNodeIds, matchesDesiredMembers } from '../../cluster/group-members.js';
 import { userTables } from '../../cluster/manager-table.js';
+import { evictionPolicyOf } from '../../cluster/table-limit.js';
 import type { GroupInfo, GroupMember, ReportedConfiguration, TableInfo } from '../../cluster/topology.js';
 import type {
   AdminCluster,
@@ -75,6 +76,8 @@ export function tableView(table: TableInfo): AdminTable {
     passwordProtected: table.passwordHash !== undefined,
     olderPasswordValid: table.olderPasswordHash !== undefined,
     byRange: isByRange(table),
+    sizeLimitBytes: table.sizeLimitBytes ?? 0,
+    evictionPolicy: evictionPolicyOf(table),
     slotList: [],
   };
 }

@@ -28,6 +28,7 @@ import {
   type RecoverSlotResponse,
   type ReplaceNodeRequest,
   type ReplaceNodeResponse,
+  type SetTableLimitRequest,
   type SetTablePasswordRequest,
   type SetTableSlotsRequest,
   type SplitSlotRequest,
@@ -150,6 +151,10 @@ export class AdminClient extends PmClient {
 
   async updateTable(request: UpdateTableRequest): Promise<AdminTable> {
     return (await this.call<{ table: AdminTable }>('UpdateTable', request)).table;
+  }
+
+  async setTableLimit(request: SetTableLimitRequest): Promise<AdminTable> {
+    return (await this.call<{ table: AdminTable }>('SetTableLimit', request)).table;
   }
 
   async setTablePassword(request: SetTablePasswordRequest): Promise<AdminTable> {

@@ -14,6 +14,7 @@
 import { type ClientDuplexStream, type ServiceDefinition, status } from '@grpc/grpc-js';
 import type { Activity } from '../../cluster/activity.js';
 import { FEATURE_LEVEL } from '../../cluster/features.js';
+import type { TableLimitChange } from '../../cluster/table-limit.js';
 import type {
   Boot,
   NodeReport,
@@ -29,6 +30,7 @@ import { dnsCache, extractHostName } from '../grpc/dns-cache.js';
 import { GrpcClient, grpcErrorMessage, grpcErrorMetadata } from '../grpc/grpc-client.js';
 import type { Security } from '../security/credentials.js';
 import {
+  type ChangeTableLimitResponse,
   type ChangeUserRequest,
   type ChangeUserResponse,
   encodeReport,
@@ -160,6 +162,10 @@ export class GrpcPlacementClient implements PlacementClient {
     };
     const { epoch, done } = await this.call<ChangeUserResponse>('ChangeUser', request);
     return { epoch: toSmi(epoch), isDone: done };
+  }
+
+  setTableLimit(name: string, change: TableLimitChange): Promise<{ epoch: number }> {
+    return this.call<ChangeTableLimitResponse>('ChangeTableLimit', { name, ...change });
   }
 
   /**

@@ -21,6 +21,8 @@ import type { ReportDelta } from './report-delta.js';
 import { decodeMember, type NodeAddress } from './topology-wire.js';
 
 export type {
+  ChangeTableLimitRequest,
+  ChangeTableLimitResponse,
   ChangeUserRequest,
   ChangeUserResponse,
   GetMembershipResponse,

@@ -13,6 +13,7 @@
  * - `movedIn` marks a metadata table of the placement manager that `talus pm move` created.
  */
 
+import { parseEvictionPolicy, toTableLimit } from '../../cluster/table-limit.js';
 import type {
   Boot,
   Cut,
@@ -128,6 +129,8 @@ export function encodeTable(table: TableInfo): WireTable {
     newestGroupId: table.newestGroupId ?? 0,
     replicasWanted: table.replicasWanted ?? 0,
     movedIn: table.movedIn ?? false,
+    sizeLimitBytes: table.sizeLimitBytes ?? 0,
+    evictionPolicy: table.evictionPolicy ?? '',
     groups: table.groups.map(encodeGroup),
   };
 }
@@ -149,6 +152,7 @@ export function decodeTable(wire: WireTable): TableInfo {
     ...(wire.newestGroupId > 0 && { newestGroupId: toSmi(wire.newestGroupId) }),
     ...(wire.replicasWanted > 0 && { replicasWanted: wire.replicasWanted }),
     ...(wire.movedIn && { movedIn: true }),
+    ...toTableLimit(wire.sizeLimitBytes, parseEvictionPolicy(wire.evictionPolicy)),
     groups: wire.groups.map(decodeGroup),
   };
 }

@@ -19,7 +19,7 @@ import { RANGE_CHECK_LEVEL } from '../../cluster/features.js';
 import { type Random, seededRandom } from '../../runtime/random.js';
 import { invariant } from '../../util/assert.js';
 import { pushAll } from '../../util/lists.js';
-import { changesInterval, type InternalCommand } from '../model/internal-commands.js';
+import { changesInterval, type EvictCommand, type InternalCommand } from '../model/internal-commands.js';
 import { fromKeyName, toKeyName } from '../model/key-encoding.js';
 import { argumentCountOf, type CommandEntry, decodeEntry } from '../model/log-entry.js';
 import { type LoopControl, StallAnnouncer } from '../model/long-running-commands.js';
@@ -79,6 +79,7 @@ export class EntryExecution<R> {
   expiredKeys = 0;
   /** Number of expired hash fields that were removed. */
   expiredFields = 0;
+  evictedKeys = 0;
   /**
    * The execution first loads the entry's keys (`'keys'`), then removes expired keys (`'due'`), and then
    * applies the request bodies (`'groups'`).
@@ -173,7 +174,8 @@ export class EntryExecution<R> {
     const keys: Buffer[] = [];
     const overwrittenKeys: Buffer[] = [];
     for (const body of this.entry.bodies) {
-      if (body.kind === 'step') pushAll(keys, keysOfBody(body, stateMachine));
+      if (body.kind === 'step')
+        pushAll(isBlind(body.command) ? overwrittenKeys : keys, keysOfBody(body, stateMachine));
       else
         for (const argv of body.commands)
           pushAll(stateMachine.isBlindWrite?.(argv) ? overwrittenKeys : keys, stateMachine.keys(argv));
@@ -300,10 +302,19 @@ export class EntryExecution<R> {
 
   private applyInternal(command: InternalCommand): R {
     const txn = this.resetTxn();
-    const reply = this.stateMachine.applyInternal(txn, command);
+    const isEviction = command.kind === 'evict';
+    const reply = this.stateMachine.applyInternal(
+      txn,
+      isEviction ? this.withoutLockedKeys(command) : command,
+    );
+    if (isEviction) this.evictedKeys += txn.notices.length;
     this.publish(txn);
     this.progress.announcedEntries = 0;
     return reply;
+  }
+
+  private withoutLockedKeys(command: EvictCommand): EvictCommand {
+    return { ...command, keys: command.keys.filter((key) => !this.state.locks.isHeld(toKeyName(key))) };
   }
 
   private applyPipelined(batch: CommandBatch): R[] {
@@ -347,6 +358,7 @@ export class EntryExecution<R> {
       this.progress,
       this.generations,
       this.keyspaceEventsEnabled,
+      this.entry.featureLevel,
     );
     this.txn.reset();
     return this.txn;
@@ -374,6 +386,10 @@ export function runAtomic<R>(
     if (failed) rollBack();
     return reply;
   });
+}
+
+function isBlind(command: InternalCommand): boolean {
+  return command.kind === 'evict' && !command.onlyVolatile;
 }
 
 function expiringRecord({ name }: ExpiryEntry): PageNeed {

@@ -11,7 +11,7 @@
  * `MergingIterator` concatenates its sources, which the caller passes in iteration order. `SourceIterator`
  * does a k-way merge of the ranges within one source, and `Cursor` buffers and filters one range.
  */
-import type { Engine, EngineIterator, EngineRange } from '../../storage/engine/engine.js';
+import type { Engine, EngineIterator, EngineRange, EngineRow } from '../../storage/engine/engine.js';
 
 export interface Source {
   /**
@@ -27,7 +27,7 @@ export interface Source {
   readonly filters?: readonly ((key: Buffer) => boolean)[];
 }
 
-type Row = readonly [key: Buffer, value: Buffer];
+type Row = EngineRow;
 
 /** Number of rows to read from a range at a time when merging. */
 const ROWS_PER_READ = 100;
@@ -52,7 +52,7 @@ export class MergingIterator implements EngineIterator {
   async next(count: number): Promise<readonly Row[]> {
     for (; this.at < this.sources.length; this.at++) {
       const rows = await this.sources[this.at]!.next(count);
-      if (rows.length > 0) return rows.map(([key, value]) => [this.toLogicalKey(key), value]);
+      if (rows.length > 0) return rows.map(([key, ...rest]) => [this.toLogicalKey(key), ...rest]);
     }
     return [];
   }

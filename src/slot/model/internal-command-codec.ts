@@ -23,6 +23,7 @@
  *   merge    interval groupId generationOffset
  *   transact json
  *   digest   row page bytes                        (feature level 7 and later)
+ *   evict    onlyVolatile key ...                  (feature level 7 and later)
  *
  * - A `row` is a storage engine key without the prefix that identifies the replica's data. A `readVersion` is
  *   a token with which a leader can tell whether keys have changed since a read. A `writeSet` is a
@@ -33,8 +34,8 @@
  * - In `names`, `from` is either a decimal number, or `=` followed by a key name.
  * - Intervals, slots and numbers are encoded as in `slot/model/range-records.ts`.
  *
- * Earlier releases use the same encoding, except for `see`, `seen`, `names`, `quiet`, `transact` and
- * `digest`.
+ * Earlier releases use the same encoding, except for `see`, `seen`, `names`, `quiet`, `transact`,
+ * `digest` and `evict`.
  */
 
 import type { MetadataTxn } from '../../cluster/metadata-slot.js';
@@ -95,6 +96,8 @@ export function encodeInternalCommand(command: InternalCommand): Argv {
       return [encodeName('fate'), latin1(command.txnId)];
     case 'copyPages':
       return [encodeName('home'), ...command.keys];
+    case 'evict':
+      return [encodeName('evict'), latin1(command.onlyVolatile ? '1' : '0'), ...command.keys];
     case 'initialRange':
       return [encodeName('range'), own.encodeInterval(command.interval)];
     case 'split':
@@ -165,6 +168,11 @@ const DECODERS: ReadonlyMap<string, (input: ArgReader) => InternalCommand> = new
     forget: (input): InternalCommand => ({ kind: 'forget', txnId: input.text() }),
     fate: (input): InternalCommand => ({ kind: 'isOpen', txnId: input.text() }),
     home: (input): InternalCommand => ({ kind: 'copyPages', keys: input.remaining() }),
+    evict: (input): InternalCommand => ({
+      kind: 'evict',
+      onlyVolatile: input.number() === 1,
+      keys: input.remaining(),
+    }),
     range: (input): InternalCommand => ({ kind: 'initialRange', interval: own.decodeInterval(input.next()) }),
     split: (input): InternalCommand => {
       const [interval, newSlot] = [own.decodeInterval(input.next()), own.decodeNewSlot(input.next())];

@@ -1,8 +1,8 @@
 /**
  * Internal commands: the requests that a slot executes, and in most cases logs, in addition to client
  * commands. They implement cross-slot transactions (docs/internals/transactions.md), splits and merges
- * (docs/internals/architecture.md), transactions on the placement manager's metadata, and the consistency
- * check.
+ * (docs/internals/architecture.md), transactions on the placement manager's metadata, the consistency
+ * check, and eviction.
  *
  * A key's *record* holds its type, its expiry and, if it is small, its value. A large value is stored in
  * separate *pages*. A *row* is a record or a page as the storage engine stores it. A key's *position* is its
@@ -27,7 +27,7 @@ import type { Interval } from './position.js';
 import type { MergeTarget, NewSlot } from './range-records.js';
 import type { ScanPosition } from './txn.js';
 
-export type InternalCommand = TxnCommand | AdminCommand | MetadataCommand | DigestCommand;
+export type InternalCommand = TxnCommand | AdminCommand | MetadataCommand | DigestCommand | EvictCommand;
 
 /**
  * The commands of a cross-slot transaction. `txnId` starts with the Raft group id of the transaction's
@@ -182,6 +182,14 @@ export interface DigestCommand {
   readonly bytes: number;
 }
 
+/** Deletes keys because their table has reached its size limit. Keys that a transaction has locked are skipped. */
+export interface EvictCommand {
+  readonly kind: 'evict';
+  readonly keys: readonly Buffer[];
+  /** Skips the keys that have no expiry, which a client may have removed since they were chosen. */
+  readonly onlyVolatile: boolean;
+}
+
 const EMPTY_WRITE_SET = Buffer.alloc(0);
 
 /** Returns the command that releases a transaction's locks in a slot without changing any key. */
@@ -199,6 +207,7 @@ export function keysOfInternalCommand(command: InternalCommand): readonly Buffer
       return command.shared.length === 0 ? command.exclusive : [...command.exclusive, ...command.shared];
     case 'readKeys':
     case 'copyPages':
+    case 'evict':
       return command.keys;
     case 'compareKeys':
       return command.readSets.flatMap(({ keys }) => keys);

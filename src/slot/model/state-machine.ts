@@ -30,6 +30,8 @@ export interface StateMachine<R> {
   keys(argv: Argv): readonly Buffer[];
   /** Returns true if the command replaces or deletes its keys without reading their values. This is only a hint. */
   isBlindWrite?(argv: Argv): boolean;
+  /** Returns true if the command may use more space than it frees. */
+  mayNeedSpace?(argv: Argv): boolean;
   /** Returns the keys that the command reads but does not write. */
   keysRead?(argv: Argv): readonly Buffer[];
   /**

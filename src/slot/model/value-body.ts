@@ -95,6 +95,8 @@ export interface PagedBody {
   readonly roots: readonly TreeRoot[];
   /** Undefined if no field has an expiry. */
   readonly fieldExpiry: FieldExpirySummary | undefined;
+  /** The approximate size of all entries. Absent if the value was created below feature level 7. */
+  readonly bytes?: number;
 }
 
 /**

@@ -17,6 +17,8 @@ export type RejectionReason =
   | 'busy'
   | 'tooLarge'
   | 'diskFull'
+  /** The table has reached its size limit. */
+  | 'tableFull'
   | 'timeout'
   | 'replyTooLarge'
   /** A watched key (WATCH) may have changed, or has expired. */

@@ -35,8 +35,8 @@ export function areWatchedKeysUnchanged(
   for (const body of pending) {
     // A `'step'` body is an internal command, such as the commit of a cross-slot transaction. Such a
     // transaction locks the keys that it changes. If they included a watched key, this request would still be
-    // waiting for the lock.
-    if (body.kind === 'step') continue;
+    // waiting for the lock. Evictions take no locks.
+    if (body.kind === 'step' && body.command.kind !== 'evict') continue;
     if (
       hasKeylessCommand(body, stateMachine) ||
       keysOfBody(body, stateMachine).some((key) => watchedNames.has(toKeyName(key)))

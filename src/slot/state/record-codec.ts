@@ -153,6 +153,11 @@ export function decodeRecordHead(bytes: Buffer): {
   return { kind, expireAtMs: minDefined(keyMs, fieldsMs) };
 }
 
+/** Decodes the key's own expiry time, without regard to its fields, from the first bytes of its record. */
+export function decodeKeyExpiry(bytes: Buffer): number | undefined {
+  return bytes[2] === 1 ? new ByteReader(bytes, 3).u64() : undefined;
+}
+
 function kindOfType(type: number): KeyRecord['kind'] {
   const kind = type === LONG_STRING ? 'string' : TYPES[type];
   if (kind === undefined) throw new FormatError(`unknown record type ${type}`);

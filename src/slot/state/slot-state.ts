@@ -46,6 +46,7 @@ import { RecordOrder } from './pool/record-order.js';
 import { emptyResidentState, loadResidentState, type ResidentState } from './pool/resident.js';
 import { decodeRecord, isStringHead } from './record-codec.js';
 import { type LoadedRange, ScanIndex, scanPinName } from './scan/scan-index.js';
+import type { SlotUsage } from './usage/slot-usage.js';
 import { Watches } from './watches.js';
 
 /** Options for creating a slot's state. */
@@ -112,6 +113,8 @@ export class SlotState {
    */
   freezeCount = 0;
   readonly options: StateOptions;
+  /** Set on the leader if the table has a size limit. */
+  usage: SlotUsage | undefined;
 
   constructor(
     private readonly engine: Engine,
@@ -188,6 +191,7 @@ export class SlotState {
     invariant(this.frozen === undefined, 'state was replaced while frozen', { stateId });
     this.watches.clear();
     this.clearCaches(keys === 0);
+    this.usage = undefined;
     this.abandoned = [];
     this.stateId = stateId;
     this.keys = keys;
@@ -208,7 +212,9 @@ export class SlotState {
     const cached = this.cachedRecords.get(name);
     if (cached === undefined) return this.cachedRecords.isKnownAbsent(name) ? 'absent' : undefined;
     cached.wasRecentlyUsed = true;
-    return cached.record === undefined ? 'absent' : cached;
+    if (cached.record === undefined) return 'absent';
+    this.usage?.accesses?.onRead(name);
+    return cached;
   }
 
   /**
@@ -247,6 +253,7 @@ export class SlotState {
     this.dirty.put(cached, previous);
     if (this.scanIndex.bytes > 0) this.scanIndex.onKeyChanged(cached, previous);
     this.ownership.splitKeyCounter?.onKeyChanged(previous, cached);
+    this.usage?.onKeyChanged(previous, cached);
     this.order.writeSampler?.observe(name);
   }
 
@@ -259,6 +266,7 @@ export class SlotState {
     this.keys = 0;
     this.expiry.clear();
     this.longestLived.clear();
+    this.usage?.onCleared();
     this.internal.markAllDirty();
   }
 
@@ -280,7 +288,8 @@ export class SlotState {
   }
 
   /** Loads records from the engine. A key that was cached in the meantime is not overwritten. */
-  async loadUncached(keys: readonly Buffer[], names: readonly string[], forOverwrite = false): Promise<void> {
+  async loadUncached(keys: readonly Buffer[], names: readonly string[], isBlind = false): Promise<void> {
+    const forOverwrite = this.mayOmitValue(isBlind);
     const { stateId, engineVersion } = this;
     const values = await this.engine.getMany(
       keys.map((key) => recordKey(stateId, this.order.hashesOf(key), key)),
@@ -295,13 +304,19 @@ export class SlotState {
   }
 
   /** Loads an uncached record synchronously (`Engine.getNow`). Returns false if the engine declines. */
-  loadNow(key: Buffer, name: string, forOverwrite = false): boolean {
+  loadNow(key: Buffer, name: string, isBlind = false): boolean {
+    const forOverwrite = this.mayOmitValue(isBlind);
     const value = getNow(this.engine, recordKey(this.stateId, this.order.hashesOf(key), key), {
       forOverwrite,
     });
     if (value === NOT_READY) return false;
     this.cacheLoaded(name, value, forOverwrite);
     return true;
+  }
+
+  /** A write that replaces or deletes a key needs no value, unless its size must be subtracted from `usage`. */
+  private mayOmitValue(isBlind: boolean): boolean {
+    return isBlind && this.usage === undefined;
   }
 
   /** Like `loadUncached`, for pages. Returns the number of bytes added. */

@@ -14,6 +14,8 @@
  *   transaction later deleted the key, are never committed.
  * - *Internal records*: replicated bookkeeping, such as locks, that clients cannot see.
  */
+
+import { FEATURE_LEVEL, TABLE_LIMITS_LEVEL } from '../../cluster/features.js';
 import { invariant } from '../../util/assert.js';
 import type { ModuleKind } from '../../util/module-kinds.js';
 import type { InternalChanges } from '../model/internal-records.js';
@@ -99,12 +101,17 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     private readonly generationCounter: GenerationCounter,
     /** Whether any client subscribes to keyspace events. */
     private readonly keyspaceEventsEnabled = false,
+    private readonly featureLevel = FEATURE_LEVEL,
   ) {
     super(state, nowMs, progress);
   }
 
   protected override get isCleared(): boolean {
     return this.cleared;
+  }
+
+  get recordsSizes(): boolean {
+    return this.featureLevel >= TABLE_LIMITS_LEVEL;
   }
 
   get(key: Buffer): KeyRecord | undefined {

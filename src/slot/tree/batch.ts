@@ -312,6 +312,7 @@ class BatchUpdate {
         this.fillPolicy,
       );
     this.pages.write(number, page);
+    this.pages.countLeaves?.(page, [child]);
     return [{ number, count: subtreeCount(page) }];
   }
 

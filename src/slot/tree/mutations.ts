@@ -53,6 +53,7 @@ export function replaceEntry(
   if (leaf === undefined)
     return splice(pages, shape, root, path, removed === 0 ? path : pathAfterEntry(path), byteListOf(added));
   pages.write(path.at(-1)!.number, leaf);
+  pages.countLeaves?.(leaf, [path.at(-1)!]);
   const delta = added.length / shape.width - removed;
   if (delta === 0) return root;
   for (let depth = path.length - 2; depth >= 0; depth--) {

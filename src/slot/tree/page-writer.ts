@@ -62,6 +62,7 @@ export class PageWriter {
    */
   store(draft: PageDraft, replaced: readonly ReplacedPage[], fillPolicy: FillPolicy): Child[] {
     const drafts = this.split(draft, fillPolicy);
+    this.pages.countLeaves?.(draft.page, replaced);
     const unused = [...replaced];
     const unchangedNumbers = drafts.map(({ page }) => {
       const matchIndex = unused.findIndex((old) => pagesEqual(old.page, page));

@@ -67,6 +67,8 @@ export interface Pages {
   prefetch?(pages: readonly PageNumber[]): void;
   /** Announces that this many entries are about to be read. May throw like `read`. */
   willRead?(entries: number): void;
+  /** Reports new content and the pages that it replaces, so that the size of the leaves can be tracked. */
+  countLeaves?(content: TreePage, replaced: readonly { readonly page: TreePage }[]): void;
 }
 
 /** The descriptor of a tree, which is stored in the key's record. */

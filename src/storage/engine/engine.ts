@@ -142,6 +142,9 @@ export interface EngineIterator {
    * range. A short result does not, because a step is also limited in bytes. See `storage/engine/rows.ts` for
    * helpers.
    */
-  next(count: number): Promise<readonly (readonly [Buffer, Buffer])[]>;
+  next(count: number): Promise<readonly EngineRow[]>;
   close(): Promise<void>;
 }
+
+/** `valueBytes` is the length of the whole value. It is set if `isHeadEnough` has reduced `value` to its head. */
+export type EngineRow = readonly [key: Buffer, value: Buffer, valueBytes?: number];

@@ -19,6 +19,7 @@ import type {
   EngineBatch,
   EngineIterator,
   EngineRange,
+  EngineRow,
   EngineWrite,
   WriteOptions,
 } from './engine.js';
@@ -50,7 +51,7 @@ export class ViewExpired extends Error {
   override readonly name = 'ViewExpired';
 }
 
-type Row = readonly [key: Buffer, value: Buffer];
+type Row = EngineRow;
 
 /** All rows from the start of a range up to, but excluding, `end`. */
 interface Step {

@@ -4,6 +4,8 @@
  * A short step does not mean that an iterator has reached its end (see `EngineIterator.next`), so these
  * functions keep reading until they have enough rows or the range is exhausted.
  */
+
+import type { EngineRow } from './engine.js';
 import {
   type Engine,
   type EngineIterator,
@@ -39,13 +41,13 @@ export function rangeAfter(range: EngineRange, key: Buffer): EngineRange {
 export async function readNextRows<Row>(
   cursor: EngineIterator,
   count: number,
-  mapRow: (key: Buffer, value: Buffer) => Row,
+  mapRow: (...row: EngineRow) => Row,
 ): Promise<Row[]> {
   const rows: Row[] = [];
   while (rows.length < count) {
     const step = await cursor.next(Math.min(STEP_ROWS, count - rows.length));
     if (step.length === 0) break;
-    for (const [key, value] of step) rows.push(mapRow(key, value));
+    for (const row of step) rows.push(mapRow(...row));
   }
   return rows;
 }

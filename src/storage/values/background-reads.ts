@@ -5,7 +5,7 @@
  * stopped the process at that row would do so again after every restart.
  */
 import { CorruptionError } from '../corruption.js';
-import type { Engine, EngineRange } from '../engine/engine.js';
+import type { Engine, EngineRange, EngineRow } from '../engine/engine.js';
 import { readOneStep } from './value-reader.js';
 
 /** Takes the place of a corrupt value. It is recognized by its identity. */
@@ -26,7 +26,7 @@ export async function readStepTolerantly(
   tree: Engine,
   range: EngineRange,
   count: number,
-): Promise<readonly (readonly [key: Buffer, value: Buffer])[]> {
+): Promise<readonly EngineRow[]> {
   const rows = await readOneStep(tree, range, count).catch(ignoreCorruptRow);
   if (rows !== undefined) return rows;
   const keys = (await readOneStep(tree, { ...range, keysOnly: true }, count)).map(([key]) => key);

@@ -5,6 +5,7 @@
  * starts over.
  */
 import { CorruptionError } from '../corruption.js';
+import type { EngineRow } from '../engine/engine.js';
 import {
   type Engine,
   type EngineIterator,
@@ -26,7 +27,7 @@ const STEP_ROWS_MAX = 256;
 /** Blocks are identified by one number: the file number times this, plus the offset. */
 const FILE_BYTES_LIMIT = 2 ** 32;
 
-type Row = readonly [key: Buffer, value: Buffer];
+type Row = EngineRow;
 type Values = (Buffer | undefined)[];
 
 /** The values that one request needs from one block. */
@@ -94,16 +95,18 @@ export class ValueReader {
       const keys = rows.map(([key]) => key);
       const stored = rows.map(([, value]) => value);
       const values = await this.resolve(keys, stored, removals);
-      if (values !== undefined) return keys.map((key, at) => [key, values[at]!]);
+      if (values !== undefined)
+        return rows.map((row, at): Row => (row.length > 2 ? row : [row[0], values[at]!]));
     }
   }
 
   /** Replaces a pointer with the head of its value, if the scan needs no more. */
   private withoutUnneededPointer(row: Row, { isHeadEnough }: EngineRange): Row {
     const [key, value] = row;
-    if (!this.deps.layout.isSeparable(key) || parsePointer(value) === undefined) return row;
+    const pointer = this.deps.layout.isSeparable(key) ? parsePointer(value) : undefined;
+    if (pointer === undefined) return row;
     const head = inlinePart(value);
-    return !isMarked(head) && isHeadEnough!(head) ? [key, head] : row;
+    return !isMarked(head) && isHeadEnough!(head) ? [key, head, pointer.valueBytes] : row;
   }
 
   private rowsPerStep(rows: readonly Row[]): number {

@@ -14,6 +14,7 @@ import type { Message } from '../../../src/raft/message.js';
 import { decodeClockMessage } from '../../../src/rpc/codec/clock-codec.js';
 import { decodeHeartbeat } from '../../../src/rpc/codec/heartbeat-codec.js';
 import type { RaftCodec } from '../../../src/rpc/codec/raft-codec.js';
+import { decodeUsageMessage } from '../../../src/rpc/codec/usage-codec.js';
 import type { StreamKind } from '../../../src/rpc/transport/transport.js';
 import { decodeSnapshotAck, decodeSnapshotMessage } from '../../../src/slot/snapshot/codec.js';
 import type { Owner } from '../scheduler.js';
@@ -125,7 +126,11 @@ export class Invariants {
     if (stream === 'snapshot') reporter.counted(`snapshot ${decodeSnapshotMessage(bytes).kind}`);
     if (stream === 'snapshotAck') reporter.counted(`snapshot ${decodeSnapshotAck(bytes).kind}`);
     if (!RAFT_STREAMS.has(stream)) return;
-    if (decodeHeartbeat(bytes) !== undefined || decodeClockMessage(bytes) !== undefined) return;
+    if (
+      decodeHeartbeat(bytes) !== undefined ||
+      (decodeClockMessage(bytes) ?? decodeUsageMessage(bytes)) !== undefined
+    )
+      return;
     for (const { groupId, message } of this.deps.codec.decodeFrames(bytes)) {
       this.durability.messageSent(groupId, message);
       this.promotions.messageSent(groupId, message);

@@ -155,7 +155,7 @@ class ModelRun {
 
 /** Returns true if `rows` are the first rows of the range in the map, and are empty only if the range is. */
 function isFirstStep(
-  rows: readonly (readonly [Buffer, Buffer])[],
+  rows: readonly (readonly [Buffer, Buffer, number?])[],
   range: EngineRange,
   model: Model,
 ): boolean {

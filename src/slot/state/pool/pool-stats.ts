@@ -24,6 +24,8 @@ export interface PoolStats {
   keysExpired: number;
   /** Number of expired hash fields removed in slots that this node leads. */
   fieldsExpired: number;
+  /** Number of keys deleted because of a size limit in slots that this node leads. */
+  keysEvicted: number;
   /**
    * Number of times that a replica on this node became leader because the previous leader was lost. A group's
    * first election and leadership transfers are not counted.
@@ -56,6 +58,17 @@ export function emptyPoolStats(): PoolStats {
     keysFaulted: 0,
     keysExpired: 0,
     fieldsExpired: 0,
+    keysEvicted: 0,
     elections: 0,
   };
+}
+
+/** Adds the keys and fields that one log entry has removed. */
+export function countRemovals(
+  stats: PoolStats,
+  removed: Readonly<Record<'expiredKeys' | 'expiredFields' | 'evictedKeys', number>>,
+): void {
+  stats.keysExpired += removed.expiredKeys;
+  stats.fieldsExpired += removed.expiredFields;
+  stats.keysEvicted += removed.evictedKeys;
 }

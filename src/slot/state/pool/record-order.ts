@@ -38,6 +38,11 @@ export class RecordOrder {
     this.initialHash = isByRange ? NOT_HASHED : HASH_UNKNOWN;
   }
 
+  /** The position at which a scan of all keys starts. */
+  get firstPosition(): ScanPosition {
+    return this.isByRange ? '' : 0;
+  }
+
   hashesOf = (key: Buffer): KeyHashes => keyHashesOf(key, this.isByRange);
 
   positionOf(cached: CachedRecord): ScanPosition {

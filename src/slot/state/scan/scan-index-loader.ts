@@ -9,7 +9,7 @@
  * so the keys of one position are always loaded together.
  */
 
-import type { Engine } from '../../../storage/engine/engine.js';
+import type { Engine, EngineRange, EngineRow } from '../../../storage/engine/engine.js';
 import { readNextRows } from '../../../storage/engine/rows.js';
 import { pushAll } from '../../../util/lists.js';
 import {
@@ -71,19 +71,25 @@ export async function loadScanRange(
     state.addScanRange(loaded, scanRange);
 }
 
+function readForward(engine: Engine, stateId: number, range: ScanRange): Promise<LoadedRange> {
+  const parseEntry = typeof range.from === 'string' ? parseNameOrderedEntry : parseHashOrderedEntry;
+  return readRecordRows(engine, stateId, range, { headsOnly: true }, parseEntry);
+}
+
 /**
  * Reads about `count` keys. If the range has more, the result ends before the last position that was read,
  * because further keys may share it. If all keys read so far share one position, reading continues until
  * another position appears.
  */
-async function readForward(
+export async function readRecordRows<Entry extends { readonly position: ScanPosition }>(
   engine: Engine,
   stateId: number,
   { from, to, count }: ScanRange,
-): Promise<LoadedRange> {
+  options: Pick<EngineRange, 'headsOnly' | 'isHeadEnough'>,
+  parseEntry: (...row: EngineRow) => Entry,
+): Promise<{ readonly from: ScanPosition; readonly to: ScanPosition | undefined; readonly rows: Entry[] }> {
   const end = to === undefined ? recordRangeEnd(stateId) : recordRangeStart(stateId, to);
-  const cursor = engine.iterate({ from: recordRangeStart(stateId, from), to: end, headsOnly: true });
-  const parseEntry = typeof from === 'string' ? parseNameOrderedEntry : parseHashOrderedEntry;
+  const cursor = engine.iterate({ from: recordRangeStart(stateId, from), to: end, ...options });
   // Read one extra row to detect whether there are more.
   const rows = await readNextRows(cursor, count + 1, parseEntry);
   const isOnePosition = (): boolean => rows[0]!.position === rows.at(-1)!.position;

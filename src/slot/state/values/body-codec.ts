@@ -2,7 +2,8 @@
  * On-disk encoding of a collection's body, or of the descriptor of a long string, within its key's record.
  *
  *   inline            u8 0 | varint count | per pair or item: varint length, bytes [, varint length, bytes]
- *   paged             u8 1 | generation | varint trees | per tree: varint page, height, count, next page
+ *   paged             u8 1 | generation | varint trees | per tree: varint page, height, count, next page |
+ *                     from feature level 7: varint bytes
  *   inline, expiring  u8 2 | varint first expiry | varint last expiry, or 0 |
  *                     three times: varint count | pairs
  *   paged, expiring   u8 3 | varint first expiry | varint last expiry, or 0 |
@@ -141,7 +142,7 @@ export function decodeFieldExpiry(input: ByteReader): FieldExpirySummary {
   return { firstMs: input.varint(), lastMs: input.varint() || undefined };
 }
 
-function encodePaged(out: ByteWriter, { generation, roots, fieldExpiry }: PagedBody): void {
+function encodePaged(out: ByteWriter, { generation, roots, fieldExpiry, bytes }: PagedBody): void {
   if (fieldExpiry === undefined) out.u8(PAGED);
   else encodeFieldExpiry(out.u8(PAGED_EXPIRING), fieldExpiry);
   encodeGeneration(out, generation);
@@ -149,6 +150,7 @@ function encodePaged(out: ByteWriter, { generation, roots, fieldExpiry }: PagedB
   for (const { page, height, count, nextPage } of roots) {
     out.varint(page).varint(height).varint(count).varint(nextPage);
   }
+  if (bytes !== undefined) out.varint(bytes);
 }
 
 function decodePaged(input: ByteReader, fieldExpiry: FieldExpirySummary | undefined): PagedBody {
@@ -156,7 +158,13 @@ function decodePaged(input: ByteReader, fieldExpiry: FieldExpirySummary | undefi
   const roots = decodeList(input, () => {
     return { page: input.varint(), height: input.varint(), count: input.varint(), nextPage: input.varint() };
   });
-  return { form: 'paged', generation, roots, fieldExpiry };
+  return {
+    form: 'paged',
+    generation,
+    roots,
+    fieldExpiry,
+    ...(input.remaining > 0 && { bytes: input.varint() }),
+  };
 }
 
 export function encodeLongString(out: ByteWriter, { generation, bytes, chunkBytes }: LongString): void {

@@ -151,7 +151,15 @@ class OpenPaged extends OpenTrees<PagedTree> implements EditedBody {
   body(): Body {
     if (!this.pages.changed) return this.original;
     const fieldExpiry = this.expiring && summarizeFieldExpiry(this.expiring);
-    return { ...this.original, roots: this.trees.map(({ root }) => root), fieldExpiry };
+    const { original } = this;
+    const roots = this.trees.map(({ root }) => root);
+    if (original.bytes === undefined) return { ...original, roots, fieldExpiry };
+    return {
+      ...original,
+      roots,
+      fieldExpiry,
+      bytes: this.pages.sizeAfter(original.bytes, original.roots, roots),
+    };
   }
 }
 
@@ -177,7 +185,8 @@ function buildPaged(
     built.build(tree.texts);
     return built.root;
   });
-  return { form: 'paged', generation, roots, fieldExpiry };
+  const size = deps.recordsSizes && { bytes: pages.sizeAfter(0, [], roots) };
+  return { form: 'paged', generation, roots, fieldExpiry, ...size };
 }
 
 /**

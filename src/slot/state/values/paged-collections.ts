@@ -15,6 +15,7 @@ import type { BodyLimits, Generation } from '../../model/value-body.js';
 import type { Change, Direction, EditableItems, EditableOrdered, Pair } from '../../model/value-handles.js';
 import { sortedIndexes } from '../../tree/key-sort.js';
 import { OrderedTree } from '../../tree/ordered-tree.js';
+import { cellCount, pageSize } from '../../tree/page.js';
 import { PositionalTree } from '../../tree/positional-tree.js';
 import {
   descend,
@@ -50,6 +51,8 @@ export interface PageWriter extends PageReader {
   writePage(pageId: PageId, content: TreePage | undefined, newFrom: PageNumber): void;
   /** Allocates a generation for a key whose value has become large. */
   newGeneration(key: Buffer): Generation;
+  /** Whether a new paged collection records its size. */
+  readonly recordsSizes: boolean;
 }
 
 /** Shorter reads do not use read-ahead. */
@@ -68,6 +71,9 @@ const INDIVIDUAL_LOOKUPS_MAX = 8;
 export class GenerationPages implements Pages {
   /** Whether any page was written or freed. */
   changed = false;
+  /** The net change in the size and the number of entries of the leaves, except those that were freed unread. */
+  private addedBytes = 0;
+  private addedEntries = 0;
   private nextPage: PageNumber;
   /** The first page number that was unused when the collection was opened. */
   private readonly newFrom: PageNumber;
@@ -107,6 +113,29 @@ export class GenerationPages implements Pages {
 
   free(page: PageNumber): void {
     this.put(page, undefined);
+  }
+
+  countLeaves(content: TreePage, replaced: readonly { readonly page: TreePage }[]): void {
+    if (content.kind !== 'leaf') return;
+    this.addedBytes += pageSize(content);
+    this.addedEntries += cellCount(content);
+    for (const { page } of replaced) {
+      this.addedBytes -= pageSize(page);
+      this.addedEntries -= cellCount(page);
+    }
+  }
+
+  /**
+   * Returns the size of the collection after its changes. The leaves of a deleted range are not read, so their
+   * entries are assumed to have had the average size.
+   */
+  sizeAfter(bytes: number, before: readonly TreeRoot[], after: readonly TreeRoot[]): number {
+    const entriesOf = (roots: readonly TreeRoot[]): number =>
+      roots.reduce((sum, { count }) => sum + count, 0);
+    const accounted = entriesOf(before) + this.addedEntries;
+    return accounted <= 0
+      ? 0
+      : Math.max(0, Math.round((bytes + this.addedBytes) * (entriesOf(after) / accounted)));
   }
 
   private put(page: PageNumber, content: TreePage | undefined): void {

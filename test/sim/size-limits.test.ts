@@ -1,0 +1,242 @@
+/** Size limits and eviction in simulated clusters, through the commands that clients use. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Reply } from '../../src/resp/reply.js';
+import { compareReplicas } from './checks/dumps.js';
+import { type Execute, withSimCluster } from './cluster-with-client.js';
+import { FAULT_FREE_SCENARIO } from './crash-script.js';
+import type { Scenario } from './scenario.js';
+import type { SimCluster } from './sim-cluster.js';
+import { setSlotCount } from './split-merge-scenario.js';
+import { encodeCommand } from './workload.js';
+
+/** Long enough to be stored in the value log. */
+const VALUE = 'v'.repeat(970);
+const LIMIT = 200_000;
+const OOM = "OOM command not allowed when used memory > 'maxmemory'.";
+const { node } = FAULT_FREE_SCENARIO;
+const ROOMY = { node: { ...node, binlog: { ...node.binlog, segmentBytes: 1 << 20 } } };
+
+const range = (count: number, from = 0) => Array.from({ length: count }, (_, at) => from + at);
+const pass = (sim: SimCluster, ms: number) => sim.scheduler.runUntil(sim.scheduler.nowUs + ms * 1000);
+
+function plain(reply: Reply): unknown {
+  if (reply.kind === 'array') return reply.items.map(plain);
+  if (reply.kind === 'integer') return Number(reply.value);
+  if ('bytes' in reply) return reply.bytes.toString();
+  return 'text' in reply ? reply.text.toString() : null;
+}
+
+class Cache {
+  constructor(
+    readonly sim: SimCluster,
+    private readonly execute: Execute,
+  ) {}
+
+  async run(...argv: string[]): Promise<unknown> {
+    return plain((await this.execute([argv]))[0]!);
+  }
+
+  async runAll(commands: readonly (readonly string[])[]): Promise<unknown[]> {
+    const replies: unknown[] = [];
+    for (let at = 0; at < commands.length; at += 20) {
+      replies.push(...(await this.execute(commands.slice(at, at + 20))).map(plain));
+      await pass(this.sim, 100);
+    }
+    return replies;
+  }
+
+  async limit(bytes: number, policy: string): Promise<void> {
+    assert.equal(await this.run('CONFIG', 'SET', 'maxmemory', `${bytes}`, 'maxmemory-policy', policy), 'OK');
+    await pass(this.sim, 1500);
+  }
+
+  set(prefix: string, numbers: readonly number[], ...options: string[]): Promise<unknown[]> {
+    return this.runAll(numbers.map((number) => ['SET', `${prefix}${number}`, VALUE, ...options]));
+  }
+
+  countExisting(prefix: string, numbers: readonly number[]): Promise<unknown> {
+    return this.run('EXISTS', ...numbers.map((number) => `${prefix}${number}`));
+  }
+
+  async usedBytes(): Promise<number> {
+    await pass(this.sim, 1500);
+    return Number(/used_memory:(\d+)/.exec(String(await this.run('INFO', 'memory')))![1]);
+  }
+
+  async assertAtLimit(): Promise<void> {
+    const usedBytes = await this.usedBytes();
+    assert.ok(usedBytes > 0.9 * LIMIT && usedBytes <= LIMIT, `${usedBytes} bytes`);
+    const stored = Number(await this.run('DBSIZE')) * 1000;
+    assert.ok(
+      Math.abs(stored - usedBytes) < 0.03 * LIMIT,
+      `${stored} bytes are stored, but ${usedBytes} are counted`,
+    );
+  }
+
+  async assertEqualReplicas(): Promise<void> {
+    await this.sim.wait('the replicas to converge', 10_000, () => this.sim.hasConverged());
+    await compareReplicas(this.sim);
+  }
+}
+
+function withCache(scenario: Partial<Scenario>, body: (cache: Cache) => Promise<void>): Promise<void> {
+  return withSimCluster({ ...ROOMY, ...scenario }, (sim, execute) => body(new Cache(sim, execute)));
+}
+
+test('noeviction rejects commands that need space, until keys are deleted', () =>
+  withCache({ slots: 2 }, async (cache) => {
+    await cache.set('{a}', range(30));
+    await cache.limit(25_000, 'noeviction');
+    assert.deepEqual(await cache.run('CONFIG', 'GET', 'maxmemory', 'maxmemory-policy'), [
+      ...['maxmemory', '25000', 'maxmemory-policy', 'noeviction'],
+    ]);
+    assert.deepEqual(
+      await cache.runAll([
+        ['SET', '{a}x', '1'],
+        ['SET', '{b}x', '1'],
+        ['GET', '{a}0'],
+      ]),
+      [OOM, OOM, VALUE],
+    );
+    const across = (...argv: string[]) => [
+      ['MULTI'],
+      [argv[0]!, '{a}0', ...argv.slice(1)],
+      [argv[0]!, '{b}0', ...argv.slice(1)],
+      ['EXEC'],
+    ];
+    assert.match(String((await cache.runAll(across('SET', '1')))[3]), /OOM command/);
+    assert.deepEqual((await cache.runAll(across('DEL')))[3], [1, 0]);
+    assert.equal(await cache.run('DBSIZE'), 29);
+    await cache.run('DEL', ...range(10).map((number) => `{a}${number}`));
+    assert.equal(await cache.run('SET', '{a}x', '1'), 'OK');
+    await cache.set('{a}', range(10));
+    await cache.limit(0, 'noeviction');
+    assert.deepEqual(await cache.set('{b}', [0]), ['OK']);
+  }));
+
+test('CONFIG SET rejects an invalid limit or policy, and changes nothing', () =>
+  withCache({ slots: 1 }, async (cache) => {
+    for (const settings of [
+      ['maxmemory', 'lots'],
+      ['maxmemory', '-1'],
+      ['maxmemory', '1mb', 'maxmemory-policy', 'lru'],
+      ['maxmemory', '1mb', 'timeout', 'x'],
+    ])
+      assert.match(String(await cache.run('CONFIG', 'SET', ...settings)), /^ERR CONFIG SET failed/);
+    assert.deepEqual(await cache.run('CONFIG', 'GET', 'maxmemory'), ['maxmemory', '0']);
+  }));
+
+for (const policy of ['allkeys-lru', 'allkeys-lfu', 'allkeys-lrm'])
+  test(`${policy} keeps the keys that are in use`, () =>
+    withCache({ slots: 2 }, async (cache) => {
+      await cache.limit(LIMIT, policy);
+      const hot = range(20);
+      await cache.set('hot', hot);
+      for (let from = 0; from < 400; from += 40) {
+        if (policy.endsWith('lrm')) await cache.set('hot', hot, 'XX');
+        else await cache.runAll(hot.map((number) => ['STRLEN', `hot${number}`]));
+        assert.deepEqual(new Set(await cache.set('cold', range(40, from))), new Set(['OK']));
+      }
+      await cache.assertAtLimit();
+      assert.equal(await cache.countExisting('hot', hot), hot.length);
+    }));
+
+test('volatile policies evict only keys with an expiry, and then reject writes', () =>
+  withCache({ slots: 1 }, async (cache) => {
+    await cache.set('soon', range(60), 'EX', '1000');
+    await cache.set('late', range(60), 'EX', '9000');
+    await cache.set('kept', range(100));
+    await cache.limit(LIMIT, 'volatile-ttl');
+    assert.ok(Number(await cache.countExisting('soon', range(60))) <= 40);
+    assert.equal(await cache.countExisting('late', range(60)), 60);
+    await cache.limit(50_000, 'volatile-random');
+    assert.equal(await cache.run('DBSIZE'), 100);
+    assert.equal(await cache.countExisting('kept', range(100)), 100);
+    assert.deepEqual(await cache.set('kept', [100]), [OOM]);
+  }));
+
+test('each eviction is counted and published once', () =>
+  withCache({ slots: 2 }, async (cache) => {
+    const { sim } = cache;
+    const evicted: unknown[] = [];
+    const onReply = (reply: Reply): void => {
+      const [kind, , key] = plain(reply) as unknown[];
+      if (kind === 'message') evicted.push(key);
+    };
+    sim
+      .connect(2, { reply: onReply, closed: () => {} })!
+      .send(encodeCommand(['SUBSCRIBE', '__keyevent@0__:evicted']));
+    await cache.run('CONFIG', 'SET', 'notify-keyspace-events', 'Ee');
+    await cache.set('key', range(50));
+    await cache.limit(20_000, 'allkeys-random');
+    const missing = 50 - Number(await cache.run('DBSIZE'));
+    assert.ok(missing >= 30 && missing <= 35, `${missing} keys were evicted`);
+    assert.equal(new Set(evicted).size, missing);
+    assert.equal(evicted.length, missing);
+    assert.equal(await cache.run('EXISTS', ...evicted.map(String)), 0);
+    assert.equal(
+      sim.machines.reduce((sum, { node }) => sum + node!.replicas.stats.keysEvicted, 0),
+      missing,
+    );
+  }));
+
+for (const by of [undefined, 'range'] as const)
+  test(`the limit holds through a failover, splits and merges, and replicas stay equal (${by ?? 'hash'})`, () =>
+    withCache({ slots: 1, by }, async (cache) => {
+      const { sim } = cache;
+      await cache.limit(LIMIT, 'allkeys-lru');
+      await cache.set('a', range(240));
+      const [groupId] = sim.groupIds();
+      const other = sim.machines[1]!;
+      sim
+        .replicasOf(groupId!)
+        .find(({ isLeader }) => isLeader)!
+        .transferLeadershipTo(other.nodeId);
+      await sim.wait('the transfer', 5000, () => other.node!.replicas.get(groupId!)!.isLeader);
+      await cache.set('b', range(40));
+      sim.stopMachine(other, 'kill');
+      await cache.set('c', range(60));
+      other.boot();
+      await cache.assertAtLimit();
+      for (const slots of by === undefined ? [3, 1] : []) {
+        const keys = await cache.run('DBSIZE');
+        await setSlotCount(sim, slots);
+        await cache.assertAtLimit();
+        assert.equal(await cache.run('DBSIZE'), keys);
+        await cache.set(`d${slots}`, range(40));
+        await cache.assertAtLimit();
+      }
+      await cache.assertEqualReplicas();
+    }));
+
+test('large collections count with their size, whether it is tracked or measured', () =>
+  withCache({ slots: 1 }, async (cache) => {
+    const assertSize = async (expected: number): Promise<void> => {
+      const tracked = await cache.usedBytes();
+      assert.ok(Math.abs(tracked - expected) < 0.1 * expected, `${tracked} bytes instead of ${expected}`);
+      await cache.limit(0, 'noeviction');
+      await cache.limit(1e9, 'noeviction');
+      assert.ok(Math.abs((await cache.usedBytes()) - tracked) < 0.01 * tracked);
+    };
+    await cache.limit(1e9, 'noeviction');
+    const items = range(50).map(() => VALUE);
+    await cache.runAll([
+      ...range(4).map(() => ['RPUSH', 'list', ...items]),
+      ['HSET', 'hash', ...range(100).flatMap((field) => [`${field}`, VALUE])],
+      ...range(20).map(() => ['XADD', 'stream', '*', 'f', VALUE]),
+      ['SET', 'long', VALUE.repeat(80)],
+    ]);
+    await assertSize(400_000);
+    await cache.runAll([
+      ['LTRIM', 'list', '10', '59'],
+      ['HDEL', 'hash', ...range(50).map(String)],
+      ['HSET', 'hash', ...range(20, 50).flatMap((field) => [`${field}`, ''])],
+      ['RENAME', 'stream', 'renamed'],
+      ['DEL', 'long'],
+    ]);
+    await assertSize(100_000);
+    await cache.assertEqualReplicas();
+    await cache.run('FLUSHDB');
+    assert.equal(await cache.usedBytes(), 0);
+  }));
