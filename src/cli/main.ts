@@ -1,10 +1,13 @@
 /** Entry point of the `talus` CLI. Every failure is reported as one line on stderr, with exit code 1. */
 import { type Command, CommanderError } from 'commander';
+import { adviseOnRedisSetting } from '../runtime/redis-settings.js';
 import { createProgram } from './program.js';
 
 // Hide deprecation warnings from libraries, such as gRPC's warning about TLS to an IP address. Users cannot
 // act on them.
 process.noDeprecation = true;
+
+const SERVER_COMMANDS = ['start', 'node', 'pm', 'init', 'join'];
 
 const program = createProgram();
 
@@ -30,10 +33,15 @@ function allCommands(command: Command): readonly Command[] {
 
 /**
  * Rethrows a parse error. If arguments are missing or unexpected, appends the command's usage to the message.
+ * If a command that configures a process is given a flag of redis-server, explains what to use instead.
  */
 function rethrowWithUsage(error: CommanderError, command: Command): never {
   if (error.code === 'commander.missingArgument' || error.code === 'commander.excessArguments')
     error.message = `${error.message.replace(/\.$/, '')} (${formatUsage(command)})`;
+  const flag = /unknown option '--([\w-]+)/.exec(error.message)?.[1];
+  const advice = flag === undefined ? undefined : adviseOnRedisSetting(flag);
+  if (advice !== undefined && SERVER_COMMANDS.includes(command.name()))
+    error.message = `unknown option '--${flag}', which is a Redis setting: ${advice}`;
   throw error;
 }
 
@@ -52,7 +60,7 @@ const EXIT_SIGPIPE = 141;
  * Server commands keep running, and all other commands exit.
  */
 function onOutputError(error: NodeJS.ErrnoException): void {
-  if (['start', 'node', 'pm', 'init', 'join'].includes(process.argv[2] ?? '')) return;
+  if (SERVER_COMMANDS.includes(process.argv[2] ?? '')) return;
   process.exit(error.code === 'EPIPE' ? EXIT_SIGPIPE : 1);
 }
 

@@ -11,6 +11,7 @@ import { registerOperations } from './admin/operations.js';
 import { registerSlot } from './admin/slots.js';
 import { registerTable } from './admin/tables.js';
 import { registerUser } from './admin/users.js';
+import { registerConfig } from './config/check-command.js';
 import { registerBackup } from './data-transfer/backup.js';
 import { registerExport } from './data-transfer/export.js';
 import { registerImport } from './data-transfer/import.js';
@@ -54,6 +55,7 @@ or as an environment variable (TALUS_PORT).`,
   registerJoinToken(program);
   registerNode(program);
   registerPm(program);
+  registerConfig(program);
   registerStatus(program);
   registerTop(program);
   registerDoctor(program);

@@ -52,6 +52,7 @@ function repairSettings({ replaceAfterSeconds }: ManagerDefaults) {
       .min(0)
       .max(31_536_000)
       .default(replaceAfterSeconds)
+      .meta({ unit: 'seconds' })
       .describe(
         "Rebuild a node's replicas on other nodes after it has been down for this many seconds. 0 disables automatic replacement.",
       ),

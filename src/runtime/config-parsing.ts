@@ -1,5 +1,5 @@
 /**
- * Lenient parsing of hand-written configuration: text files, paths, sizes and addresses. Input is accepted if
+ * Lenient parsing of hand-written configuration: text files, paths, sizes, durations and addresses. Input is accepted if
  * its meaning is unambiguous, and is otherwise rejected with a specific error.
  *
  * Editors and shells on Windows add a byte order mark, or save text as UTF-16. A shell expands `~` and
@@ -74,7 +74,41 @@ const SIZE_UNITS: Readonly<Record<string, number>> = {
 export function parseSize(text: string): number | undefined {
   const [, digits, unit = ''] = /^(\d{1,15}(?:\.\d{1,6})?)\s*([a-z]*)$/i.exec(text.trim()) ?? [];
   const factor = SIZE_UNITS[unit.toLowerCase()];
-  return digits === undefined || factor === undefined ? undefined : Number(digits) * factor;
+  if (digits === undefined || typeof factor !== 'number') return undefined;
+  // A size such as 1.1gb is not a whole number of bytes.
+  return factor === 1 ? Number(digits) : Math.round(Number(digits) * factor);
+}
+
+export type TimeUnit = 'microseconds' | 'milliseconds' | 'seconds' | 'days';
+
+const TIME_UNITS: readonly (readonly [spellings: RegExp, micros: number])[] = [
+  [/^([uµμ]s|microseconds?)$/, 1],
+  [/^(ms|msecs?|millis|milliseconds?)$/, 1e3],
+  [/^(s|secs?|seconds?)$/, 1e6],
+  [/^(m|mins?|minutes?)$/, 60e6],
+  [/^(h|hrs?|hours?)$/, 3600e6],
+  [/^(d|days?)$/, 86_400e6],
+  [/^(w|weeks?)$/, 7 * 86_400e6],
+];
+const DURATION_PART = /(\d{1,15}(?:\.\d{1,6})?)\s*([a-zµμ]+)\s*/gy;
+
+/**
+ * Parses a duration such as `500ms`, `1.5 s` or `1h30m`, and returns it in `unit`. The result may be a
+ * fraction. Returns undefined if the text is not a duration, which includes a number without a unit.
+ */
+export function parseDuration(text: string, unit: TimeUnit): number | undefined {
+  const microsIn = (name: string): number =>
+    TIME_UNITS.find(([spellings]) => spellings.test(name))?.[1] ?? Number.NaN;
+  const normalized = text.trim().toLowerCase();
+  let micros = 0;
+  let parsedLength = 0;
+  for (const [part, digits, name] of normalized.matchAll(DURATION_PART)) {
+    micros += Number(digits) * microsIn(name!);
+    parsedLength += part.length;
+  }
+  if (parsedLength === 0 || parsedLength < normalized.length || Number.isNaN(micros)) return undefined;
+  // Rounding to nanoseconds removes the floating-point error of values such as 1.1s.
+  return Math.round(micros * 1000) / 1000 / microsIn(unit);
 }
 
 /**

@@ -4,8 +4,8 @@
  * `--bootstrap-nodes` as a flag, and `TALUS_BOOTSTRAP_NODES` in the environment.
  *
  * The order of precedence is flag, environment, file, default. Every error names the key, the source of the
- * value, the value, and what was expected. An unknown key is rejected, with a suggestion of the closest known
- * key.
+ * value, the value, and what was expected. An unknown key is rejected, with a suggestion of a similar key, or
+ * with advice if it is a Redis setting.
  *
  * A key marked with `.meta({ secret: true })` cannot be set by a flag or in the YAML file, where other users
  * might read it. It comes from its environment variable, or from a separate file that the ordinary setting
@@ -24,13 +24,35 @@ import {
   expandPath,
   isValidText,
   normalizeWhitespace,
+  parseDuration,
   parseSize,
   readSecretFile,
+  type TimeUnit,
 } from './config-parsing.js';
+import { suggestSetting } from './config-suggestions.js';
+import { adviseOnRedisSetting, explainRedisConf } from './redis-settings.js';
 
 /** A configuration error, with a one-line message for the operator. */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError';
+
+  /** `details` are the lines of a longer explanation, which `talus config check` prints instead. */
+  constructor(
+    message: string,
+    readonly details?: readonly string[],
+  ) {
+    super(message);
+  }
+}
+
+export interface ConfigReport<Config> {
+  /** The configuration, with defaults in place of invalid values. Undefined if the file cannot be parsed. */
+  readonly config: Config | undefined;
+  readonly problems: readonly ConfigError[];
+  /** The schema keys whose values are invalid. */
+  readonly invalidKeys: readonly string[];
+  /** The names in the file that are not settings. */
+  readonly unknownKeys: readonly string[];
 }
 
 export interface ConfigSources {
@@ -54,7 +76,7 @@ interface KeyInfo {
   readonly default?: unknown;
   readonly description?: string;
   readonly secret?: boolean;
-  readonly unit?: 'bytes';
+  readonly unit?: 'bytes' | TimeUnit;
 }
 
 /** The values in the YAML file with their locations, keyed by the name used in the file. */
@@ -76,20 +98,63 @@ export const boundedDefaults = z.registry<{
   upperBounds(given: Readonly<Record<string, unknown>>): Readonly<Record<string, number>>;
 }>();
 
+/** Returns the configuration, or throws its first problem. */
 export function loadConfig<Schema extends z.ZodObject>(
   schema: Schema,
   sources: ConfigSources,
 ): z.output<Schema> {
-  const file = readConfigFile(schema, sources);
+  const { config, problems } = inspectConfig(schema, sources);
+  if (config === undefined || problems.length > 0) throw problems[0];
+  return config;
+}
+
+/** Loads the configuration, and collects its problems instead of stopping at the first one. */
+export function inspectConfig<Schema extends z.ZodObject>(
+  schema: Schema,
+  sources: ConfigSources,
+): ConfigReport<z.output<Schema>> {
+  const problems: ConfigError[] = [];
+  const attempt = <Result>(step: () => Result): Result | undefined => {
+    try {
+      return step();
+    } catch (error) {
+      if (!(error instanceof ConfigError)) throw error;
+      problems.push(error);
+      return undefined;
+    }
+  };
+  const known = sources.file === undefined ? [] : fileKeys(schema);
+  const file = attempt(() => readConfigFile(sources, known));
+  if (file === undefined) return { config: undefined, problems, invalidKeys: [], unknownKeys: [] };
+  if (sources.file !== undefined && file.size === 0) sources.note?.(`${sources.file} contains no settings`);
+  const unknownKeys = [...file.keys()].filter((name) => !known.includes(name));
+  for (const name of unknownKeys)
+    problems.push(new ConfigError(`${sources.file}: ${explainUnknownKey(name, known, schema)}`));
   const values: Record<string, unknown> = {};
+  const invalidKeys: string[] = [];
   for (const key of settableKeys(schema)) {
-    const info = keyInfo(schema, key);
-    const given = info.secret
-      ? findSecretValue(key, sources, file)
-      : findPlainValue(key, sources, file, info);
-    if (given) values[key] = parseAndValidate(schema, key, info, given);
-    if (given?.secretFile && `${key}File` in schema.shape) values[`${key}File`] = given.secretFile;
+    const setting = attempt(() => readSetting(schema, key, sources, file));
+    if (setting === undefined) invalidKeys.push(key);
+    Object.assign(values, setting);
   }
+  return { config: attempt(() => applyDefaults(schema, values)), problems, invalidKeys, unknownKeys };
+}
+
+/** Returns the value of a key, and for a secret the path of its file. The result is empty if the key is not set. */
+function readSetting(schema: z.ZodObject, key: string, sources: ConfigSources, file: FileValues): object {
+  const info = keyInfo(schema, key);
+  const given = info.secret ? findSecretValue(key, sources, file) : findPlainValue(key, sources, file, info);
+  if (given === undefined) return {};
+  return {
+    [key]: parseAndValidate(schema, key, info, given),
+    ...(given.secretFile && `${key}File` in schema.shape && { [`${key}File`]: given.secretFile }),
+  };
+}
+
+function applyDefaults<Schema extends z.ZodObject>(
+  schema: Schema,
+  values: Record<string, unknown>,
+): z.output<Schema> {
   for (const [key, bound] of Object.entries(boundedDefaults.get(schema)?.upperBounds(values) ?? {}))
     values[key] ??= Math.min(bound, keyInfo(schema, key).default as number);
   const parsed = schema.safeParse(values);
@@ -147,25 +212,28 @@ export function environmentName(key: string): string {
   return `TALUS_${toKebabCase(key).replaceAll('-', '_').toUpperCase()}`;
 }
 
-function readConfigFile(schema: z.ZodObject, sources: ConfigSources): FileValues {
-  const { file: path, text } = sources;
-  if (path === undefined) return new Map();
-  const fileValues = parseYaml(path, normalizeWhitespace(text ?? readText(path)));
-  const known = Object.keys(schema.shape).map((key) => (keyInfo(schema, key).secret ? `${key}File` : key));
-  for (const name of fileValues.keys()) rejectUnknownKey(path, name, known.map(toKebabCase), schema);
-  return fileValues;
+/** Returns the names that may appear in the YAML file. */
+function fileKeys(schema: z.ZodObject): readonly string[] {
+  return Object.keys(schema.shape).map((key) =>
+    toKebabCase(keyInfo(schema, key).secret ? `${key}File` : key),
+  );
+}
+
+function readConfigFile({ file: path, text }: ConfigSources, known: readonly string[]): FileValues {
+  return path === undefined ? new Map() : parseYaml(path, normalizeWhitespace(text ?? readText(path)), known);
 }
 
 /**
  * Parses the YAML file. All scalars are read as strings, like flag values, because YAML would otherwise turn
  * a zone named 1.10 into the number 1.1.
  */
-function parseYaml(path: string, text: string): FileValues {
+function parseYaml(path: string, text: string, known: readonly string[]): FileValues {
   const lineCounter = new LineCounter();
   const document = parseDocument(text, { schema: 'failsafe', customTags: ['null'], lineCounter });
   const [error] = document.errors;
-  if (error !== undefined) throw new ConfigError(`${path}: invalid YAML: ${firstLine(error)}`);
   const { contents } = document;
+  if (error !== undefined || !isMap(contents)) rejectRedisConf(path, text, known);
+  if (error !== undefined) throw new ConfigError(`${path}: invalid YAML: ${firstLine(error)}`);
   const values: unknown = document.toJS();
   if (values === null || values === '') return new Map();
   if (!isMap(contents)) throw new ConfigError(`${path}: expected "key: value" lines`);
@@ -183,15 +251,27 @@ function parseYaml(path: string, text: string): FileValues {
   );
 }
 
-function rejectUnknownKey(path: string, name: string, known: readonly string[], schema: z.ZodObject): void {
-  if (known.includes(name)) return;
+function rejectRedisConf(path: string, text: string, known: readonly string[]): void {
+  const explanations = explainRedisConf(text, known);
+  if (explanations === undefined) return;
+  const summary = `${path} is in the format of redis.conf, but Talus reads YAML ("key: value" lines)`;
+  throw new ConfigError(`${summary}: run \`talus config check ${path}\` to see what replaces each line`, [
+    `${summary}:`,
+    ...explanations,
+  ]);
+}
+
+function explainUnknownKey(name: string, known: readonly string[], schema: z.ZodObject): string {
   const secret = Object.keys(schema.shape).find((key) => toKebabCase(key) === name);
   if (secret)
-    throw new ConfigError(
-      `${path}: ${name} is a secret and must not be set in the configuration file; ${howToSet(secret, true)}`,
-    );
-  const nearest = [...known].sort((a, b) => editDistance(a, name) - editDistance(b, name))[0];
-  throw new ConfigError(`${path}: unknown key ${name}${nearest ? `, did you mean ${nearest}?` : ''}`);
+    return `${name} is a secret and must not be set in the configuration file; ${howToSet(secret, true)}`;
+  // Another spelling of a Talus setting, such as `logLevel`, may also match a Redis name.
+  const letters = (text: string): string => text.toLowerCase().replace(/[-_]/g, '');
+  const respelled = known.find((key) => letters(key) === letters(name));
+  const advice = respelled === undefined ? adviseOnRedisSetting(name) : undefined;
+  if (advice !== undefined) return `${name} is a Redis setting: ${advice}`;
+  const suggestion = respelled ?? suggestSetting(name, known);
+  return `unknown key ${name}${suggestion ? `, did you mean ${suggestion}?` : ''}`;
 }
 
 const SERVICE_LINK = /^(tcp|udp|sctp):\/\//;
@@ -273,6 +353,8 @@ function coerceText(key: string, given: RawValue, info: KeyInfo): unknown {
   const isNumber = info.type === 'integer' || info.type === 'number';
   if (isNumber && /^[-+]?[\d.]/.test(text) && !Number.isNaN(Number(text))) return Number(text);
   if (info.unit === 'bytes') return parseSize(text) ?? text;
+  if (info.unit !== undefined) return parseDuration(text, info.unit) ?? text;
+  if (info.enum) return info.enum.find((name) => String(name).toLowerCase() === text.toLowerCase()) ?? text;
   if (info.type === 'boolean') return BOOLEANS[text.toLowerCase()] ?? text;
   if (info.type === 'array') return splitList(text);
   return /(Dir|File)$/.test(key) ? parsePath(key, { ...given, value: text }) : text;
@@ -296,12 +378,21 @@ function describeExpected(info: KeyInfo): string | undefined {
   if (info.type === 'boolean') return 'true or false';
   if (info.type === 'array') return 'a list';
   if (info.type !== 'integer' && info.type !== 'number') return undefined;
+  if (info.unit !== undefined && info.unit !== 'bytes') return describeDuration(info, info.unit);
   const sizeNoun = info.unit === 'bytes' ? 'a size in bytes or with a unit (such as 64mb)' : undefined;
   const noun = sizeNoun ?? (info.type === 'integer' ? 'an integer' : 'a number');
   const { minimum, maximum } = info;
   const isUnbounded = maximum === undefined || maximum === Number.MAX_SAFE_INTEGER;
   if (minimum !== undefined && !isUnbounded) return `${noun} from ${minimum} to ${maximum}`;
   return minimum === undefined ? noun : `${noun}, at least ${minimum}`;
+}
+
+function describeDuration(
+  { minimum = 0, maximum = Number.MAX_SAFE_INTEGER }: KeyInfo,
+  unit: TimeUnit,
+): string {
+  const range = maximum === Number.MAX_SAFE_INTEGER ? `at least ${minimum}` : `from ${minimum} to ${maximum}`;
+  return `a whole number of ${unit} (${range}), or the same duration with a unit (such as ${unit === 'days' ? '2w' : '10s'})`;
 }
 
 function describe(info: KeyInfo): string {
@@ -313,7 +404,7 @@ function helpPlaceholder(key: string, info: KeyInfo): string {
   if (info.secret || key.endsWith('File')) return 'file';
   if (key.endsWith('Dir')) return 'directory';
   if (info.enum) return info.enum.join('|');
-  if (info.unit === 'bytes') return 'size';
+  if (info.unit !== undefined) return info.unit === 'bytes' ? 'size' : 'duration';
   if (info.type === 'integer' || info.type === 'number') return 'number';
   return info.type === 'array' ? 'a,b,...' : 'text';
 }
@@ -337,21 +428,4 @@ function withReadError(path: string, read: () => string): string {
 
 function firstLine(error: unknown): string {
   return (error instanceof Error ? error.message : String(error)).split('\n')[0]!;
-}
-
-/**
- * Returns the Levenshtein distance: the number of insertions, deletions and substitutions that turn one
- * string into the other.
- */
-function editDistance(from: string, to: string): number {
-  let row = Array.from({ length: to.length + 1 }, (_, index) => index);
-  for (let i = 1; i <= from.length; i++) {
-    const next = [i];
-    for (let j = 1; j <= to.length; j++) {
-      const replaced = row[j - 1]! + (from[i - 1] === to[j - 1] ? 0 : 1);
-      next.push(Math.min(replaced, row[j]! + 1, next[j - 1]! + 1));
-    }
-    row = next;
-  }
-  return row[to.length]!;
 }

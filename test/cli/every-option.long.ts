@@ -158,6 +158,8 @@ test('this test covers every option of every command', () => {
   }
   for (const [name, command] of commandsOf(createProgram())) {
     if (command.commands.length > 0 || RUN_PROCESSES.includes(name)) continue;
+    // The options of these commands are the settings. `test/cluster/maintenance.long.ts` runs them.
+    if (name.startsWith('config check ')) continue;
     const lines = used.get(name);
     assert.ok(lines !== undefined, `no line runs ${name}`);
     const isSetting = name === 'pm recover';

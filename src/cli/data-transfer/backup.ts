@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import type { Command } from 'commander';
 import type { BackupProgress, BackupRequest, BackupResult } from '../../backup/backup.js';
 import { collectListOption } from '../../runtime/config.js';
-import { expandPath } from '../../runtime/config-parsing.js';
+import { expandPath, parseDuration, type TimeUnit } from '../../runtime/config-parsing.js';
 import { setPrivateUmask } from '../../runtime/directory-permissions.js';
 import { pause, silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
@@ -40,15 +40,15 @@ export function registerBackup(program: Command): void {
   )
     .option('--tables <name,...>', 'tables to back up (default: all tables)', collectListOption)
     .option(
-      '--every <seconds>',
-      'keep running and take a backup at this interval, for point-in-time recovery',
-      integerOption('--every', 1),
+      '--every <duration>',
+      'keep running and take a backup at this interval (in seconds, or with a unit such as 5m), for point-in-time recovery',
+      durationOption('--every', 'seconds'),
     )
     .option('--full', 'take a full backup instead of an incremental one')
     .option(
       '--keep-days <days>',
       'retention period in days; backup data that is needed only for older restore points is deleted',
-      integerOption('--keep-days', 1),
+      durationOption('--keep-days', 'days'),
     )
     .action(backup);
   program
@@ -60,6 +60,14 @@ export function registerBackup(program: Command): void {
       'point in time to restore to, for example 2026-12-21T14:30:00Z (default: the latest backup)',
     )
     .action(restoreBackup);
+}
+
+function durationOption(flag: string, unit: TimeUnit): (text: string) => number {
+  const parseInteger = integerOption(flag, 1);
+  return (text) => {
+    const duration = parseDuration(text, unit);
+    return parseInteger(Number.isInteger(duration) ? String(duration) : text);
+  };
 }
 
 const note = (text: string): void => void process.stderr.write(`talus: ${text}\n`);

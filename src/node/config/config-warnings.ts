@@ -7,7 +7,7 @@ import { MIB, type NodeConfig } from './config.js';
 import { NODE_BYTES_MIN, nodeMemoryBytes } from './memory-defaults.js';
 import { heapShortfallBytes } from './memory-limits.js';
 
-export function logConfigWarnings(config: NodeConfig, env: Env): void {
+export function logConfigWarnings(config: NodeConfig, env: Pick<Env, 'log'>): void {
   const limits = memoryLimits();
   const memoryBytes = nodeMemoryBytes(limits, config.memoryPercent);
   env.log.info('memory budget', { memoryBytes, heapBytes: limits.heapBytes, poolBytes: config.poolBytes });
@@ -20,7 +20,7 @@ export function logConfigWarnings(config: NodeConfig, env: Env): void {
  * Warns if the node advertises a wildcard address. Nodes on this host can connect to that address, but nodes
  * on other hosts would connect to their own host.
  */
-function warnIfWildcardAdvertised({ advertiseHost, host }: NodeConfig, env: Env): void {
+function warnIfWildcardAdvertised({ advertiseHost, host }: NodeConfig, env: Pick<Env, 'log'>): void {
   if (advertiseHost !== undefined || !isWildcard(host)) return;
   env.log.warn(
     'this node advertises a wildcard address, which other hosts cannot connect to; set advertise-host',
@@ -28,7 +28,7 @@ function warnIfWildcardAdvertised({ advertiseHost, host }: NodeConfig, env: Env)
   );
 }
 
-function warnIfMemoryLow({ poolBytes }: NodeConfig, memoryBytes: number, env: Env): void {
+function warnIfMemoryLow({ poolBytes }: NodeConfig, memoryBytes: number, env: Pick<Env, 'log'>): void {
   // A full buffer pool uses about twice its size, including dirty data and the garbage that accumulates
   // between collections.
   const neededBytes = Math.max(NODE_BYTES_MIN, 2 * poolBytes);
@@ -41,7 +41,12 @@ function warnIfMemoryLow({ poolBytes }: NodeConfig, memoryBytes: number, env: En
   });
 }
 
-function warnIfHeapTooSmall(config: NodeConfig, limitBytes: number, memoryBytes: number, env: Env): void {
+function warnIfHeapTooSmall(
+  config: NodeConfig,
+  limitBytes: number,
+  memoryBytes: number,
+  env: Pick<Env, 'log'>,
+): void {
   const shortfallBytes = heapShortfallBytes(config, limitBytes, memoryBytes);
   if (shortfallBytes === 0) return;
   env.log.warn(

@@ -21,7 +21,8 @@ const port = z.int().min(0).max(65535);
 export const MIB = 1 << 20;
 const bytes = (min: number, defaultValue: number) =>
   z.int().min(min).default(defaultValue).meta({ unit: 'bytes' });
-const ms = (min: number, defaultValue: number) => z.int().min(min).max(3_600_000).default(defaultValue);
+const ms = (min: number, defaultValue: number) =>
+  z.int().min(min).max(3_600_000).default(defaultValue).meta({ unit: 'milliseconds' });
 
 export const nodeConfigSchema = z.object({
   name: z
@@ -227,6 +228,7 @@ export const nodeConfigSchema = z.object({
     .int()
     .min(1)
     .default(8)
+    .meta({ unit: 'days' })
     .describe(
       'Number of days after a backup during which the node retains its log for the next incremental backup, up to log-tail-bytes and binlog-bytes-max.',
     ),
@@ -251,6 +253,7 @@ export const nodeConfigSchema = z.object({
     .int()
     .min(1)
     .default(3600)
+    .meta({ unit: 'seconds' })
     .describe(
       'Interval between background consistency checks of a slot. The interval is 24 times as long for a slot that has had no writes since its last check.',
     ),
@@ -277,6 +280,7 @@ export const nodeConfigSchema = z.object({
     .min(0)
     .max(10_000)
     .default(60)
+    .meta({ unit: 'microseconds' })
     .describe(
       'Latency threshold for inline reads. Reads that miss the buffer pool run on the event loop while their average latency is below this value, which is typical when the data is in the page cache. Set it to 0 to always use the thread pool.',
     ),
@@ -330,6 +334,7 @@ export const nodeConfigSchema = z.object({
     .int()
     .min(0)
     .default(0)
+    .meta({ unit: 'seconds' })
     .describe(
       'Disconnect a client that has been idle for this many seconds. 0 disables the timeout. Can be changed with CONFIG SET.',
     ),
@@ -343,6 +348,7 @@ export const nodeConfigSchema = z.object({
     .int()
     .min(-1)
     .default(10_000)
+    .meta({ unit: 'microseconds' })
     .describe(
       'Record a command in the slow log if it takes at least this many microseconds. -1 disables the slow log. Can be changed with CONFIG SET.',
     ),

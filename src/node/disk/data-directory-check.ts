@@ -56,6 +56,11 @@ export function advertisedAddress(config: NodeConfig): NodeAddress {
   };
 }
 
+/** Reads the directory's identity. Rejects if the directory belongs to another node or has another format. */
+export function readOwnDataDirectory({ dataDir, name }: NodeConfig): Promise<DataDirectoryInfo> {
+  return readDataDirectory(nodeFiles(dataDir), dataDir, name).catch(treatNonDirectoryAsEmpty);
+}
+
 /**
  * Checks that the node may start on its data directory. Otherwise rejects with a one-sentence message for the
  * operator.
@@ -64,10 +69,10 @@ export async function checkDataDirectory(
   config: NodeConfig,
   address: NodeAddress,
 ): Promise<DataDirectoryInfo> {
-  const { dataDir, name, pm } = config;
+  const { dataDir, pm } = config;
   await rejectIfDirectoryLocked(dataDir);
   const files = nodeFiles(dataDir);
-  const directoryInfo = await readDataDirectory(files, dataDir, name).catch(treatNonDirectoryAsEmpty);
+  const directoryInfo = await readOwnDataDirectory(config);
   const { identity, boot = { number: 0, id: '' } } = directoryInfo;
   if (identity === undefined) return directoryInfo;
   const registration = await readJson<{ readonly key: string }>(files, REGISTRATION_FILE);

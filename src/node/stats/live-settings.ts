@@ -6,7 +6,8 @@
  * that.
  */
 import { CommandError } from '../../commands/core/command-spec.js';
-import { parseSize } from '../../runtime/config-parsing.js';
+import { parseDuration, parseSize, type TimeUnit } from '../../runtime/config-parsing.js';
+import { adviseOnRedisSetting } from '../../runtime/redis-settings.js';
 import { KeyspaceEventConfig, parseEventClasses } from '../pubsub/keyspace-events.js';
 
 /**
@@ -60,17 +61,17 @@ export class LiveSettings {
     this.keyEvents = new KeyspaceEventConfig(config.notifyKeyspaceEvents as string | undefined);
     const maxClients = this.integerSetting('maxClients', 1, MAX_CLIENTS_MAX);
     this.byName = new Map<string, LiveSetting>([
-      ['slowlog-log-slower-than', this.integerSetting('slowlogLogSlowerThan', -1)],
+      ['slowlog-log-slower-than', this.durationSetting('slowlogLogSlowerThan', 'microseconds', -1)],
       ['slowlog-max-len', this.integerSetting('slowlogMaxLen', 0)],
       ['acllog-max-len', this.integerSetting('acllogMaxLen', 0)],
-      ['latency-monitor-threshold', this.integerSetting('latencyMonitorThreshold', 0)],
+      ['latency-monitor-threshold', this.durationSetting('latencyMonitorThreshold', 'milliseconds', 0)],
       ['latency-tracking', this.booleanSetting('latencyTracking')],
       ['latency-tracking-info-percentiles', this.percentilesSetting()],
       ['notify-keyspace-events', this.keyspaceEventsSetting()],
       ['max-clients', maxClients],
       ['maxclients', maxClients],
       ['tracking-table-max-keys', this.integerSetting('trackingTableMaxKeys', 1)],
-      ['timeout', this.integerSetting('timeout', 0, 2 ** 31 - 1)],
+      ['timeout', this.durationSetting('timeout', 'seconds', 0, 2 ** 31 - 1)],
       ['subscriber-output-buffer-max', this.sizeSetting('subscriberOutputBufferMax', 64 * 1024)],
       // The buffer pool cannot grow beyond its size at startup, because the process has no more memory.
       ['pool-bytes', this.sizeSetting('poolBytes', MIB, this.poolBytes)],
@@ -106,13 +107,18 @@ export class LiveSettings {
       const name = given.toLowerCase();
       const currentValue = currentValues.get(name);
       if (currentValue === undefined) {
-        throw new CommandError(`ERR Unknown option or number of arguments for CONFIG SET - '${given}'`);
+        throw new CommandError(
+          `ERR Unknown option or number of arguments for CONFIG SET - '${given}'${formatAdvice(name)}`,
+        );
       }
       try {
         if (names.indexOf(name) !== names.lastIndexOf(name)) throw new Error('duplicate parameter');
         const setting = this.byName.get(name);
         if (setting !== undefined) return setting.parse(value);
-        if (value !== currentValue) throw new Error("can't set immutable config");
+        if (value !== currentValue)
+          throw new Error(
+            `can't set immutable config${PERSISTENCE_SETTINGS.includes(name) ? formatAdvice(name) : ''}`,
+          );
         return () => {};
       } catch (error) {
         const about = `(possibly related to argument '${given}')`;
@@ -166,6 +172,17 @@ export class LiveSettings {
     };
   }
 
+  /** Defines a setting that is a whole number of `unit`, and also accepts values such as `10s`. */
+  private durationSetting(
+    field: (typeof NUMBER_SETTINGS)[number],
+    unit: TimeUnit,
+    min: number,
+    max?: number,
+  ): LiveSetting {
+    const { format, parse } = this.integerSetting(field, min, max);
+    return { format, parse: (text) => parse(String(parseDuration(text, unit) ?? text)) };
+  }
+
   private booleanSetting(field: (typeof BOOLEAN_SETTINGS)[number]): LiveSetting {
     return {
       format: () => (this[field] ? 'yes' : 'no'),
@@ -210,6 +227,14 @@ export class LiveSettings {
       },
     };
   }
+}
+
+/** Settings that Redis can change at runtime and Talus cannot. Other immutable settings keep Redis' exact error. */
+const PERSISTENCE_SETTINGS = ['save', 'appendonly', 'appendfsync'];
+
+function formatAdvice(name: string): string {
+  const advice = adviseOnRedisSetting(name);
+  return advice === undefined ? '' : ` (${advice})`;
 }
 
 /** Names of the settings in the node's configuration. */
