@@ -127,3 +127,38 @@ groups:
         annotations:
           summary: "Frequent leader elections: {{ $value | humanize }} in the last 10 minutes"
           description: "Slots are losing their leaders, usually because nodes are overloaded or the network is unreliable. Check event loop lag, disk latency and connectivity between the nodes."
+      - alert: TalusDiskFilling
+        expr: talus_disk_free_bytes / talus_disk_size_bytes < 0.15
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of node {{ $labels.instance }} has {{ $value | humanizePercentage }} free"
+          description: "Writes fail once the disks of a majority of a slot's replicas are full. Free up space, enlarge the disk, or add nodes."
+      - alert: TalusTableGrowingFast
+        expr: deriv(max by (table) (talus_pm_table_disk_bytes)[1h:1m]) * 86400 > scalar(sum(talus_disk_free_bytes))
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "Table {{ $labels.table }} is growing by {{ $value | humanize1024 }}B per day"
+          description: "At this rate, the table will use all free disk space in the cluster within a day. Find the application that is writing to it, limit the size of the table, or add disk space."
+      - alert: TalusCertificateExpiring
+        expr: (talus_certificate_expiry_timestamp_seconds or talus_pm_certificate_expiry_timestamp_seconds) - time() < 14 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: "New TLS connections fail once the certificate has expired. Replace its files, which the process reloads without a restart. If they have been replaced already, check the process's log for a reload error."
+      - alert: TalusBackupStale
+        expr: time() - max(talus_last_backup_timestamp_seconds > 0) > 26 * 3600
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The last completed backup is {{ $value | humanizeDuration }} old"
+          description: "Later writes cannot be restored. Check that the job that runs `talus backup` is scheduled, and read its output."
+      - alert: TalusNoBackup
+        expr: max(talus_last_backup_timestamp_seconds) == 0
+        for: 26h
+        labels: { severity: warning }
+        annotations:
+          summary: "No backup of the cluster has completed"
+          description: "Replication does not protect against accidental deletion. Schedule `talus backup`, or remove this alert if the data can be recreated."

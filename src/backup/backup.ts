@@ -89,8 +89,10 @@ const ATTEMPTS_MAX = 5;
 /** Maximum time to wait for ongoing splits and merges to finish. */
 const SPLIT_MERGE_WAIT_MS_MAX = 60_000;
 
-export function backUp(request: BackupRequest): Promise<BackupResult> {
-  return new BackupJob(request).run();
+export async function backUp(request: BackupRequest): Promise<BackupResult> {
+  const result = await new BackupJob(request).run();
+  await request.source.recordBackup(result.throughMs);
+  return result;
 }
 
 class BackupJob {

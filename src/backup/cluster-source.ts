@@ -11,7 +11,7 @@ import { type Env, pause } from '../runtime/env.js';
 /** The backup fails if a slot has no leader for this long. Earlier backups are not affected. */
 const LEADER_WAIT_MS_MAX = 60_000;
 const RETRY_MS = 200;
-const RETAIN_LOG_TIMEOUT_MS = 5000;
+const NOTIFY_TIMEOUT_MS = 5000;
 
 export class ClusterSource {
   private readonly clients = new Map<string, RemoteSlotReader>();
@@ -40,8 +40,19 @@ export class ClusterSource {
    * their log, and if entries are missing, the next backup takes a new snapshot.
    */
   async retainLogs(): Promise<void> {
-    const deadlineMs = this.env.wallMs() + RETAIN_LOG_TIMEOUT_MS;
+    const deadlineMs = this.env.wallMs() + NOTIFY_TIMEOUT_MS;
     await Promise.allSettled(this.addresses.map((address) => this.clientFor(address).retainLog(deadlineMs)));
+  }
+
+  /**
+   * Notifies every node that a backup has completed. Failures are ignored, because they affect only a metric,
+   * and alerts use the latest time that any node reports.
+   */
+  async recordBackup(throughMs: number): Promise<void> {
+    const deadlineMs = this.env.wallMs() + NOTIFY_TIMEOUT_MS;
+    await Promise.allSettled(
+      this.addresses.map((address) => this.clientFor(address).recordBackup(throughMs, deadlineMs)),
+    );
   }
 
   /**

@@ -265,7 +265,8 @@ class NodeProcess {
     this.announcer = new FailoverAnnouncer(env, this.node);
     this.announcer.start();
     this.manager = await this.startManager?.(await this.managerDeps(tls));
-    this.http = await startNodeHttp(env, config.host, this.ports.http, this.node, stats);
+    this.http = await this.startHttp(stats, disk);
+    view.saves.startPeriodicSaves();
     env.log.info('listening on all ports', this.ports);
   }
 
@@ -291,6 +292,7 @@ class NodeProcess {
     // The commands in flight need the other nodes, so nothing else may be closed before they have finished.
     await this.closeClientConnections();
     this.announcer.close();
+    this.node.view.saves.stopPeriodicSaves();
     await this.manager?.close();
     await this.node.close();
     await this.presence.close();
@@ -299,6 +301,14 @@ class NodeProcess {
     this.stopCertificateRenewal();
     this.stopWatchingSecrets();
     this.clientTls?.stop();
+  }
+
+  private startHttp(stats: ProcessStats, disk: ReturnType<typeof diskStats>): Promise<OpsHttp> {
+    return startNodeHttp(this.env, this.config.host, this.ports.http, this.node, stats, {
+      disk,
+      certificates: () => ({ cluster: this.security.tls, client: this.clientTls?.current() }),
+      completedBackupMs: () => this.backups.completedBackupMs,
+    });
   }
 
   private async closeClientConnections(): Promise<void> {
@@ -425,6 +435,7 @@ class NodeProcess {
       topology,
       slots,
       onBackup: () => this.backups.onBackup(),
+      onBackupCompleted: (throughMs: number) => this.backups.onBackupCompleted(throughMs),
       followPm,
       beginManager: initializeManager,
       continuePass,

@@ -5,7 +5,6 @@
  */
 import { Server } from '@grpc/grpc-js';
 import { ReflectionService } from '@grpc/reflection';
-import { HealthImplementation } from 'grpc-health-check';
 import type { managerSettings } from '../cluster/manager-settings.js';
 import type { NodeInfo } from '../cluster/topology.js';
 import { AdminClient } from '../rpc/admin/admin-client.js';
@@ -34,6 +33,7 @@ import type { ClusterRecord } from './model.js';
 import { compactHandler } from './nodes/compaction.js';
 import { adminHandlers } from './services/admin.js';
 import { CallDispatcher } from './services/call-dispatcher.js';
+import { serveGrpcHealth } from './services/grpc-health.js';
 import { createHealth, type Health } from './services/health.js';
 import { type JoinFiles, JoinHandler, type JoinOptions } from './services/joins.js';
 import { type PlacementOptions, placementHandlers } from './services/placement.js';
@@ -122,7 +122,8 @@ export async function startPmServer(config: ServerSettings, deps: PmDeps): Promi
   const { port } = listener;
   const address = config.advertise ?? hostPort(reachableHost(host), port);
   const { manager, leadership } = createManagerAndLeadership(config, deps, address);
-  const health = createHealth(manager, leadership);
+  const health = createHealth(manager, leadership, () => ({ cluster: security.tls }));
+  serveGrpcHealth(server, deps.env, [ADMIN_SERVICE, PLACEMENT_SERVICE], () => health.ready().ok);
   const { calls, site } = addServices({ server, joinServer }, config, deps, manager, leadership);
   if (deps.exchangeAddresses) serveAddresses(server, security, deps.exchangeAddresses);
   const httpPort = config.httpPort ?? (config.port === 0 ? 0 : port + 1);
@@ -270,8 +271,6 @@ function addServices(
       pmProcess,
     }),
   );
-  const serving = { '': 'SERVING', [ADMIN_SERVICE]: 'SERVING', [PLACEMENT_SERVICE]: 'SERVING' } as const;
-  new HealthImplementation(serving).addToServer(server);
   const reflectedProtos = { ...adminProto, ...placementProto, ...loadProto('grpc/health/v1/health.proto') };
   new ReflectionService(reflectedProtos).addToServer(server);
   if (joinServer === undefined) return { calls: [admin, placement, migrationCalls], site };

@@ -164,6 +164,8 @@ const DIFFERENCES = `## What differs from Redis
 - **\`keyspace_hits\`, \`keyspace_misses\`, \`expired_keys\` and \`HOTKEYS\`** cover only the slots that the node leads,
   so start \`HOTKEYS\` on every node. It measures network bytes as RESP2. The commands that a script calls appear
   in \`MONITOR\` and \`INFO commandstats\` on the slot's leader.
+- **\`SAVE\` and \`BGSAVE\`** [checkpoint the connected node](../guides/backup.md#save-bgsave-and-rdb-files), and do not
+  write an RDB file. \`rdb_changes_since_last_save\` is always 0, because every write is logged.
 - **\`SYNC\`** supports \`redis-cli --rdb\`, but not Redis replicas. To copy data from Redis into Talus, use
   [\`talus import\`](../guides/migrating-from-redis.md).
 - **\`DEBUG\`** requires \`enable-debug-command\`, and supports the subcommands that \`DEBUG HELP\` lists. \`DIGEST\` and

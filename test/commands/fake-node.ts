@@ -11,6 +11,7 @@ import { PubSubClient } from '../../src/node/clients/pubsub-client.js';
 import { ReplyMode } from '../../src/node/clients/reply-mode.js';
 import { LOADING_SENTINEL } from '../../src/node/clients/sentinel/master-locator.js';
 import { Transaction } from '../../src/node/clients/transaction.js';
+import { Saves } from '../../src/node/disk/saves.js';
 import { PubSub } from '../../src/node/pubsub/pubsub.js';
 import { AclLog } from '../../src/node/stats/acl-log.js';
 import { HotKeys } from '../../src/node/stats/hot-keys.js';
@@ -51,6 +52,7 @@ export const fakeNode: NodeView = {
   callTimes: () => [],
   slotCosts: new SlotCosts(settings),
   hotKeys: new HotKeys(new VirtualClock().env(1).env, { cpu: () => ({ user: 0, system: 0 }) }, () => {}),
+  saves: new Saves({ ...new VirtualClock().env(1).env, wallMs }, () => undefined),
   resetStats: () => {},
   changeSettings: (changes) => settings.change(changes, new Map([...CONFIG, ...settings.entries()])),
   debugCommand: 'local',

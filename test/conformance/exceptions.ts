@@ -74,6 +74,9 @@ export const commandExceptions: ReadonlyMap<string, string> = new Map([
   ['config|rewrite', 'refused: nodes have configuration files of their own'],
   ['acl|load', 'refused: the cluster keeps its users by itself'],
   ['acl|save', 'as above'],
+  ...['save', 'bgsave', 'lastsave'].map(
+    (name) => [name, 'depends on time (test/node/saves.test.ts)'] as const,
+  ),
   ['memory|stats', "tells of the node's memory what there is to tell"],
   ['monitor', 'has no reply but what others do'],
   ['talus.range', 'our own (test/cluster/range-table.long.ts)'],

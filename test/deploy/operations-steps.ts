@@ -29,6 +29,7 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   'A node was down for a long time': 'cluster/snapshot.long.ts',
   'An async table failed over': 'cluster/async-failover.test.ts',
   'A node runs out of memory': 'cluster/memory.long.ts',
+  'SAVE, BGSAVE and RDB files': 'cluster/maintenance.long.ts',
   'Check compatibility': 'conformance',
   'Versions and feature levels': 'cluster/upgrade-first-release.long.ts',
   Downgrading: 'cluster/upgrade-first-release.long.ts',

@@ -39,3 +39,15 @@ test('a node that was upgraded assumes a recent backup, but only once', async ()
   clock.nowMs += 2 * DAY_MS;
   assert.equal((await startNode(files, clock, true)).needsLog(), false);
 });
+
+test('only a backup that completed is recorded as completed, and the record survives a restart', async () => {
+  const [files, clock] = [new SimFiles(), { nowMs: START_MS }];
+  const node = await startNode(files, clock, true);
+  assert.equal(node.completedBackupMs, 0);
+  clock.nowMs += DAY_MS;
+  await Promise.all([node.onBackup(), node.onBackupCompleted(START_MS + 5)]);
+  assert.equal((await startNode(files, clock, true)).completedBackupMs, START_MS + 5);
+  clock.nowMs += DAY_MS;
+  await node.onBackup();
+  assert.equal((await startNode(files, clock, true)).completedBackupMs, START_MS + 5);
+});

@@ -4,7 +4,7 @@
  * without changes.
  */
 const NAMES_BY_PREFIX: Readonly<Record<string, string>> = {
-  '': `asking backup bgrewriteaof bgsave blmovem failover himport lastsave lmovem lolwut migrate replicaof save sdiffcard sflush shutdown
+  '': `asking backup bgrewriteaof blmovem failover himport lmovem lolwut migrate replicaof sdiffcard sflush shutdown
     slaveof sunioncard trimslots xcfgset xidmprecord xnack
     arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring arscan arseek arset
     vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim`,

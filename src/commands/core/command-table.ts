@@ -45,6 +45,7 @@ import { introspectionCommand } from '../server/introspection.js';
 import { latencyCommand } from '../server/latency.js';
 import { moduleCommands } from '../server/module.js';
 import { replicationCommands } from '../server/replication.js';
+import { saveCommands } from '../server/save.js';
 import { sentinelCommand } from '../server/sentinel.js';
 import { serverCommands } from '../server/server.js';
 import { slowlogCommand } from '../server/slowlog.js';
@@ -152,6 +153,7 @@ export const commandTable: readonly CommandSpec[] = [
   monitorCommand,
   ...serverCommands,
   ...replicationCommands,
+  ...saveCommands,
   configCommand,
   slowlogCommand,
   ...moduleCommands,

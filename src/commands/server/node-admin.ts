@@ -215,7 +215,20 @@ export interface HotKeysView {
   reset(): void;
 }
 
+export interface SavesView {
+  /** The Unix time of the last successful save. */
+  readonly lastSaveSeconds: number;
+  readonly isBackgroundSaveRunning: boolean;
+  /** Checkpoints the node's replicas. Resolves to false if that fails. */
+  save(): Promise<boolean>;
+  /** Like `save`, but also guarantees that `lastSaveSeconds` changes if it succeeds. Never rejects. */
+  saveInBackground(): Promise<void>;
+  startPeriodicSaves(): void;
+  stopPeriodicSaves(): void;
+}
+
 export interface NodeAdmin {
+  readonly saves: SavesView;
   readonly slotCosts: HashSlotCosts;
   readonly hotKeys: HotKeysView;
   readonly deniedAccesses: DeniedAccesses;

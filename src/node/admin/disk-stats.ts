@@ -18,10 +18,10 @@ export function diskStats(root: string, monotonicMs: () => number): () => DiskSt
   let cached: DiskStats = { diskFreeBytes: 0, diskBytes: 0 };
   let refreshedAtMs = Number.NEGATIVE_INFINITY;
   const refresh = async (): Promise<void> => {
-    const [free, { bavail, blocks }] = await Promise.all([freeBytes(), statfs(root)]);
+    const [free, { bavail, blocks, bsize }] = await Promise.all([freeBytes(), statfs(root)]);
     // Derive the block size from the free bytes and free blocks, because `statfs` may report a different
     // block size.
-    cached = { diskFreeBytes: free, diskBytes: bavail === 0 ? 0 : Math.round((free / bavail) * blocks) };
+    cached = { diskFreeBytes: free, diskBytes: Math.round((bavail === 0 ? bsize : free / bavail) * blocks) };
   };
   return () => {
     if (monotonicMs() - refreshedAtMs >= REFRESH_INTERVAL_MS) {

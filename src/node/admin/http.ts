@@ -8,6 +8,7 @@ import type { Env } from '../../runtime/env.js';
 import type { Node } from '../node.js';
 import type { ProcessStats } from '../stats/process-stats.js';
 import { ReadinessLog } from '../stats/readiness-log.js';
+import type { MaintenanceSources } from './maintenance-metrics.js';
 import { nodeMetrics } from './metrics.js';
 
 export async function startNodeHttp(
@@ -16,9 +17,10 @@ export async function startNodeHttp(
   port: number,
   node: Node,
   stats: ProcessStats,
+  maintenance: MaintenanceSources,
 ): Promise<OpsHttp> {
   const http = await startOpsHttp({
-    ...{ host, port, metrics: nodeMetrics(node, stats) },
+    ...{ host, port, metrics: nodeMetrics(node, stats, maintenance) },
     health: () => ({ ok: true, reasons: [] }),
     ready: () => {
       const reasons = node.readiness.reasons();

@@ -10,6 +10,7 @@ import { packageVersion } from '../../rpc/grpc/package-root.js';
 import type { ClientRegistry } from '../clients/client-registry.js';
 import { clusterNodeName } from '../clients/redis-cluster/cluster-view.js';
 import type { Port } from '../clients/session.js';
+import type { Saves } from '../disk/saves.js';
 import type { Node } from '../node.js';
 import type { CommandStats } from '../stats/command-stats.js';
 import type { LiveSettings } from '../stats/live-settings.js';
@@ -29,6 +30,7 @@ export interface InfoDeps {
   readonly commandStats: CommandStats;
   readonly keyspace: KeyspaceSection;
   readonly statsSection: StatsSection;
+  readonly saves: Saves;
 }
 
 /** Returns the sections in Redis' order. */
@@ -41,7 +43,7 @@ export async function infoSections(
 }
 
 async function buildSections(
-  { node, processStats, settings, clients, commandStats, keyspace, statsSection }: InfoDeps,
+  { node, processStats, settings, clients, commandStats, keyspace, statsSection, saves }: InfoDeps,
   client: InfoClient,
 ): Promise<readonly (readonly [title: string, Section])[]> {
   const ifLoaded = (title: string, section: (node: Node) => Section): (readonly [string, Section])[] =>
@@ -55,7 +57,7 @@ async function buildSections(
     ['Clients', clientsSection(node, settings.maxClients, processStats, blocked, clients)],
     ['Memory', memorySection(node, processStats, clients)],
     ...ifLoaded('Pool', poolSection),
-    ['Persistence', persistenceSection(node, processStats.wallMs())],
+    ['Persistence', persistenceSection(node, saves)],
     ['Stats', [...statsSection.section(node?.replicas.stats), ...pubSubFields(node)]],
     ['Replication', replicationSection(node)],
     ...ifLoaded('Async', asyncSection),
@@ -149,7 +151,7 @@ function clientsSection(
   ];
 }
 
-function persistenceSection(node: Node | undefined, wallMs: number): Section {
+function persistenceSection(node: Node | undefined, saves: Saves): Section {
   return [
     // Report 1 until the node knows the tables. Clients that wait for this field would otherwise send a
     // SELECT that fails.
@@ -157,10 +159,7 @@ function persistenceSection(node: Node | undefined, wallMs: number): Section {
     ['async_loading', '0'],
     // Every write is in the log before it is acknowledged, or within a second afterwards in an async table.
     ['rdb_changes_since_last_save', '0'],
-    ['rdb_bgsave_in_progress', '0'],
-    ['rdb_last_save_time', String(Math.floor(wallMs / 1000))],
-    ['rdb_last_bgsave_status', 'ok'],
-    ['rdb_current_bgsave_time_sec', '-1'],
+    ...saves.infoFields(),
     ['aof_current_rewrite_time_sec', '-1'],
     ['aof_enabled', '1'],
     ['aof_rewrite_in_progress', '0'],
@@ -286,7 +285,7 @@ const ZERO_FIELDS: Readonly<Record<string, string>> = {
     lazyfreed_objects`,
   Persistence: `
     current_cow_peak current_cow_size current_cow_size_age current_fork_perc current_save_keys_processed current_save_keys_total
-    rdb_last_bgsave_time_sec rdb_saves rdb_last_cow_size rdb_last_load_keys_expired rdb_last_load_keys_loaded aof_rewrite_scheduled
+    rdb_last_cow_size rdb_last_load_keys_expired rdb_last_load_keys_loaded aof_rewrite_scheduled
     aof_last_rewrite_time_sec aof_rewrites aof_rewrites_consecutive_failures aof_last_cow_size aof_pending_rewrite aof_buffer_length
     aof_pending_bio_fsync aof_delayed_fsync module_fork_in_progress module_fork_last_cow_size`,
   Stats: `

@@ -8,12 +8,13 @@ import type { Node } from '../node.js';
 import { commandMetrics } from '../stats/command-metrics.js';
 import type { ProcessStats } from '../stats/process-stats.js';
 import { engineStats, keysRead } from '../stats/storage-stats.js';
+import { addMaintenanceMetrics, type MaintenanceSources } from './maintenance-metrics.js';
 
 const LOOP_SAMPLE_MS = 20;
 
 type AddMetric = (name: string, help: string, read: () => number) => void;
 
-export function nodeMetrics(node: Node, stats: ProcessStats): Registry {
+export function nodeMetrics(node: Node, stats: ProcessStats, maintenance?: MaintenanceSources): Registry {
   const registry = new Registry();
   // Measure event loop lag at a coarse interval, because each measurement wakes an idle process.
   collectDefaultMetrics({ register: registry, eventLoopMonitoringPrecision: LOOP_SAMPLE_MS });
@@ -63,6 +64,7 @@ export function nodeMetrics(node: Node, stats: ProcessStats): Registry {
   backpressureMetrics(metric, node);
   peerMetrics(metric, stats);
   metric('disk_low', '1 if free disk space is low, otherwise 0', () => (node.replicas.diskLow ? 1 : 0));
+  addMaintenanceMetrics(registry, maintenance);
   metric('clients', 'Number of client connections', () => stats.connections());
   metric('requests_total', 'Number of client requests received', () => stats.counters().requests);
   snapshotMetrics(metric, node);

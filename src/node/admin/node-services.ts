@@ -10,6 +10,7 @@ import type { Env } from '../../runtime/env.js';
 import { ClientRegistry } from '../clients/client-registry.js';
 import { clusterNodeName } from '../clients/redis-cluster/cluster-view.js';
 import type { NodeServices } from '../clients/session-deps.js';
+import { Saves } from '../disk/saves.js';
 import type { Node } from '../node.js';
 import { AclLog } from '../stats/acl-log.js';
 import { CommandCosts } from '../stats/command-costs.js';
@@ -67,19 +68,19 @@ export function createNodeServices(
   clients.idleReaper.closeIdle();
   costs.watchersChanged();
   updateCallFilters();
+  const saves = new Saves(env, node);
   const keyspace = new KeyspaceSection();
   const statsSection = new StatsSection(processStats, commandStats, deniedAccesses);
   const listConfig = (): [string, string][] => configPairs(config, settings);
   return {
     ...{ clients, commandStats, costs, deniedAccesses, hotKeys, settings, slotCosts, slowCalls, spikes },
-    ...HASHES,
+    ...{ saves, ...HASHES },
     dataDir: (config.dataDir as string | undefined) ?? '.',
     get nodeId() {
       return node()?.nodeId ?? 0;
     },
     get clusterNodeName() {
-      const loadedNode = node();
-      return clusterNodeName(loadedNode?.clusterId ?? '', loadedNode?.nodeId ?? 0);
+      return clusterNodeName(node()?.clusterId ?? '', node()?.nodeId ?? 0);
     },
     wallMs: () => env.wallMs(),
     debugCommand: (config.enableDebugCommand as DebugCommandSetting | undefined) ?? 'no',
@@ -94,7 +95,7 @@ export function createNodeServices(
     },
     info: (client) =>
       infoSections(
-        { node: node(), processStats, settings, clients, commandStats, keyspace, statsSection },
+        { node: node(), processStats, settings, clients, commandStats, keyspace, statsSection, saves },
         client,
       ),
   };

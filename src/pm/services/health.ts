@@ -7,8 +7,10 @@
  */
 
 import { collectDefaultMetrics, Gauge, Registry } from 'prom-client';
+import { desiredNodeIds } from '../../cluster/group-members.js';
 import { userTables } from '../../cluster/manager-table.js';
 import type { GroupInfo, NodeInfo } from '../../cluster/topology.js';
+import { addCertificateMetric, type CertificatesInUse } from '../../rpc/http/certificate-metric.js';
 import type { ProbeResult } from '../../rpc/http/ops-http.js';
 import { HealthView } from '../health/health-view.js';
 import { failedLinks } from '../health/network-risks.js';
@@ -25,12 +27,18 @@ export interface Health {
   drain(): void;
 }
 
-export function createHealth(manager: Manager, leadership: Leadership): Health {
+export function createHealth(
+  manager: Manager,
+  leadership: Leadership,
+  certificates: () => CertificatesInUse = () => ({}),
+): Health {
   let draining = false;
+  const metrics = createMetrics(manager, leadership);
+  addCertificateMetric(metrics, 'talus_pm_certificate_expiry_timestamp_seconds', certificates);
   return {
     health: () => ({ ok: true, reasons: [] }),
     ready: () => readiness(manager, leadership, draining),
-    metrics: createMetrics(manager, leadership),
+    metrics,
     drain: () => {
       draining = true;
     },
@@ -89,7 +97,34 @@ function createMetrics(manager: Manager, leadership: Leadership): Registry {
   gauge('talus_pm_tables', 'Number of tables', () => userTables(state()?.tables ?? []).length);
   gauge('talus_pm_slots', 'Number of slots in all tables', () => groups(manager).length);
   addRiskMetrics(gauge, manager);
+  addTableSizeMetric(registry, manager, leadership);
   return registry;
+}
+
+function addTableSizeMetric(registry: Registry, manager: Manager, leadership: Leadership): void {
+  // Every replica counts with the size of the slot's largest one, so that the value does not drop while a node
+  // is restarting and has not measured its replicas yet.
+  const groupBytes = (group: GroupInfo): number => {
+    const sizes = desiredNodeIds(group).map(
+      (nodeId) => manager.nodeRegistry.replicaOf(nodeId, group.groupId)?.bytes ?? 0,
+    );
+    return sizes.length * sizes.reduce((largest, bytes) => Math.max(largest, bytes), 0);
+  };
+  new Gauge({
+    name: 'talus_pm_table_disk_bytes',
+    help: 'Estimated size of a table on disk, by `table`, including all replicas but not the binlog; only the PM leader reports it',
+    labelNames: ['table'],
+    registers: [registry],
+    collect() {
+      this.reset();
+      if (!leadership.isLeading) return;
+      for (const table of userTables(manager.catalog.state?.tables ?? []))
+        this.set(
+          { table: table.name },
+          table.groups.reduce((bytes, group) => bytes + groupBytes(group), 0),
+        );
+    },
+  });
 }
 
 /** Adds the metrics that count the problems that `talus status` lists as risks. */

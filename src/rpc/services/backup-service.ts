@@ -15,6 +15,7 @@ import type {
   ReadLogResponse,
   ReadStateRequest,
   ReadStateResponse,
+  RecordBackupRequest,
 } from '../generated/backup.js';
 import { GrpcClient, grpcErrorMessage } from '../grpc/grpc-client.js';
 import { loadProto, serviceDefinition } from '../grpc/proto.js';
@@ -67,11 +68,15 @@ export function backupService(): ServiceDefinition {
 
 type Call<Request, Part> = ServerWritableStream<Request, Part>;
 
-/** `onBackup` is called for every authorized request, before anything is read. It must not reject. */
+/**
+ * `onBackup` is called for every authorized request of a running backup, before anything is read. The
+ * callbacks must not reject.
+ */
 export function backupHandlers(
   security: Security,
   slots: SlotReader,
   onBackup: () => Promise<void>,
+  onBackupCompleted: (throughMs: number) => Promise<void> = async () => {},
 ): UntypedServiceImplementation {
   const serve =
     <Request, Part>(read: (request: Request) => AsyncIterable<Part>) =>
@@ -85,8 +90,14 @@ export function backupHandlers(
     if (security.isAuthorized(metadata)) void onBackup().then(() => callback(null, {}));
     else callback({ code: status.UNAUTHENTICATED, details: BAD_TOKEN });
   };
+  const recordBackup: handleUnaryCall<RecordBackupRequest, object> = ({ metadata, request }, callback) => {
+    if (security.isAuthorized(metadata))
+      void onBackupCompleted(request.throughMs).then(() => callback(null, {}));
+    else callback({ code: status.UNAUTHENTICATED, details: BAD_TOKEN });
+  };
   return {
     RetainLog: retainLog,
+    RecordBackup: recordBackup,
     ReadState: serve(({ groupId }: ReadStateRequest) => slots.readState(groupId)),
     ReadLog: serve(({ groupId, afterIndex }: ReadLogRequest) => slots.readLog(groupId, afterIndex)),
   };
@@ -144,6 +155,10 @@ export class RemoteSlotReader implements SlotReader {
 
   async retainLog(deadlineMs: number): Promise<void> {
     await this.client.unary('RetainLog', {}, deadlineMs);
+  }
+
+  async recordBackup(throughMs: number, deadlineMs: number): Promise<void> {
+    await this.client.unary('RecordBackup', { throughMs }, deadlineMs);
   }
 
   close(): void {

@@ -42,6 +42,7 @@ export interface PeerServerOptions {
   readonly slots?: SlotReader;
   /** Called when a backup contacts this node. */
   readonly onBackup?: () => Promise<void>;
+  readonly onBackupCompleted?: (throughMs: number) => Promise<void>;
   /** Runs a consistency check on a slot that this node leads, for `talus verify`. */
   readonly continuePass?: ContinuePass;
   /** Compacts this node's storage, for `talus compact`. */
@@ -73,7 +74,8 @@ export async function startPeerServer(options: PeerServerOptions): Promise<PeerS
     Snapshot: (call: PeerCall) => transport.accept('Snapshot', call),
   });
   const { slots, onBackup = async () => {}, topology, followPm, beginManager } = options;
-  if (slots !== undefined) server.addService(backupService(), backupHandlers(security, slots, onBackup));
+  if (slots !== undefined)
+    server.addService(backupService(), backupHandlers(security, slots, onBackup, options.onBackupCompleted));
   if (options.continuePass !== undefined)
     server.addService(consistencyService(), consistencyHandlers(security, options.continuePass));
   if (options.compact !== undefined)

@@ -1,0 +1,31 @@
+/** The Prometheus metric for certificate expiry, which both nodes and the placement manager export. */
+import { Gauge, type Registry } from 'prom-client';
+import { expiryMs, findIssuingCa, parseCertificates } from '../../runtime/certificates.js';
+
+/** The PEM certificates that a process is using. They differ from its files if a reload has failed. */
+export interface CertificatesInUse {
+  readonly cluster?: { readonly cert: Buffer; readonly ca: Buffer } | undefined;
+  /** The certificate that is presented to Redis clients. */
+  readonly client?: { readonly cert: Buffer } | undefined;
+}
+
+export function addCertificateMetric(registry: Registry, name: string, read: () => CertificatesInUse): void {
+  new Gauge({
+    name,
+    help: 'Unix time at which a certificate in use expires, by `certificate`: cluster (gRPC), ca (its issuer) or, on a node, client (Redis clients)',
+    labelNames: ['certificate'],
+    registers: [registry],
+    collect() {
+      const { cluster, client } = read();
+      const chain = parseCertificates(cluster?.cert ?? '');
+      const certificates = {
+        cluster: chain[0],
+        ca: findIssuingCa(chain, parseCertificates(cluster?.ca ?? '')),
+        client: parseCertificates(client?.cert ?? '')[0],
+      };
+      this.reset();
+      for (const [certificate, parsed] of Object.entries(certificates))
+        if (parsed !== undefined) this.set({ certificate }, expiryMs(parsed) / 1000);
+    },
+  });
+}
