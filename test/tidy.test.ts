@@ -95,6 +95,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'clients',
     'peers',
     'consistency',
+    'limits',
     'txn',
     'replicas',
     'routing',

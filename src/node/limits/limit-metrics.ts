@@ -1,9 +1,13 @@
 /** The Prometheus metrics of the tables that have a size limit. Every node reports all of these tables. */
 import { Gauge, type Registry } from 'prom-client';
 import type { TableInfo } from '../../cluster/topology.js';
-import type { Node } from '../node.js';
+import type { TopologyView } from '../topology/topology-view.js';
+import type { SizeLimits } from './size-limits.js';
 
-export function registerLimitMetrics(registry: Registry, node: Pick<Node, 'sizeLimits' | 'topology'>): void {
+export function registerLimitMetrics(
+  registry: Registry,
+  node: { readonly sizeLimits: SizeLimits; topology(): TopologyView },
+): void {
   const gauge = (name: string, help: string, read: (table: TableInfo) => number | undefined): Gauge =>
     new Gauge({
       ...{ name, help, labelNames: ['table'], registers: [registry] },

@@ -42,6 +42,7 @@ export function adminHandlers(manager: Manager, calls: CallDispatcher): UntypedS
   const change = topologyChangeHandlers(manager, calls);
   return {
     ...operationHandlers(manager, calls),
+    ...tableChangeHandlers(manager, calls),
     GetCluster: calls.unary('GetCluster', READ, ({ slotsMax }: GetClusterRequest) =>
       describeCluster(manager, slotsMax || Number.POSITIVE_INFINITY),
     ),
@@ -60,6 +61,31 @@ export function adminHandlers(manager: Manager, calls: CallDispatcher): UntypedS
         nextPageToken,
       };
     }),
+    DropUser: change('DropUser', async ({ name }: { name: string }) => {
+      await manager.users.drop(name);
+      return {};
+    }),
+    ReplaceNode: calls.unary('ReplaceNode', WRITE, async ({ node, by }: ReplaceNodeRequest) => {
+      const result = await manager.nodeChanges.replace(node, by);
+      return { nodeId: result.node.nodeId, name: result.node.name, slots: result.slots };
+    }),
+    RemoveNode: calls.unary('RemoveNode', WRITE, async ({ node }: { node: string }) => {
+      const { nodeId, name } = await manager.nodeChanges.remove(node);
+      return { nodeId, name };
+    }),
+    RecoverSlot: calls.unary('RecoverSlot', WRITE, async ({ table, slot, dryRun }: RecoverSlotRequest) => {
+      const { survivorNodeId, text } = await manager.slotRecovery.recover(table, slot, dryRun);
+      return { nodeId: survivorNodeId, text };
+    }),
+    TransferLeader: calls.unary('TransferLeader', WRITE, (request: TransferLeaderRequest) =>
+      transfer(manager, request),
+    ),
+  };
+}
+
+function tableChangeHandlers(manager: Manager, calls: CallDispatcher): UntypedServiceImplementation {
+  const change = topologyChangeHandlers(manager, calls);
+  return {
     CreateTable: change('CreateTable', (request: CreateTableRequest) => create(manager, request)),
     UpdateTable: change('UpdateTable', async ({ name, replicas }: UpdateTableRequest) => {
       const state = await manager.setReplicas(name, replicas);
@@ -81,25 +107,6 @@ export function adminHandlers(manager: Manager, calls: CallDispatcher): UntypedS
       await manager.dropTable(name);
       return {};
     }),
-    DropUser: change('DropUser', async ({ name }: { name: string }) => {
-      await manager.users.drop(name);
-      return {};
-    }),
-    ReplaceNode: calls.unary('ReplaceNode', WRITE, async ({ node, by }: ReplaceNodeRequest) => {
-      const result = await manager.nodeChanges.replace(node, by);
-      return { nodeId: result.node.nodeId, name: result.node.name, slots: result.slots };
-    }),
-    RemoveNode: calls.unary('RemoveNode', WRITE, async ({ node }: { node: string }) => {
-      const { nodeId, name } = await manager.nodeChanges.remove(node);
-      return { nodeId, name };
-    }),
-    RecoverSlot: calls.unary('RecoverSlot', WRITE, async ({ table, slot, dryRun }: RecoverSlotRequest) => {
-      const { survivorNodeId, text } = await manager.slotRecovery.recover(table, slot, dryRun);
-      return { nodeId: survivorNodeId, text };
-    }),
-    TransferLeader: calls.unary('TransferLeader', WRITE, (request: TransferLeaderRequest) =>
-      transfer(manager, request),
-    ),
   };
 }
 

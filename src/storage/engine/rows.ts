@@ -41,13 +41,13 @@ export function rangeAfter(range: EngineRange, key: Buffer): EngineRange {
 export async function readNextRows<Row>(
   cursor: EngineIterator,
   count: number,
-  mapRow: (...row: EngineRow) => Row,
+  mapRow: (key: Buffer, value: Buffer, valueBytes?: number) => Row,
 ): Promise<Row[]> {
   const rows: Row[] = [];
   while (rows.length < count) {
     const step = await cursor.next(Math.min(STEP_ROWS, count - rows.length));
     if (step.length === 0) break;
-    for (const row of step) rows.push(mapRow(...row));
+    for (const [key, value, valueBytes] of step) rows.push(mapRow(key, value, valueBytes));
   }
   return rows;
 }
