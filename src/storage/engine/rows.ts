@@ -5,7 +5,6 @@
  * functions keep reading until they have enough rows or the range is exhausted.
  */
 
-import type { EngineRow } from './engine.js';
 import {
   type Engine,
   type EngineIterator,
