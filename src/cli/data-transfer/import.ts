@@ -1,6 +1,6 @@
 /**
  * Implements `talus import`, which imports data into a table from a running Redis or Valkey server, a Redis
- * Cluster or an RDB file.
+ * Cluster or an RDB file. With `--scan`, it imports from any server that speaks the Redis protocol.
  */
 import { createInterface } from 'node:readline';
 import { createSecureContext } from 'node:tls';
@@ -14,13 +14,16 @@ import {
 import type { Importer, ImportOptions } from '../../import-export/import/importer.js';
 import type { LiveProgress } from '../../import-export/import/live-import.js';
 import type { RdbLoader } from '../../import-export/import/rdb-loader.js';
+import type { Master } from '../../import-export/source/cluster-masters.js';
 import { expandPath, readPemFile, readSecretFile } from '../../runtime/config-parsing.js';
 import { silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
 import { plural } from '../../util/plural.js';
 import { ProgressLine } from '../common/progress-line.js';
+import { importByScanning, type ScanFlags } from './import-scan.js';
 
-interface Options extends TlsOptions {
+interface Options extends TlsOptions, ScanFlags {
+  readonly scan?: boolean;
   readonly to: string;
   readonly toPasswordFile?: string;
   readonly table?: string;
@@ -45,7 +48,7 @@ export function registerImport(program: Command): void {
   program
     .command('import <source>')
     .description(
-      'import data into a table from a running Redis or Valkey server (redis://user:password@host:port/db) or from an RDB file',
+      'import data into a table from a running Redis-compatible server (redis://user:password@host:port/db) or from an RDB file',
     )
     .option(
       '--to <host:port>',
@@ -66,7 +69,19 @@ export function registerImport(program: Command): void {
     )
     .option(
       '--skip-modules',
-      'skip values that Talus does not support: unknown module types and Redis 8.8 arrays',
+      'skip values that Talus does not support (unknown module types and Redis 8.8 arrays) or that --scan cannot read',
+    )
+    .option(
+      '--scan',
+      'copy the keys with SCAN and ordinary reads, for sources without PSYNC: Kvrocks, Pika, hosted Redis and Talus',
+    )
+    .option(
+      '--copy-only',
+      'with --scan, stop before the verification; a later run verifies and completes the import',
+    )
+    .option(
+      '--state-dir <dir>',
+      'with --scan, directory for the key list and the checkpoint (default: talus-import-<id> in the current directory)',
     )
     .option('--password-file <file>', "path to a file that contains the source's password")
     .option('--tls-ca-file <file>', 'path to the CA certificate (PEM) for rediss:// connections')
@@ -78,23 +93,47 @@ export function registerImport(program: Command): void {
 async function runImport(source: string, options: Options): Promise<void> {
   const env = systemEnv(silentLog);
   const progressLine = new ProgressLine(env);
-  if (options.allDatabases && options.table !== undefined)
-    throw new Error(
-      '--all-databases cannot be used with --table: each database is imported into the database with the same number',
-    );
+  checkOptions(source, options);
   const { Importer } = await import('../../import-export/import/importer.js');
   const from = isServerUrl(source) ? sourceAddress(source, options) : undefined;
-  const importer = await Importer.open(importOptions(options, from), {
+  const settings = importOptions(options, from);
+  const importer = await Importer.open(settings, {
     env,
     report: (text) => progressLine.print(text),
   });
   try {
     if (from === undefined) await importFile(importer, expandPath(source), progressLine);
+    else if (options.scan)
+      await importByScanning(
+        importer,
+        { from, to: settings.to, masters: await findMasters(from, options) },
+        options,
+        progressLine,
+      );
     else await importLive(importer, from, options, progressLine);
   } finally {
     progressLine.clear();
     importer.close();
   }
+}
+
+function checkOptions(source: string, options: Options): void {
+  if (options.allDatabases && options.table !== undefined)
+    throw new Error(
+      '--all-databases cannot be used with --table: each database is imported into the database with the same number',
+    );
+  if (options.scan && !isServerUrl(source))
+    throw new Error('--scan requires a running server as the source: specify a redis:// or rediss:// URL');
+  if (options.scan && options.cutOver)
+    throw new Error('--cut-over cannot be used with --scan, which does not follow the changes of the source');
+  if (!options.scan && (options.copyOnly || options.stateDir !== undefined))
+    throw new Error('--copy-only and --state-dir require --scan');
+}
+
+async function findMasters(from: ServerAddress, { cluster }: Options): Promise<readonly Master[]> {
+  if (!cluster) return [{ address: { ...from, database: undefined }, owns: () => true }];
+  const { discoverClusterMasters } = await import('../../import-export/source/cluster-masters.js');
+  return discoverClusterMasters(from);
 }
 
 function sourceAddress(source: string, options: Options): ServerAddress {
@@ -121,7 +160,7 @@ function importOptions(options: Options, from: ServerAddress | undefined): Impor
     firstTable: allDatabases ? String(sourceDatabase) : table,
     mayMerge: merge,
     skipsModules: skipModules,
-    isLive: from !== undefined,
+    isLive: from !== undefined && options.scan !== true,
   };
 }
 
@@ -179,13 +218,8 @@ async function importLive(
   options: Options,
   progressLine: ProgressLine,
 ): Promise<void> {
-  const [{ LiveImport }, { discoverClusterMasters }] = await Promise.all([
-    import('../../import-export/import/live-import.js'),
-    import('../../import-export/source/cluster-masters.js'),
-  ]);
-  const masters = options.cluster
-    ? await discoverClusterMasters(from)
-    : [{ address: { ...from, database: undefined }, owns: () => true }];
+  const { LiveImport } = await import('../../import-export/import/live-import.js');
+  const masters = await findMasters(from, options);
   const live = new LiveImport(importer, masters, options.cutOver === true, (progress) =>
     progressLine.update(() => formatProgress(progress)),
   );

@@ -27,8 +27,22 @@ export function isTransientError(errorText: string): boolean {
   return TRANSIENT_ERROR.test(errorText);
 }
 
-/** Runs idempotent commands. After a transient error, retries all of them, for at least a minute. */
+/**
+ * Runs idempotent commands. After a transient error, retries all of them, for at least a minute. Throws
+ * `CommandRejected` on a permanent error.
+ */
 export async function sendWithRetries(
+  runner: CommandRunner,
+  env: Pick<Env, 'after'>,
+  commands: readonly Argv[],
+): Promise<readonly Reply[]> {
+  const replies = await retryTransientErrors(runner, env, commands);
+  for (const reply of replies) if (reply.kind === 'error') throwRejected(reply.text);
+  return replies;
+}
+
+/** Like `sendWithRetries`, but returns permanent errors as replies. */
+export async function retryTransientErrors(
   runner: CommandRunner,
   env: Pick<Env, 'after'>,
   commands: readonly Argv[],
@@ -37,8 +51,7 @@ export async function sendWithRetries(
     try {
       const replies = await runner.sendAll(commands);
       const errors = replies.flatMap((reply) => (reply.kind === 'error' ? [reply.text] : []));
-      if (errors.length === 0) return replies;
-      if (!errors.some(isTransientError)) return throwRejected(errors[0]!);
+      if (!errors.some(isTransientError)) return replies;
       if (retriesLeft === 0) return throwRejected(errors[0]!);
     } catch (error) {
       if (error instanceof CommandRejected || retriesLeft === 0) throw error;

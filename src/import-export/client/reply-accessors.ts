@@ -30,13 +30,31 @@ export function replyStrings(reply: OptionalReply): readonly Buffer[] {
 
 /**
  * Parses the reply of SCAN or a related command. `next` is the next cursor, or undefined when the scan is
- * complete.
+ * complete. A cursor is not always a number: Kvrocks can be configured to use the name of the last element.
  */
 export function parseScanReply(reply: OptionalReply): {
-  readonly next: string | undefined;
+  readonly next: Buffer | undefined;
   readonly elements: readonly Buffer[];
 } {
   const [cursor, elements] = replyItems(reply);
-  const next = replyText(cursor);
-  return { next: next === '0' ? undefined : next, elements: replyStrings(elements) };
+  const next = replyBytes(cursor);
+  return { next: next?.toString('latin1') === '0' ? undefined : next, elements: replyStrings(elements) };
+}
+
+/** Parses a reply of PEXPIRETIME or HPEXPIRETIME. Returns undefined if there is no expiry. */
+export function parseExpiryReply(reply: OptionalReply): number | undefined {
+  const timeMs = replyNumber(reply) ?? 0;
+  return timeMs > 0 ? timeMs : undefined;
+}
+
+/** Returns the value of a field in a reply of alternating names and values, such as that of XINFO. */
+export function replyField(reply: OptionalReply, name: string): OptionalReply {
+  const items = replyItems(reply);
+  const index = items.findIndex((item, at) => at % 2 === 0 && replyText(item) === name);
+  return index < 0 ? undefined : items[index + 1];
+}
+
+/** Returns the code of each library in the reply of FUNCTION LIST WITHCODE. */
+export function parseLibraryCode(reply: OptionalReply): readonly Buffer[] {
+  return replyItems(reply).flatMap((library) => replyBytes(replyField(library, 'library_code')) ?? []);
 }

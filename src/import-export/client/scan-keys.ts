@@ -3,23 +3,25 @@
  * database).
  */
 import type { Env } from '../../runtime/env.js';
+import type { Arg } from './command-encoding.js';
 import { type CommandRunner, sendWithRetries } from './command-runner.js';
 import { parseScanReply } from './reply-accessors.js';
 
 const SCAN_COUNT = 1000;
 
-/** Yields the keys one page at a time. A page may be empty. */
+/**
+ * Yields the keys one page at a time. A page may be empty. Without `database`, scans the database that the
+ * connection has selected.
+ */
 export async function* scanKeys(
   runner: CommandRunner,
   env: Pick<Env, 'after'>,
-  database: string,
+  database?: string,
 ): AsyncGenerator<readonly Buffer[]> {
-  for (let cursor: string | undefined = '0'; cursor !== undefined; ) {
-    const [, reply] = await sendWithRetries(runner, env, [
-      ['SELECT', database],
-      ['SCAN', cursor, 'COUNT', SCAN_COUNT],
-    ]);
-    const { next, elements } = parseScanReply(reply);
+  const select = database === undefined ? [] : [['SELECT', database]];
+  for (let cursor: Arg | undefined = '0'; cursor !== undefined; ) {
+    const replies = await sendWithRetries(runner, env, [...select, ['SCAN', cursor, 'COUNT', SCAN_COUNT]]);
+    const { next, elements } = parseScanReply(replies.at(-1));
     yield elements;
     cursor = next;
   }

@@ -8,21 +8,22 @@
  */
 
 import { writeLength } from '../../rdb/strings.js';
-import { FIELD_EXPIRY_MS_MAX, type Field, type Value } from '../../rdb/value.js';
+import type { Value } from '../../rdb/value.js';
 import { writeCollectionHeader, writeElements } from '../../rdb/write-value.js';
-import { parseDouble } from '../../resp/number.js';
 import type { Reply } from '../../resp/reply.js';
 import type { Env } from '../../runtime/env.js';
 import { ByteWriter } from '../../util/bytes.js';
+import {
+  type CollectionPart,
+  countElements,
+  FIRST_CURSOR,
+  readCollectionChunk,
+  type Send,
+  withFieldExpiries,
+} from '../client/collection-chunks.js';
 import type { Argv } from '../client/command-encoding.js';
 import { type CommandRunner, sendWithRetries } from '../client/command-runner.js';
-import {
-  parseScanReply,
-  replyBytes,
-  replyItems,
-  replyNumber,
-  replyStrings,
-} from '../client/reply-accessors.js';
+import { parseExpiryReply, replyBytes, replyItems, replyNumber } from '../client/reply-accessors.js';
 import type { Spool } from './spool.js';
 
 const CHUNK_ELEMENTS = 1000;
@@ -40,14 +41,6 @@ export interface LargeValue {
   readonly head: Buffer;
   readonly expireAtMs: number | undefined;
 }
-
-/** One chunk of a value, and the cursor of the next chunk. `next` is undefined for the last chunk. */
-interface Chunk {
-  readonly value: Value;
-  readonly next: string | undefined;
-}
-
-type ReadChunk = (at: string) => Promise<Chunk>;
 
 export class LargeValueReader {
   constructor(
@@ -85,11 +78,9 @@ export class LargeValueReader {
       case 'string':
         return this.readString(key);
       case 'list':
-        return this.readChunks('list', (at) => this.readListChunk(key, Number(at)));
       case 'set':
-        return this.readChunks('set', (at) => this.scanChunk('SSCAN', key, at, toSetValue));
       case 'zset':
-        return this.readChunks('zset', (at) => this.scanChunk('ZSCAN', key, at, toSortedSetValue));
+        return (await this.readChunks(key, type)).head;
       case 'hash':
         return this.readHash(key);
       default:
@@ -110,21 +101,30 @@ export class LargeValueReader {
     return out.finish();
   }
 
+  /** Spools a collection. Returns its header, and whether any hash field has an expiry. */
   private async readChunks(
-    kind: 'hash' | 'list' | 'set' | 'zset',
-    readChunk: ReadChunk,
+    key: Buffer,
+    kind: CollectionPart['kind'],
     times?: { firstExpiryMs: number },
-  ): Promise<Buffer> {
+  ): Promise<{ head: Buffer; expires: boolean }> {
+    const send: Send = (argv) => this.send(argv);
     let count = 0;
-    for (let at: string | undefined = '0'; at !== undefined; ) {
-      const { value, next } = await readChunk(at);
+    let expires = false;
+    for (let cursor: Buffer | undefined = FIRST_CURSOR; cursor !== undefined; ) {
+      const { part, next } = await readCollectionChunk(send, { kind, key, cursor, count: CHUNK_ELEMENTS });
+      let value: Value = { ...part, count: countElements(part) };
+      if (part.kind === 'hash') {
+        const fields = await withFieldExpiries(send, key, part.fields);
+        expires ||= fields.some(({ expireAtMs }) => expireAtMs !== undefined);
+        value = { kind: 'hash', count: fields.length, fields, ...times };
+      }
       for (const bytes of writeElements(value)) await this.spool.write(bytes);
-      if ('count' in value) count += value.count;
-      at = next;
+      count += countElements(part);
+      cursor = next;
     }
     const out = new ByteWriter();
     writeCollectionHeader(out, { kind, count, ...times });
-    return out.finish();
+    return { head: out.finish(), expires };
   }
 
   /**
@@ -132,82 +132,14 @@ export class LargeValueReader {
    * the hash is read again in that encoding.
    */
   private async readHash(key: Buffer): Promise<Buffer> {
-    let expires = false;
-    const read = (times?: { firstExpiryMs: number }): Promise<Buffer> =>
-      this.readChunks(
-        'hash',
-        async (at) => {
-          const { value, next } = await this.scanChunk('HSCAN', key, at, toHashValue);
-          const fields = await this.withFieldExpiries(key, [...(value as Value & { kind: 'hash' }).fields]);
-          expires ||= fields.some(({ expireAtMs }) => expireAtMs !== undefined);
-          return { value: { kind: 'hash', count: fields.length, fields, ...times }, next };
-        },
-        times,
-      );
-    const head = await read();
+    const { head, expires } = await this.readChunks(key, 'hash');
     if (!expires) return head;
     this.spool.clear();
-    return read({ firstExpiryMs: FIELD_EXPIRY_BASE_MS });
-  }
-
-  private async withFieldExpiries(key: Buffer, fields: readonly Field[]): Promise<readonly Field[]> {
-    if (fields.length === 0) return fields;
-    const names = fields.map((field) => field.key);
-    const times = replyItems(await this.send(['HPEXPIRETIME', key, 'FIELDS', names.length, ...names]));
-    return fields.map((field, at) => {
-      const expireAtMs = parseExpiryReply(times[at]);
-      return expireAtMs === undefined
-        ? field
-        : { ...field, expireAtMs: Math.min(expireAtMs, FIELD_EXPIRY_MS_MAX) };
-    });
-  }
-
-  private async readListChunk(key: Buffer, from: number): Promise<Chunk> {
-    const elements = replyStrings(await this.send(['LRANGE', key, from, from + CHUNK_ELEMENTS - 1]));
-    const next = elements.length < CHUNK_ELEMENTS ? undefined : String(from + CHUNK_ELEMENTS);
-    return { value: { kind: 'list', count: elements.length, elements }, next };
-  }
-
-  private async scanChunk(
-    command: string,
-    key: Buffer,
-    cursor: string,
-    toValue: (items: readonly Buffer[]) => Value,
-  ): Promise<Chunk> {
-    const { next, elements } = parseScanReply(
-      await this.send([command, key, cursor, 'COUNT', CHUNK_ELEMENTS]),
-    );
-    return { value: toValue(elements), next };
+    return (await this.readChunks(key, 'hash', { firstExpiryMs: FIELD_EXPIRY_BASE_MS })).head;
   }
 
   private async send(argv: Argv): Promise<Reply> {
     const [reply] = await sendWithRetries(this.runner, this.env, [argv]);
     return reply!;
   }
-}
-
-function toSetValue(elements: readonly Buffer[]): Value {
-  return { kind: 'set', count: elements.length, elements };
-}
-
-function toHashValue(items: readonly Buffer[]): Value {
-  const fields = mapPairs(items, (key, value) => ({ key, value }));
-  return { kind: 'hash', count: fields.length, fields };
-}
-
-function toSortedSetValue(items: readonly Buffer[]): Value {
-  const members = mapPairs(items, (member, score) => ({
-    member,
-    score: parseDouble(score.toString('latin1'))!,
-  }));
-  return { kind: 'zset', count: members.length, members };
-}
-
-function mapPairs<Pair>(items: readonly Buffer[], toPair: (first: Buffer, second: Buffer) => Pair): Pair[] {
-  return Array.from({ length: items.length / 2 }, (_, at) => toPair(items[2 * at]!, items[2 * at + 1]!));
-}
-
-export function parseExpiryReply(reply: Reply | undefined): number | undefined {
-  const timeMs = replyNumber(reply) ?? 0;
-  return timeMs > 0 ? timeMs : undefined;
 }

@@ -14,10 +14,18 @@ import {
 } from '../../rdb/file-writer.js';
 import type { Reply } from '../../resp/reply.js';
 import type { Env } from '../../runtime/env.js';
-import type { Argv } from '../client/command-encoding.js';
+import type { Arg, Argv } from '../client/command-encoding.js';
 import { CommandRejected, type CommandRunner, sendWithRetries } from '../client/command-runner.js';
-import { parseScanReply, replyBytes, replyItems, replyNumber, replyText } from '../client/reply-accessors.js';
-import { LargeValueReader, parseExpiryReply } from './large-value-reader.js';
+import {
+  parseExpiryReply,
+  parseLibraryCode,
+  parseScanReply,
+  replyBytes,
+  replyItems,
+  replyNumber,
+  replyText,
+} from '../client/reply-accessors.js';
+import { LargeValueReader } from './large-value-reader.js';
 import type { Spool } from './spool.js';
 
 export interface ExportDeps {
@@ -64,7 +72,7 @@ class TableExport {
     for (const code of await this.libraries()) yield encodeLibrary(code);
     if (this.deps.onlyFunctions) return;
     yield encodeSelectDatabase(0);
-    for (let cursor: string | undefined = '0'; cursor !== undefined; ) {
+    for (let cursor: Arg | undefined = '0'; cursor !== undefined; ) {
       const [reply] = await this.read([['SCAN', cursor, 'COUNT', SCAN_COUNT]]);
       const { next, elements }: ScanPage = parseScanReply(reply);
       yield* this.exportPage(elements);
@@ -74,11 +82,7 @@ class TableExport {
 
   private async libraries(): Promise<readonly Buffer[]> {
     const [list] = await this.read([['FUNCTION', 'LIST', 'WITHCODE']]);
-    return replyItems(list).flatMap((library) => {
-      const fields = replyItems(library);
-      const at = fields.findIndex((field) => replyText(field) === 'library_code');
-      return at < 0 ? [] : (replyBytes(fields[at + 1]) ?? []);
-    });
+    return parseLibraryCode(list);
   }
 
   private async *exportPage(keys: readonly Buffer[]): AsyncGenerator<Buffer, void> {

@@ -38,7 +38,7 @@ export interface ImportOptions {
   /** If true, the tables may already contain keys (`--merge`). */
   readonly mayMerge: boolean;
   readonly skipsModules: boolean;
-  /** True if the source is a running server that keeps changing during the import. */
+  /** True if the import follows the changes of a running server as its replica. */
   readonly isLive: boolean;
 }
 
@@ -57,7 +57,7 @@ const ALLOWED_TRAILER = /^([0-9a-f]{40})?$/;
 const TRAILING_DATA_ERROR =
   'has data after the end of the RDB contents; it may be an append-only file with newer changes. Create an RDB file with BGSAVE and import that instead';
 
-/** Holds the connections to the target, which file imports and live imports both use. */
+/** Holds the connections to the target, which every kind of import uses. */
 export class Importer {
   private constructor(
     readonly deps: Omit<ReplicatorDeps, 'hasSiblings' | 'lag' | 'owns'>,
@@ -141,12 +141,17 @@ export class Importer {
     this.close();
   }
 
+  /** Returns the size of the largest argument that the target accepts, or undefined if CONFIG is not permitted. */
+  async readArgBytesMax(): Promise<number | undefined> {
+    const [reply] = await this.client.sendAll([['CONFIG', 'GET', 'proto-max-bulk-len']]);
+    const limit = replyText(itemsOfReply(reply)[1]);
+    return limit === undefined ? undefined : Number(limit);
+  }
+
   private async checkFile(path: string, progress: (message: string) => void): Promise<FileCheck> {
     const { tableOf, skipsModules } = this.deps;
-    // If the user may not run CONFIG, no limit is checked here, and the target rejects oversized values
-    // later.
-    const [reply] = await this.client.sendAll([['CONFIG', 'GET', 'proto-max-bulk-len']]);
-    const argBytesMax = Number(replyText(itemsOfReply(reply)[1]) ?? Number.POSITIVE_INFINITY);
+    // Without a known limit, the target rejects oversized values later.
+    const argBytesMax = (await this.readArgBytesMax()) ?? Number.POSITIVE_INFINITY;
     const check = new FileCheck({ tableOf, skipsModules, argBytesMax });
     for await (const item of readRdbItems(path)) {
       check.checkItem(item);

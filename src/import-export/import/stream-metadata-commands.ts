@@ -18,6 +18,11 @@ export function formatStreamId(id: bigint): string {
   return `${id >> SEQUENCE_BITS}-${BigInt.asUintN(64, id)}`;
 }
 
+export function parseStreamId(text: string): bigint {
+  const [milliseconds, sequence] = text.split('-');
+  return (BigInt(milliseconds!) << SEQUENCE_BITS) | BigInt(sequence!);
+}
+
 export function* streamMetadataCommands(
   key: Buffer,
   { lastId, counters, groups }: StreamMetadata,

@@ -27,6 +27,7 @@ import {
 import { writeValue } from '../../rdb/write-value.js';
 import { groupBy } from '../../util/group-by.js';
 import { pushAll } from '../../util/lists.js';
+import type { CollectionPart } from '../client/collection-chunks.js';
 import { type Arg, type Argv, estimateCommandBytes } from '../client/command-encoding.js';
 import { formatStreamId, producerCommands, streamMetadataCommands } from './stream-metadata-commands.js';
 
@@ -75,17 +76,10 @@ export class ValueCommands {
       case 'string':
         return yield* this.addString(part.bytes);
       case 'list':
-        return yield* chunkedCommands(['RPUSH', key], part.elements, (element) => [element]);
       case 'set':
-        return yield* chunkedCommands(['SADD', key], part.elements, (element) => [element]);
       case 'zset':
-        return yield* chunkedCommands(['ZADD', key], part.members, ({ member, score }) => [
-          formatScore(score),
-          member,
-        ]);
       case 'hash':
-        yield* chunkedCommands(['HSET', key], part.fields, (field) => [field.key, field.value]);
-        return yield* expireFields(key, part.fields);
+        return yield* collectionCommands(key, part);
       case 'stream':
         yield* this.addEntries(part.entries);
         if (part.metadata !== undefined) yield* this.endStream(part.metadata);
@@ -141,6 +135,24 @@ export class ValueCommands {
     if (entries === undefined) return yield* streamMetadataCommands(key, metadata);
     const payload = encodeDumpPayload(writeValue({ kind: 'stream', entries, metadata }, true));
     yield ['RESTORE', key, 0, payload, 'REPLACE'];
+  }
+}
+
+/** Yields the commands that add the elements of `part` to a collection. */
+export function* collectionCommands(key: Buffer, part: CollectionPart): Generator<Argv> {
+  switch (part.kind) {
+    case 'list':
+      return yield* chunkedCommands(['RPUSH', key], part.elements, (element) => [element]);
+    case 'set':
+      return yield* chunkedCommands(['SADD', key], part.elements, (element) => [element]);
+    case 'zset':
+      return yield* chunkedCommands(['ZADD', key], part.members, ({ member, score }) => [
+        formatScore(score),
+        member,
+      ]);
+    case 'hash':
+      yield* chunkedCommands(['HSET', key], part.fields, (field) => [field.key, field.value]);
+      return yield* expireFields(key, part.fields);
   }
 }
 

@@ -24,10 +24,10 @@ export class MasterMonitor {
     return offset === undefined ? undefined : Number(offset);
   }
 
-  /** Returns the numbers of the databases that contain keys. */
+  /** Returns the numbers of the databases that contain keys. Pika puts no colon after the number. */
   async databases(): Promise<readonly number[]> {
     const keyspace = await this.info('keyspace');
-    return [...keyspace.matchAll(/^db(\d+):/gm)].map(([, number]) => Number(number));
+    return [...keyspace.matchAll(/^db(\d+)[: _]/gm)].map(([, number]) => Number(number));
   }
 
   private async info(section: string): Promise<string> {

@@ -29,6 +29,7 @@ const NO_PORT = 0;
  */
 const VALKEY_VERSION = '9.1.0';
 const TRANSIENT_ERROR = /^-(?:LOADING|NOMASTERLINK|MASTERDOWN|BUSY|TRYAGAIN)/;
+const SCAN_HINT = '(if the source does not support PSYNC, use --scan to copy its keys with ordinary reads)';
 
 export class ReplicationLink {
   private readonly parser = new ReplicationParser();
@@ -80,7 +81,10 @@ export class ReplicationLink {
         isFullSync: false,
       };
     }
-    throw this.rejectionError('the replication request', reply);
+    const error = this.rejectionError('the replication request', reply);
+    throw error instanceof LinkBroken || lastPosition !== undefined
+      ? error
+      : new Error(`${error.message} ${SCAN_HINT}`);
   }
 
   /** Returns the next item from the master. Throws `LinkBroken` when the connection ends. */

@@ -30,7 +30,7 @@ export interface Write {
  * 64 shards. Its batches then need no two-phase commit.
  */
 const WRITERS = 64;
-const MARKER_PREFIX = 'talus:import:';
+export const MARKER_PREFIX = 'talus:import:';
 /** Limits on the queue. Beyond them, `add` blocks. */
 const QUEUED_BYTES_MAX = 16 * 1024 * 1024;
 const QUEUED_COMMANDS_MAX = 16_384;
