@@ -118,6 +118,43 @@ test('TALUS.RANGE reads a range with its values, forwards and backwards, a page 
   other.close();
 });
 
+test("Pika's key scans return the keys of one type in order, across slots", async () => {
+  const pages = async (
+    command: string,
+    type: string,
+    first: string,
+    ...rest: readonly string[]
+  ): Promise<string[]> => {
+    const found: string[] = [];
+    let start = first;
+    do {
+      const [next, items] = (await client.query(command, type, start, ...rest)) as [string, string[]];
+      found.push(...items);
+      start = next;
+    } while (start !== '');
+    return found;
+  };
+  const [low, high] = [NAMES[650]!, NAMES[1600]!];
+  const wanted = NAMES.slice(650, 1601);
+  assert.deepEqual(await pages('SCANX', 'string', '', 'COUNT', '5000'), NAMES);
+  assert.deepEqual(await pages('SCANX', 'set', ''), ['event:00001:set']);
+  assert.deepEqual(await pages('PKSCANRANGE', 'string', low, high, 'LIMIT', '49'), wanted);
+  assert.deepEqual(await pages('PKRSCANRANGE', 'string', high, low, 'LIMIT', '50'), wanted.toReversed());
+  assert.deepEqual(
+    await pages('PKRSCANRANGE', 'string_with_value', '', '', 'MATCH', '*99', 'LIMIT', '4'),
+    NAMES.filter((name) => name.endsWith('99'))
+      .toReversed()
+      .flatMap((name) => [name, `of ${name}`]),
+  );
+  const call = ['PKSCANRANGE', 'string', NAMES[699]!, '', 'LIMIT', '2'];
+  const page = [NAMES[701], [NAMES[699], NAMES[700]]];
+  assert.deepEqual(await client.query(...call), page);
+  assert.deepEqual(await client.query('EVAL', 'return redis.call(unpack(ARGV))', '0', ...call), page);
+  await client.query('MULTI');
+  await client.query(...call);
+  assert.deepEqual(await client.query('EXEC'), [page]);
+});
+
 test('TALUS.RANGE returns the complete value for every data type', async () => {
   await client.call('HSET', 'type:hash', 'f', '1');
   await client.call('RPUSH', 'type:list', 'a', 'b');

@@ -111,6 +111,10 @@ test('key permissions depend on the kind of access, and one selector must allow 
     checkPermission('+@all ~list', 'talus.range [list [list'),
     /^NOPERM No permissions to access a key/,
   );
+  assert.match(
+    checkPermission('+@all ~list', 'pkscanrange string_with_value a z'),
+    /^NOPERM No permissions to access a key/,
+  );
   assert.equal(checkPermission('+talus.range %R~*', 'talus.range - +'), '');
 });
 

@@ -126,6 +126,25 @@ const DIFFERENCES = `## What differs from Redis
 - **\`JSON.STRLEN\`** counts bytes, and \`JSON.ARRPOP ... FORMAT\` also works in RESP2. \`JSON.SET ... FPHA\` rounds
   arrays that contain only floating-point numbers, but not values that are appended later.
 
+### Commands from Kvrocks and Pika
+
+- **\`CAS key old new [EX|PX|EXAT|PXAT time]\`** and **\`CAD key value\`** replace or delete a string if it has the given
+  value. They return 1 on success, 0 if the value differs, and -1 if the key does not exist. \`CAS\` without a time
+  removes the expiry. **\`PKSETEXAT key unix-seconds value\`** is \`SET ... EXAT\`.
+- **Pika's scans** return the start of the next page, which is empty after the last page, and then the results. Both
+  ends of a range are inclusive, and an empty string leaves an end open. The default page size is 10. Error messages
+  differ from Pika's.
+- **\`SCANX type start [MATCH pattern] [COUNT n]\`** and **\`PKSCANRANGE|PKRSCANRANGE type start end [MATCH pattern]
+  [LIMIT n]\`** return keys in name order in a
+  [range-partitioned table](../guides/operations.md#range-partitioned-tables). A page has at most 999 keys, and may be
+  short or empty before the end. The type is \`string\`, \`hash\`, \`list\`, \`set\` or \`zset\`, or \`string_with_value\` for the
+  range commands. In a hash-partitioned table, the range commands return an error, and \`SCANX\` behaves like \`SCAN\`: it
+  must start with an empty string, and returns an opaque token instead of the next key.
+- **\`HSCANX key start [MATCH pattern] [COUNT n]\`** and **\`PKHSCANRANGE|PKHRSCANRANGE key start end [MATCH pattern]
+  [LIMIT n]\`** return fields in name order. Each call reads the whole hash, and returns an error if it has more than
+  100,000 fields. If \`HSCANX\` starts with an empty string and the hash has more than 1,000 fields, it behaves like
+  \`HSCAN\` instead: the fields are unordered, and it returns an opaque token instead of the next field.
+
 ### Pub/Sub and client-side caching
 
 - **Channels** are [cluster-wide](guarantees.md#pubsub), including sharded channels. Clients are never

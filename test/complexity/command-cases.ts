@@ -38,6 +38,8 @@ export const KINDS: Readonly<Record<string, Kind>> = {
       strlen K
       digest K
       delifeq K x
+      cas K x y
+      cad K x
       delex K ifeq x
       getbit K N
       setbit K N0 1
@@ -83,6 +85,7 @@ export const KINDS: Readonly<Record<string, Kind>> = {
       keys *
       keys K*
       scan 0 count N0
+      scanx string talus:cursor:1 count N0
       dbsize
       randomkey
       watch <K$> ; unwatch
@@ -186,6 +189,9 @@ export const KINDS: Readonly<Record<string, Kind>> = {
       hrandfield K M
       hrandfield K -N withvalues
       hscan K 0 count N0
+      hscanx K e count N0
+      pkhscanrange K a z limit N0
+      pkhrscanrange K z a limit N0
       dump K
       eval "return redis.call('restore',KEYS[2],0,redis.call('dump',KEYS[1]))" 2 K {K}r ; del {K}r
       copy K T

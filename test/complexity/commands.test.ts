@@ -20,7 +20,10 @@ const EXEMPT: readonly (readonly [names: RegExp, reason: string])[] = [
   [/^json.strappend/, 'its argument contains quotes; same as JSON.SET of the string'],
   [/^(acl.[gs]etuser|config.set|function.restore|module.list|slowlog.reset)$/, 'operator input is short'],
   [/^lcs$/, 'proportional to the product of the lengths, as in Redis'],
-  [/^(debug|monitor|pfselftest|sync|talus.range)$/, 'only for special tools or range-partitioned tables'],
+  [
+    /^(debug|monitor|pfselftest|sync|talus.range|pkr?scanrange)$/,
+    'only for special tools or range-partitioned tables',
+  ],
 ];
 
 test('every command that is not O(1) has a test case', () => {

@@ -28,6 +28,18 @@ const NOT_GENERATED = new Set([
   ...['randomkey', 'xsetid'],
   // Only for range-partitioned tables, which Redis does not have.
   'talus.range',
+  // From Kvrocks and Pika (see test/commands/compat.test.ts).
+  ...[
+    'cas',
+    'cad',
+    'pksetexat',
+    'scanx',
+    'pkscanrange',
+    'pkrscanrange',
+    'hscanx',
+    'pkhscanrange',
+    'pkhrscanrange',
+  ],
 ]);
 
 test('every slot command is generated or has a listed reason not to be', () => {

@@ -220,4 +220,14 @@ export const unverifiedEventScenarios: readonly Scenario[] = [
       delifeq k 2 => none
       delifeq k 1 => del k`,
   },
+  {
+    title: "Kvrocks' CAS and CAD, and Pika's PKSETEXAT",
+    lines: `
+      pksetexat k 4000000000 1 => new k, set k, expire k
+      cas k 2 3 => none
+      cas k 1 2 => set k
+      cas k 2 3 ex 100 => set k, expire k
+      cad k 2 => none
+      cad k 3 => del k`,
+  },
 ];

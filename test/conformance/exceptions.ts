@@ -51,6 +51,17 @@ export const commandExceptions: ReadonlyMap<string, string> = new Map([
   ['client|no-touch', NEWER],
   ['waitaof', NEWER],
   ['client|setinfo', NEWER],
+  ...[
+    'cas',
+    'cad',
+    'pksetexat',
+    'scanx',
+    'pkscanrange',
+    'pkrscanrange',
+    'hscanx',
+    'pkhscanrange',
+    'pkhrscanrange',
+  ].map((name) => [name, 'from Kvrocks or Pika'] as const),
   ...['delifeq', 'delex', 'digest', 'msetex', 'increx'].map(
     (name) => [name, 'of Redis 8 or Valkey 9'] as const,
   ),

@@ -73,9 +73,9 @@ export class Permissions {
     return { reason: 'command', object: name, text };
   }
 
-  /** TALUS.RANGE returns arbitrary keys with their values, so it requires read access to all keys. */
+  /** TALUS.RANGE and its wrappers return arbitrary keys with their values, so they require read access to all keys. */
   private checkRangeCommand(call: Call): Denial | undefined {
-    if (call.spec.name !== 'talus.range') return undefined;
+    if (call.spec.routing !== 'range') return undefined;
     if (
       this.selectors.some((selector) => selector.findViolation(call) === undefined && selector.readsAllKeys)
     )

@@ -85,6 +85,12 @@ export interface DatabaseArgument {
   readonly isOptional: boolean;
 }
 
+/** Another command that does the work of a call, and the conversion of its reply. */
+export interface Delegation {
+  readonly argv: Args;
+  convertReply(reply: Reply): Reply;
+}
+
 /** The fields that all command specs have. */
 export interface CommandBase {
   /** The name in lower case. A subcommand has a full name such as `config|get`. */
@@ -128,6 +134,11 @@ export interface CommandBase {
   readonly keyPatterns?: (args: Args) => readonly Buffer[] | undefined;
   readonly policy?: ShardPolicy;
   readonly routing?: Routing;
+  /**
+   * For a keyless read that wraps another command: returns the command that the node routes and runs in its
+   * place. The arguments have been validated. Transactions and scripts call `read` instead.
+   */
+  delegate?(args: Args, isByRange: boolean): Delegation;
   readonly transactionRole?: TransactionRole;
   readonly scripts?: ScriptUse;
   readonly otherDatabase?: DatabaseArgument;

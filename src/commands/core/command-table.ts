@@ -12,6 +12,9 @@ import { aclCommand } from '../acl/acl.js';
 import { blockingPopCommands } from '../collections/blocking-pops.js';
 import { multiPopCommands } from '../collections/multi-pop.js';
 import { sortCommands } from '../collections/sort.js';
+import { pikaFieldScanCommands } from '../compat/pika-field-scans.js';
+import { pikaKeyScanCommands } from '../compat/pika-key-scans.js';
+import { compatStringCommands } from '../compat/strings.js';
 import { geoCommands } from '../geo/geo.js';
 import { geoSearchCommands } from '../geo/search.js';
 import { hashExpiryCommands } from '../hashes/field-expiry.js';
@@ -138,6 +141,9 @@ export const commandTable: readonly CommandSpec[] = [
   ...dumpCommands,
   ...scanCommands,
   ...rangeCommands,
+  ...pikaKeyScanCommands,
+  ...pikaFieldScanCommands,
+  ...compatStringCommands,
   ...objectCommands,
   ...sortCommands,
   ...tableCommands,

@@ -231,7 +231,8 @@ function onMatch(name: string): Rule {
 
 const RULES: ReadonlyMap<string, Rule> = byCommand([
   ['set', onChange(set)],
-  ['setex psetex', onChange(writes(() => ['set', 'expire']))],
+  ['setex psetex pksetexat', onChange(writes(() => ['set', 'expire']))],
+  ['cas', onChange(writes(({ after }) => (after?.expireAtMs === undefined ? ['set'] : ['set', 'expire'])))],
   ['setnx getset bitop', onChange(writing('set'))],
   ['mset msetnx', onEachKey(2, writing('set'))],
   ['msetex', msetex],

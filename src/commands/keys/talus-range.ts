@@ -8,8 +8,8 @@
 
 import { encodedBytes } from '../../resp/byte-counter.js';
 import { array, bulk, NULL, type Reply } from '../../resp/reply.js';
-import { isEmptyInterval } from '../../slot/model/position.js';
-import type { KeyRecord, ReadContext, View } from '../../slot/model/txn.js';
+import { type Interval, intersectIntervals, isEmptyInterval } from '../../slot/model/position.js';
+import type { KeyRecord, ReadContext, ScanPage, View } from '../../slot/model/txn.js';
 import { toLatin1 } from '../../util/bytes.js';
 import { integerArgument, isKeyword } from '../core/arguments.js';
 import { flagsAndCategories } from '../core/command-flags.js';
@@ -23,11 +23,15 @@ import { setCommands } from '../sets/set.js';
 import { sortedSetRangeCommands } from '../sorted-sets/range.js';
 import { streamCommands } from '../streams/stream.js';
 import { stringCommands } from '../strings/string.js';
+import { globMatches } from '../util/glob.js';
 import { dumpCommands } from './dump.js';
-import { exclusiveBound, inclusiveBound, parseInterval } from './key-intervals.js';
+import { exclusiveBound, inclusiveBound, intervalForPattern, parseInterval } from './key-intervals.js';
 
 const COUNT_DEFAULT = 100;
-const COUNT_MAX = 1000;
+export const rangeCountMax = 1000;
+/** With TYPE or MATCH, a page ends after examining this many keys of a slot, even if few of them matched. */
+const EXAMINED_KEYS_MAX = 10_000;
+const FILTER_OPTIONS_LEVEL = 7;
 /**
  * A page ends once it reaches this size, regardless of COUNT, because the next value could be just as large.
  */
@@ -38,6 +42,9 @@ const NOT_RANGE_PARTITIONED =
 export interface RangeOptions {
   readonly count: number;
   readonly isBackwards: boolean;
+  readonly type?: Buffer;
+  readonly pattern?: Buffer;
+  readonly omitsValues?: boolean;
 }
 
 const range = {
@@ -55,6 +62,10 @@ const range = {
     parseInterval(args[1]!, args[2]!);
     parseRangeOptions(args);
   },
+  optionsLevel(args: Args) {
+    const options = parseRangeOptions(args);
+    return isFiltered(options) || options.omitsValues ? FILTER_OPTIONS_LEVEL : 2;
+  },
   read: runRange,
 } as const satisfies ReadCommand;
 
@@ -62,8 +73,11 @@ export function parseRangeOptions(args: Args): RangeOptions {
   let options: RangeOptions = { count: COUNT_DEFAULT, isBackwards: false };
   for (let at = 3; at < args.length; at++) {
     if (isKeyword(args[at]!, 'rev')) options = { ...options, isBackwards: true };
-    else if (isKeyword(args[at]!, 'count') && args[at + 1] !== undefined)
-      options = { ...options, count: parseCount(args[++at]!) };
+    else if (isKeyword(args[at]!, 'novalues')) options = { ...options, omitsValues: true };
+    else if (args[at + 1] === undefined) throw syntaxError();
+    else if (isKeyword(args[at]!, 'count')) options = { ...options, count: parseCount(args[++at]!) };
+    else if (isKeyword(args[at]!, 'type')) options = { ...options, type: args[++at]! };
+    else if (isKeyword(args[at]!, 'match')) options = { ...options, pattern: args[++at]! };
     else throw syntaxError();
   }
   return options;
@@ -71,16 +85,23 @@ export function parseRangeOptions(args: Args): RangeOptions {
 
 function parseCount(arg: Buffer): number {
   const count = integerArgument(arg);
-  if (count < 1 || count > COUNT_MAX) throw new CommandError(`ERR COUNT must be between 1 and ${COUNT_MAX}`);
+  if (count < 1 || count > rangeCountMax)
+    throw new CommandError(`ERR COUNT must be between 1 and ${rangeCountMax}`);
   return Number(count);
 }
 
 function runRange(view: View, args: Args, context: ReadContext, scripts: ScriptEngine): Reply {
   if (!view.isByRange) throw new CommandError(NOT_RANGE_PARTITIONED);
   const interval = parseInterval(args[1]!, args[2]!);
-  const { count, isBackwards } = parseRangeOptions(args);
-  if (isEmptyInterval(interval)) return rangePageReply([], undefined);
-  const { keys, next } = view.scan({ ...interval, count, isBackwards });
+  const options = parseRangeOptions(args);
+  const { keys, next } = findKeys(view, interval, options);
+  const bound =
+    next === undefined ? undefined : (options.isBackwards ? exclusiveBound : inclusiveBound)(next as string);
+  if (options.omitsValues)
+    return rangePageReply(
+      keys.map(({ key }) => array([bulk(key)])),
+      bound,
+    );
   view.prefetch(keys.map(({ key }) => key));
   const entries: Reply[] = [];
   let bytes = 0;
@@ -91,11 +112,33 @@ function runRange(view: View, args: Args, context: ReadContext, scripts: ScriptE
     bytes += key.length + encodedBytes(value, 2);
     entries.push(array([bulk(key), value]));
   }
-  if (next === undefined) return rangePageReply(entries, undefined);
-  return rangePageReply(
-    entries,
-    isBackwards ? exclusiveBound(next as string) : inclusiveBound(next as string),
-  );
+  return rangePageReply(entries, bound);
+}
+
+function isFiltered({ type, pattern }: RangeOptions): boolean {
+  return type !== undefined || pattern !== undefined;
+}
+
+/** Returns up to `count` keys that pass the filters, and the position at which to continue. */
+function findKeys(view: View, bounds: Interval, options: RangeOptions): ScanPage {
+  const { count, isBackwards, type, pattern } = options;
+  let interval = intersectIntervals(bounds, intervalForPattern(pattern));
+  if (isEmptyInterval(interval)) return { keys: [], next: undefined };
+  if (!isFiltered(options)) return view.scan({ ...interval, count, isBackwards });
+  const keys: ScanPage['keys'][number][] = [];
+  for (let examined = 0, step = count; ; step = Math.min(2 * step, rangeCountMax)) {
+    const page = view.scan({ ...interval, count: step, isBackwards });
+    for (const found of page.keys) {
+      if (type !== undefined && !isKeyword(type, found.kind.toLowerCase())) continue;
+      if (pattern !== undefined && !globMatches(pattern, found.key)) continue;
+      if (keys.length === count) return { keys, next: toLatin1((isBackwards ? keys.at(-1)! : found).key) };
+      keys.push(found);
+    }
+    examined += step;
+    if (page.next === undefined || keys.length === count || examined >= EXAMINED_KEYS_MAX)
+      return { keys, next: page.next };
+    interval = isBackwards ? { ...interval, to: page.next } : { ...interval, from: page.next };
+  }
 }
 
 /**

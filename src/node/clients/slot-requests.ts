@@ -15,7 +15,7 @@
 import { DIST_TXN_LEVEL, READ_VALIDATION_LEVEL } from '../../cluster/features.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args, CommandSpec } from '../../commands/core/command-spec.js';
-import { isRead, isWrite, type Request } from '../../commands/core/command-table.js';
+import { isRead, isWrite, type Request, resolveCommand } from '../../commands/core/command-table.js';
 import { error, type Reply } from '../../resp/reply.js';
 import type { CommandBatch } from '../../slot/model/request-body.js';
 import { expectedRangeOfSlot, isByRange } from '../../slot/model/table-layout.js';
@@ -86,6 +86,10 @@ export class SlotRequests implements CommandSender {
    * `readNow`.
    */
   run(table: TableInfo, request: Request, respond: OnReply, triedReadNow = false): 'resume' | 'hold' {
+    if (request.spec.delegate !== undefined) {
+      const { argv, convertReply } = request.spec.delegate(request.argv, table.by === 'range');
+      return this.run(table, resolveCommand(argv) as Request, (reply) => respond(convertReply(reply)));
+    }
     const plan = this.planRequest(table, request);
     if ('redirect' in plan) respond(plan.redirect);
     else if (plan.kind === 'one') this.runOnSlot(table, plan.slot, request, respond, triedReadNow);

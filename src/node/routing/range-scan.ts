@@ -37,8 +37,14 @@ export function scanRange(
     const slot = slots[at];
     if (slot === undefined) return finish(undefined);
     if (found.length >= count) return finish(resumeBound(intervalOf(table, slot), isBackwards));
-    const order = isBackwards ? [REV] : [];
-    const slotArgv = toArgs(argv[0]!, ...encodeBounds(range), ...order, COUNT, String(count - found.length));
+    // The last COUNT option takes precedence.
+    const slotArgv = toArgs(
+      argv[0]!,
+      ...encodeBounds(range),
+      ...argv.slice(3),
+      'COUNT',
+      String(count - found.length),
+    );
     send(slot, slotArgv, (outcome) => {
       const reply = outcome.kind === 'done' ? outcome.replies[0] : undefined;
       const [next, items] = reply?.kind === 'array' ? reply.items : [];
@@ -50,8 +56,6 @@ export function scanRange(
   };
   readSlot(0);
 }
-
-const [REV, COUNT] = ['REV', 'COUNT'];
 
 /**
  * Returns the bound at which the client's next call resumes in this slot: the slot's start, or its end for a

@@ -8,7 +8,7 @@
 
 import type { TableInfo } from '../../cluster/topology.js';
 import type { Args, CommandSpec, ShardPolicy } from '../../commands/core/command-spec.js';
-import { isRead, isWrite, type Request } from '../../commands/core/command-table.js';
+import { isRead, isWrite, type Request, resolveCommand } from '../../commands/core/command-table.js';
 import { parseInterval } from '../../commands/keys/key-intervals.js';
 import { concatLists } from '../../resp/packer.js';
 import { array, error, integer, NULL, OK, type Reply } from '../../resp/reply.js';
@@ -79,6 +79,8 @@ function undeclaredKeysAreInSlot({ spec, argv }: Request, slot: number, table: T
 }
 
 function planWithoutKeys({ spec, argv }: Request, table: TableSlots): Plan {
+  if (spec.delegate !== undefined)
+    return planWithoutKeys(resolveCommand(spec.delegate(argv, isByRange(table)).argv) as Request, table);
   if (spec.policy?.request === 'all_shards') {
     const slots = slotsInRange(table, spec.routing === 'listKeys' ? patternRange(table, argv[1]) : undefined);
     const parts = slots.map((slot) => ({ slot, argv, keyIndexes: [] }));
