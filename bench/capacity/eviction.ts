@@ -111,6 +111,7 @@ async function measureRedis(plan: Plan, keys: number): Promise<{ keys: number; h
   const server = await startRedis();
   const client = connect(server.port);
   try {
+    await client.config('SET', 'appendfsync', 'no');
     await repeat(keys, (at) => client.set(`key:${at}`, plan.value));
     const [, usedBytes] = /used_memory:(\d+)/.exec(await client.info('memory'))!;
     await client.flushall();
