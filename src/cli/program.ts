@@ -6,6 +6,7 @@
  */
 import { Command } from 'commander';
 import { packageVersion } from '../rpc/grpc/package-root.js';
+import { registerCa } from './admin/ca.js';
 import { registerCompact } from './admin/compact.js';
 import { registerOperations } from './admin/operations.js';
 import { registerSlot } from './admin/slots.js';
@@ -52,6 +53,7 @@ or as an environment variable (TALUS_PORT).`,
   registerInit(program);
   registerJoin(program);
   registerJoinToken(program);
+  registerCa(program);
   registerNode(program);
   registerPm(program);
   registerStatus(program);

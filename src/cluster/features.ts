@@ -68,6 +68,8 @@ export const SCRIPT_LEVEL_CHECK_LEVEL = 7;
  * check.
  */
 export const CONSISTENCY_CHECK_LEVEL = 7;
+/** Nodes below this level cannot receive a new CA from `talus ca rotate`. */
+export const CA_ROTATION_LEVEL = 7;
 /**
  * Nodes below this level do not report their wall clocks, and assume that the timestamps in a log never
  * decrease.

@@ -16,6 +16,7 @@ import {
   X509Certificate,
 } from 'node:crypto';
 import { MEMBER_NAME } from '../rpc/security/credentials.js';
+import type { CertificateOptions } from './certificate.js';
 
 /** A certificate and its private key, in PEM format. */
 export interface CertificateAndKey {
@@ -29,7 +30,7 @@ const DAY_MS = 86_400_000;
  * synchronized their clocks yet.
  */
 const BACKDATED_MS = DAY_MS;
-/** The CA certificate is never renewed, so it must outlive the cluster. */
+/** The CA certificate is replaced only by `talus ca rotate`, so it must outlive the cluster. */
 const CA_LIFETIME_MS = 30 * 365 * DAY_MS;
 /**
  * The CA is valid from this date at the latest, and for at least its full lifetime after it. A cluster that
@@ -45,6 +46,7 @@ export async function createCa(nowMs: number): Promise<CertificateAndKey> {
   const certificate = createCertificate({
     // The name is random, because verifiers would confuse two clusters' CAs that had the same name.
     subject: `Talus cluster ${randomBytes(8).toString('hex')}`,
+    usage: 'ca',
     subjectKey: publicKey,
     authorityKey: privateKey,
     fromMs: Math.min(nowMs - BACKDATED_MS, CA_EPOCH_MS),
@@ -54,23 +56,70 @@ export async function createCa(nowMs: number): Promise<CertificateAndKey> {
 }
 
 /** Issues a certificate with a new key for the node named `name`. */
-export async function issueCertificate(
+export function issueCertificate(
   ca: CertificateAndKey,
   name: string,
   nowMs: number,
 ): Promise<CertificateAndKey> {
+  const untilMs = nowMs + NODE_CERTIFICATE_LIFETIME_MS;
+  return issue(ca, nowMs, { subject: name, usage: 'member', names: [MEMBER_NAME], untilMs });
+}
+
+/** Issues the certificate that a node presents to Redis clients. `names` are host names and IP addresses. */
+export function issueServerCertificate(
+  ca: CertificateAndKey,
+  subject: string,
+  names: readonly string[],
+  nowMs: number,
+): Promise<CertificateAndKey> {
+  return issue(ca, nowMs, { subject, usage: 'server', names, untilMs: nowMs + NODE_CERTIFICATE_LIFETIME_MS });
+}
+
+/** Issues a client certificate for an administrator. No server can use it. */
+export function issueAdminCertificate(
+  ca: CertificateAndKey,
+  nowMs: number,
+  untilMs: number,
+): Promise<CertificateAndKey> {
+  return issue(ca, nowMs, { subject: 'Talus administrator', usage: 'client', untilMs });
+}
+
+async function issue(
+  ca: CertificateAndKey,
+  nowMs: number,
+  fields: Pick<CertificateOptions, 'subject' | 'usage' | 'names' | 'untilMs'>,
+): Promise<CertificateAndKey> {
   const { publicKey, privateKey } = generateKeyPair();
   const { createCertificate } = await import('./certificate.js');
   const certificate = createCertificate({
-    subject: name,
-    dnsName: MEMBER_NAME,
+    ...fields,
     subjectKey: publicKey,
     ca: new X509Certificate(ca.certificate),
     authorityKey: createPrivateKey(ca.key),
     fromMs: nowMs - BACKDATED_MS,
-    untilMs: nowMs + NODE_CERTIFICATE_LIFETIME_MS,
   });
   return { certificate, key: exportKeyPem(privateKey) };
+}
+
+/** Returns a cross-certificate: the name and key of the CA `successor`, signed by `ca`. */
+export async function crossSign(ca: CertificateAndKey, successor: string): Promise<string> {
+  const { subject, publicKey, validFrom, validTo } = new X509Certificate(successor);
+  const { createCertificate } = await import('./certificate.js');
+  return createCertificate({
+    subject: subject.replace(/^CN=/, ''),
+    usage: 'ca',
+    subjectKey: publicKey,
+    ca: new X509Certificate(ca.certificate),
+    authorityKey: createPrivateKey(ca.key),
+    fromMs: Date.parse(validFrom),
+    untilMs: Date.parse(validTo),
+  });
+}
+
+/** Returns the certificates in a PEM text, in order. */
+export function splitCertificates(pem: string): X509Certificate[] {
+  const blocks = pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
+  return blocks.map((block) => new X509Certificate(block));
 }
 
 /**

@@ -6,6 +6,7 @@
  * the first start and for a renewal every few months.
  */
 import { createHash, type KeyObject, randomBytes, sign, X509Certificate } from 'node:crypto';
+import { isIP } from 'node:net';
 import { AsnConvert, OctetString } from '@peculiar/asn1-schema';
 import {
   AlgorithmIdentifier,
@@ -14,14 +15,18 @@ import {
   AuthorityKeyIdentifier,
   BasicConstraints,
   Certificate,
+  ExtendedKeyUsage,
   Extension,
   Extensions,
   GeneralName,
   id_ce_authorityKeyIdentifier,
   id_ce_basicConstraints,
+  id_ce_extKeyUsage,
   id_ce_keyUsage,
   id_ce_subjectAltName,
   id_ce_subjectKeyIdentifier,
+  id_kp_clientAuth,
+  id_kp_serverAuth,
   KeyIdentifier,
   KeyUsage,
   KeyUsageFlags,
@@ -38,10 +43,13 @@ import {
 export interface CertificateOptions {
   readonly subject: string;
   readonly subjectKey: KeyObject;
-  /** The issuing CA's certificate. If it is undefined, the result is a self-signed CA certificate. */
+  /** The issuing CA's certificate. If it is undefined, the result is self-signed. */
   readonly ca?: X509Certificate;
   readonly authorityKey: KeyObject;
-  readonly dnsName?: string;
+  /** A `member` certificate is valid for both servers and clients. */
+  readonly usage: 'ca' | 'member' | 'server' | 'client';
+  /** The host names and IP addresses for which the certificate is valid. */
+  readonly names?: readonly string[];
   readonly fromMs: number;
   readonly untilMs: number;
 }
@@ -74,10 +82,10 @@ export function createCertificate(options: CertificateOptions): string {
   return new X509Certificate(Buffer.from(AsnConvert.serialize(certificate))).toString();
 }
 
-function buildExtensions({ ca, subjectKey, dnsName }: CertificateOptions): Extensions {
-  const isCa = ca === undefined;
+function buildExtensions({ ca, subjectKey, usage, names }: CertificateOptions): Extensions {
+  const isCa = usage === 'ca';
   const subjectId = computeKeyId(subjectKey);
-  const keyIdentifier = new KeyIdentifier(isCa ? subjectId : caKeyId(ca));
+  const keyIdentifier = new KeyIdentifier(ca === undefined ? subjectId : caKeyId(ca));
   const extension = (extnID: string, critical: boolean, value: object): Extension =>
     new Extension({ extnID, critical, extnValue: new OctetString(AsnConvert.serialize(value)) });
   const keyUsage = isCa ? KeyUsageFlags.keyCertSign : KeyUsageFlags.digitalSignature;
@@ -87,9 +95,15 @@ function buildExtensions({ ca, subjectKey, dnsName }: CertificateOptions): Exten
     extension(id_ce_subjectKeyIdentifier, false, new SubjectKeyIdentifier(subjectId)),
     extension(id_ce_authorityKeyIdentifier, false, new AuthorityKeyIdentifier({ keyIdentifier })),
   ];
-  if (dnsName !== undefined) {
-    const names = new SubjectAlternativeName([new GeneralName({ dNSName: dnsName })]);
-    extensions.push(extension(id_ce_subjectAltName, false, names));
+  if (usage === 'server' || usage === 'client') {
+    const purpose = usage === 'server' ? id_kp_serverAuth : id_kp_clientAuth;
+    extensions.push(extension(id_ce_extKeyUsage, false, new ExtendedKeyUsage([purpose])));
+  }
+  if (names !== undefined) {
+    const entries = names.map(
+      (name) => new GeneralName(isIP(name) ? { iPAddress: name } : { dNSName: name }),
+    );
+    extensions.push(extension(id_ce_subjectAltName, false, new SubjectAlternativeName(entries)));
   }
   return new Extensions(extensions);
 }

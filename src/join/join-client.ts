@@ -59,7 +59,10 @@ async function joinAt(
 ): Promise<JoinResult> {
   const probe = await fetchCertificates(address);
   const ca = probe.certificates.find((certificate) => caFingerprint(certificate).equals(fingerprint));
-  if (ca === undefined) throw new Error('this node belongs to a different cluster than the join token');
+  if (ca === undefined)
+    throw new Error(
+      'this node belongs to a different cluster than the join token, or the token was revoked by `talus ca rotate`',
+    );
   const client = new GrpcClient(joinService(), address, securityTrustingCa(ca));
   try {
     const request: JoinRequest = { host: probe.ownAddress, ...fields, secret };
@@ -76,7 +79,9 @@ async function joinAt(
 
 function isJoinRejection(error: unknown): boolean {
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
-  return code === status.UNAUTHENTICATED || code === status.ALREADY_EXISTS;
+  return (
+    code === status.UNAUTHENTICATED || code === status.ALREADY_EXISTS || code === status.FAILED_PRECONDITION
+  );
 }
 
 function securityTrustingCa(ca: Buffer): CallerSecurity {

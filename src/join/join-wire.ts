@@ -8,7 +8,7 @@ import type * as proto from '../rpc/generated/join.js';
 import type { WithOptional } from '../rpc/grpc/proto.js';
 import { loadProto, serviceDefinition } from '../rpc/grpc/proto.js';
 
-export type { JoinResponse } from '../rpc/generated/join.js';
+export type { GetTimeResponse, JoinResponse } from '../rpc/generated/join.js';
 export type JoinRequest = WithOptional<proto.JoinRequest, 'host' | 'port'>;
 
 export function joinService(): ServiceDefinition {

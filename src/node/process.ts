@@ -35,7 +35,7 @@ import { diskStats } from './admin/disk-stats.js';
 import { startNodeHttp } from './admin/http.js';
 import { createNodeServices } from './admin/node-services.js';
 import { withProtectedMode } from './clients/auth/protected-mode.js';
-import { type ClientTls, watchClientTls } from './clients/auth/tls.js';
+import { type ClientTls, startClientTls } from './clients/auth/tls.js';
 import { FailoverAnnouncer } from './clients/sentinel/failover-announcer.js';
 import { ClientSession, type Port } from './clients/session.js';
 import { StartupSessionDeps } from './clients/startup-deps.js';
@@ -93,6 +93,7 @@ export interface BuiltInManagerDeps {
   readonly clientCertificate: (() => ServerCertificate) | undefined;
   readonly registrationKey: string;
   clusterId(): string;
+  nodeId(): number;
   topology(): Topology;
   isReachable(nodeId: number): boolean;
   readonly exchangeAddresses: ExchangeHandler;
@@ -228,7 +229,7 @@ class NodeProcess {
       await readTopology(nodeFiles(config.dataDir)),
       config.databases,
     );
-    this.clientTls = watchClientTls(config, env);
+    this.clientTls = await startClientTls(config, env);
     const tls = this.clientTls?.current;
     for (const [port, kind] of [
       [this.ports.resp, 'plain'],
@@ -322,6 +323,7 @@ class NodeProcess {
       ...{ env, security, slot: node.manager, clientCertificate },
       registrationKey: await loadOrCreateRegistrationKey(disk.files, env.random),
       clusterId: () => node.clusterId,
+      nodeId: () => node.nodeId,
       topology: () => node.publishedTopology().topology,
       isReachable: (nodeId) => nodeId === node.nodeId || node.isReachable(nodeId),
       exchangeAddresses: this.presence.exchangeAddresses,

@@ -9,6 +9,7 @@
  */
 import type { MetadataSlot } from '../cluster/metadata-slot.js';
 import type { Topology } from '../cluster/topology.js';
+import { TrustAgent } from '../join/rotation/trust-agent.js';
 import type { ServerCertificate } from '../rpc/http/same-port-tls.js';
 import { ownManagerAddress } from '../rpc/placement/manager-addresses.js';
 import type { Security } from '../rpc/security/credentials.js';
@@ -18,11 +19,14 @@ import type { Env } from '../runtime/env.js';
 import { newId } from './catalog.js';
 import { buildInitialState } from './initial-metadata.js';
 import { type Pm, type ServerSettings, startPmServer } from './server.js';
+import { createClusterView } from './services/trust.js';
 import { SlotStore } from './stores/slot.js';
 
 /** The settings that come from the node's configuration. */
 export interface BuiltInPmSettings
   extends Omit<ServerSettings, 'port' | 'httpPort' | 'advertise' | 'bootstrapNodes'> {
+  readonly dataDir: string;
+  readonly tlsKeyFile?: string | undefined;
   readonly advertiseHost?: string | undefined;
   readonly bootstrap: boolean;
   readonly pm: readonly string[];
@@ -44,6 +48,8 @@ export interface BuiltInPmDeps {
   readonly registrationKey: string;
   /** Returns the cluster id, or an empty string if the node has not registered yet. */
   clusterId(): string;
+  /** Returns the node's ID, or 0 if the node has not registered yet. */
+  nodeId(): number;
   /** Returns the latest topology that the node knows. */
   topology(): Topology;
   isReachable(nodeId: number): boolean;
@@ -66,7 +72,13 @@ export async function startBuiltInPm(settings: BuiltInPmSettings, node: BuiltInP
   const config = { ...settings, port, httpPort, advertise, bootstrapNodes };
   const initialState = () =>
     buildInitialState(node.topology(), { registrationKey, commitId: newId(env), nowMs: env.wallMs() });
+  const cluster = createClusterView({
+    ...{ clusterId, isReachable, nodeId: () => node.nodeId(), topology: () => node.topology() },
+    usesBuiltInPm: () => slot.groupId !== undefined,
+  });
+  const trust = new TrustAgent({ files: settings, cluster, security, env });
   const deps = {
+    trust,
     store,
     env,
     security,
@@ -81,8 +93,15 @@ export async function startBuiltInPm(settings: BuiltInPmSettings, node: BuiltInP
   try {
     const pm = await startPmServer(config, deps);
     pm.manager.nodeRegistry.ownRollbackWarning = node.rollbackWarning;
-    return pm;
+    return {
+      ...pm,
+      close: () => {
+        trust.stop();
+        return pm.close();
+      },
+    };
   } catch (error) {
+    trust.stop();
     await store.close();
     throw error;
   }

@@ -8,6 +8,7 @@ import { ReflectionService } from '@grpc/reflection';
 import { HealthImplementation } from 'grpc-health-check';
 import type { managerSettings } from '../cluster/manager-settings.js';
 import type { NodeInfo } from '../cluster/topology.js';
+import type { TrustAgent } from '../join/rotation/trust-agent.js';
 import { AdminClient } from '../rpc/admin/admin-client.js';
 import { ADMIN_SERVICE, type AdminCluster, loadAdminProto } from '../rpc/admin/admin-wire.js';
 import { moveService } from '../rpc/admin/move-client.js';
@@ -35,8 +36,9 @@ import { compactHandler } from './nodes/compaction.js';
 import { adminHandlers } from './services/admin.js';
 import { CallDispatcher } from './services/call-dispatcher.js';
 import { createHealth, type Health } from './services/health.js';
-import { type JoinFiles, JoinHandler, type JoinOptions } from './services/joins.js';
+import { type InheritedSettings, type JoinFiles, JoinHandler, type JoinOptions } from './services/joins.js';
 import { type PlacementOptions, placementHandlers } from './services/placement.js';
+import { serveTrust } from './services/trust.js';
 import type { AutoSplitLimits } from './slots/auto-split.js';
 import type { MetadataStore } from './store.js';
 
@@ -54,7 +56,8 @@ export type ServerSettings = Pick<
   | 'bootstrapNodes'
   | 'tlsCertFile'
   | keyof JoinFiles
->;
+> &
+  InheritedSettings;
 
 export interface PmDeps {
   readonly store: MetadataStore;
@@ -77,6 +80,8 @@ export interface PmDeps {
   readonly sendAddress?: typeof announcePmAddress;
   /** The address exchange handler of the node that runs this built-in PM. */
   readonly exchangeAddresses?: ExchangeHandler;
+  /** Rotates the credentials of the node that runs this built-in PM. */
+  readonly trust?: TrustAgent;
 }
 
 export interface Pm {
@@ -125,6 +130,7 @@ export async function startPmServer(config: ServerSettings, deps: PmDeps): Promi
   const health = createHealth(manager, leadership);
   const { calls, site } = addServices({ server, joinServer }, config, deps, manager, leadership);
   if (deps.exchangeAddresses) serveAddresses(server, security, deps.exchangeAddresses);
+  if (deps.trust) serveTrust(deps.trust, { server, uncertified: joinServer }, deps);
   const httpPort = config.httpPort ?? (config.port === 0 ? 0 : port + 1);
   const handleExtra: OpsHttpOptions['handleExtra'] = (request, response) =>
     site.http.tryHandle(request, response);
@@ -224,7 +230,7 @@ async function fetchCluster(address: string, security: Security, env: Env): Prom
 function addServices(
   { server, joinServer }: { readonly server: Server; readonly joinServer: Server | undefined },
   config: ServerSettings,
-  { env, security, pmProcess, clusterId = () => manager.state().cluster.clusterId }: PmDeps,
+  { env, security, pmProcess, trust, clusterId = () => manager.state().cluster.clusterId }: PmDeps,
   manager: Manager,
   leadership: Leadership,
 ): { readonly calls: readonly CallDispatcher[]; readonly site: DashboardSite } {
@@ -276,8 +282,8 @@ function addServices(
   new ReflectionService(reflectedProtos).addToServer(server);
   if (joinServer === undefined) return { calls: [admin, placement, migrationCalls], site };
   const joins = new JoinHandler({
-    ...{ security, env, otherLeader },
-    files: config,
+    ...{ security, env, otherLeader, files: config },
+    isRotating: trust && (() => trust.isRotating()),
     ...joinCallbacks(manager),
   });
   joins.serveOn(server, joinServer);

@@ -92,6 +92,7 @@ const OTHER_LINES: readonly Line[] = [
   ],
   ['binlog dump DIRECTORY/data/node-1 --replica 1 --from 1 --json', /^(\{.*)?$/m],
   ['binlog verify DIRECTORY/data/node-1', /no corruption found/],
+  ['ca issue-admin DIRECTORY/admin --hours 9999', /valid for at most 2160 hours/],
   [
     'pm recover --from-nodes 127.0.0.1:PEER --without node-2 --data-dir DIRECTORY/lost',
     /missing cluster token/,
@@ -106,11 +107,11 @@ const LONG_RUNNING_LINES: readonly Line[] = [
 
 /**
  * The options of `talus node`, `pm` and `start` are settings, which config.test.ts covers.
- * init-and-join.test.ts covers the others.
+ * init-and-join.test.ts and deploy/ca-rotation.long.ts cover the others.
  */
-const RUN_PROCESSES = ['start', 'node', 'pm', 'init', 'join', 'join-token'];
+const RUN_PROCESSES = ['start', 'node', 'pm', 'init', 'join', 'join-token', 'ca rotate'];
 /** The options for connecting to PM, which the other lines already depend on. */
-const COMMON = ['pm', 'cluster-token-file', 'tls-cert-file', 'tls-key-file', 'tls-ca-file'];
+const COMMON = ['pm', 'credential', 'cluster-token-file', 'tls-cert-file', 'tls-key-file', 'tls-ca-file'];
 
 test('every command runs with each of its options', async (context) => {
   const directory = temporaryDirectory(context);

@@ -17,6 +17,7 @@ import { systemEnv } from '../../runtime/system-env.js';
 import { maxOf } from '../../util/lists.js';
 import { findLocalMembership } from '../config/node-directory.js';
 import { localPmAddresses } from '../config/start-directory.js';
+import { readCredential } from './admin-credential.js';
 import {
   hasCredentials,
   identifyPeer,
@@ -50,6 +51,10 @@ export function addClientOptions(command: Command): Command {
       collectListOption,
     )
     .option(
+      '--credential <directory>',
+      'admin credential from `talus ca issue-admin` (env: TALUS_CREDENTIAL)',
+    )
+    .option(
       '--cluster-token-file <file>',
       'path to the cluster token file (or set TALUS_CLUSTER_TOKEN to the token)',
     )
@@ -80,6 +85,11 @@ export async function resolveClientOptions(
  * did not set.
  */
 async function localDefaults(options: Readonly<Record<string, unknown>>): Promise<object> {
+  const credential = options.credential ?? process.env.TALUS_CREDENTIAL;
+  if (typeof credential === 'string' && credential !== '') {
+    const defaults = Object.entries(readCredential(credential));
+    return Object.fromEntries(defaults.filter(([key]) => !isOptionSet(options, [key])));
+  }
   if (isOptionSet(options, ['pm'])) {
     const { pm } = loadConfig(clientSchema.pick({ pm: true }), { flags: options, env: process.env });
     return localCredentialsFor(pm, options);

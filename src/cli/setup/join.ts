@@ -3,9 +3,7 @@
  * with a join token printed by `talus init` or `talus join-token`. Running the command again restarts the
  * node.
  */
-import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
-import { caFingerprint } from '../../join/certificate-authority.js';
 import { joinCluster } from '../../join/join-client.js';
 import { type JoinToken, parseJoinToken } from '../../join/join-token.js';
 import type { NodeConfig } from '../../node/config/config.js';
@@ -17,6 +15,7 @@ import { systemEnv } from '../../runtime/system-env.js';
 import type { PlannedFile } from '../config/config-file.js';
 import { defaultNodeName } from '../config/local-address.js';
 import { type NodePaths, prependSeed, writeSecrets } from '../config/node-directory.js';
+import { inheritTrust, isOwnCa } from '../config/trust-settings.js';
 import { rejectExistingData } from './existing-data.js';
 import {
   addSetupOptions,
@@ -62,7 +61,7 @@ function parsePmAddress(address: string): string {
 }
 
 function rejectOtherCluster({ directory, ca }: NodePaths, { fingerprint }: JoinToken): void {
-  if (caFingerprint(readFileSync(ca)).equals(fingerprint)) return;
+  if (isOwnCa(ca, fingerprint)) return;
   throw new Error(
     `data-dir ${directory} belongs to a different cluster than the join token: use a different --data-dir, or delete the directory and its data`,
   );
@@ -91,6 +90,7 @@ async function enter(
   return planMemberConfig(paths, options, {
     name,
     address: options.host ?? response.ownAddress,
+    ...(await inheritTrust(paths.ca, response)),
     ...(response.nodesCarryManager && { manager: true }),
     pm: [...new Set([response.manager, ...response.managers])],
   });

@@ -28,6 +28,7 @@ import {
   secretSettings,
   withCurrentAddress,
 } from '../config/node-directory.js';
+import { type ClientTlsSettings, clientTlsSettings, redisCliTlsOptions } from '../config/trust-settings.js';
 import { runNodeProcess } from '../server/node-process.js';
 import { rejectSudoUsersNode } from './existing-data.js';
 import { installService, planService } from './systemd-unit.js';
@@ -40,6 +41,7 @@ export interface SetupOptions {
   readonly zone?: string;
   readonly port?: string;
   readonly managerPort?: string;
+  readonly clientTls?: string | true;
   readonly dataDir?: string;
   readonly service?: boolean;
 }
@@ -67,6 +69,10 @@ export function addSetupOptions(command: Command): Command {
     .option(
       '--manager-port <number>',
       'placement manager port, used by `talus join` and admin commands (default: 9300)',
+    )
+    .option(
+      '--client-tls [names]',
+      "require TLS from Redis clients, with certificates from the cluster's CA; joining nodes inherit this. Optionally lists additional host names for the certificates, separated by commas",
     )
     .option(
       '--data-dir <dir>',
@@ -129,6 +135,7 @@ function planSettings(
     zone: options.zone,
     port: numberIfNumeric(options.port),
     'manager-port': numberIfNumeric(options.managerPort),
+    ...clientTlsSettings(options.clientTls),
   };
   const isGiven = ([, value]: readonly [string, unknown]): boolean => value !== undefined;
   const specified = Object.fromEntries(Object.entries(fromOptions).filter(isGiven));
@@ -143,7 +150,7 @@ function numberIfNumeric(text: string | undefined): string | number | undefined 
   return text !== undefined && /^\d+$/.test(text) ? Number(text) : text;
 }
 
-export interface Membership {
+export interface Membership extends ClientTlsSettings {
   readonly name: string;
   /** The address at which other nodes reach this one. */
   readonly address: string;
@@ -249,10 +256,12 @@ export function clientLines({ tables }: AdminCluster, config: NodeConfig): reado
   const password = isProtected ? ' --askpass' : '';
   const lines: string[] = [];
   if (isWildcard(host) || isLoopback(host))
-    lines.push(`  local clients       redis-cli -p ${port}${password}`);
+    lines.push(`  local clients       redis-cli -p ${port}${redisCliTlsOptions(config)}${password}`);
   if (isLoopback(host)) return lines;
   const displayHost = isWildcard(advertiseHost) ? "<this machine's address>" : advertiseHost;
-  lines.push(`  remote clients      redis-cli -h ${displayHost} -p ${port} --askpass`);
+  lines.push(
+    `  remote clients      redis-cli -h ${displayHost} -p ${port}${redisCliTlsOptions(config)} --askpass`,
+  );
   if (!isProtected)
     lines.push(
       '                      Set a password first: npx talus table password default --password-prompt',

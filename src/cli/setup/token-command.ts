@@ -8,6 +8,7 @@ import { createJoinToken } from '../../join/join-token.js';
 import { silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
 import { integerOption } from '../common/admin-client.js';
+import { fetchClusterTime } from '../common/local-node.js';
 import { findLocalMembership, type LocalMembership } from '../config/node-directory.js';
 
 const HOUR_MS = 3_600_000;
@@ -30,7 +31,7 @@ export function registerJoinToken(program: Command): void {
           'no node owned by the current user was found on this machine; run this command on a node created by `talus init` or `talus join`, as the owner of its data directory',
         );
       const ttlHours = hours === undefined ? DEFAULT_TTL_HOURS : integerOption('hours', 1)(hours);
-      process.stdout.write(`${formatJoinCommand(cluster, ttlHours)}\n`);
+      process.stdout.write(`${formatJoinCommand(cluster, ttlHours, await fetchClusterTime(cluster))}\n`);
     });
 }
 
@@ -47,11 +48,12 @@ const ADDRESSES_MAX = 3;
 export function formatJoinCommand(
   { pm, files }: Pick<LocalMembership, 'pm' | 'files'>,
   hours = DEFAULT_TTL_HOURS,
+  nowMs = systemEnv(silentLog).wallMs(),
 ): string {
   const ca = {
     certificate: readFileSync(files.ca, 'utf8'),
     key: readFileSync(files.caKey, 'utf8'),
   };
-  const expiresAtMs = systemEnv(silentLog).wallMs() + hours * HOUR_MS;
+  const expiresAtMs = nowMs + hours * HOUR_MS;
   return `npx talus join ${pm[0]} ${createJoinToken(ca, expiresAtMs, pm.slice(0, ADDRESSES_MAX))}`;
 }

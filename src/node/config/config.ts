@@ -17,6 +17,9 @@ import { VALUE_LOG_SETTINGS } from '../../storage/values/options.js';
 import { memoryDefaults } from './memory-defaults.js';
 import type { NodeSettings } from './settings.js';
 
+/** A host name, which may start with a wildcard label, or an IP address. */
+export const TLS_NAME_PATTERN = /^((\*\.)?[\w-]+(\.[\w-]+)*|([\da-fA-F]*:){2,}[\da-fA-F.]*)$/;
+
 const port = z.int().min(0).max(65535);
 export const MIB = 1 << 20;
 const bytes = (min: number, defaultValue: number) =>
@@ -141,6 +144,18 @@ export const nodeConfigSchema = z.object({
       'PEM certificate presented to Redis clients. Setting it enables TLS on both port and cluster-port.',
     ),
   respTlsKeyFile: z.string().optional().describe('PEM private key for resp-tls-cert-file.'),
+  respTlsAuto: z
+    .boolean()
+    .default(false)
+    .describe(
+      "Enables TLS on both port and cluster-port, with a certificate that the node issues from the cluster's CA and renews. Requires tls-ca-key-file, and is ignored if resp-tls-cert-file is set.",
+    ),
+  respTlsNames: z
+    .array(z.string().regex(TLS_NAME_PATTERN, 'a host name or an IP address'))
+    .optional()
+    .describe(
+      "Additional host names or IP addresses for the certificate of resp-tls-auto, such as those of a load balancer. The machine's own are always included.",
+    ),
   protectedMode: z
     .boolean()
     .default(true)

@@ -1,9 +1,8 @@
 /**
  * Implements `talus.join.v1.JoinService`, which admits new nodes to the cluster and gives them its
- * credentials. It is the only service available to callers without a client certificate
+ * credentials. `Join` is available to callers without a client certificate
  * (`rpc/grpc/grpc-listener.ts`).
  */
-import { readFile } from 'node:fs/promises';
 import {
   type handleUnaryCall,
   type Server,
@@ -11,12 +10,18 @@ import {
   status,
   type UntypedServiceImplementation,
 } from '@grpc/grpc-js';
+import {
+  caHistoryFile,
+  credentialFilesMutex,
+  readOptionalText,
+  readSigningCa,
+} from '../../join/credential-files.js';
 import { validateJoinSecret } from '../../join/join-token.js';
 import { type JoinRequest, type JoinResponse, joinService } from '../../join/join-wire.js';
 import { adminService } from '../../rpc/admin/admin-wire.js';
 import { moveService } from '../../rpc/admin/move-client.js';
 import { placementService } from '../../rpc/placement/placement-wire.js';
-import { decodeText, readSecretFile } from '../../runtime/config-parsing.js';
+import { readSecretFile } from '../../runtime/config-parsing.js';
 import { PmError } from '../errors.js';
 import { CallDispatcher, type CallDispatcherOptions, READ } from './call-dispatcher.js';
 import { type JoinMembers, JoinNames } from './join-names.js';
@@ -29,8 +34,16 @@ export interface JoinFiles {
   readonly clusterToken?: string | undefined;
 }
 
+/** The settings of this node that a joining node inherits. */
+export interface InheritedSettings {
+  readonly respTlsAuto?: boolean | undefined;
+  readonly respTlsNames?: readonly string[] | undefined;
+}
+
 export interface JoinOptions extends Omit<CallDispatcherOptions, 'service' | 'tokenRequired'> {
-  readonly files: JoinFiles;
+  readonly files: JoinFiles & InheritedSettings;
+  /** Returns true while a CA rotation is in progress on this node. */
+  readonly isRotating?: (() => Promise<boolean>) | undefined;
   readonly members: () => JoinMembers;
   /**
    * Returns the `host:port` of the nodes that run the built-in placement manager (PM). Empty if the cluster
@@ -40,7 +53,20 @@ export interface JoinOptions extends Omit<CallDispatcherOptions, 'service' | 'to
 }
 
 const CERTIFICATE_REQUIRED_MESSAGE =
-  'this cluster requires a TLS client certificate. Pass --tls-cert-file, --tls-key-file and --tls-ca-file, or run the command on a node as the owner of its data directory (set TALUS_DATA_DIR if the node uses a custom --data-dir)';
+  'this cluster requires a TLS client certificate. Pass --tls-cert-file, --tls-key-file and --tls-ca-file, or run the command on a node as the owner of its data directory (set TALUS_DATA_DIR if the node uses a custom --data-dir). For grpcurl or another machine, create a credential with `talus ca issue-admin`; an expired or revoked credential also causes this error';
+
+/** The reflection services, which are the first that tools such as grpcurl call. */
+const REFLECTION_SERVICES = ['v1', 'v1alpha'].map((version): ServiceDefinition => {
+  const same = (bytes: Buffer): Buffer => bytes;
+  const codecs = {
+    requestSerialize: same,
+    requestDeserialize: same,
+    responseSerialize: same,
+    responseDeserialize: same,
+  };
+  const path = `/grpc.reflection.${version}.ServerReflection/ServerReflectionInfo`;
+  return { ServerReflectionInfo: { path, requestStream: true, responseStream: true, ...codecs } };
+});
 
 export class JoinHandler {
   readonly calls: CallDispatcher;
@@ -58,25 +84,35 @@ export class JoinHandler {
   serveOn(mainServer: Server, joinServer: Server): void {
     const handlers = {
       Join: this.calls.unary('Join', READ, (request: JoinRequest) => this.handleJoin(request)),
+      GetTime: this.calls.unary('GetTime', READ, () => ({ nowMs: this.options.env.wallMs() })),
     };
     for (const server of [mainServer, joinServer]) server.addService(joinService(), handlers);
-    for (const service of [adminService(), placementService(), moveService()])
+    for (const service of [adminService(), placementService(), moveService(), ...REFLECTION_SERVICES])
       joinServer.addService(service, rejectAllCalls(service));
   }
 
   private async handleJoin(request: JoinRequest): Promise<JoinResponse> {
     const { files, env, managers, members } = this.options;
-    const [caCertificate, caKey] = await Promise.all(
-      [files.tlsCaFile!, files.tlsCaKeyFile!].map(async (file) => decodeText(await readFile(file))),
+    const caFiles = { tlsCaFile: files.tlsCaFile!, tlsCaKeyFile: files.tlsCaKeyFile! };
+    const [ca, authorityHistory] = await credentialFilesMutex.run(() =>
+      Promise.all([readSigningCa(caFiles), readOptionalText(caHistoryFile(caFiles.tlsCaFile))]),
     );
-    const rejection = validateJoinSecret(request.secret, caKey!, env.wallMs());
+    const clusterToken = readClusterToken(files);
+    // This check follows the reads, so a token from the old CA can never obtain the new secrets.
+    if (await this.options.isRotating?.())
+      throw new PmError(
+        'FAILED_PRECONDITION',
+        "the cluster's CA is being rotated; when `talus ca rotate` has finished, create a new join token with `talus join-token`",
+      );
+    const rejection = validateJoinSecret(request.secret, ca.key, env.wallMs());
     if (rejection !== undefined) throw new PmError('UNAUTHENTICATED', rejection);
     const { secret: _secret, ...joining } = request;
     const name = this.names.assign(joining, members());
     env.log.info('accepted a join request from a new node', { name });
     return {
-      ...{ name, authorityCertificate: caCertificate!, authorityKey: caKey! },
-      clusterToken: readClusterToken(files),
+      ...{ name, clusterToken, authorityCertificate: ca.certificate, authorityKey: ca.key, authorityHistory },
+      clientTls: files.respTlsAuto ?? false,
+      clientTlsNames: files.respTlsNames ?? [],
       managers: managers(),
       nodesCarryManager: managers().length > 0,
     };

@@ -80,7 +80,10 @@ function createTlsHandler(server: Server, { security, uncertified }: ListenOptio
     rejectUnauthorized: uncertified === undefined,
     ALPNProtocols: ['h2'],
   });
-  tls.on('secureConnection', (socket) => (socket.authorized ? handleCertified : handleUncertified)(socket));
+  tls.on('secureConnection', (socket) => {
+    if (!socket.authorized) handleUncertified(socket);
+    else if (security.connections.admit(socket)) handleCertified(socket);
+  });
   return (socket) => {
     if (security.tls !== currentIdentity) {
       currentIdentity = security.tls!;

@@ -7,7 +7,7 @@
  * metadata. If neither is configured, a process may listen only on loopback.
  *
  * Two tokens can be valid at once, so that the token can be rotated one process at a time. They are given on
- * separate lines, and the first one is sent.
+ * separate lines, and the first one is sent. An unexpired admin token (`admin-token.ts`) is also accepted.
  *
  * Without TLS, the token is sent in clear text. It keeps out other clusters and unknown callers, but not an
  * attacker who can read network traffic.
@@ -16,6 +16,10 @@ import { createHash, timingSafeEqual, X509Certificate } from 'node:crypto';
 import { checkServerIdentity } from 'node:tls';
 import { ChannelCredentials, Metadata, ServerCredentials } from '@grpc/grpc-js';
 import { readPemFile } from '../../runtime/config-parsing.js';
+import { silentLog } from '../../runtime/env.js';
+import { systemEnv } from '../../runtime/system-env.js';
+import { isValidAdminToken } from './admin-token.js';
+import { ConnectionRegistry } from './connection-registry.js';
 
 /** The security settings of a process. */
 export interface SecurityConfig {
@@ -46,6 +50,10 @@ export interface Security {
   readonly tls: TlsIdentity | undefined;
   /** Expiry time of this process's certificate in Unix milliseconds, or undefined without TLS. */
   readonly certificateEndsMs: number | undefined;
+  /** The accepted cluster tokens. The first one is sent. */
+  readonly tokens: readonly string[];
+  /** The open TLS connections that use these credentials. */
+  readonly connections: ConnectionRegistry;
   /** True if callers must authenticate, with a token or with mutual TLS. */
   readonly requiresAuth: boolean;
   /** Returns new gRPC call metadata that contains the cluster token, if there is one. */
@@ -84,7 +92,9 @@ export function loadSecurity(config: SecurityConfig): Security {
   const { clusterToken } = config;
   let tokens = clusterToken === undefined ? [] : parseTokens(clusterToken);
   let expectedDigests = tokens.map((token) => digest(TOKEN_SCHEME + token));
-  let transport = config.tls === undefined ? plainText() : mutualTls(readIdentity(config.tls), config.tls);
+  const connections = new ConnectionRegistry();
+  let transport =
+    config.tls === undefined ? plainText() : mutualTls(readIdentity(config.tls), config.tls, connections);
   return {
     get channelCredentials() {
       return transport.channelCredentials;
@@ -98,6 +108,10 @@ export function loadSecurity(config: SecurityConfig): Security {
     get certificateEndsMs() {
       return transport.certificateEndsMs;
     },
+    get tokens() {
+      return tokens;
+    },
+    connections,
     requiresAuth: clusterToken !== undefined || config.tls !== undefined,
     callMetadata: () => {
       const metadata = new Metadata();
@@ -111,7 +125,7 @@ export function loadSecurity(config: SecurityConfig): Security {
       const matches = expectedDigests.map((expectedDigest) =>
         timingSafeEqual(digest(presented), expectedDigest),
       );
-      return matches.includes(true);
+      return matches.includes(true) || hasAdminToken(presented, tokens);
     },
     renewToken: (text) => {
       const next = parseTokens(text);
@@ -122,10 +136,19 @@ export function loadSecurity(config: SecurityConfig): Security {
     },
     renewCertificates: (next) => {
       if (config.tls === undefined || isSameIdentity(next, transport.tls!)) return false;
-      transport = mutualTls(next, config.tls);
+      const isSameCa = next.ca.equals(transport.tls!.ca);
+      transport = mutualTls(next, config.tls, connections);
+      if (!isSameCa) connections.liftRestriction();
       return true;
     },
   };
+}
+
+function hasAdminToken(header: string, tokens: readonly string[]): boolean {
+  const nowMs = systemEnv(silentLog).wallMs();
+  return (
+    header.startsWith(TOKEN_SCHEME) && isValidAdminToken(header.slice(TOKEN_SCHEME.length), tokens, nowMs)
+  );
 }
 
 /** The security settings as they are named in every process's configuration and on the command line. */
@@ -214,13 +237,19 @@ function readIdentity({ caFile, keyFile, certFile }: TlsFiles): TlsIdentity {
 }
 
 /** Creates mutual TLS credentials. `files` is used only in error messages. */
-function mutualTls(identity: TlsIdentity, files: TlsFiles): TransportSecurity {
+function mutualTls(
+  identity: TlsIdentity,
+  files: TlsFiles,
+  connections: ConnectionRegistry,
+): TransportSecurity {
   const { ca, cert, key } = identity;
   try {
+    const credentials = ChannelCredentials.createSsl(ca, key, cert, {
+      checkServerIdentity: checkClusterCertificate,
+    });
+    connections.addOwnCertificate(cert);
     return {
-      channelCredentials: ChannelCredentials.createSsl(ca, key, cert, {
-        checkServerIdentity: checkClusterCertificate,
-      }),
+      channelCredentials: connections.track(credentials),
       serverCredentials: ServerCredentials.createSsl(ca, [{ private_key: key, cert_chain: cert }], true),
       tls: identity,
       certificateEndsMs: Date.parse(new X509Certificate(cert).validTo),

@@ -5,6 +5,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { createSecureContext } from 'node:tls';
+import { startClientCertificate } from '../../../join/client-certificate.js';
 import type { ServerCertificate } from '../../../rpc/http/same-port-tls.js';
 import { pollFile } from '../../../rpc/security/secret-files.js';
 import { decodeText, readPemFile } from '../../../runtime/config-parsing.js';
@@ -18,6 +19,13 @@ export interface ClientTls {
   current(): ServerCertificate;
   /** Stops reloading the files. */
   stop(): void;
+}
+
+/** Starts client TLS with the operator's certificate or, with `resp-tls-auto`, with one from the cluster's CA. */
+export async function startClientTls(config: NodeConfig, env: Env): Promise<ClientTls | undefined> {
+  return (
+    watchClientTls(config, env) ?? (config.respTlsAuto ? startClientCertificate(config, env) : undefined)
+  );
 }
 
 /**
