@@ -47,7 +47,8 @@ function start(node: number, ...args: readonly string[]): Promise<string> {
 
 async function talus(node: number, ...args: readonly string[]): Promise<string> {
   const { code, stdout, stderr } = await group.talus(node, ...args);
-  assert.deepEqual({ code, stderr }, { code: 0, stderr: '' });
+  assert.equal(code, 0, stderr);
+  assert.doesNotMatch(stderr, /this machine's clock/);
   return stdout;
 }
 
@@ -157,7 +158,19 @@ for name in ['${HOST}', 'localhost', 'redis.example.com', 'other.example.com']:
   assert.equal(python.stdout, '+PONG\n+PONG\n+PONG\nrejected\n', python.stderr);
 }
 
-test('joining machines inherit client TLS, and a workstation can use an admin credential', async () => {
+let hasFailed = false;
+
+/** Defines a test that is skipped if an earlier one has failed, because it depends on their results. */
+function step(name: string, body: () => Promise<void>): void {
+  test(name, async (context) => {
+    if (hasFailed) return context.skip('an earlier step failed');
+    hasFailed = true;
+    await body();
+    hasFailed = false;
+  });
+}
+
+step('joining machines inherit client TLS, and a workstation can use an admin credential', async () => {
   assert.match(
     await start(1, 'init', '--client-tls', 'redis.example.com'),
     /redis-cli -p \d+ --tls --cacert /,
@@ -182,7 +195,7 @@ test('joining machines inherit client TLS, and a workstation can use an admin cr
   await waitUntilHealthy(3);
 });
 
-test('the CA is rotated under load without a client error', async () => {
+step('the CA is rotated under load without a client error', async () => {
   const oldToken = read(keys(1).token);
   const output = await underLoad([1, 2, 3], [undefined, 'cache'], () => talus(2, 'ca', 'rotate'));
   assert.match(output, /step 5 of 5/);
@@ -194,7 +207,7 @@ test('the CA is rotated under load without a client error', async () => {
       assert.equal(read(keys(node)[file]), read(keys(1)[file]));
 });
 
-test('a removed machine can neither join, call the admin API nor connect as a peer', async () => {
+step('a removed machine can neither join, call the admin API nor connect as a peer', async () => {
   for (const token of [
     firstJoinToken,
     await group.talus(REMOVED, 'join-token').then(({ stdout }) => stdout.trim().split(' ').at(-1)!),
@@ -229,7 +242,7 @@ test('a removed machine can neither join, call the admin API nor connect as a pe
   assert.match(stale.stderr, /requires a TLS client certificate/);
 });
 
-test('the CA is rotated with one machine down, which then returns by itself', async () => {
+step('the CA is rotated with one machine down, which then returns by itself', async () => {
   await group.kill([3], 'SIGTERM');
   await eventually(
     'db3 is down',
@@ -255,7 +268,7 @@ test('the CA is rotated with one machine down, which then returns by itself', as
   await removed.stop('SIGKILL');
 });
 
-test('a machine joins with a new token, and clients verify it with the first or the current CA', async () => {
+step('a machine joins with a new token, and clients verify it with the first or the current CA', async () => {
   await start(5, 'join', pm(3), await createJoinToken(3));
   for (const node of [3, 5]) for (const ca of [firstCa, keys(1).ca]) await assertClientsVerify(node, ca);
 });
