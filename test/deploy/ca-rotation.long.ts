@@ -261,9 +261,11 @@ step('the CA is rotated with one machine down, which then returns by itself', as
     60_000,
     200,
   );
-  await start(3, 'join', pm(1), firstJoinToken);
+  await Promise.all([
+    start(3, 'join', pm(1), firstJoinToken),
+    eventually('db3 has the new token', () => read(keys(3).token) === read(keys(1).token), 40_000),
+  ]);
   await waitUntilHealthy(3);
-  assert.equal(read(keys(3).token), read(keys(1).token));
   assert.equal(read(keys(REMOVED).ca), read(firstCa));
   await removed.stop('SIGKILL');
 });

@@ -60,7 +60,8 @@ async function remote(): Promise<void> {
   const instructions = await succeed(2, issue!);
   cpSync(home(2), home(WORKSTATION), { recursive: true });
   const output = await succeed(WORKSTATION, calls!);
-  for (const expected of [/"name": "db2"/, /"name": "orders"/, /^orders /m]) assert.match(output, expected);
+  for (const expected of [/"name": "db2"/, /"name": "orders"/, /^ *\d+ +orders /m])
+    assert.match(output, expected);
   const printed = instructions.split('\n').filter((line) => line.startsWith('  '));
   assert.equal(printed.length, 2);
   for (const command of printed) assert.match(await succeed(WORKSTATION, command), /db1/);

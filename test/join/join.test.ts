@@ -9,6 +9,8 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { Server } from '@grpc/grpc-js';
+import { fetchClusterTime } from '../../src/cli/common/local-node.js';
+import { nodePaths } from '../../src/cli/config/node-directory.js';
 import { type CertificateAndKey, createCa, issueCertificate } from '../../src/join/certificate-authority.js';
 import { renewCertificate } from '../../src/join/certificate-renewal.js';
 import { joinCluster } from '../../src/join/join-client.js';
@@ -41,12 +43,13 @@ interface Cluster {
 }
 
 /** Starts a join service for a cluster with two nodes: `old` is up, and `lost` is down. */
-async function startCluster(t: TestContext): Promise<Cluster> {
+async function startCluster(t: TestContext, clockAheadMs = 0): Promise<Cluster> {
   const ca = await createCa(NOW_MS);
   const member = await issueCertificate(ca, 'old', NOW_MS);
   const security = loadSecurityFromSettings(filesWith(t, member, ca));
   const joins = new JoinHandler({
-    ...{ env: realEnv, security, otherLeader: () => undefined },
+    env: { ...realEnv, wallMs: () => realEnv.wallMs() + clockAheadMs },
+    ...{ security, otherLeader: () => undefined },
     files: { ...filesWith(t, member, ca), clusterToken: 'the-token' },
     members: () => ({ nodes: NODES, isLivenessKnown: true, isAlive: (nodeId) => nodeId === 1 }),
     managers: () => ['10.0.0.1:9300', '10.0.0.2:9300'],
@@ -126,6 +129,21 @@ test('an expired, foreign, forged or truncated join token is rejected with a hel
     't1_',
   ])
     assert.throws(() => parseJoinToken(text), /join token is incomplete or malformed/, text);
+});
+
+test("a join token expires by the cluster's clock, even if this machine's clock differs", async (t) => {
+  const { ca, address, joinToken } = await startCluster(t, 10 * DAY_MS);
+  const tls = filesWith(t, await issueCertificate(ca, 'old', NOW_MS), ca);
+  const clusterMs = await fetchClusterTime({
+    ...tls,
+    pm: [address],
+    clusterTokenFile: undefined,
+    files: nodePaths(''),
+  });
+  const tryJoin = (untilMs: number) =>
+    joinCluster(parseJoinToken(joinToken(untilMs)), [address], ANY, realEnv);
+  assert.equal((await tryJoin(clusterMs + DAY_MS)).name, 'new');
+  await assert.rejects(tryJoin(NOW_MS + DAY_MS), /the join token expired/);
 });
 
 test('the other addresses in a join token are tried if the first is unreachable', async (t) => {

@@ -13,6 +13,7 @@ import { AdminClient } from '../../rpc/admin/admin-client.js';
 import type { AdminCluster, AdminNode } from '../../rpc/admin/admin-wire.js';
 import { isWildcard, reachableHost } from '../../rpc/placement/manager-addresses.js';
 import { hostPort, isLoopback, loadSecurityFromSettings } from '../../rpc/security/credentials.js';
+import { watchSecretFiles } from '../../rpc/security/secret-files.js';
 import { loadConfig } from '../../runtime/config.js';
 import { expandPath } from '../../runtime/config-parsing.js';
 import { rejectIfDirectoryLocked } from '../../runtime/directory-lock.js';
@@ -297,12 +298,10 @@ async function waitUntilReady(
 ): Promise<readonly [AdminCluster, AdminNode] | undefined> {
   const env = systemEnv(silentLog);
   const startedAtMs = env.monotonicMs();
-  const client = new AdminClient({
-    addresses: knownPmAddresses(config),
-    security: loadSecurityFromSettings(config),
-    env,
-    timeoutMs: 2000,
-  });
+  const security = loadSecurityFromSettings(config);
+  // A node that missed a CA rotation replaces its credentials after it has started.
+  const stopReloading = watchSecretFiles(config, security, env);
+  const client = new AdminClient({ addresses: knownPmAddresses(config), security, env, timeoutMs: 2000 });
   let hasWarned = false;
   try {
     while (!stopped.value) {
@@ -324,6 +323,7 @@ async function waitUntilReady(
     }
     return undefined;
   } finally {
+    stopReloading();
     client.close();
   }
 }
