@@ -13,6 +13,7 @@ import { AdminClient } from '../../rpc/admin/admin-client.js';
 import type { AdminCluster, AdminNode } from '../../rpc/admin/admin-wire.js';
 import { isWildcard, reachableHost } from '../../rpc/placement/manager-addresses.js';
 import { hostPort, isLoopback, loadSecurityFromSettings } from '../../rpc/security/credentials.js';
+import { watchSecretFiles } from '../../rpc/security/secret-files.js';
 import { loadConfig } from '../../runtime/config.js';
 import { expandPath } from '../../runtime/config-parsing.js';
 import { rejectIfDirectoryLocked } from '../../runtime/directory-lock.js';
@@ -28,6 +29,7 @@ import {
   secretSettings,
   withCurrentAddress,
 } from '../config/node-directory.js';
+import { type ClientTlsSettings, clientTlsSettings, redisCliTlsOptions } from '../config/trust-settings.js';
 import { runNodeProcess } from '../server/node-process.js';
 import { rejectSudoUsersNode } from './existing-data.js';
 import { installService, planService } from './systemd-unit.js';
@@ -40,6 +42,7 @@ export interface SetupOptions {
   readonly zone?: string;
   readonly port?: string;
   readonly managerPort?: string;
+  readonly clientTls?: string | true;
   readonly dataDir?: string;
   readonly service?: boolean;
 }
@@ -67,6 +70,10 @@ export function addSetupOptions(command: Command): Command {
     .option(
       '--manager-port <number>',
       'placement manager port, used by `talus join` and admin commands (default: 9300)',
+    )
+    .option(
+      '--client-tls [names]',
+      "require TLS from Redis clients, with certificates from the cluster's CA; joining nodes inherit this. Optionally lists additional host names for the certificates, separated by commas",
     )
     .option(
       '--data-dir <dir>',
@@ -129,6 +136,7 @@ function planSettings(
     zone: options.zone,
     port: numberIfNumeric(options.port),
     'manager-port': numberIfNumeric(options.managerPort),
+    ...clientTlsSettings(options.clientTls),
   };
   const isGiven = ([, value]: readonly [string, unknown]): boolean => value !== undefined;
   const specified = Object.fromEntries(Object.entries(fromOptions).filter(isGiven));
@@ -143,7 +151,7 @@ function numberIfNumeric(text: string | undefined): string | number | undefined 
   return text !== undefined && /^\d+$/.test(text) ? Number(text) : text;
 }
 
-export interface Membership {
+export interface Membership extends ClientTlsSettings {
   readonly name: string;
   /** The address at which other nodes reach this one. */
   readonly address: string;
@@ -249,10 +257,12 @@ export function clientLines({ tables }: AdminCluster, config: NodeConfig): reado
   const password = isProtected ? ' --askpass' : '';
   const lines: string[] = [];
   if (isWildcard(host) || isLoopback(host))
-    lines.push(`  local clients       redis-cli -p ${port}${password}`);
+    lines.push(`  local clients       redis-cli -p ${port}${redisCliTlsOptions(config)}${password}`);
   if (isLoopback(host)) return lines;
   const displayHost = isWildcard(advertiseHost) ? "<this machine's address>" : advertiseHost;
-  lines.push(`  remote clients      redis-cli -h ${displayHost} -p ${port} --askpass`);
+  lines.push(
+    `  remote clients      redis-cli -h ${displayHost} -p ${port}${redisCliTlsOptions(config)} --askpass`,
+  );
   if (!isProtected)
     lines.push(
       '                      Set a password first: npx talus table password default --password-prompt',
@@ -288,12 +298,10 @@ async function waitUntilReady(
 ): Promise<readonly [AdminCluster, AdminNode] | undefined> {
   const env = systemEnv(silentLog);
   const startedAtMs = env.monotonicMs();
-  const client = new AdminClient({
-    addresses: knownPmAddresses(config),
-    security: loadSecurityFromSettings(config),
-    env,
-    timeoutMs: 2000,
-  });
+  const security = loadSecurityFromSettings(config);
+  // A node that missed a CA rotation replaces its credentials after it has started.
+  const stopReloading = watchSecretFiles(config, security, env);
+  const client = new AdminClient({ addresses: knownPmAddresses(config), security, env, timeoutMs: 2000 });
   let hasWarned = false;
   try {
     while (!stopped.value) {
@@ -315,6 +323,7 @@ async function waitUntilReady(
     }
     return undefined;
   } finally {
+    stopReloading();
     client.close();
   }
 }
