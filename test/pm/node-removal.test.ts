@@ -258,6 +258,32 @@ test('a node that stays down is replaced automatically, but not while several no
   assert.ok(!isDesired(cluster, 2));
 });
 
+test('all nodes of a lost machine are replaced automatically, each after its own timeout', async () => {
+  const cluster = await clusterOf(['a', 'b', 'c'], 60_000);
+  const { harness, pm } = cluster;
+  for (const [at, name] of ['d', 'd.2'].entries())
+    cluster.nodes.push(await harness.node(pm, name, 7100 + 10 * at, { machine: 'd' }));
+  report(cluster);
+  await harness.clock.settle(
+    pm.manager.createTable({ name: 'wide', slots: 10, replicas: 3, mode: 'quorum' }),
+  );
+  const remaining = () => [4, 5].filter((nodeId) => tablesPlacedOn(pm.manager.state(), nodeId).length > 0);
+  kill(cluster, 5);
+  await pass(cluster, 20);
+  kill(cluster, 4);
+  await pass(cluster, 30);
+  assert.deepEqual(remaining(), [4, 5]);
+  await pass(cluster, 20);
+  assert.deepEqual(remaining(), [4]);
+  await pass(cluster, 20);
+  assert.deepEqual(remaining(), []);
+  await harness.clock.settle(pm.manager.nodeChanges.remove('id:4'));
+  await assert.rejects(
+    harness.clock.settle(pm.manager.nodeChanges.remove('id:4')),
+    rejection('NOT_FOUND', /^node 4 \(d\) has already been removed$/),
+  );
+});
+
 test('after a long outage, the last node to boot is not considered lost', async () => {
   const cluster = await clusterOf(['a', 'b', 'c', 'd'], 60_000);
   kill(cluster, 2);

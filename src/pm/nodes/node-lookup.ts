@@ -58,8 +58,8 @@ function trailingNumber(name: string): string | undefined {
 }
 
 function notFoundMessage(state: Nodes<NamedNode>, nodeRef: string): string {
-  const removed = state.removedNodes.find(
-    ({ nodeId, name }) => String(nodeId) === nodeRef || name === nodeRef,
+  const removed = state.removedNodes.find(({ nodeId, name }) =>
+    [`${nodeId}`, `id:${nodeId}`, name].includes(nodeRef),
   );
   if (removed !== undefined) return `node ${removed.nodeId} (${removed.name}) has already been removed`;
   const known = state.nodes.slice(0, LISTED_NODES_MAX).map(({ nodeId, name }) => `${name} (${nodeId})`);

@@ -5,27 +5,28 @@
  * node replace` (`pm/nodes/removal.ts`). Its record is kept, so the node can receive replicas again if it
  * does come back.
  *
- * Only one node is replaced at a time, and none while several are down. Several failures suggest a network
- * partition or a site outage, which moving all the data would make worse. The exception is a node with a
- * successor, a running node that has taken over its name after a reinstall. Such a node is replaced
- * immediately.
+ * Only one node is replaced at a time, and none while nodes on several machines are down. Such failures
+ * suggest a network partition or a site outage, which moving all the data would make worse. The exception is a
+ * node with a successor, a running node that has taken over its name after a reinstall. Such a node is
+ * replaced immediately.
  *
- * The timer starts when the current leader of the placement managers first sees the node as the only one
- * down, so a newly elected leader waits the full time again. The timer also restarts if a second node goes
- * down before half of the time has passed.
+ * The timer starts when the current leader of the placement managers first sees the node down while all other
+ * machines are up, so a newly elected leader waits the full time again. The timer also restarts if a node on
+ * another machine goes down before half of the time has passed.
  */
 import type { Env } from '../../runtime/env.js';
 import { PmError } from '../errors.js';
 import { allGroups, type Change, type State } from '../model.js';
 import { dependsOnNode, type NodesView, planReplacementInTable, tablesPlacedOn } from '../nodes/removal.js';
 import type { PlannedAction, Planner } from '../planner-loop.js';
-import { replicasByNode } from '../replica-placement.js';
+import { countMachines, replicasByNode } from '../replica-placement.js';
 import { rejectIfQuorumLost } from './quorum.js';
 
 export class DeadNodeReplacer implements Planner {
   readonly failureMessage = 'cannot replace the replicas of a dead node yet; will retry';
   readonly isUrgent = false;
-  private downNode: { readonly nodeId: number; readonly sinceMs: number } | undefined;
+  /** When the replacement timer of each node that is down was started, by node id. */
+  private readonly downSinceMs = new Map<number, number>();
 
   constructor(
     private readonly env: Pick<Env, 'monotonicMs'>,
@@ -49,7 +50,7 @@ export class DeadNodeReplacer implements Planner {
   }
 
   reset(): void {
-    this.downNode = undefined;
+    this.downSinceMs.clear();
   }
 
   /**
@@ -72,26 +73,25 @@ export class DeadNodeReplacer implements Planner {
   }
 
   /**
-   * Returns the node to replace. This is a node that has a successor, or else the only node with replicas
-   * that is down, once it has been down for `replaceAfterMs`.
+   * Returns the node to replace. This is a node that has a successor, or else a node with replicas that has
+   * been down for `replaceAfterMs`, provided that all such nodes that are down share one machine.
    */
   private findDeadNode(state: State): number | undefined {
     const nowMs = this.env.monotonicMs();
     const replicasPerNode = replicasByNode(allGroups(state));
-    const downNodeIds = state.nodes
-      .map(({ nodeId }) => nodeId)
-      .filter((id) => replicasPerNode.has(id) && !this.view.isAlive(id));
-    const onlyDownNodeId = downNodeIds.length === 1 ? downNodeIds[0] : undefined;
-    if (this.downNode !== undefined && this.downNode.nodeId !== onlyDownNodeId) {
-      const keepsTimer =
-        downNodeIds.includes(this.downNode.nodeId) &&
-        nowMs - this.downNode.sinceMs >= this.replaceAfterMs / 2;
-      if (!keepsTimer) this.reset();
+    const downNodes = state.nodes.filter(
+      ({ nodeId }) => replicasPerNode.has(nodeId) && !this.view.isAlive(nodeId),
+    );
+    const downNodeIds = downNodes.map(({ nodeId }) => nodeId);
+    const isSingleFailure = countMachines(downNodes) === 1;
+    for (const [nodeId, sinceMs] of this.downSinceMs) {
+      const keepsTimer = isSingleFailure || nowMs - sinceMs >= this.replaceAfterMs / 2;
+      if (!keepsTimer || !downNodeIds.includes(nodeId)) this.downSinceMs.delete(nodeId);
     }
     const supersededNodeId = downNodeIds.find((id) => this.findSuccessor(state, id) !== undefined);
-    if (supersededNodeId !== undefined || onlyDownNodeId === undefined) return supersededNodeId;
-    this.downNode ??= { nodeId: onlyDownNodeId, sinceMs: nowMs };
-    return nowMs - this.downNode.sinceMs >= this.replaceAfterMs ? onlyDownNodeId : undefined;
+    if (supersededNodeId !== undefined || !isSingleFailure) return supersededNodeId;
+    for (const nodeId of downNodeIds) if (!this.downSinceMs.has(nodeId)) this.downSinceMs.set(nodeId, nowMs);
+    return downNodeIds.find((nodeId) => nowMs - this.downSinceMs.get(nodeId)! >= this.replaceAfterMs);
   }
 
   /**
