@@ -75,6 +75,7 @@ import type { ProcessStats } from './stats/process-stats.js';
 import type { Counters } from './stats/rates.js';
 import { SpanExporter } from './stats/span-exporter.js';
 import { createSystemStats } from './stats/system-stats.js';
+import { isSupervised, SupervisorLink } from './supervisor-link.js';
 import { readTopology } from './topology/topology-file.js';
 
 /** How long a node that is shutting down tries to transfer its leaderships. */
@@ -168,6 +169,8 @@ class NodeProcess {
   private readonly stopCertificateRenewal: () => void;
   private clientTls: ClientTls | undefined;
   private readonly servers: RespServer[] = [];
+  /** Set if this node is one of several that share the machine's client port. */
+  private supervisor: SupervisorLink | undefined;
   private connectionId = 0;
   private node!: Node;
   private sessionDeps!: StartupSessionDeps;
@@ -236,6 +239,7 @@ class NodeProcess {
     ] as const) {
       this.servers.push(await this.listen(port, kind, tls));
     }
+    this.supervisor = this.connectToSupervisor();
     const lazyDeps = { node, placement: () => this.placement };
     this.presence = await Presence.start({ config, env, security: this.security, ...lazyDeps }, previousBoot);
     await this.backups.load(previousBoot !== undefined);
@@ -289,7 +293,10 @@ class NodeProcess {
       await pause(this.env, DRAIN_POLL_MS);
     }
     // The commands in flight need the other nodes, so nothing else may be closed before they have finished.
+    this.supervisor?.stopAccepting();
     await this.closeClientConnections();
+    const { drainTimeoutMs, requestTimeoutMs } = this.config;
+    await this.supervisor?.waitForOtherNodes(drainTimeoutMs + IDLE_WAIT_MS + requestTimeoutMs);
     this.announcer.close();
     await this.manager?.close();
     await this.node.close();
@@ -299,6 +306,12 @@ class NodeProcess {
     this.stopCertificateRenewal();
     this.stopWatchingSecrets();
     this.clientTls?.stop();
+  }
+
+  private connectToSupervisor(): SupervisorLink | undefined {
+    if (!isSupervised()) return undefined;
+    const isReady = (): boolean => this.http !== undefined && this.node.readiness.reasons().length === 0;
+    return new SupervisorLink(this.env, isReady, (handle) => this.servers[0]!.adopt(handle));
   }
 
   private async closeClientConnections(): Promise<void> {

@@ -46,9 +46,15 @@ export interface RespCounters {
   readonly requests: number;
 }
 
-const BACKLOG_CONNECTIONS = 511;
+export const BACKLOG_CONNECTIONS = 511;
 /** The default of Redis' `tcp-keepalive`. */
 const KEEP_ALIVE_MS = 300_000;
+export const SOCKET_OPTIONS = {
+  allowHalfOpen: true,
+  noDelay: true,
+  keepAlive: true,
+  keepAliveInitialDelay: KEEP_ALIVE_MS,
+};
 const TLS_HANDSHAKE_MS = 10_000;
 /** How long the server keeps reading from a socket that it has closed, so that the last reply arrives. */
 const LINGER_MS = 1_000;
@@ -109,6 +115,15 @@ export class RespServer {
         resolve();
       });
     });
+  }
+
+  /**
+   * Serves a connection that another process accepted, as if it had arrived on this server's port. `handle` is
+   * its libuv handle, from which nothing has been read.
+   */
+  adopt(handle: object): void {
+    const options = { handle, allowHalfOpen: true, pauseOnCreate: true, readable: true, writable: true };
+    this.listener.emit('connection', new net.Socket(options));
   }
 
   /** The port that the server listens on, or 0 if it is not listening. */
@@ -182,21 +197,19 @@ export class RespServer {
   }
 
   private createListener(): net.Server {
-    const common = {
-      allowHalfOpen: true,
-      noDelay: true,
-      keepAlive: true,
-      keepAliveInitialDelay: KEEP_ALIVE_MS,
-    };
     const secure = this.options.tls;
     if (secure === undefined)
-      return net.createServer({ ...common, pauseOnConnect: true }, (accepted) => {
+      return net.createServer({ ...SOCKET_OPTIONS, pauseOnConnect: true }, (accepted) => {
         const reading = readShared(accepted);
         if (this.admit(reading.socket)) this.serve(reading);
       });
     const current = typeof secure === 'function' ? secure : () => secure;
     let certificate = current();
-    const listener = tls.createServer({ handshakeTimeout: TLS_HANDSHAKE_MS, ...certificate, ...common });
+    const listener = tls.createServer({
+      handshakeTimeout: TLS_HANDSHAKE_MS,
+      ...certificate,
+      ...SOCKET_OPTIONS,
+    });
     // This must run before the server's own listener, which starts the handshake.
     listener.prependListener('connection', () => {
       if (current() === certificate) return;

@@ -33,6 +33,7 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   'Versions and feature levels': 'cluster/upgrade-first-release.long.ts',
   Downgrading: 'cluster/upgrade-first-release.long.ts',
   'Access control': 'cluster/passwords-and-tokens.long.ts',
+  'Run several nodes on a machine': 'cli/local-nodes.long.ts',
   Sizing: 'cluster/placement-options.long.ts',
 };
 

@@ -1,21 +1,27 @@
 /**
  * Implements `talus doctor`, which checks a cluster for common problems from the machine on which it runs:
- * unreachable ports, nodes that reject clients, clock skew and low disk space. Exits with code 1 if any check
- * fails.
+ * unreachable ports, nodes that reject clients, clock skew, low disk space and saturated nodes. Exits with
+ * code 1 if any check fails.
  */
 
 import type { Command } from 'commander';
-import type { AdminCluster, AdminNode } from '../../rpc/admin/admin-wire.js';
-import { silentLog } from '../../runtime/env.js';
+import type { AdminClient } from '../../rpc/admin/admin-client.js';
+import type { AdminActivity, AdminCluster, AdminNode } from '../../rpc/admin/admin-wire.js';
+import { pause, silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
 import { pushAll } from '../../util/lists.js';
 import { addClientOptions, getSettledCluster, withAdminClient } from '../common/admin-client.js';
 import { type Finding, nodeFindings, nodeSelector } from './doctor-findings.js';
 import { probeNode } from './doctor-probe.js';
+import { isLimitedByOneThread, saturationFindings } from './doctor-saturation.js';
 import { isStateUnknown } from './status.js';
 
 /** Maximum number of nodes that are probed concurrently. */
 const CONCURRENT_PROBES_MAX = 32;
+/** A node is reported as saturated only if it is in this many consecutive samples. */
+const ACTIVITY_SAMPLES = 3;
+/** Nodes report their activity once per second. */
+const ACTIVITY_INTERVAL_MS = 1000;
 /** The label printed for each kind of finding. The keys are the `kind` values of the `--json` output. */
 const LABELS = { bad: 'FAIL', look: 'WARN', ok: 'OK  ' } as const;
 
@@ -35,6 +41,8 @@ async function runChecks(options: Readonly<Record<string, unknown>>): Promise<vo
     const checks = nodes.map((node) => checkNode(node, cluster));
     pushAll(findings, (await Promise.all(checks)).flat());
   }
+  if (!isStateUnknown(cluster))
+    pushAll(findings, await withAdminClient(options, (client) => checkSaturation(client, cluster)));
   const text = options.json
     ? JSON.stringify(findings)
     : findings.map((finding) => `${LABELS[finding.kind]}  ${finding.text}`).join('\n');
@@ -50,6 +58,18 @@ function clusterFindings({ risks = [] }: AdminCluster): readonly Finding[] {
   return atRisk.length > 0
     ? atRisk
     : [{ kind: 'ok', text: 'PM is reachable, and all slots are fully replicated' }];
+}
+
+async function checkSaturation(client: AdminClient, { nodes }: AdminCluster): Promise<readonly Finding[]> {
+  const samples: AdminActivity['nodes'][] = [];
+  while (samples.length < ACTIVITY_SAMPLES) {
+    if (samples.length > 0) await pause(systemEnv(silentLog), ACTIVITY_INTERVAL_MS);
+    // The other checks report a placement manager that is unavailable.
+    const activity = await client.getActivity(nodes.length).catch(() => undefined);
+    if (!activity?.nodes.some(isLimitedByOneThread)) return [];
+    samples.push(activity.nodes);
+  }
+  return saturationFindings(nodes, samples);
 }
 
 async function checkNode(reported: AdminNode, cluster: AdminCluster): Promise<readonly Finding[]> {

@@ -16,6 +16,7 @@ import { silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
 import type { PlannedFile } from '../config/config-file.js';
 import { defaultNodeName } from '../config/local-address.js';
+import { firstNodePort } from '../config/local-nodes.js';
 import { type NodePaths, prependSeed, writeSecrets } from '../config/node-directory.js';
 import { rejectExistingData } from './existing-data.js';
 import {
@@ -47,8 +48,8 @@ async function join(address: string, tokenText: string, options: SetupOptions): 
       return directoryState !== 'empty';
     },
     memberSettings: (paths) => ({ pm: prependSeed(parsePmAddress(address), paths) }),
-    createMember: (paths, _directoryState, { port }) =>
-      enter(parsePmAddress(address), joinToken, paths, options, port),
+    createMember: (paths, _directoryState, config) =>
+      enter(parsePmAddress(address), joinToken, paths, options, firstNodePort(config)),
     formatBanner: screen,
   });
 }

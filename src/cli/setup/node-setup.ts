@@ -20,6 +20,7 @@ import { pause, silentLog } from '../../runtime/env.js';
 import { systemEnv } from '../../runtime/system-env.js';
 import { shellQuote } from '../common/shell-quote.js';
 import { type PlannedFile, planConfigFile, writePrivateFile } from '../config/config-file.js';
+import { checkLocalNodes, localNodeName, parseNodeCount } from '../config/local-nodes.js';
 import {
   defaultDataDirectory,
   knownPmAddresses,
@@ -40,6 +41,7 @@ export interface SetupOptions {
   readonly zone?: string;
   readonly port?: string;
   readonly managerPort?: string;
+  readonly nodes?: number;
   readonly dataDir?: string;
   readonly service?: boolean;
 }
@@ -67,6 +69,11 @@ export function addSetupOptions(command: Command): Command {
     .option(
       '--manager-port <number>',
       'placement manager port, used by `talus join` and admin commands (default: 9300)',
+    )
+    .option(
+      '--nodes <number>',
+      'number of nodes to run on this machine, to use more of its cores; lowering it drains and removes nodes (default: 1)',
+      parseNodeCount,
     )
     .option(
       '--data-dir <dir>',
@@ -132,6 +139,8 @@ function planSettings(
   };
   const isGiven = ([, value]: readonly [string, unknown]): boolean => value !== undefined;
   const specified = Object.fromEntries(Object.entries(fromOptions).filter(isGiven));
+  // The default is not written, because earlier releases reject the key.
+  if (options.nodes !== undefined) specified['local-nodes'] = options.nodes > 1 ? options.nodes : undefined;
   return planConfigFile(paths.configFile, { ...generated, ...specified });
 }
 
@@ -191,7 +200,7 @@ async function runPreflightChecks(paths: NodePaths, options: SetupOptions): Prom
     // Pass the options as flags, so that errors refer to the flag and not to a file that does not exist yet.
     flags: { ...options, dataDir: undefined },
   });
-  await requireFreePorts(config).catch(({ message }: Error) => {
+  await (config.localNodes > 1 ? checkLocalNodes : requireFreePorts)(config).catch(({ message }: Error) => {
     const isPortConflict = /EADDRINUSE| are both /.test(message);
     throw new Error(isPortConflict ? `${message}: use a different --port or --manager-port` : message);
   });
@@ -231,10 +240,12 @@ export async function setUpAndRunNode(options: SetupOptions, strategy: SetupStra
   if (account !== undefined) return installService(paths, stored.name, account);
   const config = withCurrentAddress(stored);
   const stopped = { value: false };
-  void waitUntilReady(config, stopped).then((ready) => {
+  const pids = new Set([process.pid]);
+  void waitUntilReady(config, pids, stopped).then((ready) => {
     if (ready !== undefined) process.stdout.write(strategy.formatBanner(...ready, config, paths));
   });
-  await runNodeProcess(stored, notes);
+  const args = ['node', '--config', file.path, '--data-dir', paths.directory];
+  await runNodeProcess(stored, notes, { args, onSpawn: (pid) => pids.add(pid) });
   stopped.value = true;
   process.exit(0);
 }
@@ -248,6 +259,11 @@ export function clientLines({ tables }: AdminCluster, config: NodeConfig): reado
   const isProtected = tables.find(({ name }) => name === 'default')?.passwordProtected ?? false;
   const password = isProtected ? ' --askpass' : '';
   const lines: string[] = [];
+  if (config.localNodes > 1)
+    lines.push(
+      `  nodes               ${config.localNodes} on this machine, sharing port ${port}`,
+      '                      To spread a table over them, use `npx talus table slots` and `npx talus rebalance`.',
+    );
   if (isWildcard(host) || isLoopback(host))
     lines.push(`  local clients       redis-cli -p ${port}${password}`);
   if (isLoopback(host)) return lines;
@@ -279,11 +295,12 @@ export function environmentLines({ dataDir }: NodeConfig): readonly string[] {
 }
 
 /**
- * Polls until this process is registered as a live node and every slot of the `default` table has a leader.
- * Returns undefined if the node stops first.
+ * Polls until all nodes of this machine, whose processes are in `pids`, are registered as live nodes and every
+ * slot of the `default` table has a leader. Returns the first node, or undefined if the nodes stop first.
  */
 async function waitUntilReady(
   config: NodeConfig,
+  pids: ReadonlySet<number>,
   stopped: { readonly value: boolean },
 ): Promise<readonly [AdminCluster, AdminNode] | undefined> {
   const env = systemEnv(silentLog);
@@ -298,9 +315,12 @@ async function waitUntilReady(
   try {
     while (!stopped.value) {
       const cluster = await client.getCluster().catch(() => undefined);
-      const localNode = cluster?.nodes.find(
-        ({ pid, alive, name }) => alive && pid === process.pid && name === config.name,
+      const localNodes = Array.from({ length: config.localNodes }, (_, at) =>
+        cluster?.nodes.find(
+          ({ pid, alive, name }) => alive && pids.has(pid) && name === localNodeName(config, at + 1),
+        ),
       );
+      const localNode = localNodes.includes(undefined) ? undefined : localNodes[0];
       const table = cluster?.tables.find(({ name }) => name === 'default');
       const hasLeaders = table?.slotList.every(({ leaderNodeId }) => leaderNodeId !== 0) ?? false;
       if (cluster !== undefined && localNode !== undefined && hasLeaders) return [cluster, localNode];

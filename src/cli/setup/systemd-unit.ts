@@ -102,6 +102,8 @@ export function renderUnit(template: string, { directory, configFile }: NodePath
     StateDirectory: [`ReadWritePaths=${quotePath(directory)}`],
     WorkingDirectory: [`WorkingDirectory=${escapeSpecifiers(directory)}`],
     CapabilityBoundingSet: [`CapabilityBoundingSet=${account.readsAllFiles ? READ_ALL_FILES : ''}`],
+    // The service may run several nodes, and its supervisor restarts a node that runs out of memory.
+    TasksMax: ['TasksMax=4096', 'OOMPolicy=continue'],
     // Talus or Node.js may be installed in a home directory.
     ProtectHome: ['ProtectHome=read-only'],
     ...(usesTmp && { PrivateTmp: ['PrivateTmp=no', 'ReadWritePaths=/tmp'] }),

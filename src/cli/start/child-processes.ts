@@ -1,5 +1,6 @@
 /**
- * Process supervision for `talus start`: spawns the node and PM processes, monitors them, and stops them.
+ * Process supervision for `talus start` and for machines that run several nodes (`supervisor.ts`): spawns the
+ * node and PM processes, monitors them, and stops them.
  *
  * Ctrl-C in the terminal also reaches the children, but they ignore it and wait for the parent to stop them
  * in order (`process.ts`). Each child also exits when its standard input closes, so it never outlives the
@@ -12,6 +13,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { packageRoot } from '../../rpc/grpc/package-root.js';
 import { type MemoryLimits, memoryLimits } from '../../runtime/memory-limit.js';
 
@@ -39,8 +41,8 @@ const DISK_WORKERS_MIN = 4;
  * Returns the number of libuv threads per process. More threads would slow down the event loop, which waits
  * for the threads that it has just woken (docs/reference/performance.md).
  */
-export function diskWorkers(processCount: number): number {
-  return Math.max(DISK_WORKERS_MIN, Math.floor(DISK_WORKERS / processCount));
+export function diskWorkers(processCount: number, total = DISK_WORKERS): number {
+  return Math.max(DISK_WORKERS_MIN, Math.floor(total / processCount));
 }
 
 /** The default number of V8 worker threads in Node.js. */
@@ -73,8 +75,8 @@ const MIB = 1 << 20;
 const HEAP_MIB_MIN = 128;
 
 /** Returns the percentage of the machine's memory that each process gets. */
-export function memoryPercent(processCount: number): number {
-  return Math.max(0.1, Math.floor(1000 / processCount) / 10);
+export function memoryPercent(processCount: number, totalPercent = 100): number {
+  return Math.max(0.1, Math.floor((10 * totalPercent) / processCount) / 10);
 }
 
 /**
@@ -110,6 +112,30 @@ export function v8Flags(
 /** Time that a child has to shut down gracefully before it is killed. */
 const STOP_TIMEOUT_MS = 15_000;
 
+const RESTART_DELAY_MS_MIN = 250;
+const RESTART_DELAY_MS_MAX = 30_000;
+/** A child that has run for this long is restarted after the minimum delay again. */
+const STABLE_UPTIME_MS = 60_000;
+
+/** Returns the delay before a child is restarted, with exponential backoff while it keeps exiting. */
+export function restartDelayMs(previousDelayMs: number, uptimeMs: number): number {
+  if (uptimeMs >= STABLE_UPTIME_MS) return RESTART_DELAY_MS_MIN;
+  return Math.min(RESTART_DELAY_MS_MAX, Math.max(RESTART_DELAY_MS_MIN, 2 * previousDelayMs));
+}
+
+/**
+ * Options for long-running children. They are restarted when they exit, have an IPC channel, and write to
+ * this process's standard error.
+ */
+export interface Supervision {
+  /** The percentage of the machine's memory that the children share. */
+  readonly memoryPercent: number;
+  readonly stopTimeoutMs: number;
+  onSpawn(name: string, child: ChildProcess): void;
+  /** `restartDelayMs` is undefined if the child was stopped on purpose. */
+  onExit(name: string, exitDescription: string, restartDelayMs: number | undefined): void;
+}
+
 export class ChildProcesses {
   /**
    * Resolves when the first child exits unexpectedly, with an error that contains the last line of its
@@ -117,6 +143,9 @@ export class ChildProcesses {
    */
   readonly failure: Promise<Error>;
   private readonly children = new Map<string, ChildProcess>();
+  private readonly restartTimers = new Map<string, NodeJS.Timeout>();
+  /** The children that have been asked to stop, with a promise that resolves when each has exited. */
+  private readonly exits = new Map<string, Promise<void>>();
   private fail!: (error: Error) => void;
   private report: ((name: string, exitDescription: string) => void) | undefined;
   private stopping = false;
@@ -127,21 +156,65 @@ export class ChildProcesses {
   constructor(
     private readonly environment: NodeJS.ProcessEnv,
     private readonly processCount: number,
+    private readonly supervision?: Supervision,
   ) {
-    this.flags = v8Flags(
-      availableParallelism(),
-      processCount,
-      environment.NODE_OPTIONS ?? '',
-      memoryLimits(),
-    );
+    const limits = memoryLimits();
+    this.flags = v8Flags(availableParallelism(), processCount, environment.NODE_OPTIONS ?? '', {
+      ...limits,
+      totalBytes: (limits.totalBytes * (supervision?.memoryPercent ?? 100)) / 100,
+    });
     this.failure = new Promise((resolve) => {
       this.fail = resolve;
     });
   }
 
+  /** Starts a child, unless one with this name is running or about to be restarted. */
   start(name: string, args: readonly string[]): void {
-    const child = spawn(process.execPath, [...this.flags, join(packageRoot(), 'bin', 'talus.js'), ...args], {
-      stdio: ['pipe', 'ignore', 'pipe'],
+    if (!this.stopping && !this.children.has(name) && !this.restartTimers.has(name))
+      this.launch(name, args, 0);
+  }
+
+  private launch(name: string, args: readonly string[], previousDelayMs: number): void {
+    const { supervision } = this;
+    const startedAtMs = performance.now();
+    const child = this.spawn(args);
+    this.children.set(name, child);
+    let lastLine = '';
+    // If the process cannot be created, `close` follows this event.
+    child.on('error', ({ message }) => {
+      lastLine = message;
+    });
+    child.stdin?.on('error', () => {});
+    if (child.stderr)
+      createInterface({ input: child.stderr }).on('line', (line) => {
+        if (line.trim() !== '') lastLine = line.trim().replace(/^talus: /, '');
+        if (supervision !== undefined) process.stderr.write(`${line}\n`);
+      });
+    // Unlike `exit`, `close` fires only after all of the child's output has been read.
+    child.on('close', (code, signal) => {
+      this.children.delete(name);
+      const status = signal === null ? `exited with code ${code}` : `was terminated by ${signal}`;
+      // A line in JSON is an ordinary log entry, not the reason for the exit.
+      const reason = lastLine.startsWith('{') ? '' : lastLine;
+      const exitDescription = reason ? `${status} (${reason})` : status;
+      if (this.exits.delete(name)) return supervision?.onExit(name, exitDescription, undefined);
+      this.fail(new Error(`${name}: ${reason || status}`));
+      this.report?.(name, exitDescription);
+      if (supervision === undefined) return;
+      const delayMs = restartDelayMs(previousDelayMs, performance.now() - startedAtMs);
+      const restart = (): void => {
+        this.restartTimers.delete(name);
+        this.launch(name, args, delayMs);
+      };
+      this.restartTimers.set(name, setTimeout(restart, delayMs));
+      supervision.onExit(name, exitDescription, delayMs);
+    });
+    if (child.pid !== undefined) supervision?.onSpawn(name, child);
+  }
+
+  private spawn(args: readonly string[]): ChildProcess {
+    return spawn(process.execPath, [...this.flags, join(packageRoot(), 'bin', 'talus.js'), ...args], {
+      stdio: ['pipe', 'ignore', 'pipe', ...(this.supervision === undefined ? [] : ['ipc' as const])],
       env: {
         MALLOC_ARENA_MAX,
         GLIBC_TUNABLES,
@@ -151,24 +224,6 @@ export class ChildProcesses {
         TALUS_STOP_WITH_STDIN: '1',
         TALUS_STOPPED_BY_PARENT: '1',
       },
-    });
-    this.children.set(name, child);
-    let stderrTail = '';
-    child.stderr!.on('data', (chunk: Buffer) => {
-      stderrTail = (stderrTail + chunk.toString()).slice(-4096);
-    });
-    // Unlike `exit`, `close` fires only after all of the child's output has been read.
-    child.on('close', (code, signal) => {
-      this.children.delete(name);
-      if (this.stopping) return;
-      const exitDescription = signal === null ? `exited with code ${code}` : `was terminated by ${signal}`;
-      const lastLine = stderrTail
-        .trim()
-        .split('\n')
-        .at(-1)
-        ?.replace(/^talus: /, '');
-      this.fail(new Error(`${name}: ${lastLine || exitDescription}`));
-      this.report?.(name, lastLine ? `${exitDescription} (${lastLine})` : exitDescription);
     });
   }
 
@@ -185,20 +240,28 @@ export class ChildProcesses {
     this.report = report;
   }
 
-  /**
-   * Sends SIGTERM to all children and waits for them to exit. Kills any that are still running after
-   * `STOP_TIMEOUT_MS`.
-   */
+  /** Stops all children and waits for them to exit. */
   async stop(): Promise<void> {
     this.stopping = true;
-    const exits = [...this.children.values()].map(
-      (child) => new Promise<void>((resolve) => child.once('close', () => resolve())),
-    );
-    for (const child of this.children.values()) child.kill('SIGTERM');
-    const killTimer = setTimeout(() => {
-      for (const child of this.children.values()) child.kill('SIGKILL');
-    }, STOP_TIMEOUT_MS);
-    await Promise.all(exits);
+    const names = [...this.children.keys(), ...this.restartTimers.keys()];
+    await Promise.all(names.map((name) => this.stopOne(name)));
+  }
+
+  /** Stops a child without restarting it. Kills it if it does not shut down in time. */
+  async stopOne(name: string): Promise<void> {
+    clearTimeout(this.restartTimers.get(name));
+    this.restartTimers.delete(name);
+    const child = this.children.get(name);
+    if (child === undefined || this.exits.has(name)) return this.exits.get(name);
+    const exit = new Promise<void>((resolve) => child.once('close', () => resolve()));
+    this.exits.set(name, exit);
+    // systemd sends SIGTERM to every process of a service, and a second signal would abort the child's
+    // graceful shutdown. Closing its standard input does not count as one.
+    if (this.supervision === undefined) child.kill('SIGTERM');
+    else child.stdin?.end();
+    const timeoutMs = this.supervision?.stopTimeoutMs ?? STOP_TIMEOUT_MS;
+    const killTimer = setTimeout(() => child.kill('SIGKILL'), timeoutMs);
+    await exit;
     clearTimeout(killTimer);
   }
 }

@@ -23,6 +23,7 @@ import { pause, silentLog } from '../../runtime/env.js';
 import { waitForStopSignal } from '../../runtime/process.js';
 import { systemEnv } from '../../runtime/system-env.js';
 import { plural } from '../../util/plural.js';
+import { MANAGER_HTTP_OFFSET, MANAGER_OFFSET } from '../config/local-nodes.js';
 import { DEFAULT_START_DIRECTORY, usesBuiltInPm } from '../config/start-directory.js';
 import { formatReplicaCount } from '../diagnostics/status.js';
 import { rejectNodeDirectory } from '../setup/existing-data.js';
@@ -86,10 +87,6 @@ const startSchema = z.object({
 });
 
 type StartConfig = z.output<typeof startSchema>;
-
-/** Offsets of the built-in PM's ports from a node's RESP port. The first node uses --pm-port instead. */
-const MANAGER_OFFSET = 300;
-const MANAGER_HTTP_OFFSET = 700;
 
 const PM_ADDRESSES_PRINTED_MAX = 3;
 const READY_POLL_MS = 200;

@@ -18,6 +18,8 @@ import { memoryDefaults } from './memory-defaults.js';
 import type { NodeSettings } from './settings.js';
 
 const port = z.int().min(0).max(65535);
+/** With more nodes on one machine, their default ports would overlap. */
+export const LOCAL_NODES_MAX = 64;
 export const MIB = 1 << 20;
 const bytes = (min: number, defaultValue: number) =>
   z.int().min(min).default(defaultValue).meta({ unit: 'bytes' });
@@ -79,6 +81,14 @@ export const nodeConfigSchema = z.object({
     .default('')
     .describe(
       'Name of the physical host. Set it if several nodes share a host: two replicas of a slot are never placed on the same host.',
+    ),
+  localNodes: z
+    .int()
+    .min(1)
+    .max(LOCAL_NODES_MAX)
+    .default(1)
+    .describe(
+      'Number of nodes to run on this machine, as set by --nodes of talus init and talus join. The nodes share port and memory-percent. Lowering the number drains and removes the surplus nodes.',
     ),
   pm: z
     .array(z.string().regex(ADDRESS_PATTERN, 'host:port'))

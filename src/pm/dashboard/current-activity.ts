@@ -59,6 +59,7 @@ function nodeActivity(manager: Manager, reports: ReportsByNode): AdminActivity['
       commandsPerSecond: commandRate(activity, 'calls'),
       busyPerMille: Math.round(perSecond(process.loopBusyMs, spanMs)),
       cpuPerMille: Math.round(perSecond(process.cpuMs, spanMs)),
+      idleCpuPerMille: Math.round(perSecond(process.machineIdleMs ?? 0, spanMs)),
       memoryBytes: process.memoryBytes,
       clients: process.clients,
       diskFreeBytes: process.diskFreeBytes,
