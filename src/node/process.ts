@@ -75,6 +75,7 @@ import type { ProcessStats } from './stats/process-stats.js';
 import type { Counters } from './stats/rates.js';
 import { SpanExporter } from './stats/span-exporter.js';
 import { createSystemStats } from './stats/system-stats.js';
+import { isSupervised, SupervisorLink } from './supervisor-link.js';
 import { readTopology } from './topology/topology-file.js';
 
 /** How long a node that is shutting down tries to transfer its leaderships. */
@@ -169,6 +170,8 @@ class NodeProcess {
   private readonly stopCertificateRenewal: () => void;
   private clientTls: ClientTls | undefined;
   private readonly servers: RespServer[] = [];
+  /** Set if this node is one of several that share the machine's client port. */
+  private supervisor: SupervisorLink | undefined;
   private connectionId = 0;
   private node!: Node;
   private sessionDeps!: StartupSessionDeps;
@@ -237,6 +240,7 @@ class NodeProcess {
     ] as const) {
       this.servers.push(await this.listen(port, kind, tls));
     }
+    this.supervisor = this.connectToSupervisor();
     const lazyDeps = { node, placement: () => this.placement };
     this.presence = await Presence.start({ config, env, security: this.security, ...lazyDeps }, previousBoot);
     await this.backups.load(previousBoot !== undefined);
@@ -291,7 +295,10 @@ class NodeProcess {
       await pause(this.env, DRAIN_POLL_MS);
     }
     // The commands in flight need the other nodes, so nothing else may be closed before they have finished.
+    this.supervisor?.stopAccepting();
     await this.closeClientConnections();
+    const { drainTimeoutMs, requestTimeoutMs } = this.config;
+    await this.supervisor?.waitForOtherNodes(drainTimeoutMs + IDLE_WAIT_MS + requestTimeoutMs);
     this.announcer.close();
     this.node.view.saves.stopPeriodicSaves();
     await this.manager?.close();
@@ -310,6 +317,12 @@ class NodeProcess {
       certificates: () => ({ cluster: this.security.tls, client: this.clientTls?.current() }),
       completedBackupMs: () => this.backups.completedBackupMs,
     });
+  }
+
+  private connectToSupervisor(): SupervisorLink | undefined {
+    if (!isSupervised()) return undefined;
+    const isReady = (): boolean => this.http !== undefined && this.node.readiness.reasons().length === 0;
+    return new SupervisorLink(this.env, isReady, (handle) => this.servers[0]!.adopt(handle));
   }
 
   private async closeClientConnections(): Promise<void> {
