@@ -144,7 +144,6 @@ const SHORT_SPREADS: readonly string[] = [
   'commands/probabilistic/tdigest-commands.ts: trimmedMeanOf',
   'import-export/client/resp-client.ts: this.send',
   'import-export/source/replication-link.ts: this.call',
-  'node/routing/range-scan.ts: toArgs',
   'pm/dashboard/key-browser.ts: client.send',
   'pm/planner-loop.ts: this.env.log.info',
   'scripting/vm/wasm-rewriter.ts: Uint8Array.of',

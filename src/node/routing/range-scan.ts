@@ -38,13 +38,8 @@ export function scanRange(
     if (slot === undefined) return finish(undefined);
     if (found.length >= count) return finish(resumeBound(intervalOf(table, slot), isBackwards));
     // The last COUNT option takes precedence.
-    const slotArgv = toArgs(
-      argv[0]!,
-      ...encodeBounds(range),
-      ...argv.slice(3),
-      'COUNT',
-      String(count - found.length),
-    );
+    const countArgs = toArgs('COUNT', String(count - found.length));
+    const slotArgv = [argv[0]!, ...encodeBounds(range), ...argv.slice(3), ...countArgs];
     send(slot, slotArgv, (outcome) => {
       const reply = outcome.kind === 'done' ? outcome.replies[0] : undefined;
       const [next, items] = reply?.kind === 'array' ? reply.items : [];
