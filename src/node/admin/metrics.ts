@@ -35,12 +35,6 @@ export function nodeMetrics(node: Node, stats: ProcessStats, maintenance?: Maint
   const sum = (getValue: (slot: ReturnType<Node['replicas']['get']> & object) => number): number =>
     [...slots()].reduce((total, slot) => total + getValue(slot), 0);
   metric('replicas', 'Number of replicas on this node', () => sum(() => 1));
-  const { corrupt } = node.replicas;
-  metric(
-    'replicas_damaged',
-    'Number of replicas that are quarantined because of corruption',
-    () => corrupt.size,
-  );
   metric('slots_led', 'Number of slots that this node leads', () => sum((slot) => (slot.isLeader ? 1 : 0)));
   metric('slots_asleep', 'Number of quiesced replicas, which are idle and run no timers', () =>
     sum((slot) => (slot.status.quiesced ? 1 : 0)),
@@ -194,6 +188,11 @@ function electionMetric(metric: AddMetric, node: Node): void {
 }
 
 function healthMetrics(metric: AddMetric, node: Node): void {
+  metric(
+    'replicas_damaged',
+    'Number of replicas that are quarantined because of corruption',
+    () => node.replicas.corrupt.size,
+  );
   const largest = (field: 'lagMs' | 'lagEntries'): number =>
     node.health.lags.reduce((max, lag) => Math.max(max, lag[field]), 0);
   metric(
