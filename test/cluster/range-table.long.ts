@@ -30,14 +30,19 @@ before(async () => {
   for (let at = 0; at < NAMES.length; at += 500)
     await client.call('MSET', ...NAMES.slice(at, at + 500).flatMap((name) => [name, `of ${name}`]));
   await client.call('SADD', 'event:00001:set', ...NAMES);
-  for (const [slot, at] of SPLIT_KEYS.entries())
-    await cluster.talusOutput('slot', 'split', TABLE, `${slot}`, '--at', at, '--wait', '--timeout', '60');
+  for (const [slot, at] of SPLIT_KEYS.entries()) await changeSlots('split', TABLE, `${slot}`, '--at', at);
 });
 
 after(async () => {
   client?.close();
   await cluster?.stop();
 });
+
+/** Runs `talus slot` and waits for the operation, which must print nothing but its progress to stderr. */
+async function changeSlots(...args: readonly string[]): Promise<void> {
+  const { code, stderr } = await cluster.talus('slot', ...args, '--wait', '--timeout', '60');
+  assert.deepEqual([code, stderr.replace(/^\d+ of \d+ slots?\n/gm, '')], [0, '']);
+}
 
 async function connect(node: number): Promise<RespClient> {
   const connection = await cluster.connect(node, 20_000);
@@ -219,7 +224,7 @@ test('SCAN returns all keys even if a leader that holds its cursor dies and slot
   for (let call = 0; call === 0 || cursor !== '0'; call++) {
     if (call === 5) signal(cluster.pidOf('node-3'), 'SIGKILL');
     if (call === 8) cluster.startAgain('node-3');
-    if (call === 12) await cluster.talusOutput('slot', 'merge', TABLE, '1', '--wait', '--timeout', '60');
+    if (call === 12) await changeSlots('merge', TABLE, '1');
     const reply = await client.valueOrError('SCAN', cursor, 'COUNT', '100');
     if (typeof reply === 'string') continue;
     const [next, keys] = reply as readonly [string, readonly string[]];
