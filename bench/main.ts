@@ -17,6 +17,7 @@ import { runSoak } from './soak/soak.js';
 import { runRanges } from './storage/ranges.js';
 import { runStorage } from './storage/runner.js';
 import { runBaselines } from './throughput/baselines.js';
+import { runLocalNodes } from './throughput/local-nodes.js';
 import { runReads } from './throughput/reads.js';
 import { runTargets } from './throughput/targets.js';
 import { runVerify } from './verify.js';
@@ -34,6 +35,7 @@ const AVAILABILITY = ['idle', 'failover', 'drops', 'stability', 'reads'];
 const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description: string]>> = {
   baselines: [runBaselines, 'throughput and latency compared with Redis, etcd and others (the default)'],
   targets: [runTargets, 'throughput compared with fixed thresholds'],
+  'local-nodes': [runLocalNodes, 'CPU time per command with two nodes per machine compared with one'],
   compare: [(args) => runSuites(ALL_SUITES, args), 'run the following six suites'],
   commands: [suite('commands'), 'CPU time of each command on small and large values'],
   apply: [suite('apply'), 'CPU time of applying writes to collections'],
