@@ -45,6 +45,7 @@ import {
   type NewSlot,
 } from '../../slot/model/range-records.js';
 import { initialConfiguration } from '../../slot/model/replica-descriptor.js';
+import { INDEX_RECORD } from '../../slot/model/secondary-index.js';
 import { loadResidentState } from '../../slot/state/pool/resident.js';
 import { encodeMeta, type StateMeta } from '../../slot/state/record-codec.js';
 import type { EngineWrite } from '../../storage/engine/engine.js';
@@ -152,8 +153,9 @@ export function applyMerge(
           slot,
           merged.stateId,
           mergedMeta,
-          (name) => name !== MERGE_SOURCE && name !== EXPECTED_SOURCE,
+          (name) => name !== MERGE_SOURCE && name !== EXPECTED_SOURCE && name !== INDEX_RECORD,
         ),
+        ...putMergedIndexRecord(slot, source, merged.stateId),
         ...putStateRows(source, empty.stateId, empty.meta, (name) => name === INTERVAL),
         put(
           internalKey(empty.stateId, MERGE_TARGET),
@@ -176,6 +178,12 @@ export function applyMerge(
     source.splitMerge.completeHandover(empty, emptyResident);
     return true;
   });
+}
+
+function putMergedIndexRecord(slot: NodeSlot, source: NodeSlot, stateId: number): readonly Put[] {
+  const [ofTarget, ofSource] = [slot, source].map(({ state }) => state.internal.get(INDEX_RECORD));
+  const record = slot.stateMachine.indexer?.onMerge(ofTarget, ofSource);
+  return record === undefined ? [] : [put(internalKey(stateId, INDEX_RECORD), record)];
 }
 
 interface SplitMetas {
@@ -218,12 +226,14 @@ function deleteStateRows(slot: NodeSlot, meta: StateMeta): readonly EngineWrite[
 }
 
 /**
- * Returns whether both halves of a split get this internal record. They share functions, scripts, and the
- * offset that prevents the reuse of generation numbers (the ids under which the pages of large values are
+ * Returns whether both halves of a split get this internal record. They share functions, scripts, index
+ * definitions, and the offset that prevents the reuse of generation numbers (the ids under which the pages of large values are
  * stored).
  */
 function isCopiedToBothHalves(name: string): boolean {
-  return name === 'functions' || name.startsWith('script/') || name === GENERATION_OFFSET;
+  return (
+    name === 'functions' || name.startsWith('script/') || name === GENERATION_OFFSET || name === INDEX_RECORD
+  );
 }
 
 function statePartsOf(engine: RangeMappedEngine, { state }: NodeSlot): readonly RangeMapping[] {

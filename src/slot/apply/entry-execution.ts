@@ -25,6 +25,7 @@ import { argumentCountOf, type CommandEntry, decodeEntry } from '../model/log-en
 import { type LoopControl, StallAnnouncer } from '../model/long-running-commands.js';
 import { containsKey, formatInterval } from '../model/position.js';
 import { type CommandBatch, keysOfBody, type RequestBody } from '../model/request-body.js';
+import { INDEX_RECORD } from '../model/secondary-index.js';
 import type { StateMachine } from '../model/state-machine.js';
 import {
   ANY_KEY,
@@ -42,6 +43,7 @@ import type { Loader } from '../state/pool/loader.js';
 import { LoadProgress } from '../state/scan/scan-index-loader.js';
 import type { SlotState } from '../state/slot-state.js';
 import { type GenerationCounter, WriteTxn } from '../state/write-txn.js';
+import { IndexUpdater } from './index-updates.js';
 
 /**
  * Maximum number of expired keys that one entry removes. All replicas must agree on this and on
@@ -110,6 +112,7 @@ export class EntryExecution<R> {
   private pipelinedReplies: R[] | undefined;
   /** A single transaction object that is reused for all commands. */
   private txn: WriteTxn | undefined;
+  private lazyIndexUpdater: IndexUpdater<R> | undefined;
   /** Warns the other nodes before a large request body blocks the event loop. */
   private readonly stallAnnouncer: StallAnnouncer;
   /** Number of arguments processed since the clock was last read. */
@@ -209,6 +212,8 @@ export class EntryExecution<R> {
     if (cached === undefined) throw new PageFault([expiringRecord(due)]);
     const expiresAtMs = cached === 'absent' ? undefined : expiryOf(cached.record);
     if (hasExpired(expiresAtMs, this.entry.timeMs)) {
+      const indexRecord = this.state.internal.get(INDEX_RECORD);
+      if (indexRecord !== undefined) this.indexUpdater.onDelete(indexRecord, name);
       this.expiredKeys++;
       const record = cached === 'absent' ? undefined : cached.record;
       if (typeof record === 'object' && record.kind === 'hash' && expiresWithFields(record)) {
@@ -221,6 +226,7 @@ export class EntryExecution<R> {
     if (this.fieldsLeft === 0) return this.state.expiry.add(due);
     const txn = this.resetTxn();
     const removed = txn.removeExpiredFields(fromKeyName(name), this.fieldsLeft);
+    this.updateIndexes(txn);
     txn.commit(false);
     const { fieldsLeft } = this;
     invariant(removed <= fieldsLeft, 'entry removed more expired hash fields than its limit', {
@@ -303,12 +309,12 @@ export class EntryExecution<R> {
   private applyInternal(command: InternalCommand): R {
     const txn = this.resetTxn();
     const isEviction = command.kind === 'evict';
-    const reply = this.stateMachine.applyInternal(
-      txn,
-      isEviction ? this.withoutLockedKeys(command) : command,
-    );
-    if (isEviction) this.evictedKeys += txn.notices.length;
+    const reply =
+      command.kind === 'index'
+        ? this.indexUpdater.apply(txn, command.message)
+        : this.stateMachine.applyInternal(txn, isEviction ? this.withoutLockedKeys(command) : command);
     this.publish(txn);
+    if (isEviction) this.evictedKeys += txn.notices.length;
     this.progress.announcedEntries = 0;
     return reply;
   }
@@ -341,7 +347,20 @@ export class EntryExecution<R> {
     return replies;
   }
 
+  private get indexUpdater(): IndexUpdater<R> {
+    const { indexer } = this.stateMachine;
+    invariant(indexer !== undefined, 'slot has secondary indexes, but its state machine has no indexer');
+    this.lazyIndexUpdater ??= new IndexUpdater(this.state, indexer, this.progress);
+    return this.lazyIndexUpdater;
+  }
+
+  private updateIndexes(txn: WriteTxn): void {
+    const indexRecord = this.state.internal.get(INDEX_RECORD);
+    if (indexRecord !== undefined) this.indexUpdater.onCommit(indexRecord, txn);
+  }
+
   private publish(txn: WriteTxn): void {
+    this.updateIndexes(txn);
     txn.commit();
     if (txn.notices.length > 0) for (const notice of txn.notices) this.notices.push(this.withWriter(notice));
   }

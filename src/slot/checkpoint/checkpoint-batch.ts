@@ -80,6 +80,7 @@ export class RootSwitch implements EngineBatch {
     const { stateId, cachedRecords, pages, internal } = frozen;
     for (const cached of cachedRecords) yield* recordWrites(stateId, cached);
     yield* pageWrites(stateId, pages, exceedsBatch(frozen, this.bytesMax));
+    yield* frozen.postings.writes(stateId);
     yield* internalWrites(stateId, internal);
     yield { kind: 'put', key: metaKey(stateId), value: encodeMeta(meta) };
     yield { kind: 'put', key: nodeKey('state', replicaId), value: u32(stateId) };

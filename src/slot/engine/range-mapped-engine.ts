@@ -13,8 +13,8 @@
  * Callers read and write a state under its own id, in key order. For a state that has taken over rows, a
  * mapping row lists which key interval is stored under which physical id. This layer rewrites keys
  * accordingly and skips the rows of other states. Records and pages are sorted by their position in the
- * table, so each interval is one contiguous range. Expiry and reclaim rows are sorted differently, so they
- * are read in full under each physical id and filtered.
+ * table, so each interval is one contiguous range. Expiry rows, reclaim rows and the entries of
+ * secondary indexes are sorted differently, so they are read in full under each physical id and filtered.
  *
  * Invariants:
  * - No row belongs to the mappings of two states.
@@ -59,6 +59,7 @@ import {
   type Position,
   positionOfKey,
 } from '../model/position.js';
+import { POSTING_AREA, userKeyOfPosting } from '../model/secondary-index.js';
 import { MergingIterator, type Source } from './merging-iterator.js';
 
 /** An interval of keys, and the state id under which their rows are physically stored. */
@@ -244,6 +245,7 @@ export function positionOfRow(row: Buffer, byName: boolean): Position | undefine
   if (area < PAGE_AREA) return byName ? toLatin1(parseRecordKey(row).key) : area;
   if (area < EXPIRY_AREA) return byName ? generationOfPageKey(row).originPosition : area - PAGE_AREA;
   if (area === EXPIRY_AREA) return positionOfKey(parseExpiryKey(row).key, byName);
+  if (area === POSTING_AREA) return positionOfKey(userKeyOfPosting(row), byName);
   return area === RECLAIM_AREA ? parseReclaimKey(row).originPosition : undefined;
 }
 

@@ -24,6 +24,8 @@
  *   transact json
  *   digest   row page bytes                        (feature level 7 and later)
  *   evict    onlyVolatile key ...                  (feature level 7 and later)
+ *   search   message                               (feature level 7 and later)
+ *   index    message                               (feature level 7 and later)
  *
  * - A `row` is a storage engine key without the prefix that identifies the replica's data. A `readVersion` is
  *   a token with which a leader can tell whether keys have changed since a read. A `writeSet` is a
@@ -35,7 +37,7 @@
  * - Intervals, slots and numbers are encoded as in `slot/model/range-records.ts`.
  *
  * Earlier releases use the same encoding, except for `see`, `seen`, `names`, `quiet`, `transact`,
- * `digest` and `evict`.
+ * `digest`, `evict`, `search` and `index`.
  */
 
 import type { MetadataTxn } from '../../cluster/metadata-slot.js';
@@ -98,6 +100,9 @@ export function encodeInternalCommand(command: InternalCommand): Argv {
       return [encodeName('home'), ...command.keys];
     case 'evict':
       return [encodeName('evict'), latin1(command.onlyVolatile ? '1' : '0'), ...command.keys];
+    case 'search':
+    case 'index':
+      return [encodeName(command.kind), command.message];
     case 'initialRange':
       return [encodeName('range'), own.encodeInterval(command.interval)];
     case 'split':
@@ -173,6 +178,8 @@ const DECODERS: ReadonlyMap<string, (input: ArgReader) => InternalCommand> = new
       onlyVolatile: input.number() === 1,
       keys: input.remaining(),
     }),
+    search: (input): InternalCommand => ({ kind: 'search', message: input.next() }),
+    index: (input): InternalCommand => ({ kind: 'index', message: input.next() }),
     range: (input): InternalCommand => ({ kind: 'initialRange', interval: own.decodeInterval(input.next()) }),
     split: (input): InternalCommand => {
       const [interval, newSlot] = [own.decodeInterval(input.next()), own.decodeNewSlot(input.next())];

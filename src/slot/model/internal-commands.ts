@@ -2,7 +2,7 @@
  * Internal commands: the requests that a slot executes, and in most cases logs, in addition to client
  * commands. They implement cross-slot transactions (docs/internals/transactions.md), splits and merges
  * (docs/internals/architecture.md), transactions on the placement manager's metadata, the consistency
- * check, and eviction.
+ * check, eviction, and secondary indexes.
  *
  * A key's *record* holds its type, its expiry and, if it is small, its value. A large value is stored in
  * separate *pages*. A *row* is a record or a page as the storage engine stores it. A key's *position* is its
@@ -27,7 +27,13 @@ import type { Interval } from './position.js';
 import type { MergeTarget, NewSlot } from './range-records.js';
 import type { ScanPosition } from './txn.js';
 
-export type InternalCommand = TxnCommand | AdminCommand | MetadataCommand | DigestCommand | EvictCommand;
+export type InternalCommand =
+  | TxnCommand
+  | AdminCommand
+  | MetadataCommand
+  | DigestCommand
+  | EvictCommand
+  | IndexCommand;
 
 /**
  * The commands of a cross-slot transaction. `txnId` starts with the Raft group id of the transaction's
@@ -190,6 +196,12 @@ export interface EvictCommand {
   readonly onlyVolatile: boolean;
 }
 
+/** Reads (`search`) or changes (`index`) the secondary indexes. `search/messages.ts` defines the message. */
+export interface IndexCommand {
+  readonly kind: 'search' | 'index';
+  readonly message: Buffer;
+}
+
 const EMPTY_WRITE_SET = Buffer.alloc(0);
 
 /** Returns the command that releases a transaction's locks in a slot without changing any key. */
@@ -259,7 +271,7 @@ export function leavesTxnState({ kind }: InternalCommand): boolean {
 
 /** Returns true if the command applies to all keys of the slot. */
 export function coversWholeSlot({ kind }: InternalCommand): boolean {
-  return kind === 'listKeys' || kind === 'compareSlot';
+  return kind === 'listKeys' || kind === 'compareSlot' || kind === 'search' || kind === 'index';
 }
 
 /** Returns the id of the transaction whose locks this command releases, if any. */

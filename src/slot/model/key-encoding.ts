@@ -14,7 +14,7 @@
  * A record holds one Redis key, and `hash14` is that key's Redis Cluster hash slot. Expiry rows index the
  * keys by expiry time. Internal rows hold replicated bookkeeping such as locks, and the meta row holds the
  * applied index. The u16 after the state id is called the *area*. The keys for the pages of large values are
- * defined in `slot/model/page-keys.ts`.
+ * defined in `slot/model/page-keys.ts`, and those of index entries in `slot/model/secondary-index.ts`.
  *
  * In a *range-partitioned* table (`isByRange`), which is sharded by key order instead of by hash, both hashes
  * are 0, so records are sorted by key.

@@ -5,6 +5,7 @@
  * `R` is the type of a reply. A `View` gives read access to the slot's keys, and a `Txn` also buffers writes.
  */
 import type { InternalCommand } from './internal-commands.js';
+import type { Indexer } from './secondary-index.js';
 import type { ReadContext, Txn, View, WriteContext } from './txn.js';
 
 export type Argv = readonly Buffer[];
@@ -52,6 +53,8 @@ export interface StateMachine<R> {
    * such a command as a read, and logs it only if an element is available.
    */
   readonly blocking?: BlockingRules<R>;
+  /** Computes the entries of secondary indexes. */
+  readonly indexer?: Indexer<R>;
 }
 
 /** Describes what a blocking command waits for. */

@@ -20,6 +20,7 @@
 
 import type { Random } from '../../runtime/random.js';
 import type { ModuleKind } from '../../util/module-kinds.js';
+import type { IndexTask } from './secondary-index.js';
 import type { Body, CollectionKind, Generation, LongString, RowsKind } from './value-body.js';
 import type {
   EditableFields,
@@ -221,6 +222,8 @@ export interface View {
   internalNames(prefix: string): readonly string[];
   /** Returns the total value size of the internal records whose names start with the prefix. */
   internalBytes(prefix: string): number;
+  /** The result of the `task` that an earlier attempt of this read requested. */
+  readonly taskResult?: unknown;
 }
 
 /**
@@ -404,5 +407,7 @@ export type PageNeed =
    * announce this to its peers, so that they do not consider it down.
    */
   | { readonly kind: 'announceStall'; readonly entries: number }
+  /** An index query, which runs in many steps. The next attempt finds its result in `View.taskResult`. */
+  | { readonly kind: 'task'; readonly task: IndexTask }
   /** The command would write, so it must go through the log. */
   | { readonly kind: 'log' };

@@ -394,7 +394,7 @@ export class LockQueue<R> {
   }
 
   private coversWholeSlot(body: RequestBody): boolean {
-    return body.kind !== 'step' && hasKeylessCommand(body, this.stateMachine);
+    return body.kind === 'step' ? body.command.kind === 'search' : hasKeylessCommand(body, this.stateMachine);
   }
 
   private scheduleTimeoutCheck(): void {
@@ -418,11 +418,11 @@ function lockRequestOf(body: RequestBody): LockRequest | undefined {
 }
 
 /**
- * Returns true for internal commands, which locks do not block. The exception is `readKeys`, with which a
- * transaction reads keys without locking them.
+ * Returns true for internal commands, which locks do not block. The exceptions are `readKeys`, with which a
+ * transaction reads keys without locking them, and `search`.
  */
 function ignoresLocks(body: RequestBody): boolean {
-  return body.kind === 'step' && body.command.kind !== 'readKeys';
+  return body.kind === 'step' && body.command.kind !== 'readKeys' && body.command.kind !== 'search';
 }
 
 function reject<R>({ pending }: QueueEntry<R>, reason: RejectionReason): void {

@@ -18,7 +18,9 @@
 import { type Random, seededRandom } from '../../runtime/random.js';
 import type { EntryExecution } from '../apply/entry-execution.js';
 import { type CommandBatch, keysOfBody, type RequestBody } from '../model/request-body.js';
+import type { IndexTask } from '../model/secondary-index.js';
 import { PageFault, type PageNeed, type ReadContext, type ScriptUser, WriteAttempted } from '../model/txn.js';
+import { runIndexTask } from '../state/index/index-reader.js';
 import { ReadOnlyTxn } from '../state/read-only-txn.js';
 import { LoadProgress, type ReadonlyLoadProgress } from '../state/scan/scan-index-loader.js';
 import { ReadView } from '../state/view.js';
@@ -239,6 +241,7 @@ export class Reads<R> {
 
   private onPageFault(read: PendingRead<R>, needs: readonly PageNeed[]): void {
     for (const need of needs) {
+      if (need.kind === 'task') return this.runTask(read, need.task);
       if (need.kind !== 'clock') continue;
       if (!this.slot.serving.activeExpiry.requestClockEntry())
         return this.requests.settleRead(read, { kind: 'rejected', reason: 'notLeader' });
@@ -263,6 +266,23 @@ export class Reads<R> {
       else this.requests.retryRead(read);
       this.slot.wake();
     });
+  }
+
+  /** Runs an index query. The read's next attempt returns the result, and checks the lease as usual. */
+  private runTask(read: PendingRead<R>, task: IndexTask): void {
+    this.requests.markLoading(read);
+    const onResult = (result: unknown): void => {
+      if (read.state === 'completed') return;
+      if (result === undefined) return this.rejectForRetry(read);
+      read.progress ??= new LoadProgress();
+      read.progress.taskResult = result;
+      this.requests.recordProgress();
+      this.requests.retryRead(read);
+      this.slot.wake();
+    };
+    runIndexTask(this.slot, task, read.nowMs!)
+      .then(onResult)
+      .catch((error) => this.slot.fatal(error));
   }
 
   /** Rejects a read whose reply would be too large to send and expensive to hold in memory. */

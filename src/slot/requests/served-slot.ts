@@ -11,6 +11,7 @@ import type { RequestBody } from '../model/request-body.js';
 import type { SlotClock } from '../model/slot-clock.js';
 import type { StateMachine } from '../model/state-machine.js';
 import type { ActiveExpiry, ExpiryPacer } from '../state/expiry/active-expiry.js';
+import type { IndexedSlot } from '../state/index/index-reader.js';
 import type { Loader } from '../state/pool/loader.js';
 import type { PoolStats } from '../state/pool/pool-stats.js';
 import type { SlotState } from '../state/slot-state.js';
@@ -36,7 +37,8 @@ export interface RequestSettings {
   readonly readBytesMax: number;
 }
 
-export interface ServedSlot<R> {
+export interface ServedSlot<R> extends Pick<IndexedSlot, 'disks' | 'isClosed'> {
+  fatal(error: unknown): void;
   readonly env: Env;
   readonly stateMachine: StateMachine<R>;
   readonly settings: RequestSettings;

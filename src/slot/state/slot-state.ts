@@ -36,6 +36,7 @@ import {
   readExpiries,
 } from './expiry/expiry-window.js';
 import { LongestLivedKey } from './expiry/longest-lived-key.js';
+import { type PostingLayer, PostingStore } from './index/posting-store.js';
 import { KeyOwnership } from './key-ownership.js';
 import { type CachedRecord, generationOf, nextExpiryOf, toCompactRecord } from './pool/cached-record.js';
 import { DirtyRecords } from './pool/dirty-records.js';
@@ -79,10 +80,13 @@ export interface FrozenState {
   readonly cachedRecords: DirtyRecords;
   readonly pages: FrozenPages;
   readonly internal: InternalChanges;
+  readonly postings: PostingLayer;
 }
 
 export class SlotState {
   readonly pages = new PagePool();
+  /** The entries of secondary indexes that are not in the engine yet. */
+  readonly postings = new PostingStore();
   readonly watches = new Watches();
   readonly locks = new KeyLocks();
   /** Which of the table's keys this slot owns. */
@@ -141,16 +145,19 @@ export class SlotState {
 
   get dirtyBytes(): number {
     const { frozen } = this;
-    return this.unfrozenBytes + (frozen === undefined ? 0 : frozen.cachedRecords.bytes + frozen.pages.bytes);
+    if (frozen === undefined) return this.unfrozenBytes;
+    return this.unfrozenBytes + frozen.cachedRecords.bytes + frozen.pages.bytes + frozen.postings.bytes;
   }
 
   /** Size of the dirty data that the next freeze will capture. Writes slow down and then stall as it grows. */
   get unfrozenBytes(): number {
-    return this.dirty.bytes + this.pages.unfrozenBytes + this.internal.dirtyBytes;
+    return (
+      this.dirty.bytes + this.pages.unfrozenBytes + this.internal.dirtyBytes + this.postings.unfrozenBytes
+    );
   }
 
   get poolBytes(): number {
-    return this.cachedRecords.bytes + this.pages.bytes + this.scanIndex.bytes;
+    return this.cachedRecords.bytes + this.pages.bytes + this.scanIndex.bytes + this.postings.bytes;
   }
 
   /** Whether every existing key has a cached record, so that no record needs to be loaded. */
@@ -160,6 +167,7 @@ export class SlotState {
 
   get hasUnwritten(): boolean {
     const hasNewId = this.abandoned.length > 0;
+    if (this.postings.unfrozenBytes > 0) return true;
     return this.dirty.size > 0 || hasNewId || this.pages.hasUnwritten || this.internal.hasUnwritten;
   }
 
@@ -352,7 +360,8 @@ export class SlotState {
     this.freezeCount++;
     const { stateId, abandoned: abandonedStateIds, dirty: cachedRecords } = this;
     const internal = this.internal.freeze();
-    this.frozen = { stateId, abandonedStateIds, cachedRecords, pages: this.pages.freeze(), internal };
+    const [pages, postings] = [this.pages.freeze(), this.postings.freeze()];
+    this.frozen = { stateId, abandonedStateIds, cachedRecords, pages, internal, postings };
     this.dirty = new DirtyRecords(this.order.isByRange);
     this.abandoned = [];
     return this.frozen;
@@ -362,6 +371,7 @@ export class SlotState {
   dropFrozen(): void {
     this.frozen = undefined;
     this.pages.dropFrozen();
+    this.postings.dropFrozen();
   }
 
   /** Called once the frozen changes are synced to the engine. */
@@ -371,6 +381,7 @@ export class SlotState {
     this.frozen = undefined;
     this.engineVersion++;
     this.pages.thaw();
+    this.postings.dropFrozen();
     if (frozen.stateId !== this.stateId) return;
     for (const written of frozen.cachedRecords) {
       this.cachedRecords.onClean(written);
@@ -474,6 +485,7 @@ export class SlotState {
     this.dirty = new DirtyRecords(this.order.isByRange);
     this.scanIndex.clear();
     this.pages.clear();
+    this.postings.clear();
     this.engineVersion++;
   }
 

@@ -70,7 +70,7 @@ export abstract class BaseView implements View, PageReader {
 
   constructor(
     protected readonly state: SlotState,
-    readonly nowMs: number,
+    public nowMs: number,
     private readonly progress: ReadonlyLoadProgress,
   ) {}
 
@@ -232,6 +232,10 @@ export abstract class BaseView implements View, PageReader {
 
   internalBytes(prefix: string): number {
     return this.state.internal.bytesWithPrefix(prefix);
+  }
+
+  get taskResult(): unknown {
+    return this.progress.taskResult;
   }
 
   get limits(): BodyLimits {

@@ -106,7 +106,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     super(state, nowMs, progress);
   }
 
-  protected override get isCleared(): boolean {
+  override get isCleared(): boolean {
     return this.cleared;
   }
 
@@ -208,6 +208,17 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     // `clear` replaces `writes`. After a command that cleared the slot, there are no individual keys to
     // report.
     return () => (writes === this.writes ? listChanges() : []);
+  }
+
+  /** Visits the written keys. In the meantime, expired data is visible, and reading it does not delete it. */
+  forEachWrittenKey(visit: (name: string) => void): void {
+    const { nowMs } = this;
+    this.nowMs = 0;
+    try {
+      this.writes.forEach((_record, name) => void visit(name));
+    } finally {
+      this.nowMs = nowMs;
+    }
   }
 
   private committedRecord(name: string): CompactRecord | undefined {

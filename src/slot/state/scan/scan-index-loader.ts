@@ -37,6 +37,8 @@ const KEYS_LOADED_MAX = 32_000;
 export class LoadProgress {
   /** Number of scan index loads so far. */
   loads = 0;
+  /** See `View.taskResult`. */
+  taskResult: unknown;
 
   /**
    * `announcedEntries` is the number of collection entries that the command may read without yielding,
