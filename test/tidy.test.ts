@@ -37,7 +37,15 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     'rdb',
     'cluster',
   ],
-  scripting: ['commands', 'cluster/features', 'slot/model/txn', 'resp/reply', 'resp/number'],
+  search: ['commands', 'slot/model', 'slot/state/usage/key-sweep', 'resp/reply'],
+  scripting: [
+    'commands',
+    'search/state-machine',
+    'cluster/features',
+    'slot/model/txn',
+    'resp/reply',
+    'resp/number',
+  ],
   rpc: ['raft', 'cluster'],
   join: ['rpc'],
   node: [
@@ -47,6 +55,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     'slot',
     'commands',
     'scripting',
+    'search',
     'rpc',
     'join',
     'cluster',
@@ -96,6 +105,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'peers',
     'consistency',
     'limits',
+    'search',
     'txn',
     'replicas',
     'routing',
@@ -128,7 +138,7 @@ const CODECS: Readonly<Record<string, readonly string[]>> = {
 
 /** Code that must behave identically for identical inputs. */
 const DETERMINISTIC =
-  /^(raft|slot|commands|rdb)\/|^scripting\/(?!state-machine)|^pm\/(replica-placement|replicas\/resize|tables)\.ts$|^node\/topology\/membership-plan\.ts$/;
+  /^(raft|slot|commands|rdb|search)\/|^scripting\/(?!state-machine)|^pm\/(replica-placement|replicas\/resize|tables)\.ts$|^node\/topology\/membership-plan\.ts$/;
 const BANNED: readonly (readonly [name: RegExp, instead: string])[] = [
   [/\bDate\b/, 'the injected clock (Env, WriteContext)'],
   [/\bMath\.random\b/, 'the injected random source (Random)'],

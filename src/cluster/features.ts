@@ -83,6 +83,8 @@ export const WRITE_IDS_LEVEL = 7;
 export const MESSAGE_TAKEOVER_LEVEL = 7;
 /** Nodes below this level neither enforce size limits, nor can they read the recorded size of a large value. */
 export const TABLE_LIMITS_LEVEL = 7;
+/** Slots store secondary indexes and run queries. */
+export const SEARCH_LEVEL = 7;
 /** Nodes below this level do not accept the flag that marks a request as traced. */
 export const TRACES_LEVEL = 4;
 /** Nodes below this level ignore ACL users and give every client full permissions. */

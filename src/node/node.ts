@@ -20,6 +20,7 @@ import type { Reply } from '../resp/reply.js';
 import { createRaftCodec } from '../rpc/codec/raft-codec.js';
 import type { NodeId, PeerTransport, StreamKind } from '../rpc/transport/transport.js';
 import { stateMachine } from '../scripting/state-machine.js';
+import { SearchService } from '../search/service.js';
 import { Checkpointer } from '../slot/checkpoint/checkpointer.js';
 import {
   appliedIndexLookup,
@@ -76,6 +77,7 @@ import { LeaderCache } from './routing/leader-cache.js';
 import { Router } from './routing/router.js';
 import { SessionQueue } from './routing/session-queue.js';
 import type { NodeObserver, NodeRuntime } from './runtime.js';
+import { IndexMaintenance } from './search/index-maintenance.js';
 import { Tracer } from './stats/tracer.js';
 import { memberNodeIds, peerAddresses } from './topology/members.js';
 import { RoutingTopology } from './topology/routing-topology.js';
@@ -121,6 +123,8 @@ export class Node implements SessionDeps {
   readonly manager: ManagerReplica;
   readonly health: HealthMonitor;
   readonly users = new Users(this);
+  readonly search = new SearchService();
+  private readonly indexMaintenance: IndexMaintenance;
   /**
    * A random id that is generated each time the node starts. It is unrelated to the incarnation of a Raft
    * member.
@@ -178,6 +182,7 @@ export class Node implements SessionDeps {
     this.forwarder = new Forwarder(env, peerSender, replicas, this, settings.router, tracer);
     this.pubsub = new PubSub(env, peerSender, this, view.settings);
     this.sizeLimits = new SizeLimits(env, this, peerSender);
+    this.indexMaintenance = new IndexMaintenance(env);
     const checkerDeps = { env, engine, replicas, transport: peerSender, node: this, fatal: runtime.fatal };
     this.checker = new ConsistencyChecker(checkerDeps);
     replicas.digests = this.checker.digests;
@@ -287,7 +292,10 @@ export class Node implements SessionDeps {
         node.onSlotChanged(slot);
         observers.statusChanged?.(slot);
       },
-      entryApplied: (slot, entry) => observers.entryApplied?.(slot, entry),
+      entryApplied: (slot, entry) => {
+        node.indexMaintenance.onSlotChanged(slot);
+        observers.entryApplied?.(slot, entry);
+      },
       channels: () => node.pubsub,
       wakeClient: (groupId, waiter) => node.forwarder.wakeClient(groupId, waiter),
       isDown: (nodeId) => nodeId !== node.nodeId && !node.isReachable(nodeId),
@@ -381,6 +389,7 @@ export class Node implements SessionDeps {
     this.distTxns.close();
     this.checker.close();
     this.sizeLimits.close();
+    this.indexMaintenance.close();
     this.binlog.stopWaiting();
     this.engine.stopWaiting?.();
     await this.placement?.close();
@@ -532,6 +541,8 @@ export class Node implements SessionDeps {
     this.pubsub.topologyChanged(nodes);
     this.sizeLimits.update();
     await this.replicas.applyTopology(this.topologyView, this.nodeId);
+    // A merge can restart a backfill without applying another entry.
+    for (const slot of this.replicas.all) this.indexMaintenance.onSlotChanged(slot);
   }
 
   private onPeerMessage(from: NodeId, stream: StreamKind, message: Buffer): void {
@@ -583,6 +594,7 @@ export class Node implements SessionDeps {
   private onSlotChanged(slot: NodeSlot): void {
     this.snapshots.slotChanged(slot);
     this.manager.onSlotChanged(slot);
+    this.indexMaintenance.onSlotChanged(slot);
     this.leaders.update(slot.descriptor.groupId, this.replicas.leadership(slot.descriptor.groupId));
     this.readiness.update();
     this.reporter.soon();

@@ -1,5 +1,5 @@
 /**
- * Creates the replicated state machine that a node's slots (shards) use, with the Lua engine attached.
+ * Creates the replicated state machine that a node's slots (shards) use, with the Lua engine and search attached.
  *
  * All slots in a process share one VM for each supported Redis version. This is safe because scripts run
  * synchronously and the VM is reset before each run.
@@ -9,6 +9,7 @@ import { createRequire } from 'node:module';
 import { usesRedis74Behavior } from '../commands/core/feature-levels.js';
 import { createStateMachine } from '../commands/core/state-machine.js';
 import { redisVersion } from '../commands/server/connection.js';
+import { withSearch } from '../search/state-machine.js';
 import { LuaEngine } from './lua-engine.js';
 import { ScriptRunner } from './runner.js';
 
@@ -28,7 +29,9 @@ const legacyRunner = new ScriptRunner(readLuaWasm, { version: '7.2.6', hasClock:
 const engine = new LuaEngine(runner);
 const legacyEngine = new LuaEngine(legacyRunner);
 
-export const stateMachine = createStateMachine((ctx) => (usesRedis74Behavior(ctx) ? engine : legacyEngine));
+export const stateMachine = withSearch(
+  createStateMachine((ctx) => (usesRedis74Behavior(ctx) ? engine : legacyEngine)),
+);
 
 /** Returns the memory used by the VMs. Each VM is created when it first runs a script. */
 export const scriptMemoryBytes = (): number => runner.memoryBytes + legacyRunner.memoryBytes;

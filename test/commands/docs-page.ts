@@ -18,6 +18,7 @@ const GROUPS: readonly (readonly [CommandSpec['group'], string])[] = [
   ['list', 'Lists'],
   ['stream', 'Streams'],
   ['json', 'JSON documents'],
+  ['search', 'Search'],
   ['hyperloglog', 'HyperLogLogs'],
   ['bloom', 'Bloom filters'],
   ['cuckoo', 'Cuckoo filters'],

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { FEATURE_LEVEL } from '../../src/cluster/features.js';
+import { CommandError } from '../../src/commands/core/command-spec.js';
 import type { CallingClient, ClientContextView, ClientView } from '../../src/commands/server/node-admin.js';
 import type { NodeView, Session, TableView } from '../../src/commands/server/session.js';
 import { PubSubClient } from '../../src/node/clients/pubsub-client.js';
@@ -122,6 +123,7 @@ export function standalonePubSubClient(push: (message: Reply) => void = () => {}
 const WRONG = error('WRONGPASS invalid username-password pair or user is disabled.');
 
 export class FakeSession implements Session {
+  readonly search = () => Promise.reject(new CommandError('ERR this session has no slots to search'));
   readonly tableLimit = tableLimitView(undefined, undefined);
   readonly transaction = new Transaction(
     () => true,

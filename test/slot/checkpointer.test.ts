@@ -5,6 +5,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { silentLog } from '../../src/runtime/env.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { Checkpointer, type CheckpointTarget } from '../../src/slot/checkpoint/checkpointer.js';
+import { PostingLayer } from '../../src/slot/state/index/posting-store.js';
 import { DirtyRecords } from '../../src/slot/state/pool/dirty-records.js';
 import { PagePool } from '../../src/slot/state/pool/page-pool.js';
 import { MemoryEngine } from '../../src/storage/engine/memory-engine.js';
@@ -51,6 +52,7 @@ class FakeTarget implements CheckpointTarget {
       cachedRecords,
       pages,
       internal: new Map(),
+      postings: new PostingLayer(),
     };
     const emptyConfiguration = {
       voters: [],

@@ -68,6 +68,11 @@ export class Permissions {
     return this.selectors.some((selector) => selector.mayUseChannel(channel, isPattern));
   }
 
+  /** Returns true if one rule covers every key that starts with the prefix. Search commands require this. */
+  mayAccessPrefix(prefix: string, access: 'read' | 'write'): boolean {
+    return this.selectors.some((selector) => selector.coversPrefix(prefix, access));
+  }
+
   private commandDenial({ name }: CommandSpec): Denial {
     const text = `NOPERM User ${this.name} has no permissions to run the '${name}' command`;
     return { reason: 'command', object: name, text };
@@ -134,6 +139,17 @@ class CompiledSelector {
 
   get readsAllKeys(): boolean {
     return this.keys === 'all' || this.keys.some(({ pattern, reads }) => reads && pattern === '*');
+  }
+
+  coversPrefix(prefix: string, access: 'read' | 'write'): boolean {
+    if (this.keys === 'all') return true;
+    // A pattern that matches the prefix and ends in an unescaped star also matches any longer key.
+    return this.keys.some(
+      ({ pattern, glob, reads, writes }) =>
+        (access === 'read' ? reads : writes) &&
+        /^[^\\[]*\*$/.test(pattern) &&
+        (pattern === '*' || globMatches(glob, Buffer.from(prefix, 'latin1'))),
+    );
   }
 
   findViolation({ spec, argv }: Call): Violation | undefined {

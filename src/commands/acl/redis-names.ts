@@ -40,4 +40,4 @@ export function takesFirstArgument(name: string): boolean {
   return names.has(name) && !name.includes('|') && NAMES_BY_PREFIX[`${name}|`] === undefined;
 }
 
-export const REDIS_CATEGORIES = ['search', 'timeseries'];
+export const REDIS_CATEGORIES = ['timeseries'];

@@ -135,7 +135,7 @@ function normalizeCommandRule(rule: string, registry: CommandRegistry): string {
 export const CATEGORIES: readonly string[] = [
   ...['keyspace', 'read', 'write', 'set', 'sortedset', 'list', 'hash', 'string', 'bitmap', 'hyperloglog'],
   ...['geo', 'stream', 'pubsub', 'admin', 'fast', 'slow', 'blocking', 'dangerous', 'connection'],
-  ...['transaction', 'scripting', 'bloom', 'cuckoo', 'cms', 'topk', 'tdigest', 'json'],
+  ...['transaction', 'scripting', 'bloom', 'cuckoo', 'cms', 'topk', 'tdigest', 'json', 'search'],
 ];
 
 /**

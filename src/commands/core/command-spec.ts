@@ -108,6 +108,7 @@ export interface CommandBase {
     | 'list'
     | 'stream'
     | 'json'
+    | 'search'
     | 'generic'
     | 'connection'
     | 'server'

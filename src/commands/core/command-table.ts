@@ -37,6 +37,7 @@ import { topKCommands } from '../probabilistic/topk-commands.js';
 import { pubsubCommands } from '../pubsub/pubsub.js';
 import { functionCommands } from '../scripts/function.js';
 import { scriptCommands } from '../scripts/script.js';
+import { searchCommands } from '../search/search-commands.js';
 import { clientCommand } from '../server/client.js';
 import { monitorCommand } from '../server/client-admin.js';
 import { clusterCommands } from '../server/cluster.js';
@@ -137,6 +138,7 @@ export const commandTable: readonly CommandSpec[] = [
   ...topKCommands,
   ...tdigestCommands,
   ...jsonCommands,
+  ...searchCommands,
   ...genericCommands,
   ...expiryCommands,
   ...dumpCommands,

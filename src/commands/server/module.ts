@@ -1,5 +1,5 @@
 /**
- * MODULE and ROLE. Client tools offer JSON and probabilistic data types only if the server lists the Redis
+ * MODULE and ROLE. Client tools offer JSON, search and probabilistic types only if the server lists the Redis
  * modules that provide them, so Talus lists those modules as built in. No other module can be loaded. ROLE
  * always reports a master without replicas.
  */
@@ -18,6 +18,7 @@ const NOT_ALLOWED = error(
 export const MODULES = [
   { name: 'ReJSON', version: 80800 },
   { name: 'bf', version: 80800 },
+  { name: 'search', version: 80800 },
 ] as const;
 
 /** Returns the reply of MODULE LIST, which is also part of the reply of HELLO. */

@@ -6,6 +6,7 @@
 import type { EvictionPolicy, TableLimitChange } from '../../cluster/table-limit.js';
 import type { Reply } from '../../resp/reply.js';
 import type { Args } from '../core/key-specs.js';
+import type { SearchCommandName } from '../search/search-commands.js';
 import type { ClientContextView, NodeAdmin } from './node-admin.js';
 
 /**
@@ -113,6 +114,8 @@ export interface Session {
   readonly blocked: { unblock(clientId: number, by: 'timeout' | 'error'): Promise<boolean> };
   /** Implements MULTI, DISCARD and UNWATCH. */
   readonly transaction: { begin(): Reply; discard(): Reply; unwatch(): Reply };
+  /** Implements the `FT.*` commands. */
+  search(name: SearchCommandName, args: Args): Promise<Reply>;
   /** Implements EXEC. */
   runTransaction(): Promise<Reply>;
   /**

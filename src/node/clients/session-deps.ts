@@ -4,6 +4,7 @@
  */
 
 import type { NodeView, SentinelView } from '../../commands/server/session.js';
+import type { SearchService } from '../../search/service.js';
 import type { Port } from '../config/port.js';
 import type { SizeLimits } from '../limits/size-limits.js';
 import type { PubSub } from '../pubsub/pubsub.js';
@@ -33,6 +34,8 @@ export interface SessionDeps {
   readonly users: Users;
   /** Absent while the node is loading its data. */
   readonly sizeLimits?: Pick<SizeLimits, 'change' | 'usedBytes'>;
+  /** Absent while the node is loading its data. */
+  readonly search?: SearchService;
   readonly view: NodeServices;
   readonly nodeId: number;
   /**

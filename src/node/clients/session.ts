@@ -15,6 +15,7 @@ import {
   type LocalCommand,
 } from '../../commands/core/command-spec.js';
 import { isWrite, type Request, resolveCommand } from '../../commands/core/command-table.js';
+import type { SearchCommandName } from '../../commands/search/search-commands.js';
 import { runLocal } from '../../commands/server/local.js';
 import type {
   NodeView,
@@ -33,6 +34,7 @@ import { LOADING, NOT_AUTHENTICATED, outcomeToReply } from '../routing/error-rep
 import type { ScriptUserOf } from '../routing/send-dist-txn.js';
 import { SessionQueue } from '../routing/session-queue.js';
 import { waitForAcks } from '../routing/wait-command.js';
+import { openSearchTable } from '../search/search-table.js';
 import { formatClientInfo } from '../stats/client-info.js';
 import type { TopologyView } from '../topology/topology-view.js';
 import { checkTransactionPermissions, findScriptUser } from './auth/acl-check.js';
@@ -291,6 +293,20 @@ export class ClientSession implements Session, RequestHandler {
 
   get tableLimit(): TableLimitView {
     return tableLimitView(this.deps.sizeLimits, this.context.currentTable);
+  }
+
+  async search(name: SearchCommandName, args: Args): Promise<Reply> {
+    const { deps, context } = this;
+    if (deps.search === undefined) return LOADING;
+    if (context.currentTable === undefined) return context.noTableError;
+    const table = await openSearchTable({
+      ...{ queue: this.queue, tableId: context.currentTable.tableId, user: context.user },
+      topology: () => deps.topology(),
+      execute: (argv) => this.table.execute(argv),
+      mayAccessPrefix: (prefix, access) =>
+        deps.users.get(context.user)?.permissions.mayAccessPrefix(prefix, access) !== false,
+    });
+    return deps.search.execute(table, name, args);
   }
 
   get sentinel(): SentinelView {

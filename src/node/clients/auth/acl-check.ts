@@ -66,7 +66,7 @@ export function findScriptUser(
 
 /** Denies commands that access data if the user has lost permission for the selected table. */
 function checkTableAccess(clientContext: ClientContext, { spec }: Pick<Request, 'spec'>): Denial | undefined {
-  if (isLocal(spec) || clientContext.mayUseSelectedTable) return undefined;
+  if ((isLocal(spec) && spec.group !== 'search') || clientContext.mayUseSelectedTable) return undefined;
   const text = `NOPERM User ${clientContext.user} has no permissions to use this database`;
   return { reason: 'command', object: spec.name, text };
 }

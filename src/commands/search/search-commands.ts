@@ -1,0 +1,39 @@
+/** The specs of the `FT.*` commands. The client's node coordinates them, and `search/` implements them. */
+import { flagsAndCategories } from '../core/command-flags.js';
+import type { LocalCommand } from '../core/command-spec.js';
+
+const COMMANDS = [
+  ['ft.create', -5, 'write', 'Creates an index on hashes or JSON documents.'],
+  ['ft.alter', -6, 'write', 'Adds fields to an index.'],
+  ['ft.dropindex', -2, 'write', 'Deletes an index, and optionally its documents.'],
+  ['ft.drop', -2, 'write', 'Deletes an index and, by default, its documents.'],
+  ['ft._list', 1, 'readonly', 'Returns the names of the indexes.'],
+  [
+    'ft.info',
+    2,
+    'readonly',
+    'Returns the definition of an index, its size, and the progress of its backfill.',
+  ],
+  ['ft.aliasadd', 3, 'write', 'Adds an alias for an index.'],
+  ['ft.aliasupdate', 3, 'write', 'Adds an alias, or moves it to another index.'],
+  ['ft.aliasdel', 2, 'write', 'Deletes an alias.'],
+  ['ft.search', -3, 'readonly', 'Returns the documents that match a query.'],
+] as const;
+
+export type SearchCommandName = (typeof COMMANDS)[number][0];
+
+export const searchCommands = COMMANDS.map(
+  ([name, arity, access, summary]): LocalCommand => ({
+    name,
+    summary,
+    since: '1.0.0',
+    group: 'search',
+    complexity: 'O(N) where N is the number of index entries that are read or written.',
+    arity,
+    ...flagsAndCategories(name.startsWith('ft.drop') ? ['search', 'dangerous'] : 'search', [
+      access,
+      'noscript',
+    ]),
+    local: (session, args) => session.search(name, args),
+  }),
+);

@@ -1,0 +1,103 @@
+/** Runs the backfills and cleanups of secondary indexes (`search/index/maintenance.ts`) in the slots that a node leads. */
+import { type Env, pause } from '../../runtime/env.js';
+import { type MaintainedSlot, maintain, needsMaintenance } from '../../search/index/maintenance.js';
+import { fromReply } from '../../search/messages.js';
+import { internalBatch } from '../../slot/model/request-body.js';
+import { INDEX_RECORD, StateReplaced } from '../../slot/model/secondary-index.js';
+import { SlotPostingReader } from '../../slot/state/index/index-reader.js';
+import { type SweptBatch, sweepKeys } from '../../slot/state/usage/key-sweep.js';
+import type { NodeSlot } from '../node-slot.js';
+
+const RETRY_PAUSE_MS = 50;
+/** Limits the share of the node that background work takes. Further slots wait for their turn. */
+const CONCURRENT_SLOTS_MAX = 2;
+
+export class IndexMaintenance {
+  private readonly waiting = new Set<NodeSlot>();
+  private readonly running = new Set<NodeSlot>();
+  private isClosed = false;
+
+  constructor(private readonly env: Env) {}
+
+  /** Must be called whenever the slot has applied an entry, or its role has changed. */
+  onSlotChanged(slot: NodeSlot): void {
+    if (slot.state.internal.get(INDEX_RECORD) === undefined) return;
+    if (!slot.isLeader) slot.state.postings.dropDerived();
+    if (this.running.has(slot) || !this.hasWork(slot)) return;
+    this.waiting.add(slot);
+    this.startNext();
+  }
+
+  close(): void {
+    this.isClosed = true;
+  }
+
+  private hasWork(slot: NodeSlot): boolean {
+    const record = slot.state.internal.get(INDEX_RECORD);
+    return (
+      !this.isClosed && slot.isLeader && !slot.isClosed && record !== undefined && needsMaintenance(record)
+    );
+  }
+
+  private startNext(): void {
+    const [slot] = this.waiting;
+    if (slot === undefined || this.running.size >= CONCURRENT_SLOTS_MAX) return;
+    this.waiting.delete(slot);
+    this.running.add(slot);
+    this.env.defer(() => void this.run(slot));
+  }
+
+  private async run(slot: NodeSlot): Promise<void> {
+    try {
+      if (this.hasWork(slot)) await maintain(this.adapt(slot));
+    } catch (error) {
+      if (!(error instanceof StateReplaced) && this.hasWork(slot)) slot.fatal(error);
+    }
+    if (this.hasWork(slot)) await pause(this.env, RETRY_PAUSE_MS);
+    this.running.delete(slot);
+    if (this.hasWork(slot)) this.waiting.add(slot);
+    this.startNext();
+  }
+
+  private adapt(slot: NodeSlot): MaintainedSlot {
+    const { state } = slot;
+    const { term } = slot.raft;
+    const { stateId } = state;
+    const expectedRange = state.ownership.interval;
+    return {
+      postings: new SlotPostingReader(slot),
+      record: () => state.internal.get(INDEX_RECORD),
+      listKeys: async (from, count) => {
+        let result: SweptBatch | undefined;
+        await sweepKeys(slot.disks.engine, state, from ?? state.order.firstPosition, count, (batch) => {
+          result = batch;
+        });
+        return result;
+      },
+      propose: (message) =>
+        new Promise((resolve) => {
+          if (state.stateId !== stateId || !this.hasWork(slot)) return resolve(false);
+          const body = internalBatch({ kind: 'index', message });
+          const deadlineMs = this.env.monotonicMs() + slot.settings.requestTimeoutMs;
+          const request = {
+            session: 'indexing',
+            kind: 'write',
+            allowFollowerRead: false,
+            body,
+            expectedRange,
+            deadlineMs,
+          } as const;
+          slot.execute(
+            {
+              ...request,
+              done: (outcome) => {
+                const reply = outcome.kind === 'done' ? outcome.replies[0] : undefined;
+                resolve(reply?.kind === 'latin1' && fromReply<boolean>(reply));
+              },
+            },
+            term,
+          );
+        }),
+    };
+  }
+}

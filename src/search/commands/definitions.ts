@@ -1,0 +1,153 @@
+/** The commands that change or list the indexes and aliases of a table. */
+import { CommandError } from '../../commands/core/command-spec.js';
+import { latin1, OK, type Reply } from '../../resp/reply.js';
+import { pause } from '../../runtime/env.js';
+import { fromLatin1, toArgs } from '../../util/bytes.js';
+import type { ArgumentReader } from '../arguments.js';
+import type { Coordinator } from '../coordinator.js';
+import { type Catalog, findIndex } from '../index/catalog.js';
+import { TIMEOUT_MS_MAX } from '../query/sources.js';
+import { parseCreate, parseFields } from './schema.js';
+
+/** Every slot keeps the catalog in memory, and rewrites it with each step of a backfill. */
+const CATALOG_BYTES_MAX = 512 * 1024;
+/**
+ * Redis indexes a few existing keys so quickly that many applications never check for a backfill. FT.CREATE and
+ * FT.ALTER therefore wait this long for it.
+ */
+const BACKFILL_WAIT_MS = 500;
+const BACKFILL_POLL_MS = 10;
+const DELETIONS_PER_BATCH = 128;
+
+export async function create(coordinator: Coordinator, input: ArgumentReader): Promise<Reply> {
+  const index = parseCreate(input);
+  coordinator.checkAccess(index, 'read');
+  await coordinator.changeCatalog((catalog) => {
+    if (findIndex(catalog, index.name) !== undefined) throw new CommandError('Index already exists');
+    const indexes = [...catalog.indexes, { id: catalog.nextId, ...index }];
+    return checkSize({ ...catalog, nextId: catalog.nextId + 1, indexes });
+  });
+  await waitForBackfill(coordinator, index.name);
+  return OK;
+}
+
+export async function alter(coordinator: Coordinator, input: ArgumentReader): Promise<Reply> {
+  const name = input.text('index');
+  input.accept('SKIPINITIALSCAN');
+  if (!input.accept('SCHEMA')) throw new CommandError('ALTER must be followed by SCHEMA');
+  if (!input.accept('ADD')) throw new CommandError('Unknown action passed to ALTER SCHEMA');
+  const fieldsAt = input.at;
+  await coordinator.changeCatalog((catalog) => {
+    const index = coordinator.requireIndex(catalog, name);
+    input.at = fieldsAt;
+    const altered = { ...index, fields: parseFields(input, index) };
+    return checkSize({
+      ...catalog,
+      indexes: catalog.indexes.map((other) => (other === index ? altered : other)),
+    });
+  });
+  await waitForBackfill(coordinator, name);
+  return OK;
+}
+
+function checkSize(catalog: Catalog): Catalog {
+  if (JSON.stringify(catalog).length <= CATALOG_BYTES_MAX) return catalog;
+  throw new CommandError('ERR the index definitions of a table may take at most 512 KiB');
+}
+
+/** The change has already been made, so it does not matter if the progress cannot be read. */
+async function waitForBackfill(coordinator: Coordinator, name: string): Promise<void> {
+  const { env } = coordinator.table;
+  const deadlineMs = env.monotonicMs() + BACKFILL_WAIT_MS;
+  try {
+    while (env.monotonicMs() < deadlineMs) {
+      const { slots } = await coordinator.info(name);
+      if (slots.every(({ backfilledKeys }) => backfilledKeys === undefined)) return;
+      await pause(env, BACKFILL_POLL_MS);
+    }
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+  }
+}
+
+export function dropIndex(coordinator: Coordinator, input: ArgumentReader): Promise<Reply> {
+  const name = input.text('index');
+  const deletesDocuments = input.accept('DD');
+  if (input.hasMore) throw input.unknownArgument();
+  return drop(coordinator, name, deletesDocuments);
+}
+
+/** FT.DROP, which deletes the documents by default. Clients pass an empty argument in place of KEEPDOCS. */
+export function dropLegacy(coordinator: Coordinator, input: ArgumentReader): Promise<Reply> {
+  const name = input.text('index');
+  const keepsDocuments = input.accept('KEEPDOCS');
+  input.accept('');
+  if (input.hasMore) throw input.unknownArgument();
+  return drop(coordinator, name, !keepsDocuments);
+}
+
+async function drop(coordinator: Coordinator, name: string, deletesDocuments: boolean): Promise<Reply> {
+  if (deletesDocuments) await deleteDocuments(coordinator, name);
+  await coordinator.changeCatalog((catalog) => {
+    const { id } = coordinator.requireIndex(catalog, name);
+    const aliases = catalog.aliases.filter(([, indexId]) => indexId !== id);
+    return { ...catalog, indexes: catalog.indexes.filter((index) => index.id !== id), aliases };
+  });
+  return OK;
+}
+
+/** The documents are deleted first, so that an interrupted command can be repeated. */
+async function deleteDocuments(coordinator: Coordinator, name: string): Promise<void> {
+  for (
+    let remaining: number | undefined;
+    remaining === undefined || remaining > 0;
+    remaining -= DELETIONS_PER_BATCH
+  ) {
+    const { hits, total } = await coordinator.query(name, (index) => {
+      coordinator.checkAccess(index, 'write');
+      const text = { text: '*', filters: [], params: [], dialect: 2 };
+      return {
+        ...text,
+        limit: DELETIONS_PER_BATCH,
+        isScored: false,
+        loadsAll: false,
+        load: [],
+        timeoutMs: TIMEOUT_MS_MAX,
+      };
+    });
+    // Clients may keep adding documents, so the first count limits the loop.
+    remaining ??= total;
+    const replies = await Promise.all(
+      hits.map(({ key }) => coordinator.table.execute(toArgs('unlink', fromLatin1(key)))),
+    );
+    for (const reply of replies) if (reply.kind === 'error') throw new CommandError(reply.text);
+  }
+}
+
+export async function list(coordinator: Coordinator): Promise<Reply> {
+  const { indexes } = await coordinator.readCatalog();
+  const visible = indexes.filter(({ prefixes }) =>
+    prefixes.every((prefix) => coordinator.table.mayAccessPrefix(prefix, 'read')),
+  );
+  return { kind: 'set', items: visible.map(({ name }) => latin1(name)) };
+}
+
+export function changeAlias(action: 'add' | 'update' | 'delete') {
+  return async (coordinator: Coordinator, input: ArgumentReader): Promise<Reply> => {
+    const alias = input.text('alias');
+    const name = action === 'delete' ? undefined : input.text('index');
+    await coordinator.changeCatalog((catalog) => {
+      const aliases = catalog.aliases.filter(([other]) => other !== alias);
+      const exists = aliases.length < catalog.aliases.length;
+      if (exists && action === 'add') throw new CommandError('Alias already exists');
+      if (!exists && action === 'delete') throw new CommandError('Alias does not exist');
+      if (exists) coordinator.requireIndex(catalog, alias);
+      if (name === undefined) return { ...catalog, aliases };
+      if (catalog.indexes.some((index) => index.name === alias))
+        throw new CommandError('Alias conflicts with an existing index name');
+      const { id } = coordinator.requireIndex({ ...catalog, aliases: [] }, name);
+      return checkSize({ ...catalog, aliases: [...aliases, [alias, id]] });
+    });
+    return OK;
+  };
+}

@@ -1,0 +1,81 @@
+/** FT.INFO. Some clients read the reply by position, so its fields are in the order that Redis uses. */
+import { array, either, integer, latin1, map, type Reply } from '../../resp/reply.js';
+import type { ArgumentReader } from '../arguments.js';
+import type { Coordinator } from '../coordinator.js';
+import { FIELD_FLAGS, type Field, type IndexDefinition } from '../index/definition.js';
+import type { SlotInfo } from '../messages.js';
+
+type Entries = readonly (readonly [name: string, value: Reply])[];
+
+export function namedMap(entries: Entries): Reply {
+  return map(entries.map(([name, value]) => [latin1(name), value]));
+}
+
+const texts = (items: readonly string[]): Reply => array(items.map(latin1));
+const decimal = (value: number): Reply => either(latin1(String(value)), { kind: 'double', value });
+
+export async function info(coordinator: Coordinator, input: ArgumentReader): Promise<Reply> {
+  const { index, slots } = await coordinator.info(input.text('index'));
+  const sum = (count: (slot: SlotInfo) => number): number =>
+    slots.reduce((total, slot) => total + count(slot), 0);
+  const isIndexing = slots.some(({ backfilledKeys }) => backfilledKeys !== undefined);
+  const progress =
+    sum(({ keys, backfilledKeys = keys }) => Math.min(keys, backfilledKeys)) /
+    Math.max(
+      1,
+      sum(({ keys }) => keys),
+    );
+  const failures = integer(sum((slot) => slot.failures));
+  return namedMap([
+    ['index_name', latin1(index.name)],
+    ['index_options', texts(index.options)],
+    ['index_definition', definitionReply(index)],
+    ['attributes', array(index.fields.map(fieldReply))],
+    ['num_docs', integer(sum((slot) => slot.documents))],
+    ['max_doc_id', integer(sum((slot) => slot.documents))],
+    ['num_records', integer(sum((slot) => slot.words))],
+    ['hash_indexing_failures', failures],
+    ['indexing', integer(isIndexing ? 1 : 0)],
+    ['percent_indexed', decimal(isIndexing ? Math.min(progress, 0.99) : 1)],
+    ...(index.stopWords === undefined ? [] : [['stopwords_list', texts(index.stopWords)] as const]),
+    ['Index Errors', namedMap([['indexing failures', failures]])],
+  ]);
+}
+
+function definitionReply({ keyType, prefixes, language, score }: IndexDefinition): Reply {
+  return namedMap([
+    ['key_type', latin1(keyType)],
+    ['prefixes', texts(prefixes)],
+    ...(language === 'english' ? [] : [['default_language', latin1(language)] as const]),
+    ['default_score', decimal(score)],
+  ]);
+}
+
+function fieldReply(field: Field): Reply {
+  const entries: Entries = [
+    ['identifier', latin1(field.identifier)],
+    ['attribute', latin1(field.name)],
+    ['type', latin1(field.type)],
+    ...parametersOf(field),
+  ];
+  const flags = FIELD_FLAGS.filter((flag) => field.flags.includes(flag));
+  const flat = entries.flatMap(([name, value]) => [latin1(name), value]);
+  return either(array(flat.concat(flags.map(latin1))), namedMap([...entries, ['flags', texts(flags)]]));
+}
+
+function parametersOf(field: Field): Entries {
+  if (field.type === 'TAG') return [['SEPARATOR', latin1(field.separator)]];
+  if (field.type === 'TEXT') return [['WEIGHT', decimal(field.weight)]];
+  if (field.type !== 'VECTOR') return [];
+  const graph: Entries = [
+    ['M', integer(Math.floor(field.tuning.M ?? 16))],
+    ['ef_construction', integer(Math.floor(field.tuning.EF_CONSTRUCTION ?? 200))],
+  ];
+  return [
+    ['algorithm', latin1(field.algorithm)],
+    ['data_type', latin1(field.elementType)],
+    ['dim', integer(field.dimensions)],
+    ['distance_metric', latin1(field.metric)],
+    ...(field.algorithm === 'HNSW' ? graph : []),
+  ];
+}

@@ -1,0 +1,69 @@
+/** The options that FT.SEARCH and FT.AGGREGATE share. */
+import { CommandError } from '../../commands/core/command-spec.js';
+import { type ArgumentReader, quote } from '../arguments.js';
+import type { QueryText } from '../messages.js';
+import { TIMEOUT_MS_MAX } from '../query/sources.js';
+import { unsupported } from './schema.js';
+
+/** The maximum number of results, including those that an offset skips. */
+export const RESULTS_MAX = 1_000_000;
+const DIALECT_MAX = 4;
+
+export type QueryOptions = { -readonly [Name in keyof QueryText]: QueryText[Name] } & { timeoutMs: number };
+
+export function defaultQueryOptions(text: string): QueryOptions {
+  return { text, filters: [], params: [], dialect: 1, timeoutMs: TIMEOUT_MS_MAX };
+}
+
+/** Consumes the next option and returns true, if it is one of the shared options. */
+export function acceptQueryOption(input: ArgumentReader, options: QueryOptions): boolean {
+  if (input.accept('VERBATIM')) options.isVerbatim = true;
+  else if (input.accept('NOSTOPWORDS')) options.keepsStopWords = true;
+  else if (input.accept('INORDER')) options.isInOrder = true;
+  else if (input.accept('SLOP')) options.slop = input.integer('SLOP', -1);
+  else if (input.accept('DIALECT')) options.dialect = input.integer('DIALECT', 1, DIALECT_MAX);
+  else if (input.accept('TIMEOUT'))
+    options.timeoutMs = Math.min(input.integer('TIMEOUT') || TIMEOUT_MS_MAX, TIMEOUT_MS_MAX);
+  else if (input.accept('PARAMS')) options.params = parseParams(input.list('PARAMS'));
+  // Words are always stemmed in the language of the index.
+  else if (input.accept('LANGUAGE')) input.text('LANGUAGE');
+  else if (input.accept('SCORER')) {
+    const scorer = input.keyword('SCORER');
+    if (scorer !== 'BM25' && scorer !== 'BM25STD') throw unsupported(`the scorer ${quote(scorer)}`);
+  } else return false;
+  return true;
+}
+
+function parseParams(list: readonly string[]): QueryText['params'] {
+  if (list.length % 2 === 1) throw new CommandError('Parameters must be specified in PARAM VALUE pairs');
+  const params = new Map<string, string>();
+  for (let at = 0; at < list.length; at += 2) {
+    if (params.has(list[at]!)) throw new CommandError(`Duplicate parameter \`${quote(list[at]!)}\``);
+    params.set(list[at]!, list[at + 1]!);
+  }
+  return [...params];
+}
+
+/** Reads the list of RETURN or LOAD, in which each name may be followed by `AS alias`. */
+export function parseAliasedNames(
+  list: readonly string[],
+): readonly (readonly [name: string, alias: string | undefined])[] {
+  const names: (readonly [string, string | undefined])[] = [];
+  for (let at = 0; at < list.length; at++) {
+    const hasAlias = list[at + 1]?.toUpperCase() === 'AS';
+    if (hasAlias && at + 2 >= list.length) throw new CommandError('AS must be followed by a name');
+    names.push([list[at]!, hasAlias ? list[at + 2] : undefined]);
+    if (hasAlias) at += 2;
+  }
+  return names;
+}
+
+/** Formats a number with twelve significant digits, as RediSearch does. */
+export function formatNumber(value: number): string {
+  if (Number.isNaN(value)) return 'nan';
+  if (!Number.isFinite(value)) return value > 0 ? 'inf' : '-inf';
+  if (Number.isInteger(value) && Math.abs(value) < 2 ** 63) return BigInt(value).toString();
+  const [mantissa, exponent] = value.toExponential(11).split('e').map(Number) as [number, number];
+  if (exponent >= -4 && exponent < 12) return String(Number(value.toPrecision(12)));
+  return `${mantissa}e${exponent < 0 ? '-' : '+'}${String(Math.abs(exponent)).padStart(2, '0')}`;
+}

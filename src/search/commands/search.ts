@@ -1,0 +1,150 @@
+/** FT.SEARCH. */
+import { CommandError } from '../../commands/core/command-spec.js';
+import { array, double, EMPTY_ARRAY, either, integer, latin1, NULL, type Reply } from '../../resp/reply.js';
+import { pushAll } from '../../util/lists.js';
+import type { ArgumentReader } from '../arguments.js';
+import type { Coordinator, MergedResult } from '../coordinator.js';
+import { findField, type IndexDefinition } from '../index/definition.js';
+import type { Hit, SlotQuery, SortOrder } from '../messages.js';
+import { namedMap } from './info.js';
+import {
+  acceptQueryOption,
+  defaultQueryOptions,
+  formatNumber,
+  parseAliasedNames,
+  type QueryOptions,
+  RESULTS_MAX,
+} from './query-options.js';
+import { unsupported } from './schema.js';
+
+const FLAGS = [
+  'NOCONTENT',
+  'WITHSCORES',
+  'WITHPAYLOADS',
+  'WITHSORTKEYS',
+  'WITHCOUNT',
+  'WITHOUTCOUNT',
+] as const;
+const UNSUPPORTED_OPTIONS = ['SUMMARIZE', 'HIGHLIGHT', 'EXPANDER', 'EXPLAINSCORE', 'PAYLOAD'];
+
+interface SearchRequest {
+  readonly query: QueryOptions;
+  readonly flags: Set<(typeof FLAGS)[number]>;
+  /** Undefined if the entire document is returned. */
+  returned?: ReturnType<typeof parseAliasedNames>;
+  sortBy?: SortOrder;
+  offset: number;
+  count: number;
+}
+
+export async function search(coordinator: Coordinator, input: ArgumentReader): Promise<Reply> {
+  const name = input.text('index');
+  const request: SearchRequest = {
+    query: defaultQueryOptions(input.text('query')),
+    flags: new Set(),
+    offset: 0,
+    count: 10,
+  };
+  while (input.hasMore) if (!acceptQueryOption(input, request.query)) parseOption(input, request);
+  if (request.returned?.length === 0) request.flags.add('NOCONTENT');
+  return searchReply(request, await coordinator.query(name, (index) => planQuery(request, index)));
+}
+
+function parseOption(input: ArgumentReader, request: SearchRequest): void {
+  const { query } = request;
+  const flag = FLAGS.find((candidate) => input.accept(candidate));
+  if (flag !== undefined) request.flags.add(flag);
+  else if (input.accept('RETURN')) request.returned = parseAliasedNames(input.list('RETURN'));
+  else if (input.accept('INKEYS')) query.inKeys = input.list('INKEYS');
+  else if (input.accept('INFIELDS')) query.inFields = input.list('INFIELDS');
+  else if (input.accept('FILTER')) query.filters = [...query.filters, parseFilter(input, 'FILTER', 2)];
+  else if (input.accept('GEOFILTER')) query.filters = [...query.filters, parseFilter(input, 'GEOFILTER', 4)];
+  else if (input.accept('SORTBY')) {
+    const name = input.text('SORTBY').replace(/^@/, '');
+    request.sortBy = { name, isDescending: !input.accept('ASC') && input.accept('DESC') };
+  } else if (input.accept('LIMIT')) {
+    [request.offset, request.count] = [input.integer('LIMIT'), input.integer('LIMIT')];
+    if (request.offset + request.count > RESULTS_MAX)
+      throw new CommandError(`LIMIT exceeds maximum of ${RESULTS_MAX}`);
+  } else if (UNSUPPORTED_OPTIONS.includes(input.peek()!))
+    throw unsupported(`the ${input.peek()} option of FT.SEARCH`);
+  else throw input.unknownArgument();
+}
+
+/** Converts FILTER or GEOFILTER to the query language. */
+function parseFilter(input: ArgumentReader, option: string, operandCount: number): string {
+  const field = input.text(option).replace(/\W/g, '\\$&');
+  const operands = Array.from({ length: operandCount }, () => input.text(option));
+  if (operands.some((operand) => !/^\(?[-+.\w]+$/.test(operand)))
+    throw new CommandError(`Bad arguments for ${option}`);
+  return `@${field}:[${operands.join(' ')}]`;
+}
+
+function planQuery(
+  { query, flags, returned, sortBy, offset, count }: SearchRequest,
+  index: IndexDefinition,
+): SlotQuery {
+  const hasContent = !flags.has('NOCONTENT');
+  return {
+    ...query,
+    sortBy,
+    limit: count === 0 ? 0 : offset + count,
+    isScored: count > 0 && (sortBy === undefined || flags.has('WITHSCORES')),
+    loadsAll: hasContent && returned === undefined,
+    load: hasContent ? (returned ?? []).map(([name]) => findField(index, name)?.identifier ?? name) : [],
+  };
+}
+
+/** Returns the pairs of name and value that the reply shows for a hit. Redis lists computed values first. */
+function contentOf({ returned, sortBy }: SearchRequest, hit: Hit): readonly (readonly [string, Reply])[] {
+  const distances = new Map(hit.distances?.map(([name, distance]) => [name, formatNumber(distance)]));
+  const values = new Map<string, string>();
+  if (returned === undefined) {
+    for (const [name, text] of distances) values.set(name, text);
+    if (hit.sortValue !== undefined) values.set(sortBy!.name, hit.sortValue);
+    for (const [name, text] of hit.content ?? []) values.set(name, text);
+  }
+  for (const [name, alias = name] of returned ?? [])
+    if (distances.has(name)) values.set(alias, distances.get(name)!);
+  returned?.forEach(([name, alias = name], at) => {
+    const text = hit.loaded![at];
+    if (typeof text === 'string' && !distances.has(name)) values.set(alias, text);
+  });
+  return Array.from(values, ([name, text]) => [name, latin1(text)]);
+}
+
+function sortKeyOf({ sortBy }: SearchRequest, index: IndexDefinition, { sortValue, distances }: Hit): Reply {
+  const distance = distances?.find(([name]) => name === sortBy?.name)?.[1];
+  if (distance !== undefined) return latin1(`#${distance}`);
+  if (sortValue === undefined) return NULL;
+  return latin1((findField(index, sortBy!.name)?.type === 'NUMERIC' ? '#' : '$') + sortValue);
+}
+
+function searchReply(request: SearchRequest, { index, total, hits }: MergedResult): Reply {
+  const { flags } = request;
+  const flat: Reply[] = [integer(total)];
+  const results = hits.slice(request.offset).map((hit) => {
+    const entries: [string, Reply][] = [['id', latin1(hit.key)]];
+    if (flags.has('WITHSCORES')) entries.push(['score', double(hit.score)]);
+    if (flags.has('WITHPAYLOADS')) entries.push(['payload', NULL]);
+    if (flags.has('WITHSORTKEYS')) entries.push(['sortkey', sortKeyOf(request, index, hit)]);
+    if (!flags.has('NOCONTENT')) entries.push(['extra_attributes', namedMap(contentOf(request, hit))]);
+    pushAll(
+      flat,
+      entries.map(([, value]) => value),
+    );
+    return namedMap([...entries, ['values', EMPTY_ARRAY]]);
+  });
+  return either(array(flat), resultsMap(total, results));
+}
+
+/** The RESP3 form of the reply of FT.SEARCH and FT.AGGREGATE. */
+export function resultsMap(total: number, results: readonly Reply[]): Reply {
+  return namedMap([
+    ['attributes', EMPTY_ARRAY],
+    ['format', { kind: 'simple', text: 'STRING' }],
+    ['results', array(results)],
+    ['total_results', integer(total)],
+    ['warning', EMPTY_ARRAY],
+  ]);
+}

@@ -1,0 +1,84 @@
+/**
+ * The definition of an index. It is stored and logged as JSON, so its property names are part of the format.
+ * Names, paths and prefixes are latin1 strings.
+ */
+
+export interface IndexDefinition {
+  /** Unique within the table, and never reused. */
+  readonly id: number;
+  readonly name: string;
+  readonly keyType: 'HASH' | 'JSON';
+  readonly prefixes: readonly string[];
+  /** Only English is stemmed. */
+  readonly language: string;
+  readonly score: number;
+  /** Absent if the index uses the default stop words. */
+  readonly stopWords?: readonly string[];
+  /** Options that FT.INFO reports, and that have no effect. */
+  readonly options: readonly string[];
+  /** A field's position in this list is its number in postings. Fields are only ever appended. */
+  readonly fields: readonly Field[];
+}
+
+export type Field = TagField | TextField | NumericField | GeoField | VectorField;
+
+interface FieldBase {
+  /** The name of the hash field, or a JSONPath. */
+  readonly identifier: string;
+  /** The name that queries use. */
+  readonly name: string;
+  readonly flags: readonly FieldFlag[];
+}
+
+export const FIELD_FLAGS = [
+  'CASESENSITIVE',
+  'NOSTEM',
+  'SORTABLE',
+  'UNF',
+  'NOINDEX',
+  'WITHSUFFIXTRIE',
+  'INDEXEMPTY',
+  'INDEXMISSING',
+] as const;
+export type FieldFlag = (typeof FIELD_FLAGS)[number];
+
+export interface TagField extends FieldBase {
+  readonly type: 'TAG';
+  /** Empty if values are not split. */
+  readonly separator: string;
+}
+
+export interface TextField extends FieldBase {
+  readonly type: 'TEXT';
+  readonly weight: number;
+}
+
+export interface NumericField extends FieldBase {
+  readonly type: 'NUMERIC';
+}
+
+export interface GeoField extends FieldBase {
+  readonly type: 'GEO';
+}
+
+export const ELEMENT_TYPES = ['FLOAT32', 'FLOAT64', 'FLOAT16', 'BFLOAT16', 'INT8', 'UINT8'] as const;
+export const METRICS = ['L2', 'IP', 'COSINE'] as const;
+
+export interface VectorField extends FieldBase {
+  readonly type: 'VECTOR';
+  readonly algorithm: 'FLAT' | 'HNSW';
+  readonly elementType: (typeof ELEMENT_TYPES)[number];
+  readonly dimensions: number;
+  readonly metric: (typeof METRICS)[number];
+  /** Tuning parameters such as `EF_RUNTIME`, by name. */
+  readonly tuning: Readonly<Record<string, number>>;
+}
+
+export function findField({ fields }: IndexDefinition, name: string): Field | undefined {
+  return fields.find((field) => field.name === name);
+}
+
+export function coversKey({ prefixes }: IndexDefinition, name: string): boolean {
+  for (const prefix of prefixes) if (name.startsWith(prefix)) return true;
+  return false;
+}

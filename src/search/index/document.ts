@@ -1,0 +1,129 @@
+/** Reads the values of an index's fields from a hash or a JSON document. */
+import { CommandError } from '../../commands/core/command-spec.js';
+import { type JsonDocument, openDocument } from '../../commands/json/document.js';
+import { evaluatePath } from '../../commands/json/path.js';
+import { type Path, parsePath } from '../../commands/json/path-parser.js';
+import { jsonText } from '../../commands/json/stringify.js';
+import { childrenOf, isArray, isNumeric, type Json } from '../../commands/json/values.js';
+import { fromKeyName } from '../../slot/model/key-encoding.js';
+import type { View } from '../../slot/model/txn.js';
+import { fromLatin1, toLatin1 } from '../../util/bytes.js';
+import { fromUtf8, toUtf8 } from '../arguments.js';
+import { coversKey, type Field, type IndexDefinition, type VectorField } from './definition.js';
+import { encodeVector, vectorBytes } from './vectors.js';
+
+/** The values of one field, which are none if it is missing. A value of the wrong type makes the field invalid. */
+export type FieldValues = readonly string[] | 'invalid';
+
+/** A document is valid only during the call in which its view is. Its methods may throw `PageFault`. */
+export interface Document {
+  /** Returns the values of each field of the index. */
+  values(): readonly FieldValues[];
+  /** Returns a hash field or the value at a JSONPath, as a reply shows it. `asArray` returns all matches as JSON. */
+  get(identifier: string, asArray?: boolean): string | undefined;
+  /** Returns the entire content as pairs of name and value. */
+  content(asArray?: boolean): (readonly [string, string])[];
+}
+
+/** Returns undefined if the key does not exist or does not belong to the index. */
+export function openIndexedDocument(index: IndexDefinition, view: View, name: string): Document | undefined {
+  if (!coversKey(index, name)) return undefined;
+  const key = fromKeyName(name);
+  const kind = view.get(key)?.kind;
+  if (index.keyType === 'HASH') return kind === 'hash' ? hashDocument(index, view, key) : undefined;
+  return kind === 'ReJSON-RL' ? jsonDocument(index, openDocument(view, key)) : undefined;
+}
+
+const hashFieldNames = new WeakMap<IndexDefinition, readonly Buffer[]>();
+
+function hashDocument(index: IndexDefinition, view: View, key: Buffer): Document {
+  const hash = view.fields(key);
+  return {
+    values: () => {
+      if (!hashFieldNames.has(index))
+        hashFieldNames.set(
+          index,
+          index.fields.map(({ identifier }) => fromLatin1(identifier)),
+        );
+      return hash.getAll(hashFieldNames.get(index)!).map((value, at) => {
+        if (value === undefined) return [];
+        const field = index.fields[at]!;
+        return field.type === 'VECTOR' && value.length !== vectorBytes(field) ? 'invalid' : [toLatin1(value)];
+      });
+    },
+    get: (identifier) => {
+      const value = hash.get(fromLatin1(identifier));
+      return value && toLatin1(value);
+    },
+    content: () => Array.from(hash.all(), (pair) => [toLatin1(pair.key), toLatin1(pair.value)]),
+  };
+}
+
+const PARSED_PATHS_MAX = 10_000;
+const parsedPaths = new Map<string, Path>();
+
+export function parseIdentifier(identifier: string): Path {
+  let path = parsedPaths.get(identifier);
+  if (path === undefined) {
+    if (parsedPaths.size >= PARSED_PATHS_MAX) parsedPaths.clear();
+    path = parsePath(toUtf8(identifier));
+    parsedPaths.set(identifier, path);
+  }
+  return path;
+}
+
+function jsonDocument(index: IndexDefinition, document: JsonDocument): Document {
+  const select = (identifier: string): readonly Json[] => {
+    try {
+      const values = evaluatePath(document, parseIdentifier(identifier)).map(({ value }) => value);
+      document.load(values);
+      return values;
+    } catch (error) {
+      // A path that is malformed, or too expensive for this document, matches nothing.
+      if (error instanceof CommandError) return [];
+      throw error;
+    }
+  };
+  const get = (identifier: string, asArray = false): string | undefined => {
+    const values = select(identifier);
+    if (values.length === 0) return undefined;
+    if (asArray) return fromUtf8(`[${values.map((value) => jsonText(value)).join(',')}]`);
+    const value = values[0]!;
+    if (value === null) return undefined;
+    if (typeof value === 'boolean') return value ? '1' : '0';
+    if (typeof value === 'number') return String(value);
+    return fromUtf8(typeof value === 'string' && identifier !== '$' ? value : jsonText(value));
+  };
+  return {
+    values: () => index.fields.map((field) => jsonFieldValues(field, select(field.identifier))),
+    get,
+    content: (asArray) => [['$', get('$', asArray) ?? 'null']],
+  };
+}
+
+function jsonFieldValues(field: Field, matches: readonly Json[]): FieldValues {
+  if (field.type === 'VECTOR') return jsonVectors(field, matches);
+  const values: string[] = [];
+  for (const value of matches.flatMap((match) => (isArray(match) ? [...childrenOf(match)] : [match]))) {
+    if (value === null) continue;
+    const isAccepted =
+      field.type === 'NUMERIC'
+        ? isNumeric(value)
+        : typeof value === 'string' || (field.type === 'TAG' && typeof value === 'boolean');
+    if (!isAccepted) return 'invalid';
+    values.push(fromUtf8(String(value)));
+  }
+  return values;
+}
+
+function jsonVectors(field: VectorField, matches: readonly Json[]): FieldValues {
+  const vectors: string[] = [];
+  for (const match of matches) {
+    if (match === null) continue;
+    if (!isArray(match) || match.length !== field.dimensions) return 'invalid';
+    const elements = [...childrenOf(match)];
+    if (!elements.every(isNumeric)) return 'invalid';
+    vectors.push(encodeVector(field, elements.map(Number)));
+  }
+  return vectors;
+}

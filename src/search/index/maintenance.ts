@@ -1,0 +1,82 @@
+/**
+ * Plans a slot's background work: the backfill of new indexes, and the removal of the postings of dropped ones. The
+ * leader only chooses the keys and rows. Each step is a log entry, so all replicas stay equal.
+ */
+import type { PostingReader } from '../../slot/model/secondary-index.js';
+import type { ScanPosition } from '../../slot/model/txn.js';
+import type { SweptBatch } from '../../slot/state/usage/key-sweep.js';
+import { encodeMessage, type IndexWrite } from '../messages.js';
+import { decodeIndexRecord, type IndexRecord } from './catalog.js';
+import { coversKey } from './definition.js';
+import { indexPrefix, prefixRange } from './terms.js';
+
+/** These limits keep the time for which one step blocks the slot to a few milliseconds. */
+const KEYS_PER_STEP = 200;
+const DOCUMENT_BYTES_PER_STEP = 256 * 1024;
+const ROWS_PER_STEP = 1000;
+
+export interface MaintainedSlot {
+  readonly postings: PostingReader;
+  /** The slot's current index record. */
+  record(): Buffer | undefined;
+  /** Lists about `count` keys. Resolves to undefined if it must be called again. */
+  listKeys(from: ScanPosition | undefined, count: number): Promise<SweptBatch | undefined>;
+  /** Logs a step, and resolves to true if it was applied. */
+  propose(message: Buffer): Promise<boolean>;
+}
+
+export function needsMaintenance(bytes: Buffer): boolean {
+  const { backfill, garbage } = decodeIndexRecord(bytes);
+  return backfill !== undefined || garbage.length > 0;
+}
+
+/** Works until nothing is left to do, or a step was not applied. */
+export async function maintain(slot: MaintainedSlot): Promise<void> {
+  for (let isApplied = true; isApplied; ) {
+    const record = decodeIndexRecord(slot.record());
+    if (record.backfill !== undefined) isApplied = await backfillBatch(slot, record);
+    else isApplied = record.garbage.length > 0 && (await cleanUp(slot, record));
+  }
+}
+
+function propose(slot: MaintainedSlot, step: IndexWrite): Promise<boolean> {
+  return slot.propose(encodeMessage(step));
+}
+
+async function backfillBatch(slot: MaintainedSlot, record: IndexRecord): Promise<boolean> {
+  const { ids, from, done } = record.backfill!;
+  const batch = await slot.listKeys(from, KEYS_PER_STEP);
+  if (batch === undefined) return true;
+  const indexes = record.catalog.indexes.filter(({ id }) => ids.includes(id));
+  let { revision } = record;
+  let keys: string[] = [];
+  let bytes = 0;
+  for (const key of batch.keys) {
+    if (!indexes.some((index) => coversKey(index, key.name))) continue;
+    if (bytes >= DOCUMENT_BYTES_PER_STEP) {
+      if (!(await propose(slot, { kind: 'backfill', revision: revision++, keys, done }))) return false;
+      [keys, bytes] = [[], 0];
+    }
+    keys.push(key.name);
+    bytes += key.bytes;
+  }
+  const end = batch.next === undefined ? { isLast: true } : { next: batch.next };
+  return propose(slot, { kind: 'backfill', revision, keys, done: done + batch.keys.length, ...end });
+}
+
+async function cleanUp(slot: MaintainedSlot, { garbage, revision }: IndexRecord): Promise<boolean> {
+  const indexId = garbage[0]!;
+  const { postings } = slot;
+  for (const name of postings.derived.keys())
+    if (name.startsWith(`${indexId}/`)) postings.derived.delete(name);
+  const range = prefixRange(indexPrefix(indexId));
+  for (let from: string | undefined = range.from; from !== undefined; ) {
+    let rows: readonly string[] = [];
+    await postings.sweep(from, range.to, ROWS_PER_STEP, (batch) => {
+      rows = batch.postings.map(([row]) => row);
+      from = batch.next;
+    });
+    if (rows.length > 0 && !(await propose(slot, { kind: 'cleanup', revision, indexId, rows }))) return false;
+  }
+  return propose(slot, { kind: 'cleanup', revision, indexId, rows: [] });
+}

@@ -1,0 +1,127 @@
+/**
+ * The messages between the node that coordinates a search command and the slots. They are JSON, in which keys,
+ * values and names are latin1 strings. An `IndexWrite` is logged, so it is part of the disk format.
+ */
+import { latin1, type Reply } from '../resp/reply.js';
+import type { ScanPosition } from '../slot/model/txn.js';
+import { fromLatin1, toLatin1 } from '../util/bytes.js';
+import type { Catalog } from './index/catalog.js';
+
+/** The reply is true if the write was applied. */
+export type IndexWrite = SetCatalog | BackfillStep | CleanupStep;
+
+/** With `expectedSignature`, this is a compare-and-set. Without it, the slot accepts any newer catalog. */
+export interface SetCatalog {
+  readonly kind: 'setCatalog';
+  readonly catalog: Catalog;
+  readonly expectedSignature?: string;
+}
+
+export interface BackfillStep {
+  readonly kind: 'backfill';
+  readonly revision: number;
+  readonly keys: readonly string[];
+  /** The number of keys that the backfill has passed, which only serves to show its progress. */
+  readonly done: number;
+  readonly next?: ScanPosition;
+  readonly isLast?: boolean;
+}
+
+/** Deletes postings of a dropped index. A step without rows says that none are left. */
+export interface CleanupStep {
+  readonly kind: 'cleanup';
+  readonly revision: number;
+  readonly indexId: number;
+  readonly rows: readonly string[];
+}
+
+/** The reply to `catalog` is the `Catalog`, and the reply to the others is a `SlotAnswer`. */
+export type IndexRead =
+  | { readonly kind: 'catalog' }
+  | ({ readonly signature: string; readonly indexId: number } & (
+      | { readonly kind: 'info' }
+      | { readonly kind: 'query'; readonly query: SlotQuery }
+    ));
+
+export type SlotAnswer<Result> =
+  | { readonly result: Result }
+  /** The slot's catalog differs from the coordinator's. */
+  | { readonly staleVersion: number }
+  | { readonly error: string };
+
+export interface SlotInfo {
+  readonly documents: number;
+  readonly failures: number;
+  readonly words: number;
+  readonly keys: number;
+  /** The number of keys that a backfill has passed, if one is in progress. */
+  readonly backfilledKeys?: number | undefined;
+}
+
+/** A query's text and the options that affect its meaning. */
+export interface QueryText {
+  readonly text: string;
+  /** Further queries that every result must match. They use dialect 2. */
+  readonly filters: readonly string[];
+  readonly params: readonly (readonly [name: string, value: string])[];
+  readonly dialect: number;
+  readonly isVerbatim?: boolean;
+  readonly keepsStopWords?: boolean;
+  readonly inFields?: readonly string[];
+  readonly inKeys?: readonly string[];
+  readonly slop?: number;
+  readonly isInOrder?: boolean;
+}
+
+export interface SortOrder {
+  /** A field of the index, or the name of a distance that the query yields. */
+  readonly name: string;
+  readonly isDescending: boolean;
+}
+
+export interface SlotQuery extends QueryText {
+  readonly sortBy?: SortOrder | undefined;
+  /** The number of hits to return. A KNN query returns its k nearest hits instead. */
+  readonly limit: number;
+  /** Whether hits are scored. If so, and there is no `sortBy`, they are ordered by score. */
+  readonly isScored: boolean;
+  /** Whether each hit includes the entire document. */
+  readonly loadsAll: boolean;
+  /** The hash fields or JSONPaths whose values each hit includes. */
+  readonly load: readonly string[];
+  readonly timeoutMs: number;
+}
+
+export interface Hit {
+  readonly key: string;
+  readonly score: number;
+  /** The vector distances that the query yields, by name. The KNN distance comes first. */
+  readonly distances?: readonly (readonly [name: string, distance: number])[] | undefined;
+  /** The value of the sort field, as text. */
+  readonly sortValue?: string | undefined;
+  readonly content?: readonly (readonly [name: string, value: string])[] | undefined;
+  /** The values for `SlotQuery.load`, in the same order. */
+  readonly loaded?: readonly (string | null)[] | undefined;
+}
+
+export interface QueryResult {
+  readonly total: number;
+  readonly hits: readonly Hit[];
+}
+
+export function encodeMessage(message: IndexWrite | IndexRead): Buffer {
+  return fromLatin1(JSON.stringify(message));
+}
+
+export function decodeMessage<Message>(bytes: Buffer): Message {
+  return JSON.parse(toLatin1(bytes)) as Message;
+}
+
+export function toReply(value: unknown): Reply {
+  return latin1(JSON.stringify(value));
+}
+
+/** A `latin1` reply arrives as a bulk string if another node has sent it. */
+export function fromReply<Value>(reply: Reply & { readonly kind: 'latin1' | 'bulk' }): Value {
+  return JSON.parse(reply.kind === 'bulk' ? toLatin1(reply.bytes) : reply.text) as Value;
+}
