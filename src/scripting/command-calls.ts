@@ -31,7 +31,12 @@ import { PageFault, type PageNeed, type ReadContext } from '../slot/model/txn.js
 import { InvariantError } from '../util/assert.js';
 import { pushAll } from '../util/lists.js';
 import { scriptCalls } from './call-observer.js';
-import { deterministicReply, rejectionInScript, rewriteArgsForScript } from './command-differences.js';
+import {
+  deterministicReply,
+  rejectionBeforeClaim,
+  rejectionInScript,
+  rewriteArgsForScript,
+} from './command-differences.js';
 import type { CommandExecutor } from './lua-host.js';
 
 const UNKNOWN = error('ERR Unknown Redis command called from script');
@@ -89,7 +94,10 @@ export class CommandCalls implements CommandExecutor {
     if (denied !== undefined) return denied;
     const isWriteCommand = mayReplicate(spec);
     if (this.isReadOnly && isWriteCommand) return READ_ONLY;
-    const rejectionReply = validateRequest(request) ?? rejectionInScript(spec, originalArgv, this.context);
+    const rejectionReply =
+      rejectionBeforeClaim(spec, originalArgv, this.context) ??
+      validateRequest(request) ??
+      rejectionInScript(spec, originalArgv, this.context);
     if (rejectionReply !== undefined) return rejectionReply;
     if ('level' in spec && this.isTooNew(requiredLevel(spec, originalArgv))) return error(SYNTAX_ERROR);
     const onReply = scriptCalls.observer?.onCall(spec, originalArgv);

@@ -1,8 +1,9 @@
 /** Special cases for commands that behave differently when they are called from a script, as in Redis. */
 import { isKeyword } from '../commands/core/arguments.js';
-import type { Args, CommandSpec } from '../commands/core/command-spec.js';
+import { type Args, CommandError, type CommandSpec } from '../commands/core/command-spec.js';
 import { usesRedis74Behavior } from '../commands/core/feature-levels.js';
 import { CROSS_DATABASE_SCRIPT } from '../commands/keys/databases.js';
+import { parseReadOptions } from '../commands/streams/read-options.js';
 import { array, bulk, error, integer, type Reply, simple } from '../resp/reply.js';
 import type { ReadContext, View } from '../slot/model/txn.js';
 
@@ -45,6 +46,25 @@ export function rejectionInScript(
   const streams = argv.findIndex((arg) => isKeyword(arg, 'streams'));
   if (!argv.slice(1, streams).some((arg) => isKeyword(arg, 'block'))) return undefined;
   return error(`ERR ${name} command is not allowed with BLOCK option from scripts`);
+}
+
+/**
+ * Returns the error with which releases that lack the CLAIM option reject XREAD or XREADGROUP. A script can
+ * store the text of an error, so their log entries must keep producing it.
+ */
+export function rejectionBeforeClaim(
+  { name }: CommandSpec,
+  argv: Args,
+  context: ReadContext,
+): Reply | undefined {
+  if ((name !== 'xread' && name !== 'xreadgroup') || usesRedis74Behavior(context)) return undefined;
+  try {
+    parseReadOptions(argv, name, false);
+    return undefined;
+  } catch (caught) {
+    if (caught instanceof CommandError) return error(caught.message);
+    throw caught;
+  }
 }
 
 /**

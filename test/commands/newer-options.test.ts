@@ -50,6 +50,7 @@ test('a newer option needs feature level 7, but a key or value with the same nam
     ['xadd x * idmp acked', 'xadd x idmp p a * f v'],
     ['xadd keepref * f v', 'xadd x keepref * f v'],
     ['xtrim acked maxlen 1', 'xtrim x maxlen 1 acked'],
+    ['xreadgroup group claim 1 streams x >', 'xreadgroup group g c claim 1 streams x >'],
     ['xread streams + 0', 'xread streams x +'],
   ] as const)
     assert.deepEqual([levelOf(older), levelOf(newer)], [2, 7], newer);

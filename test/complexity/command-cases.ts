@@ -374,6 +374,7 @@ export const KINDS: Readonly<Record<string, Kind>> = {
       xread streams K 0
       xreadgroup group g c streams K >
       xreadgroup group all c streams K 0
+      xreadgroup group all d claim 0 streams K >
       xack K all <1-$1>
       xackdel K all ids N <1-$1>
       xdel K <1-$1>

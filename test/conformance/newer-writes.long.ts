@@ -19,11 +19,12 @@ async function pairWith(context: TestContext, server: CondaServer): Promise<Pair
   return started && Pair.with(started, new FakeSession(), 2);
 }
 
-/** Hides what the clocks decide: generated ids, and the idle times of entries that have an owner. */
+/** Hides what the clocks decide: generated ids, and the idle times of owned and claimed entries. */
 function withoutClocks(reply: Reply): string {
   return show(reply)
     .replace(/"\d{13}-\d+"/g, 'ID')
-    .replace(/("\d+-\d+", "\w+"), :\d+/g, '$1');
+    .replace(/("\d+-\d+", "\w+"), :\d+/g, '$1')
+    .replace(/("\]), :\d+(, :\d+\])/g, '$1$2');
 }
 
 async function compareAll(pair: Pair, lines: Iterable<string>): Promise<void> {
@@ -114,11 +115,37 @@ const OPTIONS = `
   xadd r 9999999999998 a 1; xadd r 9999999999999 a 1; xidmprecord r p a 9999999999998; xidmprecord r p a 9999999999998
   xidmprecord r p a 9999999999999; xadd r idmp p a * f v; xlen r; xidmprecord r p b 7; xidmprecord r "" b x; xidmprecord r "" b 1
   xidmprecord r p "" 1; xidmprecord n p b 1; xgroup create s far 0 entriesread 100; xinfo groups s
+  xreadgroup group g c claim x streams s >; xreadgroup group g c claim -1 streams s >; xread claim 1 streams s 0
+  xreadgroup group g c noack noack claim; xreadgroup group n c claim 1 streams s >; xreadgroup group g c claim 1 streams k >
   bitop diff d k; bitop diff1 d k; bitop andor d k; bitop one d k; bitop diff d k s; zunion 1 s aggregate count`;
 
 test('newer options and their errors match Redis 8', async (context) => {
   const pair = await pairWith(context, 'redis-8');
   if (pair !== undefined) await compareAll(pair, OPTIONS.trim().split(/\s*[;\n]\s*/));
+});
+
+/** Gives each pending entry a distinct idle time before each read, so that the clocks do not affect the order. */
+function* randomClaims(seed: number): Generator<string> {
+  const random = seededRandom(seed);
+  const pick = picker(random);
+  const id = (): number => 1 + random.below(8);
+  yield* ['flushall', 'xgroup create x g 0 mkstream'];
+  for (let last = 1; last <= 8; last++) {
+    yield `xadd x ${last} f v`;
+    for (let at = 1; at <= last; at++)
+      yield `xclaim x g ${pick('c|d')} 0 ${at} idle ${(random.below(5) * 10 + at) * 100_000} justid`;
+    // A deleted entry stays pending, and a released entry is claimed first.
+    yield pick(`xdel x ${id()}|xack x g ${id()}|xnack x g ${pick('silent|fail|fatal')} ids 1 ${id()}|xlen x`);
+    const options = `${pick('|count 1 |count 3 ')}${pick('||noack ')}claim ${pick('0|1950000|9000000')}`;
+    yield `xreadgroup group g ${pick('c|d|e')} ${options} streams x ${pick('>|>|>|0')}`;
+    yield* ['xinfo groups x', 'xpending x g', 'xpending x g - + 99'];
+  }
+}
+
+test('XREADGROUP with CLAIM matches Redis 8', async (context) => {
+  const pair = await pairWith(context, 'redis-8');
+  if (pair === undefined) return;
+  for (let seed = 1; seed <= 50; seed++) await compareAll(pair, randomClaims(seed));
 });
 
 function* randomAlgebra(random: Random): Generator<string> {

@@ -16,6 +16,8 @@ import { entriesBetween, idBeforeLastEntry } from './storage-format.js';
 
 /** A reader without COUNT consumes all available entries. */
 const UNLIMITED_COUNT = 2 ** 40;
+/** The lower bound for a wait that CLAIM shortens, which keeps a retrying client from spinning. */
+const CLAIM_WAIT_MS_MIN = 1000;
 
 /**
  * Resolves the ID `$` to the stream's current last ID, so that the client receives exactly the entries added
@@ -90,11 +92,16 @@ function readsOnlyNew({ after }: ReadOptions): boolean {
 /**
  * Describes how XREADGROUP waits. Each group has its own wait queue. A missing group reports an infinite
  * number of available entries, which wakes all of its consumers so that they get an error.
+ *
+ * Only new entries wake a consumer. With CLAIM, the wait therefore ends after the minimum idle time, so that
+ * the consumer's next call finds the entries that have become idle.
  */
 export const groupReadBlockingSpec: BlockingSpec = {
   timeoutMs(args) {
     const options = parseReadOptions(args, 'xreadgroup');
-    return readsOnlyNew(options) ? options.blockMs : undefined;
+    const { blockMs, minIdleMs } = options;
+    if (blockMs === undefined || !readsOnlyNew(options)) return undefined;
+    return minIdleMs === undefined ? blockMs : Math.min(blockMs, Math.max(minIdleMs, CLAIM_WAIT_MS_MIN));
   },
   queueName: (args) => `group ${parseReadOptions(args, 'xreadgroup').group!.name.toString('latin1')}`,
   consumeCount: (args) => Math.min(UNLIMITED_COUNT, parseReadOptions(args, 'xreadgroup').count),

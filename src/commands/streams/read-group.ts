@@ -1,10 +1,12 @@
 /**
  * XREADGROUP, which delivers a stream's new entries to one consumer of a group, or redelivers the entries
- * that the consumer has received but not acknowledged.
+ * that the consumer has received but not acknowledged. With CLAIM, the new entries are preceded by idle
+ * pending entries of any consumer.
  */
 import { STREAMS_8_LEVEL } from '../../cluster/features.js';
-import { array, bulk, keyed, NULL_ARRAY, type Reply } from '../../resp/reply.js';
+import { array, bulk, integer, keyed, NULL_ARRAY, type Reply } from '../../resp/reply.js';
 import type { Change, EditableStream, Pair, Txn } from '../../slot/model/txn.js';
+import { invariant } from '../../util/assert.js';
 import { elementsInRange } from '../collections/collection.js';
 import { isKeyword } from '../core/arguments.js';
 import { flagsAndCategories } from '../core/command-flags.js';
@@ -26,6 +28,7 @@ import {
   PendingEdits,
 } from './group-rows.js';
 import { formatId, ID_MAX, idArgument, type StreamId } from './id.js';
+import { findIdleEntries } from './idle-entries.js';
 import { parseReadOptions, type ReadOptions } from './read-options.js';
 import { entriesBetween, entryKey, entryReply, openStream, rowEntryId } from './storage-format.js';
 
@@ -46,10 +49,13 @@ const xreadgroup = {
   since: '5.0.0',
   level: 2,
   group: 'stream',
-  complexity: 'O(M*log(N)) for each stream, with M being the number of elements returned.',
+  complexity:
+    'O(M*log(N)) for each stream, with M being the number of elements returned. CLAIM also scans the pending entries of the group.',
   arity: -7,
   ...flagsAndCategories(['stream', 'blocking'], ['write', 'blocking']),
   keys: keys(streamKeys(4)),
+  optionsLevel: (args: Args) =>
+    parseReadOptions(args, 'xreadgroup').minIdleMs === undefined ? 2 : STREAMS_8_LEVEL,
   blocking: groupReadBlockingSpec,
   validate: (args: Args) => void parseReadOptions(args, 'xreadgroup'),
   write(txn, args, { nowMs, featureLevel }) {
@@ -80,6 +86,13 @@ function parseStartId(txn: Txn, key: Buffer, group: Buffer, after: Buffer, featu
   return isKeyword(after, '>') ? NEW_ENTRIES : idArgument(after);
 }
 
+/** Formats an entry for a call with CLAIM, which adds its idle time and its number of earlier deliveries. */
+function claimReply(entry: Pair, idleMs: number, deliveries: bigint): Reply {
+  const reply = entryReply(entry);
+  invariant(reply.kind === 'array', 'stream entry reply is not an array');
+  return array([...reply.items, integer(idleMs), integer(deliveries)]);
+}
+
 /** Runs XREADGROUP on one of its streams. */
 class GroupRead {
   private readonly group: ConsumerGroup;
@@ -108,29 +121,47 @@ class GroupRead {
   }
 
   private readNew(): readonly Reply[] | undefined {
-    const { stream, group, consumer, nowMs } = this;
-    const entries = this.entriesAfter(group.lastId);
-    if (entries.length === 0) {
-      this.finish(consumer, []);
-      return undefined;
-    }
-    const ids = entries.map(rowEntryId);
-    const entriesRead = advanceEntriesRead(readExtent(stream), group, ids, this.featureLevel);
-    const advancedGroup = groupRow({ ...group, lastId: ids.at(-1)!, entriesRead });
-    if (this.options.noAck) {
-      this.finish(consumer, [advancedGroup]);
-    } else {
-      // After XGROUP SETID, some entries may already be pending. They are transferred to this consumer.
-      this.edits.setAll(ids, { consumer: consumer.name, deliveredMs: nowMs, deliveries: 1n });
-      this.finish({ ...consumer, activeMs: nowMs }, [advancedGroup]);
-    }
-    return entries.map(entryReply);
+    const { options, group, consumer, nowMs } = this;
+    const { minIdleMs } = options;
+    const claimed = minIdleMs === undefined ? [] : this.claimIdle(minIdleMs);
+    const entries = this.entriesAfter(group.lastId, options.count - claimed.length);
+    const changes = entries.length === 0 ? [] : [this.deliver(entries.map(rowEntryId))];
+    const isActive = claimed.length > 0 || (entries.length > 0 && !options.noAck);
+    this.finish(isActive ? { ...consumer, activeMs: nowMs } : consumer, changes);
+    if (claimed.length + entries.length === 0) return undefined;
+    if (minIdleMs === undefined) return entries.map(entryReply);
+    return claimed.concat(entries.map((entry) => claimReply(entry, 0, 0n)));
   }
 
-  private entriesAfter(last: StreamId): readonly Pair[] {
-    if (last === ID_MAX) return [];
+  /** Transfers idle entries to this consumer. They stay pending even with NOACK. */
+  private claimIdle(minIdleMs: number): readonly Reply[] {
+    const { stream, edits, group, consumer, nowMs } = this;
+    const idle = findIdleEntries(stream, { group: group.name, minIdleMs, count: this.options.count, nowMs });
+    edits.load(idle.map(({ id }) => id));
+    return idle.map(({ id, value, idleMs, deliveries }) => {
+      edits.set(id, {
+        consumer: consumer.name,
+        deliveredMs: nowMs,
+        deliveries: countDelivery(deliveries, this.featureLevel),
+      });
+      return claimReply({ key: entryKey(id), value }, idleMs, deliveries);
+    });
+  }
+
+  /** Records the delivery of new entries, and returns the change that advances the group past them. */
+  private deliver(ids: readonly StreamId[]): Change {
+    const { stream, group, consumer, nowMs } = this;
+    const entriesRead = advanceEntriesRead(readExtent(stream), group, ids, this.featureLevel);
+    // After XGROUP SETID, some entries may already be pending. They are transferred to this consumer.
+    if (!this.options.noAck)
+      this.edits.setAll(ids, { consumer: consumer.name, deliveredMs: nowMs, deliveries: 1n });
+    return groupRow({ ...group, lastId: ids.at(-1)!, entriesRead });
+  }
+
+  private entriesAfter(last: StreamId, count: number): readonly Pair[] {
+    if (last === ID_MAX || count === 0) return [];
     const { from, to } = entriesBetween(this.stream, { from: last + 1n, to: ID_MAX });
-    return [...elementsInRange(this.stream.rows, { from, to: Math.min(to, from + this.options.count) })];
+    return [...elementsInRange(this.stream.rows, { from, to: Math.min(to, from + count) })];
   }
 
   private readPending(after: StreamId): readonly Reply[] {

@@ -15,18 +15,21 @@ export interface ReadOptions {
   readonly after: readonly Buffer[];
   readonly group: { readonly name: Buffer; readonly consumer: Buffer } | undefined;
   readonly noAck: boolean;
+  /** With CLAIM, the time for which a pending entry must have been idle to be claimed. */
+  readonly minIdleMs: number | undefined;
 }
 
 const groupOnlyMessage = (option: string): string =>
   `ERR The ${option} option is only supported by XREADGROUP. You called XREAD instead.`;
 
-/** Parses the options of XREAD or XREADGROUP. */
-export function parseReadOptions(args: Args, name: 'xread' | 'xreadgroup'): ReadOptions {
+/** Parses the options of XREAD or XREADGROUP. Unless `allowsClaim` is set, CLAIM is an unknown option. */
+export function parseReadOptions(args: Args, name: 'xread' | 'xreadgroup', allowsClaim = true): ReadOptions {
   const isGroup = name === 'xreadgroup';
   let count = 0;
   let blockMs: number | undefined;
   let group: ReadOptions['group'];
   let noAck = false;
+  let minIdleMs: number | undefined;
   for (let at = 1; at < args.length; at++) {
     const keyword = args[at]!;
     const remaining = args.length - at - 1;
@@ -36,7 +39,7 @@ export function parseReadOptions(args: Args, name: 'xread' | 'xreadgroup'): Read
       const { keys, after } = splitKeysAndIds(args.slice(at + 1), name);
       if (isGroup && group === undefined) throw new CommandError('ERR Missing GROUP option for XREADGROUP');
       const limit = count > 0 ? count : Number.POSITIVE_INFINITY;
-      return { blockMs, keysIndex: at + 1, count: limit, keys, after, group, noAck };
+      return { blockMs, keysIndex: at + 1, count: limit, keys, after, group, noAck, minIdleMs };
     } else if (isKeyword(keyword, 'group') && remaining > 1) {
       if (!isGroup) throw new CommandError(groupOnlyMessage('GROUP'));
       group = { name: args[at + 1]!, consumer: args[at + 2]! };
@@ -44,9 +47,18 @@ export function parseReadOptions(args: Args, name: 'xread' | 'xreadgroup'): Read
     } else if (isKeyword(keyword, 'noack')) {
       if (!isGroup) throw new CommandError(groupOnlyMessage('NOACK'));
       noAck = true;
+    } else if (allowsClaim && isKeyword(keyword, 'claim') && remaining > 0) {
+      if (!isGroup) throw new CommandError(groupOnlyMessage('CLAIM'));
+      minIdleMs = minIdleArgument(args[++at]!);
     } else throw syntaxError();
   }
   throw syntaxError();
+}
+
+function minIdleArgument(arg: Buffer): number {
+  const minIdleMs = Number(integerArgument(arg, 'ERR min-idle-time is not an integer or out of range'));
+  if (minIdleMs < 0) throw new CommandError('ERR min-idle-time must be a positive integer');
+  return minIdleMs;
 }
 
 function splitKeysAndIds(
