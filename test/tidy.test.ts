@@ -426,7 +426,7 @@ function codeOf(text: string): string {
 function spreadInto({ path, text }: Source): string[] {
   const open: string[] = [];
   const found: string[] = [];
-  for (const [token] of codeOf(text).matchAll(/[\w.]*\w\(|[([{}\])]|\.\.\.(?! |\w+: |\[.*\]: )/g)) {
+  for (const [token] of codeOf(text).matchAll(/[\w.]*\w\(|[([{}\])]|\.\.\.(?![ )]|\w+: |\[.*\]: )/g)) {
     if (token.startsWith('...') && open.at(-1)?.endsWith('('))
       found.push(`${path}: ${open.at(-1)!.slice(0, -1)}`);
     if (/[([{]$/.test(token)) open.push(token.replace(/^\.+/, ''));

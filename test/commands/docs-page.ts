@@ -38,7 +38,7 @@ const HEAD = `# Commands
 
 Talus has the same command behavior, replies (RESP2 and RESP3) and error messages as Redis 7.4, except as
 described on this page. The tests in \`test/conformance/\` compare it with a real Redis server. Use
-\`COMMAND DOCS\` for a description of a command, and \`COMMAND INFO\` for its arity, flags and keys.
+\`COMMAND DOCS\` for a command's description and syntax, and \`COMMAND INFO\` for its arity, flags and keys.
 
 `;
 
@@ -90,8 +90,11 @@ const DIFFERENCES = `## What differs from Redis
   contain the sorted key's hash tag before the \`*\`, as in \`{user}:*->name\`.
 - **\`PFCOUNT\`** does not cache the cardinality in the value. Otherwise HyperLogLogs have the same encoding as in
   Redis.
-- **Stream trimming** with \`~\` removes entries in multiples of 100. \`XREADGROUP\` has no \`CLAIM\` option; use
-  \`XAUTOCLAIM\` instead.
+- **Stream trimming** with \`~\` removes entries in multiples of 100.
+- **\`XREADGROUP ... CLAIM\`** scans all pending entries of the group, and returns entries that were delivered in the
+  same millisecond, or released by \`XNACK\`, in ID order. Only new entries wake a blocked consumer. To let it claim
+  entries that become idle or are released, the call returns null after the minimum idle time (at least one
+  second), even if \`BLOCK\` is longer or 0.
 - **\`XINFO STREAM\`** shows \`nacked-count\` and the idempotency fields only for streams that use those features,
   and never shows \`iids-added\` or \`iids-duplicates\`. \`DUMP\` and exports omit idempotent IDs, and assign
   entries released by \`XNACK\` to a consumer with an empty name.
@@ -109,11 +112,13 @@ const DIFFERENCES = `## What differs from Redis
 
 - **These additions from Redis 8 and Valkey 9 are supported:** \`SET ... IFEQ|IFNE|IFDEQ|IFDNE\`, \`DELIFEQ\`,
   \`DELEX\`, \`DIGEST\`, \`MSETEX\`, \`INCREX\`, \`XDELEX\`, \`XACKDEL\`, \`XNACK\`, \`XADD ... IDMP|IDMPAUTO\`, \`XCFGSET\`,
-  trimming with \`KEEPREF|DELREF|ACKED\`, \`BITOP DIFF|DIFF1|ANDOR|ONE\`, \`AGGREGATE COUNT\`,
+  \`XREADGROUP ... CLAIM\`, trimming with \`KEEPREF|DELREF|ACKED\`, \`BITOP DIFF|DIFF1|ANDOR|ONE\`, \`AGGREGATE COUNT\`,
   \`GEOSEARCH ... BYPOLYGON\`, \`HOTKEYS\`, \`CLUSTER SLOT-STATS\`, \`HGETEX\`, \`HSETEX\` and \`HGETDEL\`. The bounds of
   \`INCREX\` must be finite.
 - **Search** (\`FT.*\`) and **time series** (\`TS.*\`) are not supported. For example, redis-om can save, fetch,
   update and delete objects, but its searches and index migrations fail with \`unknown command\`.
+- **Vector sets** (\`VADD\`, \`VSIM\` and related commands) and **arrays** (\`ARSET\`, \`ARGET\` and related commands) are
+  not supported.
 - **Modules cannot be loaded.** Talus reports its version as Redis 7.4.1. \`MODULE LIST\`, \`HELLO\` and
   \`INFO modules\` list \`ReJSON\` and \`bf\`, because their commands are built in.
 - **Probabilistic types** are bit-compatible with Redis 8. A filter is limited to 2 GiB, a count-min sketch or

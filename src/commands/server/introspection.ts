@@ -2,7 +2,7 @@
  * COMMAND and its subcommands, which describe the command registry to clients in Redis' format.
  *
  * The specs are created by functions that take the registry lazily, because the registry also contains these
- * specs. COMMAND DOCS omits arguments, because command specs do not describe their syntax.
+ * specs.
  */
 import { array, bulk, integer, map, NULL, type Reply, simple } from '../../resp/reply.js';
 import { isKeyword } from '../core/arguments.js';
@@ -18,6 +18,7 @@ import {
 import { syntaxError } from '../core/errors.js';
 import { type KeyPosition, type KeySpec, positionsFromSpecs } from '../core/key-specs.js';
 import { helpReply } from '../core/text-replies.js';
+import { argumentsReply, commandArguments } from '../syntax/arguments-reply.js';
 import { globMatches } from '../util/glob.js';
 
 const SHARED = { group: 'server', ...flagsAndCategories('connection', ['loading', 'stale']) } as const;
@@ -150,6 +151,8 @@ function docReply(spec: CommandSpec): Reply {
     [bulk('group'), bulk(spec.group)],
     [bulk('complexity'), bulk(spec.complexity)],
   ];
+  const args = commandArguments(spec);
+  if (args !== undefined) fields.push([bulk('arguments'), argumentsReply(args)]);
   if (spec.subcommands !== undefined) fields.push([bulk('subcommands'), docsReply(spec.subcommands)]);
   return map(fields);
 }
