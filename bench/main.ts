@@ -8,6 +8,7 @@ import { runEviction } from './capacity/eviction.js';
 import { runRebalance } from './capacity/rebalance.js';
 import { runReclaim } from './capacity/reclaim.js';
 import { runScale } from './capacity/scale.js';
+import { runSearch } from './capacity/search.js';
 import { runDashboard } from './clients/dashboard.js';
 import { runWaitingClients } from './clients/waiting-clients.js';
 import { ALL_SUITES, runSuites, type SuiteName } from './compare/runner.js';
@@ -62,6 +63,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description:
   scale: [runScale, 'throughput, memory and restart time of one node at 3 GB and at 30 GB'],
   reclaim: [runReclaim, 'disk space after deletes, expiry, a flush and overwrites'],
   eviction: [runEviction, 'size and hit rate of a table with a size limit, compared with Redis'],
+  search: [runSearch, 'selective queries compared with reads, and the cost of indexing'],
   rebalance: [runRebalance, 'split a large table and move it to a fourth node under load'],
   soak: [runSoak, 'check that memory, file handles and disk usage stay flat for an hour'],
   'update-readme': [updateReadme, 'copy the tables in bench/out/ into bench/README.md'],

@@ -50,6 +50,7 @@ export class TalusServer implements Server {
   static async start(settings: TalusSettings, options: ClusterOptions): Promise<TalusServer> {
     const { poolBytes, splitBytes, program } = settings;
     const environment = {
+      ...options.environment,
       TALUS_POOL_BYTES: `${poolBytes}`,
       ...(splitBytes !== undefined && { TALUS_SPLIT_BYTES: `${splitBytes}` }),
     };

@@ -14,6 +14,8 @@ const SIZE = 50;
 const EXEMPT: readonly (readonly [names: RegExp, reason: string])[] = [
   [/subscribe$|publish$|^pubsub/, 'crowd-stories.ts'],
   [/^cluster/, 'only available on the cluster port'],
+  [/^ft\./, 'coordinated across slots; measured by the search benchmarks'],
+  [/^save$/, 'takes no input'],
   [/^sentinel/, 'depends on the number of nodes and slots, not on the input'],
   [/^(evalsha|fcall_ro)/, 'same as EVAL and FCALL'],
   [/^restore/, 'called from scripts, because it needs binary input'],

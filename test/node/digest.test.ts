@@ -138,9 +138,9 @@ const DATA = [
   'bf.add filter element',
 ];
 
-async function replicaWithData(): Promise<StateHarness> {
+async function replicaWithData(featureLevel = FEATURE_LEVEL): Promise<StateHarness> {
   const replica = await openReplica(1);
-  await write(replica, DATA);
+  await replica.append({ ...entryOf(DATA.map(argv)), featureLevel });
   replica.state.internal.publish(new Map([['script/1', Buffer.from('return 1')]]));
   await checkpoint(replica);
   return replica;
@@ -204,7 +204,8 @@ test('there is no digest if a later checkpoint begins during the read', async ()
 });
 
 test('digests stay the same across releases, which compare them with each other during an upgrade', async () => {
-  const steps = await pass(await replicaWithData(), 4000);
+  // The level is fixed, because a later level may store the same writes differently.
+  const steps = await pass(await replicaWithData(6), 4000);
   assert.deepEqual(
     steps.map(({ hash, rows }) => `${rows} ${hash.slice(0, 16)}`),
     ['13 f82c7da519fdf342', '11 8ddc5f2fef04ae72'],

@@ -14,12 +14,12 @@ test('MODULE LIST, HELLO and INFO name the modules that are built in', async () 
   const list = await client.send('MODULE LIST');
   assert.match(
     list,
-    /^\*2\|\*8\|\$4\|name\|\$6\|ReJSON\|\$3\|ver\|:80800\|.*\|name\|\$2\|bf\|\$3\|ver\|:80800\|/,
+    /^\*3\|\*8\|\$4\|name\|\$6\|ReJSON\|\$3\|ver\|:80800\|.*\|name\|\$2\|bf\|\$3\|ver\|:80800\|/,
   );
   assert.ok((await client.send('HELLO')).endsWith(`modules|${list}`));
   assert.match(
     await client.send('INFO modules'),
-    /module:name=ReJSON,ver=80800,.*module:name=bf,ver=80800,/s,
+    /module:name=ReJSON,ver=80800,.*module:name=bf,ver=80800,.*module:name=search,ver=80800,/s,
   );
 });
 

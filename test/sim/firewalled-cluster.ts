@@ -124,9 +124,11 @@ export class FirewalledCluster {
     const registry = this.registries.get(owner) ?? create();
     this.registries.set(owner, registry);
     const values = new Map<string, number>();
-    for (const { name } of registry.getMetricsAsArray())
-      if (METRICS.test(name))
-        values.set(name, (await registry.getSingleMetric(name)!.get()).values[0]!.value);
+    for (const { name } of registry.getMetricsAsArray()) {
+      // A metric with labels may have no samples.
+      const [sample] = METRICS.test(name) ? (await registry.getSingleMetric(name)!.get()).values : [];
+      if (sample !== undefined) values.set(name, sample.value);
+    }
     return values;
   }
 
