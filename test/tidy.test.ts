@@ -37,7 +37,15 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     'rdb',
     'cluster',
   ],
-  search: ['commands', 'slot/model', 'slot/state/usage/key-sweep', 'resp/reply'],
+  search: [
+    'commands',
+    'slot/model/txn',
+    'slot/model/key-encoding',
+    'slot/model/secondary-index',
+    'slot/model/state-machine',
+    'slot/state/usage/key-sweep',
+    'resp/reply',
+  ],
   scripting: [
     'commands',
     'search/state-machine',

@@ -29,7 +29,7 @@ export async function runSearch(args: readonly string[]): Promise<Verdict> {
   const environment = { TALUS_ENABLE_DEBUG_COMMAND: 'local' };
   const settings = { poolBytes: options.bytes('pool-bytes') };
   const server = await TalusServer.start(settings, { nodes: 1, args: ['--manager'], environment });
-  const client = new Redis(server.cluster.respPort(1), '127.0.0.1');
+  const client = new Redis(server.cluster.respPort(1), '127.0.0.1', { protocol: 2 });
   try {
     await client.call('FT.CREATE', 'docs PREFIX 1 doc: SCHEMA group TAG rank NUMERIC color TAG'.split(' '));
     const [tenth, perRound] = [documents / 10, documents / 20];

@@ -87,19 +87,16 @@ import { DistTxnManager } from './txn/dist-txn-manager.js';
 
 export type { Identity };
 
-/**
- * Wraps `observer` so that the replica of PM's metadata slot is also notified of applied entries and
- * installed snapshots.
- */
-function withManagerNotifications(observer: NodeObserver, manager: () => ManagerReplica): NodeObserver {
+/** Wraps `observer` so that `notify` is also called for each applied entry and installed snapshot. */
+function withStateNotifications(observer: NodeObserver, notify: (slot: NodeSlot) => void): NodeObserver {
   return {
     ...observer,
     entryApplied: (slot, entry) => {
-      manager().onSlotChanged(slot);
+      notify(slot);
       observer.entryApplied?.(slot, entry);
     },
     snapshotInstalled: (slot) => {
-      manager().onSlotChanged(slot);
+      notify(slot);
       observer.snapshotInstalled?.(slot);
     },
   };
@@ -256,7 +253,7 @@ export class Node implements SessionDeps {
     observer: NodeObserver = {},
   ): Promise<Node> {
     const { env, fatal, rollbackGuard, backupsNeedLog } = runtime;
-    const observers = withManagerNotifications(observer, () => node.manager);
+    const observers = withStateNotifications(observer, (slot) => node.onStateChanged(slot));
     // The engine does not ask for the level before its first write, by which time `node` exists.
     const featureLevel = (): number => node.topologyView.featureLevel;
     const { engine, states, corruptionLog } = await openNodeEngine(runtime, settings.valueLog, featureLevel);
@@ -292,10 +289,7 @@ export class Node implements SessionDeps {
         node.onSlotChanged(slot);
         observers.statusChanged?.(slot);
       },
-      entryApplied: (slot, entry) => {
-        node.indexMaintenance.onSlotChanged(slot);
-        observers.entryApplied?.(slot, entry);
-      },
+      entryApplied: (slot, entry) => observers.entryApplied?.(slot, entry),
       channels: () => node.pubsub,
       wakeClient: (groupId, waiter) => node.forwarder.wakeClient(groupId, waiter),
       isDown: (nodeId) => nodeId !== node.nodeId && !node.isReachable(nodeId),
@@ -591,10 +585,14 @@ export class Node implements SessionDeps {
     }
   }
 
-  private onSlotChanged(slot: NodeSlot): void {
-    this.snapshots.slotChanged(slot);
+  private onStateChanged(slot: NodeSlot): void {
     this.manager.onSlotChanged(slot);
     this.indexMaintenance.onSlotChanged(slot);
+  }
+
+  private onSlotChanged(slot: NodeSlot): void {
+    this.snapshots.slotChanged(slot);
+    this.onStateChanged(slot);
     this.leaders.update(slot.descriptor.groupId, this.replicas.leadership(slot.descriptor.groupId));
     this.readiness.update();
     this.reporter.soon();

@@ -90,6 +90,11 @@ test('each command has a unique name, one handler, and flags that match the hand
     // Scripting commands have no read or write flag, because their effect depends on the script. The publish
     // commands have none either.
     if (spec.group === 'scripting' || handlerCount === 2) continue;
+    // The client's node coordinates a search command, which still reads or writes as far as ACLs are concerned.
+    if (spec.group === 'search') {
+      assert.notEqual(spec.flags.includes('write'), spec.flags.includes('readonly'), spec.name);
+      continue;
+    }
     assert.equal(spec.flags.includes('write'), isWrite(spec), spec.name);
     // WATCH is sent to a slot as a read, but Redis does not flag it as readonly.
     assert.equal(spec.flags.includes('readonly'), isRead(spec) && spec.name !== 'watch', spec.name);

@@ -43,6 +43,7 @@
 import type { MetadataTxn } from '../../cluster/metadata-slot.js';
 import { ByteReader, ByteWriter, FormatError } from '../../util/bytes.js';
 import {
+  type AdminCommand,
   type InternalCommand,
   keysOfInternalCommand,
   type LockCommand,
@@ -103,6 +104,19 @@ export function encodeInternalCommand(command: InternalCommand): Argv {
     case 'search':
     case 'index':
       return [encodeName(command.kind), command.message];
+    case 'transact':
+      return [encodeName('transact'), Buffer.from(JSON.stringify(command.txn))];
+    case 'digest': {
+      const numbers = [command.from.page, command.bytes].map(own.encodeNumber);
+      return [encodeName('digest'), command.from.row, ...numbers];
+    }
+    default:
+      return encodeAdminCommand(command);
+  }
+}
+
+function encodeAdminCommand(command: Exclude<AdminCommand, { kind: 'copyPages' }>): Argv {
+  switch (command.kind) {
     case 'initialRange':
       return [encodeName('range'), own.encodeInterval(command.interval)];
     case 'split':
@@ -114,12 +128,6 @@ export function encodeInternalCommand(command: InternalCommand): Argv {
       ];
     case 'leave':
       return [encodeName('leave'), own.encodeMergeTarget(command.target)];
-    case 'transact':
-      return [encodeName('transact'), Buffer.from(JSON.stringify(command.txn))];
-    case 'digest': {
-      const numbers = [command.from.page, command.bytes].map(own.encodeNumber);
-      return [encodeName('digest'), command.from.row, ...numbers];
-    }
     case 'merge': {
       const numbers = [command.groupId, command.generationOffset].map(own.encodeNumber);
       return [encodeName('merge'), own.encodeInterval(command.interval), ...numbers];

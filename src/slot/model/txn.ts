@@ -20,7 +20,6 @@
 
 import type { Random } from '../../runtime/random.js';
 import type { ModuleKind } from '../../util/module-kinds.js';
-import type { IndexTask } from './secondary-index.js';
 import type { Body, CollectionKind, Generation, LongString, RowsKind } from './value-body.js';
 import type {
   EditableFields,
@@ -407,7 +406,7 @@ export type PageNeed =
    * announce this to its peers, so that they do not consider it down.
    */
   | { readonly kind: 'announceStall'; readonly entries: number }
-  /** An index query, which runs in many steps. The next attempt finds its result in `View.taskResult`. */
-  | { readonly kind: 'task'; readonly task: IndexTask }
+  /** An `IndexTask` (`slot/model/secondary-index.ts`). The next attempt finds its result in `View.taskResult`. */
+  | { readonly kind: 'task'; readonly task: (reader: never) => Promise<unknown> }
   /** The command would write, so it must go through the log. */
   | { readonly kind: 'log' };

@@ -241,7 +241,7 @@ export class Reads<R> {
 
   private onPageFault(read: PendingRead<R>, needs: readonly PageNeed[]): void {
     for (const need of needs) {
-      if (need.kind === 'task') return this.runTask(read, need.task);
+      if (need.kind === 'task') return this.runTask(read, need.task as IndexTask);
       if (need.kind !== 'clock') continue;
       if (!this.slot.serving.activeExpiry.requestClockEntry())
         return this.requests.settleRead(read, { kind: 'rejected', reason: 'notLeader' });
