@@ -4,12 +4,12 @@ import { CommandError } from '../commands/core/command-spec.js';
 import { error, type Reply } from '../resp/reply.js';
 import { invariant } from '../util/assert.js';
 import { sha1Hex } from '../util/hashes.js';
+import { Module } from '../util/web-assembly.js';
 import type { RedisProfile } from './environment.js';
 import { fromByteString, popReply } from './reply-conversion.js';
 import { isLimitError, Sandbox } from './sandbox.js';
 import { LUA_WASM_SHA1, patchLuaWasm } from './vm/lua-build.js';
 import { type LuaVm, orFatal, TYPE } from './vm/lua-vm.js';
-import { Module } from './vm/web-assembly.js';
 
 /**
  * The instruction budget of one run, in steps. A step is one iteration of a loop in the Lua VM, or an

@@ -9,11 +9,12 @@
  * environment. The image of a compiled script also holds its code, and shares unchanged pages with the base
  * image.
  */
+
+import { RuntimeError, type WasmModule } from '../util/web-assembly.js';
 import { LuaEnvironment, type RedisProfile } from './environment.js';
 import type { CommandExecutor, LuaHost } from './lua-host.js';
 import { LuaVm, orFatal, ScriptLimit } from './vm/lua-vm.js';
 import { captureFullImage, captureSharedImage, type MemoryImage, restoreImage } from './vm/memory-image.js';
-import { RuntimeError, type WasmModule } from './vm/web-assembly.js';
 
 /** A script that needs more memory than this is aborted. */
 const MEMORY_BYTES_MAX = 256 * 1_048_576;

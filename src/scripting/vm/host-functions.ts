@@ -1,6 +1,7 @@
 /** Wraps JavaScript functions as WebAssembly functions, so that Lua can call them. */
+
+import { Instance, Module } from '../../util/web-assembly.js';
 import type { LuaState } from './lua-exports.js';
-import { Instance, Module } from './web-assembly.js';
 
 /** A function that Lua can call. It returns the number of results that it pushed. */
 export type HostFunction = (state: LuaState) => number;

@@ -2,7 +2,7 @@
  * Type declarations for the exports of the Lua WebAssembly module that Talus uses. They are mostly Lua's C
  * API, with pointers represented as numbers.
  */
-import type { WasmMemory, WasmTable } from './web-assembly.js';
+import type { WasmMemory, WasmTable } from '../../util/web-assembly.js';
 
 /** A pointer to a `lua_State`: either the main state or that of a coroutine. */
 export type LuaState = number;

@@ -10,6 +10,7 @@
  * Lua strings are byte strings. When they are represented as JavaScript strings, each character is one byte.
  */
 import { InvariantError, invariant } from '../../util/assert.js';
+import { Instance, Module, type WasmModule } from '../../util/web-assembly.js';
 import { type HostFunction, toWasmFunctions } from './host-functions.js';
 import {
   HEAP_END_AT,
@@ -21,7 +22,6 @@ import {
   TABLE_KIND_BITS,
 } from './lua-build.js';
 import type { LuaExports, LuaState } from './lua-exports.js';
-import { Instance, Module, type WasmModule } from './web-assembly.js';
 
 export type { HostFunction, LuaState };
 
