@@ -1,13 +1,50 @@
-/** Computes the distances for a KNN query. */
+/** Selects the candidates of a KNN query, and computes their exact distances. */
 import { keyNameOf, postingRow } from '../../slot/model/secondary-index.js';
+import { ApproximateIndex } from '../ann/approximate-index.js';
 import type { IndexDefinition, VectorField } from '../index/definition.js';
 import { prefixRange, termOf } from '../index/terms.js';
 import { distanceFrom } from '../index/vectors.js';
 import { addMatch, combine, type Matches, UNSCORED } from './matches.js';
-import type { PostingSource } from './sources.js';
+import type { PostingSource, StoredPostings } from './sources.js';
 import type { Knn } from './syntax.js';
 
 const VECTORS_PER_BATCH = 256;
+/** If a filter passes at most this many documents, all of them are measured. */
+const EXACT_FILTER_MAX = 1000;
+/** As in Redis. It stands for the calibrated number of probed cells, which other values scale. */
+const DEFAULT_EF_RUNTIME = 10;
+/** Extra candidates make up for quantization errors, and for keys that are written while the query runs. */
+const EXTRA_CANDIDATES_MIN = 8;
+const EXTRA_CANDIDATES_SHARE = 0.25;
+/** A query for more than this share of the documents gains little from the approximate index. */
+const CANDIDATE_SHARE_MAX = 0.25;
+
+/** Returns the filter's matches that are probably nearest, or the filter itself if the search is exact. */
+export async function selectCandidates(
+  index: IndexDefinition,
+  stored: StoredPostings,
+  knn: Knn,
+  filter: Matches | undefined,
+): Promise<Matches | undefined> {
+  const { algorithm, tuning } = index.fields[knn.field] as VectorField;
+  if (algorithm !== 'HNSW' || (filter !== undefined && filter.size <= EXACT_FILTER_MAX)) return filter;
+  const { reader } = stored;
+  const approximate = ApproximateIndex.of(reader, index, knn.field);
+  const passing = Math.min(approximate.size, filter?.size ?? approximate.size);
+  const count =
+    Math.ceil(knn.k * (1 + EXTRA_CANDIDATES_SHARE)) + EXTRA_CANDIDATES_MIN + reader.changedKeys.size;
+  if (count > passing * CANDIDATE_SHARE_MAX) return filter;
+  const efRuntime = Math.max(1, (knn.effort ?? tuning.EF_RUNTIME) || DEFAULT_EF_RUNTIME);
+  // With a filter, more cells are probed, so that they hold the same number of eligible vectors.
+  const effort = (efRuntime / DEFAULT_EF_RUNTIME) * (approximate.size / passing);
+  const keys = await approximate.findCandidates(knn.blob, {
+    count,
+    effort,
+    filter,
+    pause: () => stored.pause(),
+  });
+  return keys === undefined ? filter : new Map(keys.map((key) => [key, filter?.get(key) ?? UNSCORED]));
+}
 
 /**
  * Returns the documents that pass the filter and have a vector, each with its distance. An undefined filter passes

@@ -14,7 +14,7 @@ import { DOCUMENT_FIELD, decodeNumber, fieldPrefix, payloadOf, prefixRange } fro
 import type { Hit, QueryResult, SlotQuery } from '../messages.js';
 import { Evaluator, ROWS_PER_DOCUMENT } from './evaluator.js';
 import type { Matches } from './matches.js';
-import { measureDistances } from './nearest.js';
+import { measureDistances, selectCandidates } from './nearest.js';
 import { byKnnDistance, type HitOrder, hitOrder, sortValueOf, TopItems } from './ordering.js';
 import { parseQuery } from './parser.js';
 import { Scorer } from './scorer.js';
@@ -124,12 +124,11 @@ export class SlotSearch {
     const { root, knn } = this.query;
     const evaluator = this.evaluator.on(source);
     if (knn === undefined) return evaluator.evaluate(root);
-    return measureDistances(
-      this.index,
-      source,
-      knn,
-      root.kind === 'all' ? undefined : await evaluator.evaluate(root),
-    );
+    const filter = root.kind === 'all' ? undefined : await evaluator.evaluate(root);
+    const candidates = source.isInMemory
+      ? filter
+      : await selectCandidates(this.index, this.stored, knn, filter);
+    return measureDistances(this.index, source, knn, candidates);
   }
 
   /** Reads the numbers of many matches from the postings of the sort field, and all other values from the documents. */
