@@ -14,6 +14,7 @@ import { ALL_SUITES, runSuites, type SuiteName } from './compare/runner.js';
 import { runProfile } from './profile/profile.js';
 import { EXIT, type Verdict } from './report.js';
 import { updateReadme } from './results.js';
+import { runVectors } from './search/vectors.js';
 import { runSoak } from './soak/soak.js';
 import { runRanges } from './storage/ranges.js';
 import { runStorage } from './storage/runner.js';
@@ -56,6 +57,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [run: Benchmark, description:
   subscribers: [(args) => runWaitingClients('subscribers', args), 'cost and latency of 10,000 subscribers'],
   dashboard: [runDashboard, 'size of the dashboard, and its CPU cost for PM and the nodes'],
   verify: [runVerify, 'throughput with and without the background consistency check: --pairs 10'],
+  vectors: [runVectors, 'recall and query rate of KNN search, compared with Redis vector sets'],
   ranges: [runRanges, 'ascending keys in range-partitioned and hash-partitioned tables'],
   storage: [runStorage, 'data larger than memory, restarts, large collections and snapshots'],
   capacity: [runCapacity, 'one node with ten times more data than cache, compared with Kvrocks'],

@@ -42,24 +42,28 @@ export interface Candidate {
   readonly probe: number;
 }
 
-/** Keeps the best `count` distinct keys. */
+/** Keeps the best `count` distinct keys, by insertion sort. */
 class Candidates {
   /** A vector whose score is not below this cannot be among the best. */
   threshold = Number.POSITIVE_INFINITY;
-  readonly byKey = new Map<string, Candidate>();
+  readonly sorted: Candidate[] = [];
+  private readonly keys = new Set<string>();
 
   constructor(private readonly count: number) {}
 
   add(candidate: Candidate): void {
-    const existing = this.byKey.get(candidate.key);
-    if (existing === undefined || candidate.score < existing.score) this.byKey.set(candidate.key, candidate);
-    if (this.byKey.size >= 2 * this.count) this.threshold = this.trim().at(-1)!.score;
-  }
-
-  trim(): readonly Candidate[] {
-    const sorted = [...this.byKey.values()].sort((a, b) => a.score - b.score);
-    for (const { key } of sorted.splice(this.count)) this.byKey.delete(key);
-    return sorted;
+    const { sorted, keys } = this;
+    if (keys.has(candidate.key)) {
+      const existing = sorted.findIndex(({ key }) => key === candidate.key);
+      if (sorted[existing]!.score <= candidate.score) return;
+      sorted.splice(existing, 1);
+    }
+    keys.add(candidate.key);
+    let at = sorted.length;
+    for (; at > 0 && sorted[at - 1]!.score > candidate.score; at--) sorted[at] = sorted[at - 1]!;
+    sorted[at] = candidate;
+    if (sorted.length > this.count) keys.delete(sorted.pop()!.key);
+    if (sorted.length === this.count) this.threshold = sorted[this.count - 1]!.score;
   }
 }
 
@@ -144,7 +148,8 @@ export class InvertedFile {
       for (let cell = 0; cell < cellScores.length; cell++) cellScores[cell]! -= centroids.squaredNorms[cell]!;
     const candidates = new Candidates(count);
     for (let probe = 0, scanned = 0; probe < centroids.count; probe++) {
-      const hasEnough = candidates.byKey.size >= count && scanned >= count * SCANNED_PER_CANDIDATE * effort;
+      const hasEnough =
+        candidates.sorted.length >= count && scanned >= count * SCANNED_PER_CANDIDATE * effort;
       if (hasEnough && probe >= this.probes * effort) break;
       let nearest = 0;
       for (let cell = 1; cell < cellScores.length; cell++)
@@ -167,7 +172,7 @@ export class InvertedFile {
       scanned += size;
       await pause();
     }
-    return candidates.trim();
+    return candidates.sorted;
   }
 
   private addRow(key: string, vector: Float32Array): number {

@@ -79,7 +79,7 @@ export function distanceFrom(
   keyType: 'HASH' | 'JSON',
   blob: string,
 ): (value: string) => number {
-  const query = Float64Array.from(decodeVectors(field.elementType, blob));
+  const query = new Float64Array(decodeVectors(field.elementType, blob));
   const queryNorm = Math.sqrt(query.reduce((sum, element) => sum + element * element, 0));
   const type = storedType(field, keyType);
   return (value) => {
@@ -112,7 +112,8 @@ function similarity(
   offset: number,
   queryNorm: number | undefined,
 ): number {
-  let [product, squares] = [0, 0];
+  let product = 0;
+  let squares = 0;
   for (let at = 0; at < query.length; at++) {
     const element = vectors[offset + at]!;
     product += query[at]! * element;

@@ -18,6 +18,8 @@ const EXTRA_CANDIDATES_MIN = 8;
 const EXTRA_CANDIDATES_SHARE = 0.25;
 /** A query for more than this share of the documents gains little from the approximate index. */
 const CANDIDATE_SHARE_MAX = 0.25;
+/** Limits the time for which the scan of one cell blocks other clients. */
+const CANDIDATES_MAX = 2000;
 
 /** Returns the filter's matches that are probably nearest, or the filter itself if the search is exact. */
 export async function selectCandidates(
@@ -33,7 +35,7 @@ export async function selectCandidates(
   const passing = Math.min(approximate.size, filter?.size ?? approximate.size);
   const count =
     Math.ceil(knn.k * (1 + EXTRA_CANDIDATES_SHARE)) + EXTRA_CANDIDATES_MIN + reader.changedKeys.size;
-  if (count > passing * CANDIDATE_SHARE_MAX) return filter;
+  if (count > Math.min(CANDIDATES_MAX, passing * CANDIDATE_SHARE_MAX)) return filter;
   const efRuntime = Math.max(1, (knn.effort ?? tuning.EF_RUNTIME) || DEFAULT_EF_RUNTIME);
   // With a filter, more cells are probed, so that they hold the same number of eligible vectors.
   const effort = (efRuntime / DEFAULT_EF_RUNTIME) * (approximate.size / passing);
