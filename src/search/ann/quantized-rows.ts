@@ -35,7 +35,7 @@ function quantize(vector: Float32Array, magnitude: number, out: Int8Array | Int1
 /** The precision is the highest at which the kernel's 32-bit sums cannot overflow. */
 export function quantizeQuery(
   vector: Float32Array,
-  elements = new Int16Array(vector.length),
+  elements: Int16Array = new Int16Array(vector.length),
 ): QuantizedQuery {
   const magnitude = Math.min(0x7fff, Math.floor(0x7fffffff / (ELEMENT_MAX * vector.length)));
   return { elements, scale: quantize(vector, magnitude, elements) };
