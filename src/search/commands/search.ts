@@ -25,6 +25,8 @@ const FLAGS = [
   'WITHCOUNT',
   'WITHOUTCOUNT',
 ] as const;
+const FILTERS_MAX = 100;
+const IN_FIELDS_MAX = 1024;
 const UNSUPPORTED_OPTIONS = ['SUMMARIZE', 'HIGHLIGHT', 'EXPANDER', 'EXPLAINSCORE', 'PAYLOAD'];
 
 interface SearchRequest {
@@ -45,9 +47,19 @@ export async function search(coordinator: Coordinator, input: ArgumentReader): P
     offset: 0,
     count: 10,
   };
-  while (input.hasMore) if (!acceptQueryOption(input, request.query)) parseOption(input, request);
+  while (input.hasMore) {
+    if (!acceptQueryOption(input, request.query)) parseOption(input, request);
+    checkLimits(request.query);
+  }
   if (request.returned?.length === 0) request.flags.add('NOCONTENT');
   return searchReply(request, await coordinator.query(name, (index) => planQuery(request, index)));
+}
+
+/** Parsing does not yield, and its time grows with the product of these counts and the size of the command. */
+function checkLimits({ filters, inFields = [] }: QueryOptions): void {
+  if (filters.length > FILTERS_MAX) throw new CommandError(`The query has more than ${FILTERS_MAX} filters`);
+  if (inFields.length > IN_FIELDS_MAX)
+    throw new CommandError(`INFIELDS has more than ${IN_FIELDS_MAX} fields`);
 }
 
 function parseOption(input: ArgumentReader, request: SearchRequest): void {
