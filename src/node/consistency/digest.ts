@@ -10,8 +10,8 @@
  *
  * A range starts at a cursor and ends when a byte budget is used up, so identical replicas end at the same
  * row without agreeing on it in advance. Rows are hashed in this order: each record followed by the pages of
- * its value, then the expiry index, then the slot's internal records and the key count. A range may end
- * inside a large value.
+ * its value, then the expiry index, then the entries of secondary indexes (*postings*), then the slot's
+ * internal records and the key count. A range may end inside a large value.
  *
  * The digest depends only on the Raft log. It excludes everything that may legitimately differ between
  * replicas: state ids, the row with the checkpoint's metadata, garbage collection rows, and pages that no
@@ -38,6 +38,7 @@ import {
   stateRange,
 } from '../../slot/model/key-encoding.js';
 import { generationRange, pageKey, pageNumberOfKey } from '../../slot/model/page-keys.js';
+import { postingRange } from '../../slot/model/secondary-index.js';
 import type { Generation } from '../../slot/model/value-body.js';
 import { generationOf } from '../../slot/state/pool/cached-record.js';
 import { decodeRecord } from '../../slot/state/record-codec.js';
@@ -114,6 +115,7 @@ class RangeHasher {
     const next =
       (await this.hashArea(records, unwritten.records, (value) => generationOf(decodeRecord(value)))) ??
       (await this.hashArea(expiryRange(stateId), unwritten.expiries)) ??
+      (await this.hashArea(postingRange(stateId), unwritten.postings)) ??
       (await this.hashArea(internalRange(stateId), unwritten.internal));
     if (next === undefined) this.hashInput.varint(this.keyCount);
     const hash = createHash('sha256').update(this.hashInput.finish()).digest('hex');
@@ -121,8 +123,8 @@ class RangeHasher {
   }
 
   /**
-   * Hashes the rows of one key area (records, expiry index or internal records). `overlay` holds the area's
-   * changes that are not checkpointed yet. `findGeneration` is passed for records, and returns the generation
+   * Hashes the rows of one key area (records, expiry index, postings or internal records). `overlay` holds
+   * the area's changes that are not checkpointed yet. `findGeneration` is passed for records, and returns the generation
    * of a large value so that its pages are hashed too. Returns the cursor at which the budget ran out, or
    * undefined if the end of the area was reached.
    */

@@ -4,9 +4,9 @@
  * state at the applied index, regardless of when the last checkpoint ran. An `Overlay` lists the changed rows
  * and hides the engine's outdated versions.
  *
- * There are overlays for four kinds of rows: records (one per Redis key), pages (the pieces of a large
- * value), entries of the expiry index, and the slot's internal records. Clean cached records and pages are
- * deliberately ignored, because the check must see what the engine returns for them.
+ * There are overlays for five kinds of rows: records (one per Redis key), pages (the pieces of a large
+ * value), entries of the expiry index, postings (entries of secondary indexes), and the slot's internal records.
+ * Clean cached records and pages are deliberately ignored, because the check must see what the engine returns for them.
  *
  * The capture is synchronous, so it must be small. It follows the order in which `node/consistency/digest.ts`
  * hashes rows, and stops once the captured rows alone use up the byte budget of the check's current step,
@@ -30,6 +30,7 @@ import {
   toKeyName,
 } from '../../slot/model/key-encoding.js';
 import { pageKey, pageNumberOfKey } from '../../slot/model/page-keys.js';
+import { type Posting, parsePostingKey, postingKey, postingRange } from '../../slot/model/secondary-index.js';
 import type { ScanPosition } from '../../slot/model/txn.js';
 import type { Generation } from '../../slot/model/value-body.js';
 import type { ExpiryEntry } from '../../slot/state/expiry/expiry-window.js';
@@ -42,6 +43,7 @@ import {
 import { encodeRecord } from '../../slot/state/record-codec.js';
 import type { SlotState } from '../../slot/state/slot-state.js';
 import { encodePage } from '../../slot/tree/page.js';
+import { fromLatin1 } from '../../util/bytes.js';
 import { canonicalPage, NO_OVERLAY, type Overlay, ROW_COST_BYTES, type Row, rowCost } from './rows.js';
 
 const EMPTY = Buffer.alloc(0);
@@ -56,6 +58,7 @@ const HASH32_OFFSET = 6;
 export class UnwrittenRows {
   readonly records: Overlay;
   readonly expiries: Overlay;
+  readonly postings: Overlay;
   readonly internal: Overlay;
   private readonly pagesByGeneration = new Map<string, Overlay>();
   /** The cursor's row, as an engine key. */
@@ -76,6 +79,7 @@ export class UnwrittenRows {
     this.records = this.mayReach(recordRangeEnd(stateId)) ? this.captureRecords() : NO_OVERLAY;
     const hasExpiries = state.usesExpiry && this.mayReach(expiryRange(stateId).to);
     this.expiries = hasExpiries ? this.captureExpiries() : NO_OVERLAY;
+    this.postings = this.mayReach(postingRange(stateId).to) ? this.capturePostings() : NO_OVERLAY;
     this.internal = this.mayReach(internalRange(stateId).to) ? this.captureInternal() : NO_OVERLAY;
   }
 
@@ -175,6 +179,30 @@ export class UnwrittenRows {
     return { expireAtMs, name: toKeyName(key) };
   }
 
+  /** Selects the first postings in one pass, because sorting the whole write buffer would stall the slot. */
+  private capturePostings(): Overlay {
+    const { postings, stateId } = this.state;
+    const first = this.from.compare(postingRange(stateId).from) <= 0 ? '' : parsePostingKey(this.from);
+    const maxRows = Math.ceil(this.budget / ROW_COST_BYTES) + 1;
+    const changed = new Set<string>();
+    let live: Posting[] = [];
+    let last: string | undefined;
+    for (const layer of postings.layers.toReversed()) {
+      for (const [row, value] of layer.values) {
+        if (row < first || (last !== undefined && row > last) || changed.has(row)) continue;
+        changed.add(row);
+        if (value === undefined || live.push([row, value]) < 2 * maxRows) continue;
+        live = live.sort(byRow).slice(0, maxRows);
+        last = live.at(-1)![0];
+      }
+    }
+    if (changed.size === 0) return NO_OVERLAY;
+    const rows: Row[] = [];
+    for (const [row, value] of live.sort(byRow).slice(0, maxRows))
+      this.addRow(rows, postingKey(stateId, row), () => fromLatin1(value));
+    return { rows, hides: (key) => changed.has(parsePostingKey(key)) };
+  }
+
   private captureInternal(): Overlay {
     const { internal, stateId } = this.state;
     const names = new Set(this.state.unwrittenInternalNames());
@@ -202,6 +230,10 @@ export class UnwrittenRows {
 
 function byKey([a]: readonly [Buffer, unknown], [b]: readonly [Buffer, unknown]): number {
   return a.compare(b);
+}
+
+function byRow([a]: Posting, [b]: Posting): number {
+  return a < b ? -1 : 1;
 }
 
 function byTime(a: ExpiryEntry, b: ExpiryEntry): number {

@@ -37,6 +37,12 @@ export function postingKey(stateId: number, row: string): Buffer {
   return out;
 }
 
+export function postingRange(stateId: number): { readonly from: Buffer; readonly to: Buffer } {
+  const to = postingKey(stateId, '');
+  to.writeUInt16BE(POSTING_AREA + 1, 4);
+  return { from: postingKey(stateId, ''), to };
+}
+
 export function parsePostingKey(engineKey: Buffer): string {
   return engineKey.toString('latin1', ROW_OFFSET);
 }
