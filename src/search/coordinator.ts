@@ -68,14 +68,19 @@ export class Coordinator {
   /** Changes the catalog. `change` may be called several times. If it returns undefined, nothing is changed. */
   async changeCatalog(change: (catalog: Catalog) => Catalog | undefined): Promise<void> {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      const current = await this.readCatalog();
-      const changed = change(current);
+      const [current, ...others] = (await this.send<Catalog>('search', 'all', { kind: 'catalog' })) as [
+        Catalog,
+        ...Catalog[],
+      ];
+      const reconciled = reconcile(current, others);
+      const changed = reconciled ?? change(current);
       if (changed === undefined) return;
       const catalog = { ...changed, version: Math.max(changed.version, current.version) + 1 };
       const write: IndexWrite = { kind: 'setCatalog', catalog, expectedSignature: signatureOf(current) };
       const [isApplied] = await this.send<boolean>('index', 'first', write);
-      if (isApplied) return this.copyCatalog(catalog);
-      await pause(this.table.env, this.table.env.random.float() * RETRY_PAUSE_MS * attempt);
+      if (isApplied) await this.copyCatalog(catalog);
+      else await pause(this.table.env, this.table.env.random.float() * RETRY_PAUSE_MS * attempt);
+      if (isApplied && reconciled === undefined) return;
     }
     throw new CommandError('TRYAGAIN the indexes were changed concurrently; nothing was changed');
   }
@@ -156,12 +161,8 @@ export class Coordinator {
     throw new CommandError('TRYAGAIN the indexes are being changed');
   }
 
-  /** A slot that was flushed on its own is ahead of the first slot, whose version must then overtake it. */
   private repair(catalog: Catalog, newestVersion: number): Promise<void> {
-    if (newestVersion < catalog.version) return this.copyCatalog(catalog);
-    return this.changeCatalog((current) =>
-      signatureOf(current) === signatureOf(catalog) ? { ...current, version: newestVersion } : undefined,
-    );
+    return newestVersion < catalog.version ? this.copyCatalog(catalog) : this.changeCatalog(() => undefined);
   }
 
   private async send<Value>(
@@ -175,6 +176,21 @@ export class Coordinator {
       throw new CommandError(reply.kind === 'error' ? reply.text : 'ERR unexpected reply from a slot');
     });
   }
+}
+
+/**
+ * Returns the catalog with which the first slot must overtake the others, if any is ahead of it. A slot without
+ * indexes may have been flushed on its own. A slot with indexes has changes that the first slot has lost, in a
+ * point-in-time restore or an asynchronous failover. They are adopted, so that versions and ids are never reused.
+ */
+function reconcile(first: Catalog, others: readonly Catalog[]): Catalog | undefined {
+  const ahead = others
+    .filter((other) => other.version >= first.version && signatureOf(other) !== signatureOf(first))
+    .sort((a, b) => b.version - a.version);
+  if (ahead.length === 0) return undefined;
+  const newest = ahead.find(({ indexes }) => indexes.length > 0) ?? first;
+  const nextId = maxOf([first, ...ahead].map((catalog) => catalog.nextId));
+  return { ...newest, version: ahead[0]!.version, nextId };
 }
 
 function resultOf<Result>(answer: SlotAnswer<Result>): Result {

@@ -22,7 +22,6 @@ function read(view: View, bytes: Buffer): Reply {
   if (view.taskResult !== undefined) return view.taskResult as Reply;
   const message = decodeMessage<IndexRead>(bytes);
   if (message.kind === 'catalog') return toReply(decodeIndexRecord(view.internal(INDEX_RECORD)).catalog);
-  // Counting the keys waits until the expired ones have been removed, and their postings with them.
   const keys = view.size();
   const task: IndexTask = async (reader) => toReply(await answer(reader, message, keys));
   throw new PageFault([{ kind: 'task', task }]);
@@ -36,8 +35,9 @@ async function answer(
   const readRecord = (): Promise<IndexRecord> =>
     reader.withView((view) => decodeIndexRecord(view.internal(INDEX_RECORD)));
   const record = await readRecord();
-  if (signatureOf(record.catalog) !== message.signature) return { staleVersion: record.catalog.version };
-  const index = record.catalog.indexes.find(({ id }) => id === message.indexId)!;
+  const index = record.catalog.indexes.find(({ id }) => id === message.indexId);
+  if (index === undefined || signatureOf(record.catalog) !== message.signature)
+    return { staleVersion: record.catalog.version };
   const outcome = await runRead(reader, record, index, message, keys);
   // If the index was altered or dropped in the meantime, the read may have seen postings of either definition.
   const { catalog } = await readRecord();

@@ -6,6 +6,7 @@ import { internalBatch } from '../../slot/model/request-body.js';
 import { INDEX_RECORD, StateReplaced } from '../../slot/model/secondary-index.js';
 import { SlotPostingReader } from '../../slot/state/index/index-reader.js';
 import { type SweptBatch, sweepKeys } from '../../slot/state/usage/key-sweep.js';
+import { EngineReopened } from '../../storage/engine/reopening-engine.js';
 import type { NodeSlot } from '../node-slot.js';
 
 const RETRY_PAUSE_MS = 50;
@@ -51,7 +52,8 @@ export class IndexMaintenance {
     try {
       if (this.hasWork(slot)) await maintain(this.adapt(slot));
     } catch (error) {
-      if (!(error instanceof StateReplaced) && this.hasWork(slot)) slot.fatal(error);
+      const isTransient = error instanceof StateReplaced || error instanceof EngineReopened;
+      if (!isTransient && this.hasWork(slot)) slot.fatal(error);
     }
     if (this.hasWork(slot)) await pause(this.env, RETRY_PAUSE_MS);
     this.running.delete(slot);

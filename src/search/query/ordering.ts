@@ -44,7 +44,9 @@ export function hitOrder(
 /** Returns the value by which a document is sorted. A number is in the form that `Number` parses. */
 export function sortValueOf(field: Field, document: Document): string | undefined {
   const text = document.get(field.identifier);
-  return field.type === 'NUMERIC' && text !== undefined ? parseNumber(text)?.toString() : text;
+  if (field.type !== 'NUMERIC' || text === undefined) return text;
+  // A JSON array is sorted by its first number.
+  return parseNumber(/^\[(?:null,)*([^,\]]*)/.exec(text)?.[1] ?? text)?.toString();
 }
 
 /** Keeps the first `count` of the items that it is given, without sorting all of them. */

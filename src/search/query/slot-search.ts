@@ -158,7 +158,9 @@ export class SlotSearch {
     const top = new TopItems<Hit>(this.query.knn?.k ?? this.request.limit, this.order);
     let count = 0;
     for (const [key, { score, distances }] of this.matches) {
-      top.add({ key, score, distances, sortValue: this.sortValues.get(key) });
+      // Extreme weights can overflow, and JSON cannot carry the result.
+      const finiteScore = Number.isFinite(score) ? score : Number.MAX_VALUE;
+      top.add({ key, score: finiteScore, distances, sortValue: this.sortValues.get(key) });
       if (++count % HITS_PER_PAUSE === 0) await this.stored.pause();
     }
     return top.sorted();

@@ -270,6 +270,8 @@ export class Reads<R> {
 
   /** Runs an index query. The read's next attempt returns the result, and checks the lease as usual. */
   private runTask(read: PendingRead<R>, task: IndexTask): void {
+    const nowMs = read.nowMs!;
+    if (this.hasExpiredData(nowMs)) return this.onPageFault(read, [{ kind: 'clock', untilMs: nowMs }]);
     this.requests.markLoading(read);
     const onResult = (result: unknown): void => {
       if (read.state === 'completed') return;
@@ -280,9 +282,20 @@ export class Reads<R> {
       this.requests.retryRead(read);
       this.slot.wake();
     };
-    runIndexTask(this.slot, task, read.nowMs!)
+    runIndexTask(this.slot, task, nowMs)
       .then(onResult)
       .catch((error) => this.slot.fatal(error));
+  }
+
+  /**
+   * Expired keys and hash fields keep their index entries until they are removed. Like DBSIZE, a query waits for that
+   * unless there is a backlog.
+   */
+  private hasExpiredData(nowMs: number): boolean {
+    const { expiry, classifyExpiry } = this.slot.state;
+    if (expiry.hasBacklog || expiry.nextMs > nowMs) return false;
+    expiry.dropStale(classifyExpiry);
+    return expiry.nextMs <= nowMs;
   }
 
   /** Rejects a read whose reply would be too large to send and expensive to hold in memory. */
