@@ -1,0 +1,48 @@
+/** Compares searches with a brute-force model over many seeds. `SEARCH_SEEDS=first-last` selects them. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { seededRandom } from '../../src/runtime/random.js';
+import { pick } from '../sim/scenario.js';
+import {
+  CLUSTER_EVENTS,
+  checkCleanup,
+  INDEX_EVENTS,
+  populate,
+  runStep,
+  type Step,
+  withSearchCluster,
+} from './scenario.js';
+
+const [first = 1, last = first] = (process.env.SEARCH_SEEDS ?? '1-15').split('-').map(Number);
+
+for (let seed = first; seed <= last; seed++) {
+  const random = seededRandom(seed);
+  const by = random.below(4) === 0 ? 'range' : undefined;
+  const slots = by === 'range' ? 1 : pick(random, [1, 2, 3]);
+  const steps = Array.from(
+    { length: 6 },
+    (): Step => [pick(random, CLUSTER_EVENTS), pick(random, INDEX_EVENTS)],
+  );
+  test(`seed ${seed}, ${slots} slots by ${by ?? 'hash'}: ${steps.map((step) => step.join('+')).join(', ')}`, () =>
+    withSearchCluster(seed, seed % 5 === 0 ? 300 : 40, { by, slots }, async (workload) => {
+      await populate(workload);
+      await workload.checkQueries(20);
+      for (const step of steps) await runStep(workload, step);
+      await checkCleanup(workload);
+    }));
+}
+
+test('a replica that installs a snapshot has the same postings', () =>
+  withSearchCluster(1, 40, {}, async (workload) => {
+    await populate(workload);
+    await runStep(workload, ['snapshot', 'recreate']);
+    assert.ok(workload.sim.counters.has('snapshots installed'));
+    await checkCleanup(workload);
+  }));
+
+test('queries agree with the model on a slot that is large enough to sort by postings', () =>
+  withSearchCluster(1, 1400, { machines: 1, replicas: 1 }, async (workload) => {
+    await populate(workload);
+    await workload.checkQueries(60);
+    await workload.race(100, 30, 20_000);
+  }));

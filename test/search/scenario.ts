@@ -1,0 +1,161 @@
+/** Changes the indexes and the cluster while the search workload runs, and compares the replicas. */
+import assert from 'node:assert/strict';
+import { areOperationsDone } from '../sim/admin-operations.js';
+import { compareReplicas } from '../sim/checks/dumps.js';
+import { FAULT_FREE_SCENARIO } from '../sim/crash-script.js';
+import { pick, type Scenario } from '../sim/scenario.js';
+import type { SimCluster } from '../sim/sim-cluster.js';
+import { healAndConverge, runSimulation } from '../sim/simulate.js';
+import { alterCommand, createCommand, INDEXES, SearchWorkload } from './workload.js';
+
+export const CLUSTER_EVENTS = ['none', 'split', 'merge', 'failover', 'restart', 'snapshot'] as const;
+export const INDEX_EVENTS = ['none', 'alter', 'recreate', 'flush', 'evict'] as const;
+export type Step = readonly [(typeof CLUSTER_EVENTS)[number], (typeof INDEX_EVENTS)[number]];
+
+const KIB = 1024;
+const POSTING_AREA_HEX = '8800';
+const { node } = FAULT_FREE_SCENARIO;
+/** The pool holds a few documents, checkpoints are frequent, and the consistency check runs all the time. */
+const NODE: Scenario['node'] = {
+  ...node,
+  slot: { ...node.slot, poolBytes: 16 * KIB, logTailBytes: 1, requestTimeoutMs: 5000 },
+  valueLog: {
+    valueBytesMin: 200,
+    blockBytes: 4 * KIB,
+    fileBytes: 256 * KIB,
+    sampleBytes: KIB,
+    stepBytes: 64 * KIB,
+  },
+  checkpoint: { ...node.checkpoint, checkpointIntervalMs: 150 },
+  snapshot: { ...node.snapshot, chunkBytes: 32 * KIB, bytesPerSecond: 16 * KIB * KIB },
+  verify: { bytesPerSecond: 200 * KIB, intervalMs: 500, stepBytes: 32 * KIB },
+  binlog: { ...node.binlog, segmentBytes: 64 * KIB, binlogBytesMax: 64 * KIB * KIB },
+};
+
+export async function withSearchCluster(
+  seed: number,
+  keysPerIndex: number,
+  scenario: Partial<Scenario>,
+  body: (workload: SearchWorkload) => Promise<void>,
+): Promise<void> {
+  await runSimulation(
+    { seed, scenario: { ...FAULT_FREE_SCENARIO, slots: 1, node: NODE, ...scenario } },
+    async (sim) => {
+      await sim.start();
+      await body(new SearchWorkload(sim, sim.rng(72), keysPerIndex));
+      return 0;
+    },
+  );
+}
+
+/** Creates one index before its documents and the other after them. */
+export async function populate(workload: SearchWorkload): Promise<void> {
+  const [first, second] = workload.random.below(2) === 0 ? INDEXES : INDEXES.toReversed();
+  await changeIndex(workload.run(createCommand(first!)));
+  await workload.fill();
+  await changeIndex(workload.run(createCommand(second!)));
+  for (const index of INDEXES) await workload.awaitIndex(index, false);
+}
+
+/** A command that is repeated after a fault may already have been applied. */
+async function changeIndex(replies: Promise<readonly unknown[]>): Promise<void> {
+  for (const reply of await replies)
+    assert.match(String(reply), /^OK$|already exists|Duplicate field|no such index/);
+}
+
+/** Checks that the replicas are identical, and returns the number of postings. */
+export async function countPostings(sim: SimCluster): Promise<number> {
+  await healAndConverge(sim);
+  const groups = [...(await compareReplicas(sim)).values()];
+  return groups.flatMap((rows) => [...rows.keys()]).filter((key) => key.startsWith(POSTING_AREA_HEX)).length;
+}
+
+function startClusterEvent({ sim, random }: SearchWorkload, event: Step[0]): void {
+  const later = (usMax: number, run: () => void): void =>
+    void sim.scheduler.after(random.below(usMax), event, undefined, run);
+  if (event === 'split' || event === 'merge') {
+    const { manager } = sim.placement.pm!;
+    const { slots } = manager.state().tables[0]!;
+    const { operations } = manager;
+    if (event === 'merge' && slots === 1) return;
+    const request =
+      event === 'merge'
+        ? operations.setSlots('default', slots - 1)
+        : sim.scenario.by === 'range'
+          ? operations.splitSlot('default', 0, {
+              key: `${slots === 1 ? 'j' : 'h'}:${Math.max(1, 9 - slots)}`,
+            })
+          : operations.setSlots('default', slots + 1);
+    request.catch((reason) => sim.scheduler.fail(reason));
+  } else if (event !== 'none') {
+    const groupId = pick(random, sim.groupIds());
+    const leader = sim.machines.find((machine) => machine.node?.replicas.get(groupId)?.isLeader);
+    const victims = event === 'restart' ? sim.machines : [leader ?? sim.machines[0]!];
+    later(20_000, () => {
+      for (const machine of victims) sim.stopMachine(machine, pick(random, ['kill', 'drop'] as const));
+      if (event !== 'snapshot' || victims.length === sim.machines.length)
+        for (const machine of victims) later(300_000, () => sim.bootIfDown(machine));
+    });
+  }
+}
+
+async function evict(workload: SearchWorkload): Promise<void> {
+  const setLimit = async (bytes: number): Promise<void> => {
+    const replies = await workload.run([
+      'CONFIG',
+      'SET',
+      'maxmemory',
+      `${bytes}`,
+      'maxmemory-policy',
+      'allkeys-random',
+    ]);
+    assert.deepEqual(replies, ['OK']);
+    await workload.pass(1500);
+  };
+  await setLimit(1 << 30);
+  const usedBytes = Number(/used_memory:(\d+)/.exec(String(await workload.run(['INFO', 'memory'])))![1]);
+  await setLimit(Math.floor(usedBytes * 0.8));
+  await setLimit(0);
+  const keys = [...workload.docs.keys()];
+  const exists = await workload.run(...keys.map((key) => ['EXISTS', key]));
+  assert.ok(exists.includes(0), 'no document was evicted');
+  for (const [at, key] of keys.entries()) if (exists[at] === 0) workload.docs.delete(key);
+}
+
+export async function runStep(workload: SearchWorkload, [clusterEvent, indexEvent]: Step): Promise<void> {
+  const { sim, random, ready } = workload;
+  const index = pick(random, INDEXES);
+  if (indexEvent === 'evict') await evict(workload);
+  startClusterEvent(workload, clusterEvent);
+  if (indexEvent === 'flush') {
+    assert.deepEqual(await workload.run(['FLUSHDB'], ['FT._LIST']), ['OK', []]);
+    await populate(workload);
+  } else if (indexEvent === 'alter') await changeIndex(workload.race(12, 6, 10_000, [[alterCommand(index)]]));
+  else if (indexEvent === 'recreate') {
+    ready.delete(index);
+    await changeIndex(workload.race(12, 4, 10_000, [[['FT.DROPINDEX', index], createCommand(index)]]));
+  }
+  let rounds = 0;
+  do {
+    await workload.race(12, 6, pick(random, [2000, 30_000]));
+    await workload.checkQueries(4, 30_000);
+    assert.ok(++rounds < 200, `the ${clusterEvent} did not finish`);
+  } while (!areOperationsDone(sim.placement));
+  // The other nodes compact their logs, so that the stopped one needs a snapshot.
+  if (clusterEvent === 'snapshot') await workload.pass(500);
+  await healAndConverge(sim);
+  await workload.awaitIndex(index, indexEvent === 'alter' || ready.get(index)?.hasExtra === true);
+  await workload.checkQueries(8);
+}
+
+/** Checks that neither deleted documents nor dropped indexes leave postings behind. */
+export async function checkCleanup(workload: SearchWorkload): Promise<void> {
+  const { sim, random, docs } = workload;
+  await workload.pass(300);
+  assert.ok((await countPostings(sim)) > docs.size);
+  const dropped = pick(random, INDEXES);
+  const deletions = [...docs.keys()].filter((key) => !key.startsWith(dropped)).map((key) => ['DEL', key]);
+  await workload.run(...deletions, ['FT.DROPINDEX', dropped]);
+  await workload.pass(500);
+  assert.equal(await countPostings(sim), 0);
+}
