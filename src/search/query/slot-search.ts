@@ -85,7 +85,9 @@ export class SlotSearch {
         hasChanged ||= round.hasChanged;
         from += DOCUMENTS_PER_BATCH;
       } while (from < unloaded.length || !isCurrent);
-      if (hasChanged) page = await this.selectPage();
+      if (!hasChanged) continue;
+      page = await this.selectPage();
+      this.discardAllBut(page);
     }
     const total = knn === undefined ? this.matches.size : page.length;
     return { total, hits: page.map((hit) => ({ ...hit, ...this.documents.get(hit.key) })) };
@@ -113,7 +115,7 @@ export class SlotSearch {
     return reader.withView((view) => {
       const last = keys.length < request.limit ? undefined : (keys.at(-1) ?? '');
       for (const key of reader.changedKeys) if (last === undefined || key <= last) return undefined;
-      const documents = readFromView(index, view, keys, (document) => this.load(document));
+      const documents = readFromView(index, view, keys, this.boundedLoad());
       if (documents.size < keys.length) return undefined;
       const hits = keys.map((key) => ({ key, score: 0, ...documents.get(key) }));
       return { total: statistics.documents, hits };
@@ -175,8 +177,9 @@ export class SlotSearch {
     const { changed, documents, isCurrent } = await reader.withView((view) => {
       const batch = new Set<string>();
       for (const key of reader.changedKeys) if (batch.add(key).size >= DOCUMENTS_PER_BATCH) break;
+      const load = this.boundedLoad();
       const read = (document: Document, name: string): readonly [Loaded, readonly Posting[]] => [
-        this.load(document),
+        load(document),
         batch.has(name) ? documentPostings(index, document, name) : [],
       ];
       const results = readFromView(index, view, [...new Set(keys.concat([...batch]))], read);
@@ -206,14 +209,41 @@ export class SlotSearch {
     };
   }
 
+  /** Returns a version of `load` that fails as soon as the documents of one batch are too large. */
+  private boundedLoad(): (document: Document) => Loaded {
+    let bytes = 0;
+    return (document) => {
+      const loaded = this.load(document);
+      bytes += sizeOf(loaded);
+      checkResultSize(bytes);
+      return loaded;
+    };
+  }
+
   private keep(key: string, loaded: Loaded): void {
+    this.loadedBytes += sizeOf(loaded) - sizeOf(this.documents.get(key) ?? {});
     this.documents.set(key, loaded);
     this.sortValues.set(key, loaded.sortValue);
-    for (const [name, value] of loaded.content ?? []) this.loadedBytes += name.length + value.length;
-    for (const value of loaded.loaded ?? []) this.loadedBytes += value?.length ?? 0;
-    if (this.loadedBytes > RESULT_BYTES_MAX)
-      throw new CommandError(
-        'The results of one slot are larger than 64 MiB; request fewer results or fields',
-      );
+    checkResultSize(this.loadedBytes);
   }
+
+  /** Documents that were loaded only because they were written do not count toward the size of the result. */
+  private discardAllBut(page: readonly Hit[]): void {
+    const kept = new Set(page.map(({ key }) => key));
+    for (const [key, loaded] of this.documents) {
+      if (kept.has(key)) continue;
+      this.documents.delete(key);
+      this.loadedBytes -= sizeOf(loaded);
+    }
+  }
+}
+
+function sizeOf({ content = [], loaded = [] }: Loaded): number {
+  const contentBytes = content.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
+  return loaded.reduce((sum, value) => sum + (value?.length ?? 0), contentBytes);
+}
+
+function checkResultSize(bytes: number): void {
+  if (bytes > RESULT_BYTES_MAX)
+    throw new CommandError('The results of one slot are larger than 64 MiB; request fewer results or fields');
 }
