@@ -2,7 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../src/runtime/random.js';
+import { areOperationsDone } from '../sim/admin-operations.js';
 import { pick } from '../sim/scenario.js';
+import { range } from './model.js';
+import { sendAll } from './requests.js';
 import {
   CLUSTER_EVENTS,
   checkCleanup,
@@ -10,14 +13,16 @@ import {
   populate,
   runStep,
   type Step,
+  startClusterEvent,
   withSearchCluster,
 } from './scenario.js';
+import { createCommand } from './workload.js';
 
 const [first = 1, last = first] = (process.env.SEARCH_SEEDS ?? '1-15').split('-').map(Number);
 
 for (let seed = first; seed <= last; seed++) {
   const random = seededRandom(seed);
-  const by = random.below(4) === 0 ? 'range' : undefined;
+  const by = seed % 4 === 0 ? 'range' : undefined;
   const slots = by === 'range' ? 1 : pick(random, [1, 2, 3]);
   const steps = Array.from(
     { length: 6 },
@@ -46,3 +51,29 @@ test('queries agree with the model on a slot that is large enough to sort by pos
     await workload.checkQueries(60);
     await workload.race(100, 30, 20_000);
   }));
+
+/** With slow disks, searches and backfills are in progress at the moment when a slot's range changes. */
+const SLOW_DISK = { operationUsMax: 3000, syncUsMax: 3000, slowSyncEvery: 0, slowSyncUsMax: 0 };
+
+for (const seed of [1, 2]) {
+  test(`seed ${seed}: every document is counted once while slots split and merge`, () =>
+    withSearchCluster(seed, 25, { disk: SLOW_DISK }, async (workload) => {
+      const { sim, random, docs } = workload;
+      await populate(workload);
+      const expected = [...docs].filter(
+        ([key, { n }]) => key.startsWith('h') && typeof n === 'number',
+      ).length;
+      const searches = range(25).map(() => [['FT.SEARCH', 'h', '@n:[-inf +inf]', 'LIMIT', '0', '0']]);
+      const recreate = [['FT.DROPINDEX', 'j'], createCommand('j')];
+      for (const event of ['split', 'merge', 'split', 'split', 'merge', 'merge'] as const) {
+        startClusterEvent(workload, event);
+        do {
+          const [, ...replies] = await sendAll(sim, random, [recreate, ...searches], 50_000);
+          for (const reply of replies) assert.deepEqual(reply, [[expected]], `during a ${event}`);
+        } while (!areOperationsDone(sim.placement));
+        await workload.awaitIndex('j', false);
+        await workload.checkQueries(4);
+      }
+      await checkCleanup(workload);
+    }));
+}

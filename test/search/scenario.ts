@@ -70,7 +70,7 @@ export async function countPostings(sim: SimCluster): Promise<number> {
   return groups.flatMap((rows) => [...rows.keys()]).filter((key) => key.startsWith(POSTING_AREA_HEX)).length;
 }
 
-function startClusterEvent({ sim, random }: SearchWorkload, event: Step[0]): void {
+export function startClusterEvent({ sim, random }: SearchWorkload, event: Step[0]): void {
   const later = (usMax: number, run: () => void): void =>
     void sim.scheduler.after(random.below(usMax), event, undefined, run);
   if (event === 'split' || event === 'merge') {

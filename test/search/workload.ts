@@ -141,7 +141,7 @@ export class SearchWorkload {
       const expected = bruteForce(query, this.docsOf(index)).map(([key, { rev }]): Hit => [key, rev]);
       const page = expected.slice(query.offset, query.offset + query.count);
       assert.deepEqual([total, hits.length], [expected.length, page.length], label);
-      if (query.sort !== undefined || query.k !== undefined) return assert.deepEqual(hits, page, label);
+      if (query.sort !== undefined || query.k !== undefined) assert.deepEqual(hits, page, label);
       const revs = new Map(expected);
       for (const [key, rev] of hits) assert.equal(rev, revs.get(key), `${label}: ${key}`);
     });
@@ -179,7 +179,8 @@ export class SearchWorkload {
     // A RENAME that is repeated after a fault may already have been applied.
     for (const reply of replies.slice(searches.length + others.length).flat(2))
       assert.ok(!(reply instanceof Error) || /no such key/.test(reply.message), String(reply));
-    queries.forEach(([index, query], at) => checkConcurrentResult(index, query, replies[at]![0], versions));
+    for (const [at, [index, query]] of queries.entries())
+      checkConcurrentResult(index, query, replies[at]![0], versions);
     await this.pass(TTL_MS + CLOCK_MARGIN_MS);
     return replies.slice(searches.length, searches.length + others.length).flat();
   }
