@@ -18,7 +18,7 @@ const BATCH_SIZE_MAX = 2048;
 export const DOCUMENTS_PER_BATCH = 128;
 /** The default and maximum time for a query. It is shorter than the time after which a slot rejects a request. */
 export const TIMEOUT_MS_MAX = 4000;
-const TIMEOUT_MESSAGE = 'Timeout limit was reached';
+export const TIMEOUT_MESSAGE = 'Timeout limit was reached';
 
 /** Returns false to end the scan. */
 export type PostingVisitor = (row: string, value: string) => unknown;
