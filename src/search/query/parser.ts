@@ -27,7 +27,7 @@ const DEPTH_MAX = 100;
 const OPERANDS_MAX = 10_000;
 const FUZZY_DISTANCE_MAX = 3;
 /** Punctuation that has no meaning in a query, and separates words like a space. */
-const IGNORED = /[!#&'+,./;<>?^`\\\x7f]|=(?!>)/y;
+const IGNORED = /[!#&'+,./<>?^`\\\x7f]|=(?!>)/y;
 const NODE_ATTRIBUTES = ['weight', 'slop', 'inorder', 'phonetic', 'yield_distance_as', 'epsilon'];
 const KNN_OPTIONS = ['ef_runtime', 'hybrid_policy', 'batch_size', 'shard_k_ratio', 'yield_distance_as'];
 
