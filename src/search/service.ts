@@ -2,6 +2,8 @@
 import type { Args } from '../commands/core/command-spec.js';
 import type { SearchCommandName } from '../commands/search/search-commands.js';
 import type { Reply } from '../resp/reply.js';
+import { aggregate, cursor, tagValues } from './aggregate/commands.js';
+import { Cursors } from './aggregate/cursors.js';
 import { ArgumentReader } from './arguments.js';
 import { alter, changeAlias, create, dropIndex, dropLegacy, list } from './commands/definitions.js';
 import { info } from './commands/info.js';
@@ -13,6 +15,7 @@ type Handler = (coordinator: Coordinator, input: ArgumentReader) => Promise<Repl
 
 export class SearchService {
   private readonly catalogs = new Map<number, Catalog>();
+  private readonly cursors = new Cursors();
   private readonly handlers: Readonly<Record<SearchCommandName, Handler>> = {
     'ft.create': create,
     'ft.alter': alter,
@@ -24,6 +27,9 @@ export class SearchService {
     'ft.aliasupdate': changeAlias('update'),
     'ft.aliasdel': changeAlias('delete'),
     'ft.search': search,
+    'ft.aggregate': (coordinator, input) => aggregate(coordinator, input, this.cursors),
+    'ft.cursor': (coordinator, input) => cursor(coordinator, input, this.cursors),
+    'ft.tagvals': tagValues,
   };
 
   async execute(table: SearchTable, name: SearchCommandName, args: Args): Promise<Reply> {

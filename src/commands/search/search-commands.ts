@@ -18,6 +18,9 @@ const COMMANDS = [
   ['ft.aliasupdate', 3, 'write', 'Adds an alias, or moves it to another index.'],
   ['ft.aliasdel', 2, 'write', 'Deletes an alias.'],
   ['ft.search', -3, 'readonly', 'Returns the documents that match a query.'],
+  ['ft.aggregate', -3, 'readonly', 'Groups, transforms and sorts the documents that match a query.'],
+  ['ft.cursor', -4, 'readonly', 'Reads or deletes a cursor of FT.AGGREGATE.'],
+  ['ft.tagvals', 3, 'readonly', 'Returns the distinct values of a TAG field.'],
 ] as const;
 
 export type SearchCommandName = (typeof COMMANDS)[number][0];

@@ -42,6 +42,15 @@ export function normalizeTag({ flags }: TagField, tag: string): string {
   return flags.includes('CASESENSITIVE') ? tag : foldCase(tag);
 }
 
+export function tagsOf(field: TagField, value: string): readonly string[] {
+  const tags: string[] = [];
+  for (const part of field.separator === '' ? [value] : value.split(field.separator)) {
+    const tag = trimSpaces(part);
+    if (tag !== '' || field.flags.includes('INDEXEMPTY')) tags.push(normalizeTag(field, tag));
+  }
+  return tags;
+}
+
 export function parsePoint(text: string): readonly [longitude: number, latitude: number] | undefined {
   const [longitude, latitude, extra] = text.trim().split(/[ ,]+/, 3).map(parseNumber);
   if (longitude === undefined || latitude === undefined || extra !== undefined) return undefined;
@@ -98,10 +107,7 @@ class PostingBuilder {
   }
 
   private addTags(field: TagField, number: number, value: string): void {
-    for (const part of field.separator === '' ? [value] : value.split(field.separator)) {
-      const tag = trimSpaces(part);
-      if (tag !== '' || field.flags.includes('INDEXEMPTY')) this.add(number, normalizeTag(field, tag));
-    }
+    for (const tag of tagsOf(field, value)) this.add(number, tag);
   }
 
   private addNumber(number: number, text: string): void {

@@ -1,0 +1,87 @@
+/** Limits the time and memory of one aggregation, and lets it share the event loop with other clients. */
+import { CommandError } from '../../commands/core/command-spec.js';
+import { type Env, isLoopBudgetSpent, yieldToEventLoop } from '../../runtime/env.js';
+import { TIMEOUT_MESSAGE } from '../query/sources.js';
+import { sizeOf, VALUE_BYTES, type Value } from './values.js';
+
+const MEMORY_BYTES_MAX = 256 * 1024 * 1024;
+/** The clock is read once per this many bytes of work. */
+const BYTES_PER_CHECK = 16 * 1024;
+
+export class Budget {
+  /** True if the caller should await `pause`. */
+  shouldPause = false;
+  private readonly deadlineMs: number;
+  private allocatedBytes = 0;
+  private uncheckedBytes = 0;
+
+  constructor(
+    readonly env: Env,
+    timeoutMs: number,
+  ) {
+    this.deadlineMs = env.monotonicMs() + timeoutMs;
+  }
+
+  get remainingMs(): number {
+    return this.deadlineMs - this.env.monotonicMs();
+  }
+
+  /** Accounts for processing this many bytes. Throws if the deadline has passed. */
+  work(bytes = VALUE_BYTES): void {
+    this.uncheckedBytes += bytes;
+    if (this.uncheckedBytes < BYTES_PER_CHECK) return;
+    this.uncheckedBytes = 0;
+    if (this.remainingMs < 0) throw new CommandError(TIMEOUT_MESSAGE);
+    this.shouldPause = isLoopBudgetSpent(this.env);
+  }
+
+  /** Throws unless this much memory is left. */
+  checkRoom(bytes: number): void {
+    if (this.allocatedBytes + bytes > MEMORY_BYTES_MAX)
+      throw new CommandError('The aggregation needs more than 256 MiB; use fewer documents or properties');
+  }
+
+  allocate(bytes: number): void {
+    this.checkRoom(bytes);
+    this.allocatedBytes += bytes;
+    this.work(bytes);
+  }
+
+  /** Accounts for a value that stays in memory, and returns it. */
+  keep<Kept extends Value>(value: Kept): Kept {
+    this.allocate(sizeOf(value));
+    return value;
+  }
+
+  pause(): Promise<void> {
+    this.shouldPause = false;
+    return yieldToEventLoop(this.env);
+  }
+
+  async forEach<Item>(items: Iterable<Item>, visit: (item: Item) => unknown): Promise<void> {
+    for (const item of items) {
+      visit(item);
+      this.work();
+      if (this.shouldPause) await this.pause();
+    }
+  }
+
+  /** Returns the first `count` items in order. This is a stable merge sort that can pause. */
+  async sort<Item>(
+    items: readonly Item[],
+    compare: (a: Item, b: Item) => number,
+    count = items.length,
+  ): Promise<readonly Item[]> {
+    if (items.length <= 64) return items.toSorted(compare).slice(0, count);
+    const left = await this.sort(items.slice(0, items.length >> 1), compare, count);
+    const right = await this.sort(items.slice(items.length >> 1), compare, count);
+    const merged: Item[] = [];
+    for (let [l, r] = [0, 0]; l + r < Math.min(count, left.length + right.length); ) {
+      const isLeftNext = r === right.length || (l < left.length && compare(left[l]!, right[r]!) <= 0);
+      merged.push(isLeftNext ? left[l++]! : right[r++]!);
+      this.work();
+      if (this.shouldPause) await this.pause();
+    }
+    return merged;
+  }
+}

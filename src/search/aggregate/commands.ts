@@ -1,0 +1,124 @@
+/** FT.AGGREGATE, FT.CURSOR and FT.TAGVALS. */
+import { CommandError } from '../../commands/core/command-spec.js';
+import { array, EMPTY_ARRAY, either, integer, latin1, NULL, OK, type Reply } from '../../resp/reply.js';
+import { type ArgumentReader, fromUtf8, quote, toUtf8 } from '../arguments.js';
+import { namedMap } from '../commands/info.js';
+import { defaultQueryOptions } from '../commands/query-options.js';
+import { resultsMap } from '../commands/search.js';
+import type { Coordinator } from '../coordinator.js';
+import { findField, type IndexDefinition, type TagField } from '../index/definition.js';
+import { tagsOf } from '../index/postings.js';
+import { TIMEOUT_MS_MAX } from '../query/sources.js';
+import { Budget } from './budget.js';
+import type { CursorPage, Cursors } from './cursors.js';
+import { type Aggregation, runPipeline } from './pipeline.js';
+import { parseRequest } from './request.js';
+import { fetchDocuments, readSource } from './source.js';
+import { isList, sizeOf, textOf, type Value } from './values.js';
+
+const ROW_BYTES = 200;
+
+export async function aggregate(
+  coordinator: Coordinator,
+  input: ArgumentReader,
+  cursors: Cursors,
+): Promise<Reply> {
+  const { table } = coordinator;
+  const name = input.text('index');
+  const request = parseRequest(input);
+  const budget = new Budget(table.env, request.query.timeoutMs);
+  const source = await readSource(coordinator, name, request, budget);
+  const result = await runPipeline(source, request.steps, budget);
+  if (request.cursor === undefined) return rowsReply(result, budget);
+  let bytes = 0;
+  await budget.forEach(result.rows, (row) => {
+    bytes += ROW_BYTES;
+    for (const [property, value] of row) bytes += property.length + sizeOf(value);
+  });
+  const content = { ...result, ...request.cursor, indexId: source.index.id, bytes };
+  return pageReply(coordinator, cursors.open(table, content));
+}
+
+export async function cursor(
+  coordinator: Coordinator,
+  input: ArgumentReader,
+  cursors: Cursors,
+): Promise<Reply> {
+  const action = input.keyword('subcommand');
+  if (action !== 'READ' && action !== 'DEL')
+    throw new CommandError(`Unknown subcommand \`${quote(action)}\``);
+  const [name, id] = [input.text('index'), input.integer('cursor')];
+  const count = action === 'READ' && input.accept('COUNT') ? input.integer('COUNT') || undefined : undefined;
+  if (input.hasMore) throw input.unknownArgument();
+  // The index may have been dropped, or the user's access revoked, since the cursor was created.
+  const index = coordinator.requireIndex(await coordinator.readCatalog(), name);
+  if (action === 'DEL') {
+    if (cursors.delete(coordinator.table, index.id, id)) return OK;
+    throw new CommandError('Cursor does not exist');
+  }
+  const page = cursors.read(coordinator.table, index.id, id, count);
+  if (page === undefined) throw new CommandError(`Cursor not found, id: ${id}`);
+  return pageReply(coordinator, page);
+}
+
+function valueReply(value: Value): Reply {
+  if (isList(value)) return array(value.map(valueReply));
+  return value === null ? NULL : latin1(textOf(value));
+}
+
+async function rowsReply({ rows, total }: Aggregation, budget: Budget): Promise<Reply> {
+  const flat = [integer(total)];
+  const results: Reply[] = [];
+  await budget.forEach(rows, (row) => {
+    // The reply repeats the names in every row.
+    for (const name of row.keys()) budget.allocate(name.length);
+    const properties = namedMap(Array.from(row, ([name, value]) => [name, valueReply(value)]));
+    flat.push(properties);
+    results.push(
+      namedMap([
+        ['extra_attributes', properties],
+        ['values', EMPTY_ARRAY],
+      ]),
+    );
+  });
+  return either(array(flat), resultsMap(total, results));
+}
+
+async function pageReply({ table }: Coordinator, page: CursorPage): Promise<Reply> {
+  return array([await rowsReply(page, new Budget(table.env, TIMEOUT_MS_MAX)), integer(page.cursorId)]);
+}
+
+export async function tagValues(coordinator: Coordinator, input: ArgumentReader): Promise<Reply> {
+  const [name, fieldName] = [input.text('index'), input.text('field')];
+  const tagField = (definition: IndexDefinition): TagField => {
+    const found = findField(definition, fieldName);
+    if (found?.type !== 'TAG')
+      throw new CommandError(found === undefined ? 'No such field' : 'Not a tag field');
+    return found;
+  };
+  const budget = new Budget(coordinator.table.env, TIMEOUT_MS_MAX);
+  const { index, hits } = await fetchDocuments(coordinator, name, budget, (definition) => ({
+    ...defaultQueryOptions('*'),
+    // Dialect 3 loads all matches of a JSONPath, as a JSON array.
+    dialect: 3,
+    limit: Number.POSITIVE_INFINITY,
+    isScored: false,
+    loadsAll: false,
+    load: [tagField(definition).identifier],
+  }));
+  const field = tagField(index);
+  const tags = new Set<string>();
+  await budget.forEach(hits, ({ loaded }) => {
+    const text = loaded?.[0];
+    if (typeof text !== 'string') return;
+    budget.work(text.length);
+    for (const value of index.keyType === 'HASH' ? [text] : jsonStrings(text))
+      for (const tag of tagsOf(field, value)) tags.add(tag);
+  });
+  return { kind: 'set', items: (await budget.sort([...tags], (a, b) => (a < b ? -1 : 1))).map(latin1) };
+}
+
+function jsonStrings(text: string): readonly string[] {
+  const values = (JSON.parse(toUtf8(text)) as unknown[]).flat();
+  return values.filter((value) => value !== null).map((value) => fromUtf8(String(value)));
+}
