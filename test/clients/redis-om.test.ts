@@ -1,6 +1,6 @@
 /**
- * Saves redis-om objects through one node and fetches them through another. Talus has no search commands, so
- * redis-om's searches must fail with a clear error.
+ * Saves redis-om objects through one node and fetches them through another. Its searches are tested in
+ * `apps/search-applications.long.ts`.
  */
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
@@ -19,7 +19,6 @@ interface Repository {
   remove(id: string): Promise<void>;
   expire(id: string, seconds: number): Promise<void>;
   createIndex(): Promise<void>;
-  search(): { readonly return: { all(): Promise<readonly Album[]> } };
 }
 
 /** The parts of redis-om that the test uses. Its own types accept only clients of node-redis 4. */
@@ -85,8 +84,8 @@ for (const [version, { createClient }] of Object.entries(VERSIONS))
       await secondRepository.remove('esquina');
       assert.equal(await one.exists(`${name}:esquina`), 0);
 
-      await assert.rejects(firstRepository.createIndex(), /unknown command 'FT\./);
-      await assert.rejects(firstRepository.search().return.all(), /unknown command 'FT\.SEARCH'/);
+      await firstRepository.createIndex();
+      assert.equal(await other.sendCommand(['FT.DROPINDEX', `${name}:index`]), 'OK');
     });
 
 /** Returns the object without the symbol properties in which redis-om stores its ID and key. */

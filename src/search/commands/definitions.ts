@@ -6,6 +6,7 @@ import { fromLatin1, toArgs } from '../../util/bytes.js';
 import type { ArgumentReader } from '../arguments.js';
 import type { Coordinator } from '../coordinator.js';
 import { type Catalog, findIndex } from '../index/catalog.js';
+import type { IndexDefinition } from '../index/definition.js';
 import { TIMEOUT_MS_MAX } from '../query/sources.js';
 import { parseCreate, parseFields } from './schema.js';
 
@@ -87,13 +88,22 @@ export function dropLegacy(coordinator: Coordinator, input: ArgumentReader): Pro
 }
 
 async function drop(coordinator: Coordinator, name: string, deletesDocuments: boolean): Promise<Reply> {
-  if (deletesDocuments) await deleteDocuments(coordinator, name);
+  if (deletesDocuments) {
+    requireDroppedIndex(coordinator, await coordinator.readCatalog(), name);
+    await deleteDocuments(coordinator, name);
+  }
   await coordinator.changeCatalog((catalog) => {
-    const { id } = coordinator.requireIndex(catalog, name);
+    const { id } = requireDroppedIndex(coordinator, catalog, name);
     const aliases = catalog.aliases.filter(([, indexId]) => indexId !== id);
     return { ...catalog, indexes: catalog.indexes.filter((index) => index.id !== id), aliases };
   });
   return OK;
+}
+
+/** redis-om for Node drops an index before it creates it, and ignores the error only if it has exactly this text. */
+function requireDroppedIndex(coordinator: Coordinator, catalog: Catalog, name: string): IndexDefinition {
+  if (findIndex(catalog, name) === undefined) throw new CommandError('Unknown Index name');
+  return coordinator.requireIndex(catalog, name);
 }
 
 /** The documents are deleted first, so that an interrupted command can be repeated. */

@@ -79,7 +79,7 @@ def everyday(model, make, redis_type):
     others += model.add([make() for _ in range(10)])
     assert sorted(model.all_pks()) == sorted(one.pk for one in [first, *others])
 
-    assert "unknown command 'ft.search'" in failure(redis.ResponseError, model.find(model.artist == 'Lô').all).lower()
+    assert "no such index" in failure(redis.ResponseError, model.find(model.artist == 'Lô').all).lower()
 
     assert model.delete(first.pk) == 1
     failure(NotFoundError, lambda: model.get(first.pk))
