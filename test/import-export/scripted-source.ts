@@ -16,6 +16,8 @@ export class ScriptedSource {
   private offset = 0;
   /** The options that replicas have sent with REPLCONF, each as one line. */
   readonly announced: string[] = [];
+  /** Encoded replies, by command line. Other commands get OK. */
+  readonly replies = new Map<string, string>();
   fullSyncs = 0;
   /** If set, the connection is closed after this many bytes of the snapshot. */
   breaksAfterBytes: number | undefined;
@@ -69,6 +71,6 @@ export class ScriptedSource {
     } else if (name === 'info') {
       const text = `master_repl_offset:${this.offset}\r\n`;
       socket.write(`$${text.length}\r\n${text}\r\n`);
-    } else socket.write('+OK\r\n');
+    } else socket.write(this.replies.get(argv.join(' ')) ?? '+OK\r\n');
   }
 }

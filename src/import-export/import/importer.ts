@@ -24,6 +24,7 @@ import { ImportTarget } from '../target/import-target.js';
 import { KeyFinder } from '../target/key-finder.js';
 import { TargetTables } from '../target/target-tables.js';
 import { FileCheck } from './file-check.js';
+import { IndexImport } from './index-import.js';
 import { RdbLoader } from './rdb-loader.js';
 
 export interface ImportOptions {
@@ -59,9 +60,11 @@ const TRAILING_DATA_ERROR =
 
 /** Holds the connections to the target, which every kind of import uses. */
 export class Importer {
+  private readonly indexImports: IndexImport[] = [];
+
   private constructor(
     readonly deps: Omit<ReplicatorDeps, 'hasSiblings' | 'lag' | 'owns'>,
-    private readonly options: Pick<ImportOptions, 'firstTable' | 'isLive'>,
+    private readonly options: Pick<ImportOptions, 'to' | 'firstTable' | 'isLive'>,
     private readonly client: ReconnectingClient,
   ) {}
 
@@ -87,6 +90,14 @@ export class Importer {
 
   createReplicator({ address, owns }: Master, lag: ReplicationLag, hasSiblings: boolean): Replicator {
     return new Replicator(address, { ...this.deps, owns, lag, hasSiblings });
+  }
+
+  /** Creates the search indexes of the database that `source` selects. `finish` brings them up to date. */
+  importIndexes(source: ServerAddress, table: string): Promise<void> {
+    const { env, report } = this.deps;
+    const indexImport = new IndexImport(source, { ...this.options.to, database: table }, env, report);
+    this.indexImports.push(indexImport);
+    return indexImport.start();
   }
 
   /** Imports an RDB file. Reads and validates the entire file before writing anything. */
@@ -138,6 +149,7 @@ export class Importer {
     if (this.options.isLive)
       for (const table of tables.all)
         await restoreExpiries(this.client, env, table, target.hasDeferredFieldExpiries);
+    for (const indexImport of this.indexImports) await indexImport.finish();
     this.close();
   }
 

@@ -65,6 +65,9 @@ export class LiveImport {
       await this.prepareTables().catch(async (error: Error) => {
         throw await this.importer.explainFailure(error);
       });
+      // RediSearch indexes only database 0, and every master of a cluster has all definitions.
+      const table = this.importer.deps.tableOf(0);
+      if (table !== undefined) await this.importer.importIndexes(this.imports[0]!.replicator.address, table);
       await this.replicateAll();
       await this.importer.finish();
       return await Promise.all(this.imports.map((masterImport) => summarize(masterImport)));

@@ -117,10 +117,11 @@ export class ScanImport {
     return replyText(inSource) !== this.checkpoint.id;
   }
 
-  /** Copies the function libraries, and the keys that no earlier run has copied. Returns the number of keys listed. */
+  /** Copies the functions, the indexes, and the keys that no earlier run has copied. Returns the number of keys listed. */
   async copy(): Promise<number> {
     const { target } = this.importer.deps;
     await this.copyFunctions();
+    await this.importer.importIndexes(this.options.masters[0]!.address, this.options.table);
     const total = this.checkpoint.listed ?? (await this.listKeys());
     await this.save({ listed: total });
     let { copied, offset } = this.checkpoint;

@@ -35,6 +35,11 @@ export type DatabaseToTable = (database: number) => string | undefined;
 
 /** Commands that do not change any data that is imported. */
 const IGNORED: ReadonlySet<string> = new Set(['ping', 'replconf', 'publish', 'spublish', 'script']);
+/**
+ * Commands that change search indexes or aliases, including the internal forms that RediSearch replicates. The import
+ * reads the definitions from the source instead (`index-import.ts`).
+ */
+const INDEX_COMMAND = /^_?ft\._?(?:create|alter|drop|alias)/;
 /** Multi-key commands that are split into one command per key, with their number of arguments per key. */
 const ARGS_PER_KEY: Readonly<Record<string, number>> = { del: 1, unlink: 1, mset: 2 };
 const SINGLE_KEY_NAMES: Readonly<Record<string, string>> = { mset: 'SET' };
@@ -66,7 +71,7 @@ export class CommandTranslator {
   *translate(argv: Argv): Generator<ImportAction> {
     const name = commandName(argv);
     const table = this.tableOf(this.database);
-    if (IGNORED.has(name)) return;
+    if (IGNORED.has(name) || INDEX_COMMAND.test(name)) return;
     if (name === 'select') this.database = Number(argv[1]);
     else if (name === 'multi') this.isInTransaction = true;
     else if (name === 'exec') this.isInTransaction = false;
