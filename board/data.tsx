@@ -1,10 +1,12 @@
 /**
- * The Data page: a read-only key browser. The user's password stays in the page's memory and is sent with each request
- * to the placement manager (PM), which passes it on to a node. Keys and values are always rendered as plain text.
+ * The Data page: a read-only browser for keys and search indexes. The user's password stays in the page's memory and is
+ * sent with each request to the placement manager (PM), which passes it on to a node. Keys and values are always
+ * rendered as plain text.
  */
 import { useState } from 'preact/hooks';
-import type { DataAccess, KeysPage, Overview, ValuePage } from '../src/pm/dashboard/wire.js';
+import type { DataAccess, IndexesPage, KeysPage, Overview, ValuePage } from '../src/pm/dashboard/wire.js';
 import { post } from './client.js';
+import { Indexes } from './indexes.js';
 import { Panel, Select } from './parts.js';
 import { escapeForDisplay, formatBytes, formatInteger, plural, toByteString } from './words.js';
 
@@ -26,32 +28,51 @@ const TYPES = [
 ];
 
 type Keys = KeysPage['keys'];
+/** Selects the listed keys, either by a scan or by a search. */
+type Listing =
+  | { readonly pattern: string; readonly type: string }
+  | { readonly index: string; readonly query: string };
 
 export function DataPage({ overview: { tables } }: { readonly overview: Overview }) {
   const [access, setAccess] = useState<DataAccess>({ table: 'default', user: '', password: '' });
   const [pattern, setPattern] = useState('');
   const [type, setType] = useState('');
-  const [results, setResults] = useState<KeysPage>();
+  const [results, setResults] = useState<KeysPage & { readonly listing: Listing }>();
+  const [indexes, setIndexes] = useState<IndexesPage['indexes']>();
   const [selectedKey, selectKey] = useState<string>();
   const [failure, setFailure] = useState('');
-  const loadPage = async (cursor: string, previous: Keys): Promise<void> => {
+  const loadPage = async (listing: Listing, cursor: string, previous: Keys): Promise<void> => {
     setFailure('');
     try {
-      const request = { ...access, pattern: toByteString(pattern), type, cursor };
-      const page = await post<KeysPage>('keys', request);
-      setResults({ ...page, keys: [...previous, ...page.keys] });
+      const page = await post<KeysPage>('index' in listing ? 'search' : 'keys', {
+        ...access,
+        ...listing,
+        cursor,
+      });
+      setResults({ ...page, keys: [...previous, ...page.keys], listing });
     } catch (error) {
       setResults(undefined);
       setFailure((error as Error).message);
     }
   };
+  const show = (listing: Listing): void => {
+    selectKey(undefined);
+    void loadPage(listing, '0', []);
+  };
   const search = (event: SubmitEvent): void => {
     event.preventDefault();
-    selectKey(undefined);
-    void loadPage('0', []);
+    show({ pattern: toByteString(pattern), type });
+  };
+  const loadIndexes = (): void => {
+    setFailure('');
+    post<IndexesPage>('indexes', access).then(
+      (page) => setIndexes(page.indexes),
+      (error: Error) => setFailure(error.message),
+    );
   };
   const change = (changes: Partial<DataAccess>): void => {
     setResults(undefined);
+    setIndexes(undefined);
     selectKey(undefined);
     setAccess({ ...access, ...changes });
   };
@@ -97,7 +118,11 @@ export function DataPage({ overview: { tables } }: { readonly overview: Overview
         <button type="submit" class="main">
           Show keys
         </button>
+        <button type="button" onClick={loadIndexes}>
+          Show indexes
+        </button>
       </form>
+      {indexes && <Indexes indexes={indexes} runQuery={(index, query) => show({ index, query })} />}
       {failure !== '' && (
         <p class="error" role="alert">
           {failure}
@@ -109,7 +134,7 @@ export function DataPage({ overview: { tables } }: { readonly overview: Overview
             results={results}
             selectedKey={selectedKey}
             selectKey={selectKey}
-            loadMore={() => loadPage(results.cursor, results.keys)}
+            loadMore={() => loadPage(results.listing, results.cursor, results.keys)}
           />
           {selectedKey !== undefined && <Value key={selectedKey} access={access} name={selectedKey} />}
         </div>
@@ -125,9 +150,10 @@ interface KeyListProps {
   readonly loadMore: () => void;
 }
 
-function KeyList({ results: { keys, cursor }, selectedKey, selectKey, loadMore }: KeyListProps) {
+function KeyList({ results: { keys, cursor, total }, selectedKey, selectKey, loadMore }: KeyListProps) {
   return (
     <div class="key-list">
+      {total !== undefined && total > 0 && <p>{plural(total, 'matching document')}</p>}
       <ul aria-label="Keys">
         {keys.map(({ key, type, ttlMs }) => (
           <li key={key}>
@@ -148,7 +174,7 @@ function KeyList({ results: { keys, cursor }, selectedKey, selectKey, loadMore }
       )}
       {cursor !== '0' && (
         <button type="button" onClick={loadMore}>
-          Continue scan
+          {total === undefined ? 'Continue scan' : 'More results'}
         </button>
       )}
     </div>

@@ -77,6 +77,37 @@ test('keys and values are displayed as text, whatever they contain', { skip }, a
   await page.close();
 });
 
+test('the Data page lists indexes as text, and runs queries', { skip }, async () => {
+  const client = await cluster.connect();
+  await client.call('FT.CREATE', SCRIPT_KEY, 'PREFIX', '1', 'song:', 'SCHEMA', '<b>', 'TAG', 'by', 'TAG');
+  const artistOf = (number: number): string => (number === 7 ? 'Lô' : 'other');
+  await Promise.all(
+    Array.from({ length: 60 }, (_, n) => client.call('HSET', `song:${n}`, 'by', artistOf(n))),
+  );
+  client.close();
+  const page = await openDashboard(browser, `${url}#data`, pageErrors);
+  const runQuery = async (query: string): Promise<void> => {
+    await page.getByLabel('Query').fill(query);
+    await page.getByRole('button', { name: 'Run query' }).click();
+  };
+  await page.getByRole('button', { name: 'Show indexes' }).click();
+  await runQuery('');
+  const cells = await page.getByRole('region', { name: 'Indexes' }).locator('td').allInnerTexts();
+  assert.deepEqual(cells, [SCRIPT_KEY, 'HASH song:*', '<b> TAG, by TAG', '60']);
+  const keys = page.getByRole('list', { name: 'Keys' }).locator('code');
+  await page.getByRole('button', { name: 'More results' }).click();
+  await keys.nth(59).waitFor();
+  assert.equal(new Set(await keys.allInnerTexts()).size, 60);
+  await runQuery('@by:{Lô}');
+  await page.getByText('1 matching document').waitFor();
+  await keys.getByText('song:7').click();
+  await page.getByRole('region', { name: 'Value' }).getByText('Lô').waitFor();
+  await runQuery('@by:<i>x</i>');
+  await page.getByRole('alert').getByText('by is a TAG field').waitFor();
+  assert.equal(await page.title(), 'Talus Dashboard');
+  await page.close();
+});
+
 test('a button asks for confirmation and then does the same as the command line', {
   skip,
 }, async () => {

@@ -16,11 +16,12 @@ import { type AdminCalls, HttpError } from './admin-calls.js';
 import { CommitIndexHistory } from './commit-index-history.js';
 import { buildCommandsView, buildHeatView, buildSlotsView } from './detail-views.js';
 import { ActivityHistory } from './history.js';
+import { listIndexes, searchIndex } from './index-browser.js';
 import { type DataNode, listKeys, readValue } from './key-browser.js';
 import { buildOverview, type ClockReading } from './overview.js';
 import { RespError } from './resp-client.js';
 import type { Session } from './sessions.js';
-import type { DataAccess, KeysRequest, NotLeaderView, ValueRequest } from './wire.js';
+import type { DataAccess, KeysRequest, NotLeaderView, SearchRequest, ValueRequest } from './wire.js';
 
 export interface DashboardOptions {
   readonly env: Env;
@@ -111,6 +112,13 @@ export class Dashboard {
       return this.readFromNode(
         requireStringFields<ValueRequest>(request, ['key', 'cursor']),
         readValue,
+        metadata,
+      );
+    if (name === 'indexes') return this.readFromNode(requireStringFields(request, []), listIndexes, metadata);
+    if (name === 'search')
+      return this.readFromNode(
+        requireStringFields<SearchRequest>(request, ['index', 'query', 'cursor']),
+        searchIndex,
         metadata,
       );
     if (!name.startsWith('do/')) throw new HttpError(404, 'unknown API endpoint');

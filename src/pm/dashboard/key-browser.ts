@@ -44,15 +44,19 @@ export function listKeys(node: DataNode, request: KeysRequest): Promise<KeysPage
       cursor = next.toString();
       if (cursor === '0') break;
     }
-    const keys = await Promise.all(
-      found.map(async (key) => {
-        const [keyType, ttlMs] = await Promise.all([client.send('TYPE', key), client.send('PTTL', key)]);
-        return { key: toText(key), type: String(keyType), ttlMs: Number(ttlMs) };
-      }),
-    );
-    // Keys may have been deleted or may have expired since the scan.
-    return { keys: keys.filter((key) => key.type !== 'none'), cursor };
+    return { keys: await describeKeys(client, found), cursor };
   });
+}
+
+/** Omits the keys that have been deleted or have expired since they were found. */
+export async function describeKeys(client: RespClient, found: readonly Buffer[]): Promise<KeysPage['keys']> {
+  const keys = await Promise.all(
+    found.map(async (key) => {
+      const [keyType, ttlMs] = await Promise.all([client.send('TYPE', key), client.send('PTTL', key)]);
+      return { key: toText(key), type: String(keyType), ttlMs: Number(ttlMs) };
+    }),
+  );
+  return keys.filter((key) => key.type !== 'none');
 }
 
 export function readValue(node: DataNode, request: ValueRequest): Promise<ValuePage> {
@@ -169,7 +173,7 @@ function infoReader(command: string): Reader {
 /**
  * Runs `read` on a new connection, after authenticating (if a password was given) and selecting the table.
  */
-function withTableConnection<T>(
+export function withTableConnection<T>(
   { host, respPort }: DataNode,
   { table, user, password }: DataAccess,
   read: (client: RespClient) => Promise<T>,
@@ -194,17 +198,17 @@ async function scan(
   return [text === '0' ? '' : text, items!];
 }
 
-function parseOffset(cursor: string): number {
+export function parseOffset(cursor: string): number {
   if (!/^\d{1,15}$/.test(cursor))
     throw new RespError('invalid cursor: use the cursor returned with the previous page');
   return Number(cursor);
 }
 
-function nextCursor(offset: number, size: number): string {
+export function nextCursor(offset: number, size: number): string {
   return offset < size ? `${offset}` : '';
 }
 
-function toArray(reply: PlainReply): readonly PlainReply[] {
+export function toArray(reply: PlainReply): readonly PlainReply[] {
   return Array.isArray(reply) ? reply : [];
 }
 
@@ -214,10 +218,10 @@ function toPairs(reply: PlainReply): readonly (readonly string[])[] {
 }
 
 /** Converts a reply to a Latin-1 string (one character per byte). `toBytes` is the inverse. */
-function toText(reply: PlainReply): string {
+export function toText(reply: PlainReply): string {
   return Buffer.isBuffer(reply) ? reply.toString('latin1') : String(reply ?? '');
 }
 
-function toBytes(text: string): Buffer {
+export function toBytes(text: string): Buffer {
   return Buffer.from(text, 'latin1');
 }

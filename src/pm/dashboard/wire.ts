@@ -237,6 +237,29 @@ export interface KeysPage {
   readonly keys: readonly { readonly key: string; readonly type: string; readonly ttlMs: number }[];
   /** The cursor for the next page, or `0` if this is the last page. */
   readonly cursor: string;
+  /** The number of matches on all pages. Only a search reports it. */
+  readonly total?: number;
+}
+
+export interface IndexSummary {
+  readonly name: string;
+  readonly keyType: string;
+  readonly prefixes: readonly string[];
+  readonly fields: readonly { readonly name: string; readonly type: string }[];
+  readonly documents: number;
+  /** Less than 1 during a backfill. */
+  readonly indexedFraction: number;
+}
+
+export interface IndexesPage {
+  readonly indexes: readonly IndexSummary[];
+}
+
+export interface SearchRequest extends DataAccess {
+  readonly index: string;
+  readonly query: string;
+  /** `0` for the first page, then the cursor of the previous response. */
+  readonly cursor: string;
 }
 
 export interface ValueRequest extends DataAccess {
