@@ -60,6 +60,7 @@ test('GetCluster, ListTables and CreateTable can be called without proto files',
     table: {
       ...{ tableId: '16', name: 'via-grpc', slots: 2, replicas: 3, replicasWanted: 3 },
       mode: 'TABLE_MODE_QUORUM',
+      evictionPolicy: 'noeviction',
     },
   });
   const { tables } = (await call(ADMIN, 'ListTables')) as { tables: readonly { name: string }[] };
