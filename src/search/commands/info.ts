@@ -7,6 +7,21 @@ import type { SlotInfo } from '../messages.js';
 
 type Entries = readonly (readonly [name: string, value: Reply])[];
 
+/** They describe RediSearch's memory layout and are always zero. node-redis 4 fails if their positions are missing. */
+const UNUSED_STATISTICS = [
+  'inverted_sz_mb',
+  'vector_index_sz_mb',
+  'total_inverted_index_blocks',
+  'offset_vectors_sz_mb',
+  'doc_table_size_mb',
+  'sortable_values_size_mb',
+  'key_table_size_mb',
+  'records_per_doc_avg',
+  'bytes_per_record_avg',
+  'offsets_per_term_avg',
+  'offset_bits_per_record_avg',
+];
+
 export function namedMap(entries: Entries): Reply {
   return map(entries.map(([name, value]) => [latin1(name), value]));
 }
@@ -33,10 +48,14 @@ export async function info(coordinator: Coordinator, input: ArgumentReader): Pro
     ['attributes', array(index.fields.map(fieldReply))],
     ['num_docs', integer(sum((slot) => slot.documents))],
     ['max_doc_id', integer(sum((slot) => slot.documents))],
+    ['num_terms', integer(0)],
     ['num_records', integer(sum((slot) => slot.words))],
+    ...UNUSED_STATISTICS.map((name) => [name, decimal(0)] as const),
     ['hash_indexing_failures', failures],
     ['indexing', integer(isIndexing ? 1 : 0)],
     ['percent_indexed', decimal(isIndexing ? Math.min(progress, 0.99) : 1)],
+    ['gc_stats', namedMap([])],
+    ['cursor_stats', namedMap([])],
     ...(index.stopWords === undefined ? [] : [['stopwords_list', texts(index.stopWords)] as const]),
     ['Index Errors', namedMap([['indexing failures', failures]])],
   ]);

@@ -70,6 +70,9 @@ for (const dataStructure of ['JSON', 'HASH'] as const) {
   await albums.createIndex();
   await Promise.all(ALBUMS.slice(1).map(save));
   await checkSearches(albums);
+  // node-redis 4 reads this reply by position.
+  const { numDocs, indexing, percentIndexed } = await client.ft.info(`album${dataStructure}:index`);
+  assert.deepEqual([numDocs, indexing, percentIndexed].map(Number), [3, 0, 1]);
   await albums.remove('1972');
   await expectYears(albums.search(), 1969, 1984);
   await albums.dropIndex();
