@@ -4,7 +4,14 @@
  * rendered as plain text.
  */
 import { useState } from 'preact/hooks';
-import type { DataAccess, IndexesPage, KeysPage, Overview, ValuePage } from '../src/pm/dashboard/wire.js';
+import type {
+  DataAccess,
+  IndexesPage,
+  KeysPage,
+  Overview,
+  SearchPage,
+  ValuePage,
+} from '../src/pm/dashboard/wire.js';
 import { post } from './client.js';
 import { Indexes } from './indexes.js';
 import { Panel, Select } from './parts.js';
@@ -27,6 +34,8 @@ const TYPES = [
   ...SKETCHES,
 ];
 
+/** A page of a scan, or of a search. */
+type Results = KeysPage & Partial<SearchPage>;
 type Keys = KeysPage['keys'];
 /** Selects the listed keys, either by a scan or by a search. */
 type Listing =
@@ -37,14 +46,14 @@ export function DataPage({ overview: { tables } }: { readonly overview: Overview
   const [access, setAccess] = useState<DataAccess>({ table: 'default', user: '', password: '' });
   const [pattern, setPattern] = useState('');
   const [type, setType] = useState('');
-  const [results, setResults] = useState<KeysPage & { readonly listing: Listing }>();
+  const [results, setResults] = useState<Results & { readonly listing: Listing }>();
   const [indexes, setIndexes] = useState<IndexesPage['indexes']>();
   const [selectedKey, selectKey] = useState<string>();
   const [failure, setFailure] = useState('');
   const loadPage = async (listing: Listing, cursor: string, previous: Keys): Promise<void> => {
     setFailure('');
     try {
-      const page = await post<KeysPage>('index' in listing ? 'search' : 'keys', {
+      const page = await post<Results>('index' in listing ? 'search' : 'keys', {
         ...access,
         ...listing,
         cursor,
@@ -144,7 +153,7 @@ export function DataPage({ overview: { tables } }: { readonly overview: Overview
 }
 
 interface KeyListProps {
-  readonly results: KeysPage;
+  readonly results: Results;
   readonly selectedKey: string | undefined;
   readonly selectKey: (key: string) => void;
   readonly loadMore: () => void;

@@ -56,6 +56,8 @@ type PublishedShapes = Shape<{
   'dashboard commands': views.CommandsView;
   'dashboard keys': (request: views.KeysRequest) => views.KeysPage;
   'dashboard value': (request: views.ValueRequest) => views.ValuePage;
+  'dashboard indexes': (request: views.DataAccess) => views.IndexesPage;
+  'dashboard search': (request: views.SearchRequest) => views.SearchPage;
   'dashboard error': views.ErrorResponse;
 }>;
 

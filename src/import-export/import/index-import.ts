@@ -16,7 +16,7 @@ import { definitionArgs, replyArg } from '../source/index-definition.js';
 
 const NO_SEARCH = /unknown|unsupported|not supported|needs feature level/i;
 
-type Call = (...argv: Argv) => Promise<Reply>;
+type Call = (argv: Argv) => Promise<Reply>;
 
 export class IndexImport {
   /** The definitions of the indexes that this import has created, by name. No other index is ever dropped. */
@@ -68,7 +68,7 @@ export class IndexImport {
     const previous = this.created.get(name);
     if (previous !== undefined && isSame(previous, definition)) return;
     if (previous !== undefined) await this.drop(target, name);
-    const reply = await target('FT.CREATE', fromLatin1(name), ...definition);
+    const reply = await target(['FT.CREATE', fromLatin1(name), ...definition]);
     if (reply.kind !== 'error') this.created.set(name, definition);
     else if (reply.text !== 'Index already exists') throw new Error(`Talus rejected it: ${reply.text}`);
     else if (!isSame(await readDefinition(target, name), definition))
@@ -76,7 +76,7 @@ export class IndexImport {
   }
 
   private async drop(target: Call, name: string): Promise<void> {
-    const reply = await target('FT.DROPINDEX', fromLatin1(name));
+    const reply = await target(['FT.DROPINDEX', fromLatin1(name)]);
     if (reply.kind === 'error' && !reply.text.startsWith('Unknown Index name'))
       throw new Error(`FT.DROPINDEX failed: ${reply.text}`);
     this.created.delete(name);
@@ -85,7 +85,7 @@ export class IndexImport {
   private async withConnection<T>(address: ServerAddress, use: (call: Call) => Promise<T>): Promise<T> {
     const client = await ReconnectingClient.open(address);
     try {
-      return await use(async (...argv) => (await retryTransientErrors(client, this.env, [argv]))[0]!);
+      return await use(async (argv) => (await retryTransientErrors(client, this.env, [argv]))[0]!);
     } finally {
       client.close();
     }
@@ -93,14 +93,14 @@ export class IndexImport {
 }
 
 async function listIndexes(call: Call): Promise<readonly string[]> {
-  const reply = await call('FT._LIST');
+  const reply = await call(['FT._LIST']);
   if (reply.kind === 'error' && !NO_SEARCH.test(reply.text))
     throw new Error(`the source rejected FT._LIST: ${reply.text}`);
   return replyItems(reply).map((name) => toLatin1(replyArg(name)));
 }
 
 async function readDefinition(call: Call, name: string): Promise<Argv> {
-  const info = await call('FT.INFO', fromLatin1(name));
+  const info = await call(['FT.INFO', fromLatin1(name)]);
   if (info.kind === 'error') throw new Error(`FT.INFO failed: ${info.text}`);
   return definitionArgs(info);
 }

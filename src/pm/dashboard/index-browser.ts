@@ -10,7 +10,7 @@ import {
   withTableConnection,
 } from './key-browser.js';
 import type { PlainReply } from './resp-client.js';
-import type { DataAccess, IndexesPage, IndexSummary, KeysPage, SearchRequest } from './wire.js';
+import type { DataAccess, IndexesPage, IndexSummary, SearchPage, SearchRequest } from './wire.js';
 
 const RESULTS_PER_PAGE = 50;
 
@@ -44,11 +44,22 @@ function property(reply: PlainReply, name: string): PlainReply {
 }
 
 /** Returns only the keys of the matches, because a document may be too large for one reply. */
-export function searchIndex(node: DataNode, request: SearchRequest): Promise<KeysPage> {
+export function searchIndex(node: DataNode, request: SearchRequest): Promise<SearchPage> {
   return withTableConnection(node, request, async (client) => {
     const from = parseOffset(request.cursor);
-    const options = ['NOCONTENT', 'LIMIT', `${from}`, `${RESULTS_PER_PAGE}`, 'DIALECT', '2'];
-    const reply = await client.send('FT.SEARCH', toBytes(request.index), toBytes(request.query), ...options);
+    const [index, query] = [toBytes(request.index), toBytes(request.query)];
+    const [offset, count] = [`${from}`, `${RESULTS_PER_PAGE}`];
+    const reply = await client.send(
+      'FT.SEARCH',
+      index,
+      query,
+      'NOCONTENT',
+      'LIMIT',
+      offset,
+      count,
+      'DIALECT',
+      '2',
+    );
     const [total, ...keys] = reply as [number, ...Buffer[]];
     const cursor = nextCursor(from + RESULTS_PER_PAGE, total) || '0';
     return { keys: await describeKeys(client, keys), cursor, total };

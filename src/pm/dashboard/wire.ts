@@ -237,8 +237,11 @@ export interface KeysPage {
   readonly keys: readonly { readonly key: string; readonly type: string; readonly ttlMs: number }[];
   /** The cursor for the next page, or `0` if this is the last page. */
   readonly cursor: string;
-  /** The number of matches on all pages. Only a search reports it. */
-  readonly total?: number;
+}
+
+export interface SearchPage extends KeysPage {
+  /** The number of matches on all pages. */
+  readonly total: number;
 }
 
 export interface IndexSummary {

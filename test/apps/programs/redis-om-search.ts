@@ -16,9 +16,9 @@ const FIELDS = {
 const LONDON = { longitude: -0.18, latitude: 51.53 };
 const RIO = { longitude: -43.2, latitude: -22.9 };
 const ALBUMS = [
-  { artist: 'The Beatles', title: 'Walking down Abbey Road', year: 1969, genres: ['rock'], studio: LONDON },
+  { artist: 'The Beatles', title: 'Walking down Penny Lane', year: 1969, genres: ['rock'], studio: LONDON },
   { artist: 'Mílton & Lô', title: 'Clube da Esquina', year: 1972, genres: ['mpb', 'rock'], studio: RIO },
-  { artist: 'Sade', title: 'The road we walked', year: 1984, genres: ['soul'], studio: LONDON },
+  { artist: 'Sade', title: 'The path we walked', year: 1984, genres: ['soul'], studio: LONDON },
 ];
 
 async function expectYears(search: Search, ...years: readonly number[]): Promise<void> {
@@ -40,7 +40,7 @@ async function checkSearches(albums: Repository): Promise<void> {
   await expectYears(where('releasedAt').after(new Date('1980-01-01')), 1984);
   await expectYears(where('title').matches('walks'), 1969, 1984);
   await expectYears(where('title').matches('esq*'), 1972);
-  await expectYears(where('title').matchesExactly('abbey road'), 1969);
+  await expectYears(where('title').matchesExactly('penny lane'), 1969);
   await expectYears(where('title').matches('clubs', { fuzzyMatching: true }), 1972);
   await expectYears(
     where('studio').inRadius((circle) => circle.origin(RIO).radius(50).miles),
