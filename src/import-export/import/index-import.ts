@@ -85,6 +85,8 @@ export class IndexImport {
   private async withConnection<T>(address: ServerAddress, use: (call: Call) => Promise<T>): Promise<T> {
     const client = await ReconnectingClient.open(address);
     try {
+      // A server that closes every connection, such as one that requires a client certificate, must not be retried.
+      await client.sendAll([['PING']]);
       return await use(async (argv) => (await retryTransientErrors(client, this.env, [argv]))[0]!);
     } finally {
       client.close();
