@@ -6,7 +6,6 @@
 import type { EvictionPolicy, TableLimitChange } from '../../cluster/table-limit.js';
 import type { Reply } from '../../resp/reply.js';
 import type { Args } from '../core/key-specs.js';
-import type { SearchCommandName } from '../search/search-commands.js';
 import type { ClientContextView, NodeAdmin } from './node-admin.js';
 
 /**
@@ -115,7 +114,7 @@ export interface Session {
   /** Implements MULTI, DISCARD and UNWATCH. */
   readonly transaction: { begin(): Reply; discard(): Reply; unwatch(): Reply };
   /** Implements the `FT.*` commands. */
-  search(name: SearchCommandName, args: Args): Promise<Reply>;
+  search(name: `ft.${string}`, args: Args): Promise<Reply>;
   /** Implements EXEC. */
   runTransaction(): Promise<Reply>;
   /**
