@@ -41,7 +41,7 @@ export async function runSearch(args: readonly string[]): Promise<Verdict> {
       const indexed = await write(client, 'doc', from, from + perRound);
       ratios.push(indexed / (await write(client, 'plain', from, from + perRound)));
     }
-    report.atLeast('indexed write rate relative to unindexed', quantile(ratios, 0.5), 0.5, 'times');
+    report.atLeast('indexed write rate relative to unindexed', 100 * quantile(ratios, 0.5), 50, '%');
     report.line(`in each round: ${ratios.map((ratio) => ratio.toFixed(2)).join(', ')}`);
     await write(client, 'doc', from, documents);
     const large = await measureQueries(client, documents, report);
