@@ -38,7 +38,7 @@ import {
   stateRange,
 } from '../../slot/model/key-encoding.js';
 import { generationRange, pageKey, pageNumberOfKey } from '../../slot/model/page-keys.js';
-import { postingRange } from '../../slot/model/secondary-index.js';
+import { INDEX_RECORD, postingRange } from '../../slot/model/secondary-index.js';
 import type { Generation } from '../../slot/model/value-body.js';
 import { generationOf } from '../../slot/state/pool/cached-record.js';
 import { decodeRecord } from '../../slot/state/record-codec.js';
@@ -90,6 +90,8 @@ export async function digestRange(
 class RangeHasher {
   private readonly stateId: number;
   private readonly keyCount: number;
+  /** False if the slot has never had a secondary index, and therefore has no postings. */
+  private readonly hasIndexes: boolean;
   private readonly cursor: RowCursor;
   private readonly unwritten: UnwrittenRows;
   private readonly hashInput = new ByteWriter(INITIAL_BUFFER_BYTES);
@@ -104,6 +106,7 @@ class RangeHasher {
   ) {
     this.stateId = state.stateId;
     this.keyCount = state.keys;
+    this.hasIndexes = state.internal.get(INDEX_RECORD) !== undefined;
     this.cursor = from;
     this.budget = bytes;
     this.unwritten = new UnwrittenRows(state, from, bytes);
@@ -115,7 +118,7 @@ class RangeHasher {
     const next =
       (await this.hashArea(records, unwritten.records, (value) => generationOf(decodeRecord(value)))) ??
       (await this.hashArea(expiryRange(stateId), unwritten.expiries)) ??
-      (await this.hashArea(postingRange(stateId), unwritten.postings)) ??
+      (this.hasIndexes ? await this.hashArea(postingRange(stateId), unwritten.postings) : undefined) ??
       (await this.hashArea(internalRange(stateId), unwritten.internal));
     if (next === undefined) this.hashInput.varint(this.keyCount);
     const hash = createHash('sha256').update(this.hashInput.finish()).digest('hex');
