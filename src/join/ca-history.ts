@@ -8,7 +8,7 @@
 import { X509Certificate } from 'node:crypto';
 import { type CertificateAndKey, crossSign, splitCertificates } from './certificate-authority.js';
 
-/** A node that has missed more rotations than this cannot catch up by itself. */
+/** A node that has missed more rotations than this cannot catch up automatically. */
 const ROTATIONS_MAX = 32;
 
 export async function appendToHistory(

@@ -29,7 +29,7 @@ import type { Query } from './query/syntax.js';
 const ATTEMPTS_MAX = 20;
 const RETRY_PAUSE_MS = 10;
 
-/** What a search command needs from the node, for one client and its selected table. */
+/** The node services that a search command uses, for one client and its selected table. */
 export interface SearchTable {
   readonly tableId: number;
   readonly env: Env;

@@ -3,7 +3,7 @@
  * inherited, because it cannot know whether its predecessor did (docs/internals/failover.md).
  *
  * A node publishes a group's entries in log order, so one index range per node and term is enough to remember
- * what it has delivered.
+ * the delivered entries.
  */
 import type { NodeId } from '../../rpc/transport/transport.js';
 import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
