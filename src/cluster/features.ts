@@ -20,8 +20,9 @@
  *   metadata can be stored in a slot.
  * - Level 7: the commands and options of Redis 7.4; replica consistency checks; range checks when an entry is
  *   applied; the value log; exactly-once forwarding; size limits and eviction.
+ * - Level 8: corrections that change how an entry is applied or what nodes send to each other.
  */
-export const FEATURE_LEVEL = 7;
+export const FEATURE_LEVEL = 8;
 
 /** From this level on, nodes forward Pub/Sub messages to each other. */
 export const PUBSUB_LEVEL = 2;
