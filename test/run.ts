@@ -1,76 +1,89 @@
-/**
- * Runs the compiled tests: `node dist/test/run.js [--unit | --long] [directory ...]`.
- *
- * Most files run three at a time, since they spend much of their time waiting. The timing-sensitive tests,
- * which inject faults into real clusters, then run two at a time. `--unit` runs only the self-contained tests
- * of the core directories. `--long` runs the *.long.js files instead, one at a time.
- */
-import { spawnSync } from 'node:child_process';
-import { existsSync, readdirSync, rmSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+/** Runs a suite of compiled tests, records the result of each file, and prints a summary. See `--help`. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Command, InvalidArgumentError } from 'commander';
 import { packageRoot } from '../src/rpc/grpc/package-root.js';
-import { requireDebian } from '../testkit/debian.js';
-import { isSelfContained, writeBatches } from './batches.js';
+import { Results } from './runner/results.js';
+import { runFile } from './runner/run-file.js';
+import { type Job, listFiles, planJobs, type Shard, SUITES } from './runner/suites.js';
 
-const UNIT_DIRECTORIES = ['.', 'commands', 'raft', 'resp', 'slot'];
-const TIMING_SENSITIVE = ['async-failover', 'hostile', 'kill'].map((name) => `cluster/${name}.test.js`);
+const TIMING_SENSITIVE_CONCURRENCY = 2;
+const SHOWN_LOG_LENGTH_MAX = 30_000;
 
-const here = dirname(fileURLToPath(import.meta.url));
-const args = process.argv.slice(2);
-const isLong = args.includes('--long');
-const isUnit = args.includes('--unit');
-const suffix = isLong ? '.long.js' : '.test.js';
-const directories = args.filter((arg) => !arg.startsWith('--'));
-
-const files = (readdirSync(here, { recursive: true }) as string[])
-  .filter((name) => name.endsWith(suffix))
-  // The compiler leaves the output of deleted and renamed files behind.
-  .filter((name) => existsSync(join(packageRoot(), 'test', name.replace(/\.js$/, '.ts'))))
-  .filter((name) => directories.length === 0 || directories.some((directory) => name.startsWith(directory)))
-  .filter((name) => !isUnit || (UNIT_DIRECTORIES.includes(dirname(name)) && isSelfContained(toPath(name))))
-  .sort();
-
-let failed = files.length === 0;
-if (failed) process.stderr.write(`no test file ends in ${suffix} here\n`);
-if (!isUnit) installPackages();
-if (isLong) run(files.map(toPath), 1);
-else {
-  const paths = files.filter((name) => !TIMING_SENSITIVE.includes(name)).map(toPath);
-  const batched = paths.filter(isSelfContained);
-  const batchDirectory = join(here, '..', `test-batches-${process.pid}`);
-  run([...paths.filter((path) => !batched.includes(path)), ...writeBatches(batched, batchDirectory)], 3);
-  rmSync(batchDirectory, { recursive: true });
-  run(files.filter((name) => TIMING_SENSITIVE.includes(name)).map(toPath), 2);
-}
-process.exit(failed ? 1 : 0);
-
-function toPath(name: string): string {
-  return join(here, name);
+interface Options extends Partial<Record<keyof typeof SUITES, boolean>> {
+  readonly shard?: Shard;
+  readonly resume?: boolean;
+  readonly summary?: boolean;
+  readonly jobs?: number;
+  readonly timeout?: number;
+  readonly results: string;
 }
 
-/** Installs packages up front, because test files that run in parallel would compete for apt's lock. */
-function installPackages(): void {
-  const browser = files.some((name) => name.startsWith('dashboard/')) ? (['chromium'] as const) : [];
-  for (const name of ['redis-server', 'redis-tools', 'etcd-server', ...browser] as const) {
-    try {
-      requireDebian(name);
-    } catch (error) {
-      process.stderr.write(`${(error as Error).message}\n`);
-    }
-  }
+const command = new Command('node dist/test/run.js')
+  .argument('[prefix...]', 'run only the files whose path below test/ starts with one of these')
+  .option('--unit', 'run the self-contained tests of the core directories')
+  .option('--long', 'run the *.long.ts files')
+  .option('--shard <i/n>', 'run the i-th of n disjoint parts of the suite', parseShard)
+  .option('--resume', 'leave out the files in which every test has already passed')
+  .option('--summary', 'print the recorded results without running anything')
+  .option('--jobs <n>', 'how many files to run at a time', parseCount)
+  .option('--timeout <minutes>', 'the time limit for each file', parseCount)
+  .option('--results <directory>', 'where to keep results and logs', join(packageRoot(), '.out', 'tests'))
+  .parse();
+const options = command.opts<Options>();
+const chosen = (Object.keys(SUITES) as (keyof typeof SUITES)[]).filter((name) => options[name]);
+if (chosen.length > 1) command.error(`error: --${chosen.join(' and --')} cannot be combined`);
+const suite = SUITES[chosen[0] ?? 'regular'];
+const jobs = planJobs(selectFiles(command.args), options.shard ?? { index: 1, count: 1 });
+const results = new Results(options.results);
+const interrupt = new AbortController();
+for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(name, () => interrupt.abort());
+
+if (!options.summary) {
+  const pending = jobs.filter(({ name }) => !(options.resume && results.isComplete(name)));
+  for (const { name } of pending) results.reset(name);
+  const concurrency = options.jobs ?? suite.concurrency;
+  const sensitive = pending.filter((job) => job.isTimingSensitive);
+  const others = pending.filter((job) => !job.isTimingSensitive);
+  await runAll(others, concurrency);
+  await runAll(sensitive, Math.min(concurrency, TIMING_SENSITIVE_CONCURRENCY));
+}
+const { text, isSuccess } = results.summarize(jobs.map(({ name }) => name));
+process.stdout.write(text);
+process.exitCode = isSuccess ? 0 : 1;
+
+function selectFiles(args: readonly string[]): string[] {
+  const names = listFiles(suite);
+  const prefixes = args.map((arg) => arg.replace(/\.[jt]s$/, ''));
+  const unmatched = prefixes.find((prefix) => !names.some((name) => name.startsWith(prefix)));
+  if (unmatched !== undefined) command.error(`error: no file of this suite starts with test/${unmatched}`);
+  return names.filter((name) => prefixes.length === 0 || prefixes.some((prefix) => name.startsWith(prefix)));
 }
 
-function run(paths: readonly string[], concurrency: number): void {
-  if (paths.length === 0) return;
-  // With V8's default semi-space size, the simulator and the models spend much of their time in minor garbage
-  // collections.
-  const options = [
-    '--max-semi-space-size=64',
-    '--test',
-    '--test-reporter=spec',
-    `--test-concurrency=${concurrency}`,
-  ];
-  const { status } = spawnSync(process.execPath, [...options, ...paths], { stdio: 'inherit' });
-  if (status !== 0) failed = true;
+async function runAll(queue: Job[], concurrency: number): Promise<void> {
+  const work = async (): Promise<void> => {
+    while (queue.length > 0 && !interrupt.signal.aborted) await runJob(queue.shift()!);
+  };
+  await Promise.all(Array.from({ length: concurrency }, work));
+}
+
+async function runJob({ name, paths }: Job): Promise<void> {
+  const logPath = results.logPath(name);
+  const timeoutMs = (options.timeout ?? suite.timeoutMinutes) * 60_000;
+  const result = await runFile(paths, { logPath, timeoutMs, interrupt: interrupt.signal });
+  if (interrupt.signal.aborted) return;
+  results.write(name, result);
+  console.log(`${result.status.padEnd(7)} ${result.seconds.toFixed(1).padStart(7)} s  ${name}`);
+  if (result.status === 'failed') console.log(readFileSync(logPath, 'utf8').slice(-SHOWN_LOG_LENGTH_MAX));
+}
+
+function parseCount(text: string): number {
+  if (!/^[1-9]\d{0,3}$/.test(text)) throw new InvalidArgumentError('Expected an integer from 1 to 9999.');
+  return Number(text);
+}
+
+function parseShard(text: string): Shard {
+  const [, index = 0, count = 0] = /^(\d+)\/(\d+)$/.exec(text)?.map(Number) ?? [];
+  if (index < 1 || index > count) throw new InvalidArgumentError('Expected i/n with 1 <= i <= n, as in 2/8.');
+  return { index, count };
 }

@@ -4,7 +4,7 @@
  * The harness only signals processes that it started, or for which one of its processes wrote a pid file.
  * Pids are reused, so where /proc is available it first checks that the pid still belongs to such a process.
  */
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const POLL_MS = 20;
@@ -28,6 +28,21 @@ function isZombie(pid: number): boolean {
 export function mayBeOurs(pid: number, markers: readonly string[]): boolean {
   const commandLine = readProcessFile(pid, 'cmdline');
   return commandLine === undefined || markers.some((marker) => commandLine.includes(marker));
+}
+
+/** Returns the processes that were started with `variable` (NAME=value), and all of their descendants. */
+export function processesInheriting(variable: string): readonly number[] {
+  const pids = readdirSync('/proc').map(Number).filter(Number.isInteger);
+  const parents = pids.map((pid) =>
+    Number(/^PPid:\s+(\d+)/m.exec(readProcessFile(pid, 'status') ?? '')?.[1]),
+  );
+  const found = new Set(
+    pids.filter((pid) => readProcessFile(pid, 'environ')?.split('\0').includes(variable)),
+  );
+  for (const parent of found) {
+    for (const [index, pid] of pids.entries()) if (parents[index] === parent) found.add(pid);
+  }
+  return [...found];
 }
 
 function readProcessFile(pid: number, name: string): string | undefined {

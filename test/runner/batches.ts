@@ -2,7 +2,7 @@
  * Groups test files so that several run in one process. Node's test runner starts a process for each file, and
  * for a small test file, loading the source takes longer than running the tests.
  */
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 
@@ -27,8 +27,8 @@ export function isSelfContained(path: string): boolean {
   return true;
 }
 
-/** Writes one module for each batch into `directory`, and returns their paths. A batch never spans directories. */
-export function writeBatches(paths: readonly string[], directory: string): string[] {
+/** Splits sorted paths into batches. A batch never spans directories. */
+export function groupIntoBatches(paths: readonly string[]): string[][] {
   const batches: string[][] = [];
   for (const path of paths) {
     const last = batches.at(-1);
@@ -36,14 +36,10 @@ export function writeBatches(paths: readonly string[], directory: string): strin
       last.push(path);
     else batches.push([path]);
   }
-  rmSync(directory, { recursive: true, force: true });
-  mkdirSync(directory, { recursive: true });
-  return batches.map((batch, index) => {
-    const file = join(directory, `batch-${index}.js`);
-    writeFileSync(
-      file,
-      batch.map((path) => `import ${JSON.stringify(pathToFileURL(path).href)};\n`).join(''),
-    );
-    return file;
-  });
+  return batches;
+}
+
+/** Returns the source of a module that runs the tests of all the files. */
+export function batchModule(paths: readonly string[]): string {
+  return paths.map((path) => `import ${JSON.stringify(pathToFileURL(path).href)};\n`).join('');
 }
