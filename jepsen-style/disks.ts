@@ -13,6 +13,7 @@ import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { findProgram, runSync } from '../testkit/child.js';
+import { reasonMissing } from '../testkit/debian.js';
 import { temporaryDirectory } from '../testkit/directories.js';
 
 const PROGRAMS = ['mkfs.ext4', 'mount', 'umount', 'perl', 'truncate', 'sync'];
@@ -33,7 +34,9 @@ const PROBE_MIB = 16;
 /** Returns why this machine cannot provide such disks, or undefined if it can. */
 export function disksUnavailableReason(): string | undefined {
   if (process.platform !== 'linux') return 'not Linux';
-  if (process.getuid?.() !== 0) return 'not running as root';
+  if (process.getuid?.() !== 0) return 'loop devices require root. Run the tests as root.';
+  const missing = reasonMissing('e2fsprogs');
+  if (missing !== undefined) return missing;
   for (const program of PROGRAMS) {
     if (findProgram(program) === undefined) return `${program} is not installed`;
   }

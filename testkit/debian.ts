@@ -1,20 +1,24 @@
 /**
- * Finds the external programs that tests need, and installs them from Debian where that is allowed.
- *
- * A comparison that cannot run fails and names the missing program. It never passes silently.
+ * Finds the Debian packages that tests need. A test that lacks one is skipped, unless TALUS_TEST_REQUIRE_DEBIAN
+ * is set, as it is in CI. `install.sh` installs the packages in `debian-packages.txt`.
  */
 import { spawnSync } from 'node:child_process';
-import { findProgram } from './child.js';
-
-export type DebianPackage = 'redis-server' | 'redis-tools' | 'etcd-server' | 'chromium';
+import { findProgram, runSync } from './child.js';
 
 /** The program that each package provides. */
-const PROGRAMS: Readonly<Record<DebianPackage, string>> = {
+const PROGRAMS = {
   'redis-server': 'redis-server',
   'redis-tools': 'redis-cli',
   'etcd-server': 'etcd',
   chromium: 'chromium',
-};
+  prometheus: 'promtool',
+  openssl: 'openssl',
+  iproute2: 'ip',
+  nftables: 'nft',
+  e2fsprogs: 'mkfs.ext4',
+} as const;
+
+export type DebianPackage = keyof typeof PROGRAMS;
 
 /**
  * For each client library, the packages that provide it and its runtime, and a command that succeeds if it is
@@ -74,48 +78,37 @@ const LIBRARIES = {
 
 export type DebianLibrary = keyof typeof LIBRARIES;
 
-/** Ensures that the library is installed. Otherwise throws an error that says what to install. */
-export function requireLibrary(name: DebianLibrary): void {
-  const { packages, probe } = LIBRARIES[name];
-  const [program, ...args] = probe;
-  const isInstalled = (): boolean => spawnSync(program, args, { stdio: 'ignore' }).status === 0;
-  if (isInstalled()) return;
-  const problem = install(...packages);
-  if (!isInstalled())
-    throw new Error(`${name} is missing (${problem}): apt-get install ${packages.join(' ')}`);
-}
-
-/** Returns the reason why a library is not available, or undefined if it is. */
-export function reasonMissing(name: DebianLibrary): string | undefined {
-  try {
-    requireLibrary(name);
-    return undefined;
-  } catch (error) {
-    return (error as Error).message;
-  }
+/** Returns the reason to skip a test that needs the packages, or undefined if all of them are installed. */
+export function reasonMissing(...names: readonly (DebianPackage | DebianLibrary)[]): string | undefined {
+  const reason = names.map(findProblem).find((problem) => problem !== undefined);
+  if (reason !== undefined && process.env.TALUS_TEST_REQUIRE_DEBIAN) throw new Error(reason);
+  return reason;
 }
 
 /** Returns the path of the package's program. Throws an error that says what to install if it is missing. */
 export function requireDebian(name: DebianPackage): string {
-  const program = PROGRAMS[name];
-  const found = findProgram(program);
-  if (found !== undefined) return found;
-  const problem = install(name);
-  const installed = findProgram(program);
-  if (installed !== undefined) return installed;
-  throw new Error(`${program} is needed and missing (${problem}): apt-get install ${name}`);
+  const path = findProgram(PROGRAMS[name]);
+  if (path === undefined) throw new Error(notInstalled(PROGRAMS[name], [name]));
+  return path;
 }
 
-/**
- * Installs the packages, and returns the reason to report if the program is still missing. RUNLEVEL=1
- * prevents a package from starting its service.
- */
-function install(...names: readonly string[]): string {
-  if (process.getuid?.() !== 0) return 'not root, so nothing was installed';
-  const env = { ...process.env, DEBIAN_FRONTEND: 'noninteractive', RUNLEVEL: '1' };
-  for (const args of [['update'], ['install', '-y', '--no-install-recommends', ...names]]) {
-    const { status, error, stderr } = spawnSync('apt-get', args, { env, encoding: 'utf8' });
-    if (status !== 0) return `apt-get ${args[0]}: ${error?.message ?? stderr.trim().split('\n').at(-1)}`;
+function findProblem(name: DebianPackage | DebianLibrary): string | undefined {
+  if (isLibrary(name)) {
+    const { packages, probe } = LIBRARIES[name];
+    const { status } = spawnSync(probe[0], probe.slice(1), { stdio: 'ignore' });
+    return status === 0 ? undefined : notInstalled(name, packages);
   }
-  return 'the package has no such program';
+  if (findProgram(PROGRAMS[name]) === undefined) return notInstalled(PROGRAMS[name], [name]);
+  // Replies are compared byte for byte, and differ between versions of Redis.
+  if (name === 'redis-server' && !runSync(name, ['--version']).includes(' v=7.0.'))
+    return 'redis-server is not version 7.0. Put that version, which Debian 12 packages, first on the PATH.';
+  return undefined;
+}
+
+function isLibrary(name: string): name is DebianLibrary {
+  return name in LIBRARIES;
+}
+
+function notInstalled(what: string, packages: readonly string[]): string {
+  return `${what} is not installed. Run: apt-get install ${packages.join(' ')}`;
 }

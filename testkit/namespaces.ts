@@ -7,7 +7,8 @@
  * Requires root and iproute2, and nftables to drop packets.
  */
 import { spawnSync } from 'node:child_process';
-import { findProgram, runSync } from './child.js';
+import { runSync } from './child.js';
+import { reasonMissing } from './debian.js';
 
 const BRIDGE = 'talus-bridge';
 const CLIENTS_HOST = 254;
@@ -18,10 +19,9 @@ const TABLE = 'talus_cut';
  * nftables is checked too.
  */
 export function reasonNoNamespaces(needsPacketDrop = true): string | undefined {
-  if (process.getuid?.() !== 0) return 'not root';
-  for (const program of ['ip', 'unshare', ...(needsPacketDrop ? ['nft'] : [])]) {
-    if (findProgram(program) === undefined) return `${program} is not installed`;
-  }
+  if (process.getuid?.() !== 0) return 'network namespaces require root. Run the tests as root.';
+  const missing = needsPacketDrop ? reasonMissing('iproute2', 'nftables') : reasonMissing('iproute2');
+  if (missing !== undefined) return missing;
   const probeCommands = [
     'ip link add trial0 type bridge',
     'ip link add trial1 type veth peer name trial2',

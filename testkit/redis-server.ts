@@ -79,7 +79,7 @@ export class RealRedis {
 export function findServer(server: CondaServer): FoundProgram {
   const { variable, name, version } = SERVERS[server];
   const program = process.env[variable];
-  return program === undefined ? findCondaProgram(`${name}=${version}`, name) : { program };
+  return program === undefined ? findCondaProgram(`${name}-${version}`, name) : { program };
 }
 
 /** Runs Debian's Redis, or another binary, until the test ends. */

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { reasonMissing } from '../../testkit/debian.js';
 import { clusterForTest } from '../../testkit/fixtures.js';
 import { signal } from '../../testkit/processes.js';
 import { SEVERAL_SLOTS, type TalusCluster } from '../../testkit/talus-cluster.js';
@@ -35,12 +36,9 @@ export function startAll(cluster: TalusCluster): readonly StartedClient[] {
   const programs = PROGRAMS.flatMap((program) =>
     program.modes.map((mode): StartedClient => {
       const name = `${program.library}, ${mode}`;
-      try {
-        const worker = startProgram(program, mode, portOf(mode), cluster.directory);
-        return { name, worker, missing: undefined };
-      } catch (error) {
-        return { name, worker: undefined, missing: (error as Error).message };
-      }
+      const missing = reasonMissing(program.library);
+      const worker = missing ? undefined : startProgram(program, mode, portOf(mode), cluster.directory);
+      return { name, worker, missing };
     }),
   );
   const nodeClients = Object.keys(NODE_CLIENTS).flatMap((library) =>

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { Child, runSync } from '../../testkit/child.js';
-import { type DebianLibrary, requireLibrary } from '../../testkit/debian.js';
+import type { DebianLibrary } from '../../testkit/debian.js';
 import { Worker } from './worker.js';
 
 export type Mode = 'single' | 'cluster';
@@ -39,9 +39,7 @@ function buildHiredis(directory: string): readonly string[] {
   return [program];
 }
 
-/** Starts the program. Throws with the reason if its library is not available. */
 export function startProgram(program: Program, mode: Mode, port: number, directory: string): Worker {
-  requireLibrary(program.library);
   const worker = new Worker(`${program.library}-${mode}`);
   const child = new Child([...program.command(directory), String(port), worker.name, mode], {
     onOutput: (text, stream) => {

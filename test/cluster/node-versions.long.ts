@@ -10,7 +10,7 @@ import { test } from 'node:test';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { TALUS } from '../../testkit/admin.js';
 import { run } from '../../testkit/child.js';
-import { condaProgram, reasonNoConda } from '../../testkit/conda.js';
+import { findCondaProgram } from '../../testkit/conda.js';
 import { NodeGroup } from '../../testkit/node-group.js';
 import { freePorts } from '../../testkit/ports.js';
 import { RespClient } from '../../testkit/resp-client.js';
@@ -18,7 +18,7 @@ import { eventually } from '../../testkit/wait.js';
 
 const { engines } = JSON.parse(readFileSync(join(packageRoot(), 'package.json'), 'utf8'));
 const OLDEST = /^>=(\d+\.\d+)\.\d+$/.exec(engines.node)![1]!;
-const VERSIONS = { oldest: `nodejs=${OLDEST}`, 'current LTS': 'nodejs=24', newest: 'nodejs' };
+const VERSIONS = { oldest: `nodejs-${OLDEST}`, 'current LTS': 'nodejs-24', newest: 'nodejs-newest' };
 const WAIT_MS_MAX = 120_000;
 /** On a busy test machine, the first script may stall a node for longer than the default timeouts. */
 const LONG_TIMEOUTS = {
@@ -41,9 +41,11 @@ async function startNode(group: NodeGroup, name: string, args: readonly string[]
   return { port, talus: (...command: string[]) => group.talus(name, ...command) };
 }
 
-for (const [name, spec] of Object.entries(VERSIONS))
-  test(`three nodes form a cluster on the ${name} Node.js`, { skip: reasonNoConda() }, async (context) => {
-    const node = condaProgram(spec, 'node');
+for (const [name, environment] of Object.entries(VERSIONS))
+  test(`three nodes form a cluster on the ${name} Node.js`, async (context) => {
+    const found = findCondaProgram(environment, 'node');
+    if ('reasonMissing' in found) return context.skip(found.reasonMissing);
+    const node = found.program;
     context.diagnostic((await run(node, ['--version'])).stdout.trim());
     const group = new NodeGroup({ runtime: node });
     context.after(() => group.stop());
@@ -77,10 +79,10 @@ for (const [name, spec] of Object.entries(VERSIONS))
     assert.match(await metrics.text(), /^talus_peers_unreachable 0$/m);
   });
 
-test('an older Node.js gets a message that names the required version', {
-  skip: reasonNoConda(),
-}, async () => {
-  const { code, stderr } = await run(condaProgram('nodejs=18', 'node'), [TALUS, 'status']);
+test('an older Node.js gets a message that names the required version', async (context) => {
+  const found = findCondaProgram('nodejs-18', 'node');
+  if ('reasonMissing' in found) return context.skip(found.reasonMissing);
+  const { code, stderr } = await run(found.program, [TALUS, 'status']);
   assert.equal(code, 1);
   assert.ok(
     stderr.startsWith(`talus: Node.js ${OLDEST}.0 or later is required, but this is Node.js 18.`),

@@ -10,7 +10,10 @@ import { CommandError } from '../../src/commands/core/command-spec.js';
 import { commandRegistry } from '../../src/commands/core/command-table.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { toArgs } from '../../src/util/bytes.js';
+import { reasonMissing } from '../../testkit/debian.js';
 import { RealRedis } from '../../testkit/redis-server.js';
+
+const skip = reasonMissing('redis-server');
 
 const tools = {
   registry: commandRegistry,
@@ -29,6 +32,7 @@ const EDGE_CASE_RULES = [
 let redis: RealRedis;
 
 before(async () => {
+  if (skip) return;
   redis = await RealRedis.start();
 });
 
@@ -50,7 +54,9 @@ function isAccepted(rules: readonly Buffer[]): boolean {
   }
 }
 
-test('ACL rules for all commands, subcommands, categories and edge cases are accepted or rejected as in Redis', async () => {
+test('ACL rules for all commands, subcommands, categories and edge cases are accepted or rejected as in Redis', {
+  skip,
+}, async () => {
   const commands = textsOf(await redis.send(toArgs('COMMAND', 'LIST')));
   const categories = textsOf(await redis.send(toArgs('ACL', 'CAT'))).map((name) => `@${name}`);
   const commandsByCategory = await Promise.all(

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { commandTable, isLocal } from '../../src/commands/core/command-table.js';
+import { reasonMissing } from '../../testkit/debian.js';
 import { compareEverything, MODEL_SEED_INTERVAL } from './everything.js';
 import { randomNewer } from './random-newer.js';
 import { stepsOf } from './steps.js';
@@ -12,8 +13,10 @@ import { stepsOf } from './steps.js';
 const COMMANDS_PER_SEED = 700;
 
 for (const seed of [1, 2, MODEL_SEED_INTERVAL]) {
-  test(`replicas return the same replies as the reference and stay equal (seed ${seed})`, () =>
-    compareEverything(seed, COMMANDS_PER_SEED));
+  const skip = seed !== MODEL_SEED_INTERVAL && reasonMissing('redis-server');
+  test(`replicas return the same replies as the reference and stay equal (seed ${seed})`, { skip }, () =>
+    compareEverything(seed, COMMANDS_PER_SEED),
+  );
 }
 
 /** Slot commands that no generated sequence contains. */

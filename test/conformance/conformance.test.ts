@@ -7,12 +7,15 @@ import { after, before, test } from 'node:test';
 import { commandTable } from '../../src/commands/core/command-table.js';
 import type { Reply } from '../../src/resp/reply.js';
 import { seededRandom } from '../../src/runtime/random.js';
+import { reasonMissing } from '../../testkit/debian.js';
 import { show, splitArgs } from '../commands/harness.js';
 import { corpus } from './corpus.js';
 import { commandExceptions, exceptionFor } from './exceptions.js';
 import { Pair } from './pair.js';
 import { randomSequence } from './random-sequence.js';
 import { randomStreams } from './random-streams.js';
+
+const skip = reasonMissing('redis-server');
 
 const SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];
 const COMMANDS_PER_SEED = 1500;
@@ -22,14 +25,15 @@ let pair: Pair;
 let resp3Pair: Pair;
 
 before(async () => {
+  if (skip) return;
   [pair, resp3Pair] = await Promise.all([Pair.start(2), Pair.start(3)]);
 });
 
-after(() => Promise.all([pair.stop(), resp3Pair.stop()]));
+after(() => Promise.all([pair?.stop(), resp3Pair?.stop()]));
 
 for (const { title, lines } of corpus) {
-  test(`corpus: ${title}`, () => compareLines(pair, title, lines));
-  test(`corpus in RESP3: ${title}`, () => compareLines(resp3Pair, title, lines));
+  test(`corpus: ${title}`, { skip }, () => compareLines(pair, title, lines));
+  test(`corpus in RESP3: ${title}`, { skip }, () => compareLines(resp3Pair, title, lines));
 }
 
 async function compareLines(servers: Pair, title: string, lines: readonly string[]): Promise<void> {
@@ -41,7 +45,7 @@ async function compareLines(servers: Pair, title: string, lines: readonly string
 }
 
 for (const seed of SEEDS) {
-  test(`a random command sequence matches Redis (seed ${seed})`, async () => {
+  test(`a random command sequence matches Redis (seed ${seed})`, { skip }, async () => {
     await pair.compare(splitArgs('flushall'), () => `seed ${seed}`);
     let number = 0;
     for (const argv of randomSequence(seed, COMMANDS_PER_SEED)) {
@@ -52,7 +56,7 @@ for (const seed of SEEDS) {
 }
 
 for (const seed of SEEDS) {
-  test(`random stream and consumer group commands match Redis (seed ${seed})`, async () => {
+  test(`random stream and consumer group commands match Redis (seed ${seed})`, { skip }, async () => {
     // Half of the seeds use RESP3, in which stream replies have different shapes.
     const servers = seed % 2 === 0 ? pair : resp3Pair;
     await servers.compare(splitArgs('flushall'), () => `seed ${seed}`);
@@ -64,7 +68,7 @@ for (const seed of SEEDS) {
   });
 }
 
-test('INCRBYFLOAT matches Redis for floats of all magnitudes', async () => {
+test('INCRBYFLOAT matches Redis for floats of all magnitudes', { skip }, async () => {
   const random = seededRandom(80);
   const float = () => `${random.below(2) * 2 - 1}${random.u32()}.${random.u32()}e${random.below(60) - 40}`;
   for (let round = 0; round < 500; round++) {
@@ -73,7 +77,7 @@ test('INCRBYFLOAT matches Redis for floats of all magnitudes', async () => {
   }
 });
 
-test('GEOSEARCH around random points finds the same members as Redis', async () => {
+test('GEOSEARCH around random points finds the same members as Redis', { skip }, async () => {
   const random = seededRandom(37);
   const near = (center: number, limit: number) => (center + (random.float() - 0.5) * limit).toFixed(5);
   await pair.compare(splitArgs('flushall'), () => '');
@@ -89,7 +93,7 @@ test('GEOSEARCH around random points finds the same members as Redis', async () 
   }
 });
 
-test('random glob patterns match the same keys as in Redis', async () => {
+test('random glob patterns match the same keys as in Redis', { skip }, async () => {
   const random = seededRandom(92);
   const letters = 'ab*?[]^-\\c';
   const word = (limit: number) =>
@@ -101,7 +105,9 @@ test('random glob patterns match the same keys as in Redis', async () => {
   }
 });
 
-test('commands have the same arity, flags, categories and key positions as in Redis, except for the listed differences', async () => {
+test('commands have the same arity, flags, categories and key positions as in Redis, except for the listed differences', {
+  skip,
+}, async () => {
   const specs = commandTable.flatMap((row) => [row, ...(row.subcommands ?? [])]);
   const differing: string[] = [];
   for (const { name } of specs) {

@@ -3,18 +3,21 @@
  * encodings, and with corrupt payloads.
  */
 import assert from 'node:assert/strict';
-import { after, test } from 'node:test';
+import { after, before, test } from 'node:test';
 import { decodeDumpPayload, encodeDumpPayload } from '../../src/rdb/dump-payload.js';
 import { Input, ShortInput } from '../../src/rdb/input.js';
 import { readValue } from '../../src/rdb/read-value.js';
 import type { ValuePart } from '../../src/rdb/value.js';
 import { parseDouble } from '../../src/resp/number.js';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
+import { reasonMissing } from '../../testkit/debian.js';
 import { FakeSlot } from '../commands/fake-slot.js';
 import { execute, show, splitArgs } from '../commands/harness.js';
 import { type Elements, encodeLegacyValue } from '../rdb/old-layouts.js';
 import { Pair } from './pair.js';
 import { randomStreams } from './random-streams.js';
+
+const skip = reasonMissing('redis-server');
 
 const KINDS = ['string', 'list', 'set', 'intset', 'hash', 'zset'] as const;
 type Kind = (typeof KINDS)[number];
@@ -34,8 +37,11 @@ const READ_COMMANDS: Readonly<Record<Kind, string>> = {
   zset: 'zrange copy 0 -1 withscores',
 };
 
-const pair = await Pair.start(2);
-after(() => pair.stop());
+let pair: Pair;
+before(async () => {
+  if (!skip) pair = await Pair.start(2);
+});
+after(() => pair?.stop());
 
 class Values {
   constructor(private readonly random: Random) {}
@@ -114,7 +120,7 @@ async function dumps(): Promise<{ readonly theirs: Buffer; readonly ours: Buffer
 }
 
 for (const kind of KINDS) {
-  test(`${kind}: Redis and Talus restore each other's dumps identically`, async () => {
+  test(`${kind}: Redis and Talus restore each other's dumps identically`, { skip }, async () => {
     const values = new Values(seededRandom(KINDS.indexOf(kind), 5));
     for (const count of kind === 'string' ? Array(60).fill(1) : [...COUNTS, ...COUNTS]) {
       await clear();
@@ -136,7 +142,7 @@ async function makeStream(seed: number): Promise<void> {
   await pair.both(splitArgs('rename x made'));
 }
 
-test("streams with groups: Redis and Talus restore each other's dumps identically", async () => {
+test("streams with groups: Redis and Talus restore each other's dumps identically", { skip }, async () => {
   for (const seed of [21, 22, 23, 24]) {
     await makeStream(seed);
     const { theirs, ours } = await dumps();
@@ -148,7 +154,7 @@ test("streams with groups: Redis and Talus restore each other's dumps identicall
   }
 });
 
-test('a Redis 5 stream is restored with derived counters', async () => {
+test('a Redis 5 stream is restored with derived counters', { skip }, async () => {
   const lines = [
     'xadd made 1 a b',
     'xadd made 2 a b',
@@ -196,7 +202,7 @@ function byScore([member, score]: ScoredText, [otherMember, otherScore]: ScoredT
   return one === other ? Buffer.compare(member, otherMember) : one! < other! ? -1 : 1;
 }
 
-test('encodings of older Redis versions are restored as Redis restores them', async () => {
+test('encodings of older Redis versions are restored as Redis restores them', { skip }, async () => {
   const values = new Values(seededRandom(11));
   await clear();
   for (const [type, kind] of OLD_ENCODINGS) {
@@ -227,7 +233,7 @@ async function samples(): Promise<Buffer[]> {
   return found;
 }
 
-test('a corrupt value is either rejected or restored as some other value', async () => {
+test('a corrupt value is either rejected or restored as some other value', { skip }, async () => {
   const random = seededRandom(13);
   const outcomes = new Map<string, number>();
   const encodedValues = await samples();
@@ -264,7 +270,7 @@ function corrupt(value: Buffer, random: Random): Buffer {
   }
 }
 
-test('changing any byte of a payload fails its checksum', async () => {
+test('changing any byte of a payload fails its checksum', { skip }, async () => {
   await clear();
   await pair.both(splitArgs('rpush made a b 1000'));
   const { theirs } = await dumps();
@@ -277,7 +283,9 @@ test('changing any byte of a payload fails its checksum', async () => {
   }
 });
 
-test('a value that arrives incrementally is read in parts and yields the same elements', async () => {
+test('a value that arrives incrementally is read in parts and yields the same elements', {
+  skip,
+}, async () => {
   const random = seededRandom(14);
   for (const value of await samples()) {
     const input = new Input();

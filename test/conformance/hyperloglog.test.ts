@@ -2,22 +2,28 @@
  * Checks that HyperLogLog counts match a real Redis, and that each server accepts the other's stored values.
  */
 import assert from 'node:assert/strict';
-import { after, test } from 'node:test';
+import { after, before, test } from 'node:test';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
+import { reasonMissing } from '../../testkit/debian.js';
 import { show, splitArgs } from '../commands/harness.js';
 import { Pair } from './pair.js';
+
+const skip = reasonMissing('redis-server');
 
 const SIZES = [0, 1, 10, 100, 1000, 3000, 10_000, 60_000];
 const BATCH_SIZE = 1000;
 
-const pair = await Pair.start();
-after(() => pair.stop());
+let pair: Pair;
+before(async () => {
+  if (!skip) pair = await Pair.start();
+});
+after(() => pair?.stop());
 
 function elements(random: Random, count: number): Buffer[] {
   return Array.from({ length: count }, () => Buffer.from(`${'x'.repeat(random.below(20))}${random.u32()}`));
 }
 
-test('counts match Redis at all sizes, and values are interchangeable', async () => {
+test('counts match Redis at all sizes, and values are interchangeable', { skip }, async () => {
   const random = seededRandom(14);
   let added = 0;
   for (const size of SIZES) {
@@ -46,7 +52,7 @@ async function assertValuesInterchangeable(scenario: string): Promise<void> {
   assert.equal(distinctCounts.size, 1, `${scenario}: ${[...distinctCounts]}`);
 }
 
-test('merges of sparse and dense values have the same counts as in Redis', async () => {
+test('merges of sparse and dense values have the same counts as in Redis', { skip }, async () => {
   const random = seededRandom(15);
   for (const [name, count] of [
     ['few', 20],
@@ -66,7 +72,7 @@ test('merges of sparse and dense values have the same counts as in Redis', async
   }
 });
 
-test('adding elements one by one produces the same bytes as adding them together', async () => {
+test('adding elements one by one produces the same bytes as adding them together', { skip }, async () => {
   // One count for the sparse encoding and one for the dense encoding.
   for (const count of [300, 3000]) {
     await pair.ours(splitArgs('flushall'));

@@ -2,15 +2,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { commandTable, isWrite, lookupCommand } from '../../src/commands/core/command-table.js';
+import { reasonMissing } from '../../testkit/debian.js';
 import { startRedis } from '../../testkit/redis-server.js';
 import { splitArgs } from '../commands/harness.js';
 import { COMMON_LINES, eventScenarios, unverifiedEventScenarios } from './corpus-events.js';
 import { casesOf } from './corpus-redis-8.js';
 import { differingEvents, SlotEvents } from './event-sources.js';
 
+const skip = reasonMissing('redis-server');
+
 const scenarios = [...eventScenarios, ...unverifiedEventScenarios];
 
-test('events have the names and the order that they have in Redis', async (context) => {
+test('events have the names and the order that they have in Redis', { skip }, async (context) => {
   const redis = await startRedis(context);
   assert.deepEqual(await differingEvents(redis, COMMON_LINES), []);
 });

@@ -3,13 +3,16 @@
  * ensure that most reads load the data from storage again.
  */
 import assert from 'node:assert/strict';
-import { after, test } from 'node:test';
+import { after, before, test } from 'node:test';
 import { type Random, seededRandom } from '../../src/runtime/random.js';
 import { BODY_LIMITS } from '../../src/slot/model/value-body.js';
+import { reasonMissing } from '../../testkit/debian.js';
 import { RealRedis } from '../../testkit/redis-server.js';
 import { show } from '../commands/harness.js';
 import { withTextReplies } from '../commands/text-machine.js';
 import { CHECKPOINT, StateHarness } from '../slot/state-harness.js';
+
+const skip = reasonMissing('redis-server');
 
 const INLINE_BYTES_MAX = BODY_LIMITS.stringBytesMax;
 const CHUNK = BODY_LIMITS.chunkBytes;
@@ -18,8 +21,11 @@ const COMMANDS_PER_SEED = 150;
 
 const machine = withTextReplies(show);
 
-const redis = await RealRedis.start();
-after(() => redis.stop());
+let redis: RealRedis;
+before(async () => {
+  if (!skip) redis = await RealRedis.start();
+});
+after(() => redis?.stop());
 
 /** Runs each command on Talus and on Redis and compares the replies. */
 class Comparison {
@@ -58,7 +64,7 @@ function shorten(reply: string): string {
   return reply.length < 80 ? reply : `${reply.slice(0, 40)}... of ${reply.length}`;
 }
 
-test('strings just below, at and just above the inline limit match Redis', async () => {
+test('strings just below, at and just above the inline limit match Redis', { skip }, async () => {
   const comparison = await Comparison.open(1);
   for (const length of [INLINE_BYTES_MAX - 1, INLINE_BYTES_MAX, INLINE_BYTES_MAX + 1]) {
     const value = bytes(length, length);
@@ -93,7 +99,7 @@ test('strings just below, at and just above the inline limit match Redis', async
 });
 
 for (const seed of SEEDS) {
-  test(`random strings on both sides of the inline limit match Redis (seed ${seed})`, async () => {
+  test(`random strings on both sides of the inline limit match Redis (seed ${seed})`, { skip }, async () => {
     const comparison = await Comparison.open(seed);
     const random = seededRandom(seed, 3);
     for (let round = 0; round < COMMANDS_PER_SEED; round++) {

@@ -7,12 +7,15 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { commandTable, lookupCommand } from '../../src/commands/core/command-table.js';
 import type { Reply } from '../../src/resp/reply.js';
+import { reasonMissing } from '../../testkit/debian.js';
 import { RealRedis } from '../../testkit/redis-server.js';
 import { FakeSession, fakeTable } from '../commands/fake-node.js';
 import { splitArgs } from '../commands/harness.js';
 import { corpus } from './corpus.js';
 import { commandExceptions } from './exceptions.js';
 import { Pair } from './pair.js';
+
+const skip = reasonMissing('redis-server');
 
 /** Sent in this order to a single-node Redis Cluster. */
 const LINES = [
@@ -118,13 +121,16 @@ const LINES = [
 let redis: RealRedis;
 
 before(async () => {
+  if (skip) return;
   redis = await RealRedis.start(['--cluster-enabled', 'yes', '--enable-debug-command', 'yes']);
   await redis.send(splitArgs('cluster addslotsrange 0 16383'));
 });
 
-after(() => redis.stop());
+after(() => redis?.stop());
 
-test('replies have the same types as in Redis, also after switching protocols on one connection', async () => {
+test('replies have the same types as in Redis, also after switching protocols on one connection', {
+  skip,
+}, async () => {
   // Limit the fake table's nodes so that its leaders match the single master of the Redis Cluster.
   const table = { ...fakeTable, nodes: () => fakeTable.nodes().slice(0, 2) };
   const session = Object.assign(new FakeSession(), { port: 'cluster' as const, table });

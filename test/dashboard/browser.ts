@@ -1,7 +1,4 @@
-/**
- * Helpers that open the dashboard in a real browser. They use Debian's Chromium, and install it where that is
- * allowed.
- */
+/** Helpers that open the dashboard in Debian's Chromium. */
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { requireDebian } from '../../testkit/debian.js';
 
@@ -12,16 +9,6 @@ export type PageOptions = NonNullable<Parameters<Browser['newPage']>[0]>;
 
 export const DESKTOP: PageOptions = { viewport: { width: 1280, height: 900 } };
 export const PHONE: PageOptions = { viewport: { width: 390, height: 844 }, isMobile: true, hasTouch: true };
-
-/** Returns the reason why no browser is available, or undefined if one is. */
-export function missingBrowser(): string | undefined {
-  try {
-    requireDebian('chromium');
-    return undefined;
-  } catch (error) {
-    return (error as Error).message;
-  }
-}
 
 export function startBrowser(): Promise<Browser> {
   // As root, Chromium only starts with its sandbox explicitly disabled.

@@ -7,11 +7,12 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Browser } from 'playwright-core';
+import { reasonMissing } from '../../testkit/debian.js';
 import { signal } from '../../testkit/processes.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
-import { missingBrowser, openDashboard, PHONE, startBrowser } from './browser.js';
+import { openDashboard, PHONE, startBrowser } from './browser.js';
 
-const skip = missingBrowser() ?? false;
+const skip = reasonMissing('chromium') ?? false;
 const VIEWS = ['Overview', 'Slots', 'Commands', 'Operations', 'Data'];
 /** Replicas move a few at a time. */
 const MOVES_MS_MAX = 180_000;

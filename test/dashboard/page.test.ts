@@ -7,13 +7,14 @@ import { createServer } from 'node:http';
 import { after, before, test } from 'node:test';
 import type { Browser } from 'playwright-core';
 import { packageVersion } from '../../src/rpc/grpc/package-root.js';
+import { reasonMissing } from '../../testkit/debian.js';
 import { portOf } from '../../testkit/ports.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
-import { missingBrowser, openDashboard, PHONE, startBrowser } from './browser.js';
+import { openDashboard, PHONE, startBrowser } from './browser.js';
 import { BYTES_KEY, DISPLAYED, SCRIPT_KEY, writeUnsafeKeys } from './unsafe-keys.js';
 
 const PHONE_WIDTH = PHONE.viewport!.width;
-const skip = missingBrowser() ?? false;
+const skip = reasonMissing('chromium') ?? false;
 const pageErrors: string[] = [];
 let cluster: TalusCluster;
 let browser: Browser;

@@ -1,14 +1,14 @@
 /**
  * Runs the `grpcurl` commands of docs/guides/admin-api.md exactly as they are written, in a private network
- * (`grpcurl-main.ts`). Requires root, and grpcurl on the PATH.
+ * (`grpcurl-main.ts`). Requires root and grpcurl.
  */
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { findProgram } from '../../testkit/child.js';
+import { addToPath } from '../../testkit/conda.js';
 import { reasonNoNamespaces } from '../../testkit/namespaces.js';
 import { runIsolated } from './machines.js';
 
-const skip = findProgram('grpcurl') === undefined ? 'grpcurl is not installed' : reasonNoNamespaces(false);
+const skip = addToPath('grpcurl', 'grpcurl') ?? reasonNoNamespaces(false);
 
 test('the documented grpcurl commands work against `npm start`', { skip }, () => {
   assert.match(runIsolated('grpcurl-main.js', 'local'), /^local: passed$/m);

@@ -5,15 +5,14 @@ import { dirname, join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { run, runSync } from '../../testkit/child.js';
+import { addToPath } from '../../testkit/conda.js';
 
 const RELEASED = '859279b';
 const CHART = join(packageRoot(), 'deploy', 'helm', 'talus');
 
 /** Returns why tests that need Helm must be skipped, or undefined if they can run. */
 export function reasonNoHelm(): string | undefined {
-  return spawnSync('helm', ['version']).status === 0
-    ? undefined
-    : 'helm is not on the PATH (conda-forge packages it as kubernetes-helm)';
+  return addToPath('kubernetes-helm', 'helm');
 }
 
 export interface KubernetesObject {

@@ -1,5 +1,5 @@
 /**
- * Imports from a real Kvrocks, which must be on the PATH. `TALUS_TEST_IMPORT_KEYS` sets the number of keys.
+ * Imports from a real Kvrocks. `TALUS_TEST_IMPORT_KEYS` sets the number of keys.
  */
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
@@ -7,7 +7,8 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import type { ReconnectingClient } from '../../src/import-export/client/reconnecting-client.js';
 import { runTalus, spawnTalus } from '../../testkit/admin.js';
-import { Child, findProgram } from '../../testkit/child.js';
+import { Child } from '../../testkit/child.js';
+import { addToPath } from '../../testkit/conda.js';
 import { removeDirectory, temporaryDirectory } from '../../testkit/directories.js';
 import { freePort } from '../../testkit/ports.js';
 import {
@@ -31,8 +32,7 @@ import { clientOf, startTalus } from './servers.js';
 
 const KEYS = Number(process.env.TALUS_TEST_IMPORT_KEYS ?? 100_000);
 const TIMEOUT_MS = 3_600_000;
-const kvrocks = findProgram('kvrocks');
-const options = { skip: kvrocks === undefined && 'kvrocks is not on the PATH', timeout: TIMEOUT_MS };
+const options = { skip: addToPath('kvrocks', 'kvrocks'), timeout: TIMEOUT_MS };
 
 /** Of every 40 keys, one has each of these types, and the others are strings. */
 const TYPE_CYCLE = 40;
@@ -71,7 +71,7 @@ interface Servers {
 async function startServers(context: TestContext): Promise<Servers> {
   const [port, directory] = [await freePort(), temporaryDirectory()];
   const settings = ['--port', `${port}`, '--bind', '127.0.0.1', '--dir', directory, '--log-dir', 'stdout'];
-  const child = new Child([kvrocks!, ...settings]);
+  const child = new Child(['kvrocks', ...settings]);
   context.after(async () => {
     await child.stop('SIGKILL');
     removeDirectory(directory);

@@ -11,7 +11,9 @@ import { registerModel, textModel } from '../../jepsen-style/checkers/models.js'
 import { porcupineDirectory, readRegisterLog, readTextLog, verdictsOf } from './porcupine-data.js';
 
 const directory = porcupineDirectory();
-const skip = directory ? false : '../shared/testdata/porcupine not found';
+const skip = directory
+  ? false
+  : "Porcupine's test data is missing. See Optional test dependencies in CONTRIBUTING.md.";
 
 test('matches the known verdict of every register history', { skip }, () => {
   const files = verdictsOf(directory!).filter(([file]) => file.startsWith('jepsen/'));

@@ -21,7 +21,7 @@ import {
 } from '../../src/join/rotation/trust-state.js';
 import { createAdminToken } from '../../src/rpc/security/admin-token.js';
 import { loadSecurity } from '../../src/rpc/security/credentials.js';
-import { findProgram } from '../../testkit/child.js';
+import { reasonMissing } from '../../testkit/debian.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 
 const NOW_MS = Date.now();
@@ -95,7 +95,7 @@ test('a node adopts only successors of its CA, and one of two competing rotation
 });
 
 test('server and admin certificates pass strict verification, also against a retired CA', {
-  skip: findProgram('openssl') === undefined && 'needs openssl',
+  skip: reasonMissing('openssl'),
 }, async (t) => {
   const directory = temporaryDirectory(t);
   const initial = await initialState();

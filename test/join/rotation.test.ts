@@ -3,7 +3,7 @@
  * whatever the clock does.
  */
 import assert from 'node:assert/strict';
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -25,6 +25,7 @@ import { listenGrpc } from '../../src/rpc/grpc/grpc-listener.js';
 import { loadSecurityFromSettings } from '../../src/rpc/security/credentials.js';
 import { watchSecretFiles } from '../../src/rpc/security/secret-files.js';
 import { type Env, pause } from '../../src/runtime/env.js';
+import { reasonMissing } from '../../testkit/debian.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { realEnv } from '../../testkit/real-env.js';
 
@@ -118,10 +119,8 @@ test('a cluster that was initialized with a wrong clock has valid certificates o
   }
 });
 
-const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
-
 test('certificates pass strict verification, and a CA without a key identifier can still issue them', {
-  skip: hasOpenssl ? false : 'needs openssl',
+  skip: reasonMissing('openssl'),
 }, async (t) => {
   const { files, write } = keyFiles(t);
   const openssl = (...args: string[]): string => execFileSync('openssl', args, { stdio: 'pipe' }).toString();

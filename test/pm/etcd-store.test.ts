@@ -6,11 +6,14 @@ import { Catalog } from '../../src/pm/catalog.js';
 import { LEADER_KEY, type StoreCompare, StoreError } from '../../src/pm/store.js';
 import { EtcdStore } from '../../src/pm/stores/etcd.js';
 import { parseEtcdUrl } from '../../src/pm/stores/open.js';
+import { reasonMissing } from '../../testkit/debian.js';
 import { type Etcd, startEtcd } from '../../testkit/etcd.js';
 import { realEnv } from '../../testkit/real-env.js';
 import { TcpProxy } from '../../testkit/tcp-proxy.js';
 import { eventually } from '../../testkit/wait.js';
 import { storeContract } from './store-contract.js';
+
+const skip = reasonMissing('etcd-server');
 
 // Connections to etcd must ignore the HTTP proxy. All tests below would fail if they used it.
 process.env.http_proxy = 'http://127.0.0.1:1';
@@ -31,7 +34,7 @@ function connect(context: TestContext, etcd: Pick<Etcd, 'address'>, prefix: stri
   return store;
 }
 
-test('etcd store', async (outer) => {
+test('etcd store', { skip }, async (outer) => {
   const etcd = await startEtcd(outer);
   const subtests: Promise<void>[] = [];
   const run = (name: string, body: (context: TestContext) => Promise<void>): void => {
@@ -139,7 +142,9 @@ test('etcd store', async (outer) => {
   await Promise.all(subtests);
 });
 
-test('when etcd is out of space, the error says that nothing was changed and what to do', async (context) => {
+test('when etcd is out of space, the error says that nothing was changed and what to do', {
+  skip,
+}, async (context) => {
   const etcd = await startEtcd(context, { 'quota-backend-bytes': '4000000' });
   const store = connect(context, etcd, '/full/');
   const fence = { key: LEADER_KEY, revision: 0 };
@@ -157,7 +162,7 @@ test('when etcd is out of space, the error says that nothing was changed and wha
   );
 });
 
-test('an unreachable etcd is reported with its address until it returns', async (context) => {
+test('an unreachable etcd is reported with its address until it returns', { skip }, async (context) => {
   const etcd = await startEtcd(context);
   const store = connect(context, etcd, '/away/');
   store.watch('', { onSnapshot: () => {}, onChanges: () => {} });

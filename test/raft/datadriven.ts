@@ -32,7 +32,8 @@ export function caseFiles(directory: string): CaseFile[] | undefined {
     .map((name) => ({ name, cases: parseCases(name, readFileSync(join(path, name), 'utf8')) }));
 }
 
-export const missingReason = '../shared/testdata/etcd-raft not found';
+export const missingReason =
+  "etcd's Raft test data is missing. See Optional test dependencies in CONTRIBUTING.md.";
 
 function parseCases(name: string, text: string): Case[] {
   const lines = text.split('\n');

@@ -4,9 +4,12 @@ import { type TestContext, test } from 'node:test';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/resp/limits.js';
 import { bulk, error } from '../../src/resp/reply.js';
 import { RespServer } from '../../src/resp/server.js';
+import { reasonMissing } from '../../testkit/debian.js';
 import { RawSocket } from '../../testkit/raw-socket.js';
 import { realEnv } from '../../testkit/real-env.js';
 import { startRedis } from '../../testkit/redis-server.js';
+
+const skip = reasonMissing('redis-server');
 
 const LONG = 'a'.repeat(140_000);
 
@@ -108,8 +111,10 @@ async function compare(
   await Promise.all(inputs.map(check));
 }
 
-test('an authenticated client gets the same replies from Redis and Talus', (t) =>
-  compare(t, INPUTS, [], true));
+test('an authenticated client gets the same replies from Redis and Talus', { skip }, (t) =>
+  compare(t, INPUTS, [], true),
+);
 
-test('an unauthenticated client gets the same replies from Redis and Talus', (t) =>
-  compare(t, UNAUTHENTICATED_INPUTS, ['--requirepass', 'secret'], false));
+test('an unauthenticated client gets the same replies from Redis and Talus', { skip }, (t) =>
+  compare(t, UNAUTHENTICATED_INPUTS, ['--requirepass', 'secret'], false),
+);

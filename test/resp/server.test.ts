@@ -9,6 +9,7 @@ import { type ConnectionLimits, DEFAULT_CONNECTION_LIMITS } from '../../src/resp
 import { bulk, OK, type Reply, simple } from '../../src/resp/reply.js';
 import { RespServer, type RespServerOptions } from '../../src/resp/server.js';
 import { runSync } from '../../testkit/child.js';
+import { reasonMissing } from '../../testkit/debian.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { RawSocket } from '../../testkit/raw-socket.js';
 import { realEnv } from '../../testkit/real-env.js';
@@ -277,21 +278,18 @@ test('five hundred idle connections stay open', async (t) => {
   assert.equal(closeEvents.count, 500);
 });
 
-function certificate(t: TestContext): { key: Buffer; cert: Buffer } | undefined {
+const skip = reasonMissing('openssl');
+
+function certificate(t: TestContext): { key: Buffer; cert: Buffer } {
   const directory = temporaryDirectory(t);
   const [key, cert] = [join(directory, 'key.pem'), join(directory, 'cert.pem')];
-  try {
-    const request = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2';
-    runSync('openssl', [...request.split(' '), '-subj', '/CN=localhost', '-keyout', key, '-out', cert]);
-  } catch {
-    return undefined;
-  }
+  const request = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2';
+  runSync('openssl', [...request.split(' '), '-subj', '/CN=localhost', '-keyout', key, '-out', cert]);
   return { key: readFileSync(key), cert: readFileSync(cert) };
 }
 
-test('TLS connections support requests, half-close and the client limit', async (t) => {
+test('TLS connections support requests, half-close and the client limit', { skip }, async (t) => {
   const secrets = certificate(t);
-  if (secrets === undefined) return t.skip('openssl is not installed');
   const { server, closeEvents } = await start(t, { tls: secrets, maxClients: 1 });
   const options = { host: '127.0.0.1', port: server.port, rejectUnauthorized: false, allowHalfOpen: true };
   const connect = (): RawSocket => new RawSocket(tls.connect(options));
@@ -311,9 +309,8 @@ test('TLS connections support requests, half-close and the client limit', async 
   again.destroy();
 });
 
-test('a plaintext client on a TLS port does not affect other clients', async (t) => {
+test('a plaintext client on a TLS port does not affect other clients', { skip }, async (t) => {
   const secrets = certificate(t);
-  if (secrets === undefined) return t.skip('openssl is not installed');
   const { server } = await start(t, { tls: secrets, maxClients: 1 });
   const plaintextClient = await RawSocket.connect(server.port, false);
   plaintextClient.write('PING\r\n');

@@ -3,7 +3,7 @@
  * certificates.
  */
 import assert from 'node:assert/strict';
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -17,6 +17,7 @@ import {
   type Security,
 } from '../../src/rpc/security/credentials.js';
 import { watchSecretFiles } from '../../src/rpc/security/secret-files.js';
+import { reasonMissing } from '../../testkit/debian.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { realEnv } from '../../testkit/real-env.js';
 import { until } from '../../testkit/wait.js';
@@ -87,11 +88,9 @@ test('addresses are formatted as gRPC expects', () => {
   assert.equal(hostPort('[::1]', 5), '[::1]:5');
 });
 
-const openssl = spawnSync('openssl', ['version']).status === 0;
-
 test('mutual TLS accepts cluster members, and rejects untrusted and plaintext peers', {
   timeout: 30_000,
-  skip: openssl ? false : 'needs openssl',
+  skip: reasonMissing('openssl'),
 }, async (t) => {
   const directory = temporaryDirectory(t);
   const ours = { tls: certificate(directory, 'ours') };
@@ -113,7 +112,7 @@ test('mutual TLS accepts cluster members, and rejects untrusted and plaintext pe
 
 test('certificates from a new CA take effect without a restart', {
   timeout: 30_000,
-  skip: openssl ? false : 'needs openssl',
+  skip: reasonMissing('openssl'),
 }, async (t) => {
   const directory = temporaryDirectory(t);
   const [old, next] = [certificate(directory, 'old'), certificate(directory, 'next')];
@@ -139,7 +138,7 @@ test('certificates from a new CA take effect without a restart', {
 });
 
 test('a TLS mismatch between a command and PM produces an error that says what to change', {
-  skip: openssl ? false : 'needs openssl',
+  skip: reasonMissing('openssl'),
 }, async (t) => {
   const directory = temporaryDirectory(t);
   const secure = loadSecurity({ tls: certificate(directory, 'ours') });

@@ -41,7 +41,6 @@ export async function runFile(
   const child = spawn(process.execPath, [SEMI_SPACE, '--test', ...reporters, path], {
     env: { ...process.env, TMPDIR: scratch, NODE_TEST_CONTEXT: undefined },
     stdio: ['ignore', log, log],
-    detached: true,
   });
   closeSync(log);
 
@@ -56,7 +55,7 @@ export async function runFile(
     }, reject);
   });
   const hasExited = child.exitCode !== null;
-  await killAll(child.pid!, `TMPDIR=${scratch}`);
+  await killAll(`TMPDIR=${scratch}`);
 
   const lines = readFileSync(report, 'utf8').split('\n').slice(0, -1);
   const tests = lines.map((line): TestOutcome => JSON.parse(line));
@@ -70,12 +69,14 @@ export async function runFile(
   return { status: statusOf(tests), seconds: Math.round(performance.now() - startedMs) / 1000, tests };
 }
 
-/** Kills the process group, and the processes that have left it, which are recognized by their environment. */
-async function killAll(group: number, variable: string): Promise<void> {
-  signal(-group, 'SIGSTOP');
-  const pids = processesInheriting(variable);
-  for (const pid of [-group, ...pids]) signal(pid, 'SIGKILL');
-  await Promise.all(pids.map((pid) => waitForExit(pid, EXIT_TIMEOUT_MS)));
+/** Finds the processes by their environment, which they keep when they are orphaned or leave the process group. */
+async function killAll(variable: string): Promise<void> {
+  // A process may start another one before it is killed.
+  for (let pids = processesInheriting(variable); pids.length > 0; pids = processesInheriting(variable)) {
+    for (const pid of pids) signal(pid, 'SIGKILL');
+    const exits = await Promise.all(pids.map((pid) => waitForExit(pid, EXIT_TIMEOUT_MS)));
+    if (exits.includes(false)) return;
+  }
 }
 
 function statusOf(tests: readonly TestOutcome[]): FileResult['status'] {

@@ -1,12 +1,18 @@
 /** Checks that function libraries behave as on a real Redis, and that their dumps are interchangeable. */
 import assert from 'node:assert/strict';
-import { after, test } from 'node:test';
+import { after, before, test } from 'node:test';
 import type { Reply } from '../../src/resp/reply.js';
+import { reasonMissing } from '../../testkit/debian.js';
 import { show } from '../commands/harness.js';
 import { Pair } from '../conformance/pair.js';
 
-const pair = await Pair.start(3);
-after(() => pair.stop());
+const skip = reasonMissing('redis-server');
+
+let pair: Pair;
+before(async () => {
+  if (!skip) pair = await Pair.start(3);
+});
+after(() => pair?.stop());
 
 const argv = (args: readonly (string | Buffer)[]): readonly Buffer[] =>
   args.map((arg) => (typeof arg === 'string' ? Buffer.from(arg) : arg));
@@ -30,7 +36,7 @@ redis.register_function('late', function() register('again', function() end) end
 redis.register_function('own', function() count = count + 1 return count end)
 redis.register_function('globals', function() return type(_G) .. string.format('%d', 5) .. type(cjson.encode) end)`;
 
-test('a library is loaded, replaced and called', async () => {
+test('a library is loaded, replaced and called', { skip }, async () => {
   await load(`#!lua name=a\n${ECHO}`);
   await load(`#!lua name=a\n${ECHO}`);
   await load(`#!lua name=b\n${ECHO}`);
@@ -44,7 +50,7 @@ test('a library is loaded, replaced and called', async () => {
   await compare('function', 'kill');
 });
 
-test('functions have the environment of Redis', async () => {
+test('functions have the environment of Redis', { skip }, async () => {
   await load(LIBRARY);
   await compare('set', 'k', 'v');
   for (const call of [
@@ -66,7 +72,7 @@ test('functions have the environment of Redis', async () => {
   await compare('fcall_ro', 'fails', '0');
 });
 
-test("a library's variables are reset to their initial values on each call", async () => {
+test("a library's variables are reset to their initial values on each call", { skip }, async () => {
   for (let round = 0; round < 3; round++)
     assert.equal(show(await pair.ours(argv(['fcall', 'own', '0']))), ':1');
 });
@@ -105,14 +111,14 @@ const BROKEN: readonly string[] = [
   ].map((body) => `#!lua name=broken\n${body}`),
 ];
 
-test('an invalid library is rejected with the same error as in Redis', async () => {
+test('an invalid library is rejected with the same error as in Redis', { skip }, async () => {
   for (const code of BROKEN) await load(code);
   await load('#!lua name=x\n', 'foo');
   for (const args of ['delete none', 'flush x', 'flush sync x', 'restore x', 'restore x y', 'bogus'])
     await compare('function', ...args.split(' '));
 });
 
-test('library dumps are interchangeable with Redis', async () => {
+test('library dumps are interchangeable with Redis', { skip }, async () => {
   const dump = argv(['function', 'dump']);
   const payloads = [await pair.theirs(dump), await pair.ours(dump)];
   await compare('function', 'delete', 'lib');
