@@ -1,17 +1,36 @@
 /** The entry point of the `FT.*` commands on the client's node (docs/internals/search.md). */
-import type { Args } from '../commands/core/command-spec.js';
+
+import { type Args, CommandError } from '../commands/core/command-spec.js';
+import type { Request } from '../commands/core/command-table.js';
 import type { SearchCommandName } from '../commands/search/search-commands.js';
 import type { Reply } from '../resp/reply.js';
+import { toLatin1 } from '../util/bytes.js';
 import { aggregate, cursor, tagValues } from './aggregate/commands.js';
 import { Cursors } from './aggregate/cursors.js';
 import { ArgumentReader } from './arguments.js';
+import { waitForBackfill } from './commands/backfill-wait.js';
 import { alter, changeAlias, create, dropIndex, dropLegacy, list } from './commands/definitions.js';
 import { info } from './commands/info.js';
+import { type NewIndex, parseCreate } from './commands/schema.js';
 import { search } from './commands/search.js';
 import { Coordinator, type SearchTable } from './coordinator.js';
 import type { Catalog } from './index/catalog.js';
+import { coversKey } from './index/definition.js';
+import { TIMEOUT_MS_MAX } from './query/sources.js';
 
 type Handler = (coordinator: Coordinator, input: ArgumentReader) => Promise<Reply>;
+
+/** With more prefixes, every key counts as indexed, which bounds the time that a large transaction takes to plan. */
+const COMPARED_PREFIXES_MAX = 1000;
+
+/** The indexes of one table, as one client sees them. */
+export interface TableSearch {
+  execute(name: SearchCommandName, args: Args): Promise<Reply>;
+  /** Waits for the backfill of an index, for as long as a query may take. */
+  waitForBackfill(name: Buffer): Promise<void>;
+  /** Returns a test for the keys that an existing index may cover, or one that the requests create. */
+  indexedKeys(requests: readonly Request[]): Promise<(key: Buffer) => boolean>;
+}
 
 export class SearchService {
   private readonly catalogs = new Map<number, Catalog>();
@@ -32,7 +51,25 @@ export class SearchService {
     'ft.tagvals': tagValues,
   };
 
-  async execute(table: SearchTable, name: SearchCommandName, args: Args): Promise<Reply> {
-    return this.handlers[name](new Coordinator(table, this.catalogs), new ArgumentReader(args));
+  open(table: SearchTable): TableSearch {
+    const coordinator = new Coordinator(table, this.catalogs);
+    return {
+      execute: async (name, args) => this.handlers[name](coordinator, new ArgumentReader(args)),
+      waitForBackfill: (name) => waitForBackfill(coordinator, toLatin1(name), TIMEOUT_MS_MAX),
+      indexedKeys: async (requests) => {
+        const { indexes } = await coordinator.readCatalog();
+        const prefixes = [...indexes, ...requests.flatMap(indexCreatedBy)].flatMap((index) => index.prefixes);
+        return (key) => prefixes.length > COMPARED_PREFIXES_MAX || coversKey({ prefixes }, toLatin1(key));
+      },
+    };
+  }
+}
+
+function indexCreatedBy({ spec, argv }: Request): readonly NewIndex[] {
+  try {
+    return spec.name === 'ft.create' ? [parseCreate(new ArgumentReader(argv))] : [];
+  } catch (error) {
+    if (error instanceof CommandError) return [];
+    throw error;
   }
 }

@@ -7,7 +7,7 @@ import { PageFault, type View } from '../slot/model/txn.js';
 import { decodeIndexRecord, type IndexRecord, isBackfilling, signatureOf } from './index/catalog.js';
 import type { IndexDefinition } from './index/definition.js';
 import { indexer } from './index/indexer.js';
-import { IndexStatistics } from './index/statistics.js';
+import { indexPrefix } from './index/terms.js';
 import { decodeMessage, type IndexRead, type SlotAnswer, type SlotInfo, toReply } from './messages.js';
 import { SlotSearch } from './query/slot-search.js';
 import { StoredPostings, TIMEOUT_MS_MAX } from './query/sources.js';
@@ -32,6 +32,7 @@ async function answer(
   message: Exclude<IndexRead, { kind: 'catalog' }>,
   keys: number,
 ): Promise<SlotAnswer<unknown>> {
+  reader.rowPrefix = indexPrefix(message.indexId);
   const readRecord = (): Promise<IndexRecord> =>
     reader.withView((view) => decodeIndexRecord(view.internal(INDEX_RECORD)));
   const record = await readRecord();
@@ -58,10 +59,8 @@ async function runRead(
   try {
     if (message.kind === 'query')
       return { result: await new SlotSearch(reader, index, message.query, isIncomplete).run() };
-    const statistics = IndexStatistics.of(reader, index.id, isIncomplete);
     const stored = new StoredPostings(reader, index, reader.monotonicMs() + TIMEOUT_MS_MAX);
-    await stored.waitFor(statistics.ready, () => statistics.isReady);
-    const { documents, failures, words } = statistics;
+    const { documents, failures, words } = await stored.statistics(isIncomplete);
     const backfilledKeys = isIncomplete ? record.backfill!.done : undefined;
     return { result: { documents, failures, words, keys, backfilledKeys } satisfies SlotInfo };
   } catch (error) {

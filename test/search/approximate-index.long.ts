@@ -24,6 +24,7 @@ const K = 10;
 class TestSlot implements IndexReader {
   readonly derived = new Map<string, DerivedIndex>();
   readonly changedKeys = new Set<string>();
+  rowPrefix = '';
   readonly random = seededRandom(1);
   readonly index: IndexDefinition;
   nowMs = 0;
@@ -55,6 +56,10 @@ class TestSlot implements IndexReader {
     };
     for (let n = 0; n < keys; n++)
       this.write(`k${n}`, Array.from({ length: vectorsPerKey }, () => this.vector()).join(''));
+  }
+
+  async getCurrent(row: string): Promise<{ readonly value: string | undefined }> {
+    return { value: this.values.get(row) };
   }
 
   /** Returns a vector from one of 30 overlapping clusters. */

@@ -91,6 +91,21 @@ export interface Delegation {
   convertReply(reply: Reply): Reply;
 }
 
+/**
+ * How a local command relates to the commands that run in slots. It waits for those before it in a pipeline, and a
+ * transaction keeps the order that is described here (`node/clients/exec-order.ts`).
+ */
+export interface Ordering {
+  /** The commands that it must not be moved past. For a search command, only those that access documents count. */
+  readonly conflictsWith?: 'flushes' | 'writes' | 'all';
+  /** The commands that it should precede if it was sent before all of them. It is never rejected because of them. */
+  readonly observes?: 'writes' | 'all';
+  /** True if it has no effect that a failed transaction would have to undo. */
+  readonly isReadOnly?: boolean;
+  /** True if it changes something that is decided when a command is queued, such as the user. */
+  readonly affectsQueuing?: boolean;
+}
+
 /** The fields that all command specs have. */
 export interface CommandBase {
   /** The name in lower case. A subcommand has a full name such as `config|get`. */
@@ -140,6 +155,8 @@ export interface CommandBase {
    * place. The arguments have been validated. Transactions and scripts call `read` instead.
    */
   delegate?(args: Args, isByRange: boolean): Delegation;
+  /** True if the command removes all keys and indexes. */
+  readonly isFlush?: boolean;
   readonly transactionRole?: TransactionRole;
   readonly scripts?: ScriptUse;
   readonly otherDatabase?: DatabaseArgument;
@@ -220,6 +237,8 @@ export interface WriteCommand extends SlotCommand {
 
 /** A command that runs on the node that the client is connected to. */
 export interface LocalCommand extends CommandBase {
+  /** Returns undefined if the call is independent of the commands that access keys. It must not throw. */
+  ordering?(args: Args, session: Session): Ordering | undefined;
   validate?(args: Args): void;
   /**
    * Runs the command. Returns a promise only if the reply needs asynchronous work, such as a password check

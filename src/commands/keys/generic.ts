@@ -204,6 +204,7 @@ const flushdb = {
   arity: -1,
   ...flagsAndCategories(['keyspace', 'dangerous'], ['write']),
   policy: { request: 'all_shards', response: 'all_succeeded' },
+  isFlush: true,
   validate(args: Args) {
     const [, mode] = args;
     if (args.length > 2) throw syntaxError();

@@ -1,6 +1,7 @@
 /** The specs of the `FT.*` commands. The client's node coordinates them, and `search/` implements them. */
+import { isKeyword } from '../core/arguments.js';
 import { flagsAndCategories } from '../core/command-flags.js';
-import type { LocalCommand } from '../core/command-spec.js';
+import type { Args, LocalCommand, Ordering } from '../core/command-spec.js';
 
 const COMMANDS = [
   ['ft.create', -5, 'write', 'Creates an index on hashes or JSON documents.'],
@@ -37,6 +38,30 @@ export const searchCommands = COMMANDS.map(
       access,
       'noscript',
     ]),
+    ordering: (args) => orderingOf(name, args),
     local: (session, args) => session.search(name, args),
   }),
 );
+
+function orderingOf(name: SearchCommandName, args: Args): Ordering {
+  const has = (keyword: string): boolean => args.some((arg, at) => at > 1 && isKeyword(arg, keyword));
+  switch (name) {
+    case 'ft.create':
+    case 'ft.alter':
+      // With a backfill, a document ends up in the index whether it is written earlier or later.
+      return has('skipinitialscan')
+        ? { conflictsWith: 'writes' }
+        : { conflictsWith: 'flushes', observes: 'writes' };
+    case 'ft.dropindex':
+      return { conflictsWith: has('dd') ? 'all' : 'flushes' };
+    case 'ft.drop':
+      return { conflictsWith: has('keepdocs') ? 'flushes' : 'all' };
+    case 'ft.search':
+    case 'ft.aggregate':
+    case 'ft.tagvals':
+    case 'ft.info':
+      return { conflictsWith: 'writes', isReadOnly: true };
+    default:
+      return { conflictsWith: 'flushes', isReadOnly: name === 'ft._list' };
+  }
+}

@@ -14,6 +14,8 @@ const PLAIN = flagsAndCategories('connection', CONNECTION_FLAGS);
 const tracking = {
   name: 'client|tracking',
   summary: 'Controls server-assisted client-side caching for the connection.',
+  ordering: (args) =>
+    isKeyword(args[2]!, 'on') ? { conflictsWith: 'all', affectsQueuing: true } : undefined,
   since: '6.0.0',
   group: 'connection',
   complexity: 'O(1). Some options may introduce additional complexity.',

@@ -32,7 +32,7 @@ const SHARED = { group: 'cluster', complexity: 'O(N) where N is the number of no
 const DISABLED = 'ERR This instance has cluster support disabled';
 
 function subcommand(
-  fields: Pick<CommandBase, 'name' | 'summary' | 'since'> & Pick<LocalCommand, 'local'>,
+  fields: Pick<CommandBase, 'name' | 'summary' | 'since'> & Pick<LocalCommand, 'local' | 'ordering'>,
   arity = 2,
   flags: readonly string[] = ['loading', 'stale'],
 ): LocalCommand {
@@ -266,6 +266,7 @@ const countkeysinslot = subcommand(
   {
     name: 'cluster|countkeysinslot',
     summary: 'Returns the number of keys in a hash slot.',
+    ordering: () => ({ conflictsWith: 'writes', isReadOnly: true }),
     since: '3.0.0',
     async local({ table }, args) {
       const hashSlot = hashSlotArgument(args[2]!);
@@ -281,6 +282,7 @@ const getkeysinslot = subcommand(
   {
     name: 'cluster|getkeysinslot',
     summary: 'Returns the key names in a hash slot.',
+    ordering: () => ({ conflictsWith: 'writes', isReadOnly: true }),
     since: '3.0.0',
     async local({ table }, args) {
       const hashSlot = hashSlotArgument(args[2]!);
@@ -302,6 +304,7 @@ const slotstats = subcommand(
   {
     name: 'cluster|slot-stats',
     summary: 'Returns key counts and usage statistics for the hash slots that this node leads.',
+    ordering: () => ({ observes: 'writes', isReadOnly: true }),
     since: '8.2.0',
     local: slotStats,
   },

@@ -5,7 +5,9 @@
  * runtime. Such changes last until the node stops, because Talus never writes to the configuration file.
  * The exceptions are in `table-limit-settings.ts`. RESETSTAT resets the INFO counters, but not the Prometheus metrics.
  */
+
 import { bulk, error, map, OK, type Reply } from '../../resp/reply.js';
+import { isKeyword } from '../core/arguments.js';
 import { CONNECTION_FLAGS, flagsAndCategories } from '../core/command-flags.js';
 import type { Args, LocalCommand } from '../core/command-spec.js';
 import { SYNTAX_ERROR } from '../core/errors.js';
@@ -42,6 +44,8 @@ function getConfig(session: Session, args: Args): Reply {
 const set = {
   name: 'config|set',
   summary: 'Atomically sets configuration parameters of this node at runtime.',
+  ordering: (args) =>
+    args.some((arg) => isKeyword(arg, 'notify-keyspace-events')) ? { conflictsWith: 'writes' } : {},
   since: '2.0.0',
   group: 'server',
   complexity: 'O(N) when N is the number of configuration parameters provided',
@@ -77,6 +81,7 @@ const rewrite = {
 const resetstat = {
   name: 'config|resetstat',
   summary: "Resets this node's INFO statistics.",
+  ordering: () => ({ observes: 'all' }),
   since: '2.0.0',
   group: 'server',
   complexity: 'O(1)',

@@ -8,7 +8,7 @@
 import { array, bulk, error, integer, map, OK, type Reply, simple } from '../../resp/reply.js';
 import { integerArgument, isKeyword } from '../core/arguments.js';
 import { CONNECTION_FLAGS, flagsAndCategories } from '../core/command-flags.js';
-import { type Args, CommandError, type LocalCommand } from '../core/command-spec.js';
+import { type Args, CommandError, type LocalCommand, type Ordering } from '../core/command-spec.js';
 import { quoteArg, SYNTAX_ERROR, wrongArity } from '../core/errors.js';
 import { parseClientName } from './client.js';
 import { moduleList } from './module.js';
@@ -27,6 +27,10 @@ const NEEDS_PASSWORD =
 const hello = {
   name: 'hello',
   summary: 'Handshakes with the server.',
+  ordering: (args, session) => {
+    const at = args.findIndex((arg) => isKeyword(arg, 'auth'));
+    return at < 0 ? undefined : orderingOfLogin(session, String(args[at + 1]));
+  },
   since: '6.0.0',
   group: 'connection',
   complexity: 'O(1)',
@@ -34,6 +38,10 @@ const hello = {
   ...flagsAndCategories('connection', UNAUTHENTICATED),
   local: runHello,
 } as const satisfies LocalCommand;
+
+function orderingOfLogin({ context }: Session, user: string): Ordering | undefined {
+  return user === context.user ? undefined : { conflictsWith: 'all', affectsQueuing: true };
+}
 
 interface HelloOptions {
   /** Undefined if the protocol stays unchanged. */
@@ -113,6 +121,7 @@ async function authenticate(
 const auth = {
   name: 'auth',
   summary: 'Authenticates the connection, optionally as a named user or for a named table.',
+  ordering: (args, session) => orderingOfLogin(session, args.length === 3 ? String(args[1]) : 'default'),
   since: '1.0.0',
   group: 'connection',
   complexity: 'O(1)',

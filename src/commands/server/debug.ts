@@ -27,6 +27,7 @@ const NOT_ALLOWED =
 export const debugCommandSpec = {
   name: 'debug',
   summary: 'A container for debugging commands.',
+  ordering: () => ({ observes: 'writes' }),
   since: '1.0.0',
   group: 'server',
   complexity: 'Depends on subcommand.',

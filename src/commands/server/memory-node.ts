@@ -28,6 +28,7 @@ const stats = {
   ...SHARED,
   name: 'memory|stats',
   summary: 'Returns details about the memory usage of this node.',
+  ordering: () => ({ observes: 'writes', isReadOnly: true }),
   async local(session): Promise<Reply> {
     const infoNumber = await readInfoNumbers(session);
     const [total, pool] = [infoNumber('used_memory'), infoNumber('pool_bytes')];

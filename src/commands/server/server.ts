@@ -17,6 +17,7 @@ const NON_DEFAULT_SECTIONS = ['Commandstats', 'Latencystats'];
 const info = {
   name: 'info',
   summary: 'Returns information and statistics about the node.',
+  ordering: () => ({ observes: 'writes', isReadOnly: true }),
   since: '1.0.0',
   group: 'server',
   complexity: 'O(1)',

@@ -8,6 +8,7 @@
  * slot, a key that another node leads gets a MOVED redirect, and commands without keys cover the slots that
  * this node leads.
  */
+
 import {
   type Args,
   CommandError,
@@ -27,8 +28,9 @@ import type {
 import type { Connection, RequestHandler } from '../../resp/connection.js';
 import type { Protocol } from '../../resp/encoder.js';
 import type { ReplyCallback } from '../../resp/handler.js';
-import type { Reply } from '../../resp/reply.js';
+import { OK, type Reply } from '../../resp/reply.js';
 import { isLoopback } from '../../rpc/security/credentials.js';
+import type { TableSearch } from '../../search/service.js';
 import { tableLimitView } from '../limits/table-limit-view.js';
 import { LOADING, NOT_AUTHENTICATED, outcomeToReply } from '../routing/error-replies.js';
 import type { ScriptUserOf } from '../routing/send-dist-txn.js';
@@ -40,6 +42,7 @@ import type { TopologyView } from '../topology/topology-view.js';
 import { checkTransactionPermissions, findScriptUser } from './auth/acl-check.js';
 import { BlockedClient } from './blocked/blocked-client.js';
 import { ClientContext } from './client-context.js';
+import { execTransaction } from './exec.js';
 import { PubSubClient } from './pubsub-client.js';
 import { RdbSync } from './rdb-sync.js';
 import { clusterTableView } from './redis-cluster/cluster-view.js';
@@ -53,7 +56,8 @@ import {
 } from './request-checks.js';
 import type { Port, SessionDeps } from './session-deps.js';
 import { SlotRequests } from './slot-requests.js';
-import { execTransaction, Transaction } from './transaction.js';
+import { Transaction } from './transaction.js';
+import { valueOrPromise } from './value-or-promise.js';
 
 export type { Port, SessionDeps };
 
@@ -193,7 +197,10 @@ export class ClientSession implements Session, RequestHandler {
     const { hasLocalCommands, mayBeCrossSlot } = this.transaction;
     const mayStartNext =
       isWrite(spec) || (spec.transactionRole === 'exec' && !hasLocalCommands && !mayBeCrossSlot);
-    const reply = runLocal(spec, this, argv);
+    const reply =
+      spec.ordering?.(argv, this) === undefined
+        ? runLocal(spec, this, argv)
+        : this.runAfterPendingRequests(spec, argv);
     this.invalidateChecks();
     if (!(reply instanceof Promise)) return this.respondNow(respond, reply);
     void reply.then((asyncReply) => {
@@ -201,6 +208,15 @@ export class ClientSession implements Session, RequestHandler {
       respond(asyncReply);
     });
     return mayStartNext ? 'resume' : 'hold';
+  }
+
+  private runAfterPendingRequests(spec: LocalCommand, argv: Args): Reply | Promise<Reply> {
+    const run = (): Reply | Promise<Reply> => runLocal(spec, this, argv);
+    const pending = this.lazyQueue && valueOrPromise<void>((done) => this.queue.afterPendingRequests(done));
+    // A closed connection has been cleaned up, and must not be registered for tracking afterward.
+    return pending instanceof Promise
+      ? pending.then(() => (this.isClosed && spec.group === 'connection' ? OK : run()))
+      : run();
   }
 
   runOnSlots(request: Request, respond: ReplyCallback, triedReadNow = false): 'resume' | 'hold' {
@@ -220,10 +236,7 @@ export class ClientSession implements Session, RequestHandler {
     const denied =
       this.deps.topology().users && checkTransactionPermissions(this.deps, this, queued.requests);
     if (denied !== undefined) return denied;
-    const runLocalCommand = (spec: LocalCommand, argv: Args) => runLocal(spec, this, argv);
-    return recordReply(
-      await execTransaction(this.deps, queued, this.queue, runLocalCommand, this.scriptUser),
-    );
+    return recordReply(await execTransaction(this, queued));
   }
 
   /** The queue of the session's requests to slots, created on first use. */
@@ -296,17 +309,24 @@ export class ClientSession implements Session, RequestHandler {
   }
 
   async search(name: SearchCommandName, args: Args): Promise<Reply> {
+    const { currentTable, noTableError } = this.context;
+    if (currentTable === undefined) return noTableError;
+    return (await this.openSearch(currentTable.tableId)).execute(name, args);
+  }
+
+  async openSearch(tableId: number): Promise<TableSearch> {
     const { deps, context } = this;
-    if (deps.search === undefined) return LOADING;
-    if (context.currentTable === undefined) return context.noTableError;
+    if (deps.search === undefined) throw new CommandError(LOADING.text);
     const table = await openSearchTable({
-      ...{ queue: this.queue, tableId: context.currentTable.tableId, user: context.user },
+      queue: this.queue,
+      tableId,
+      user: context.user,
       topology: () => deps.topology(),
       execute: (argv) => this.table.execute(argv),
       mayAccessPrefix: (prefix, access) =>
         deps.users.get(context.user)?.permissions.mayAccessPrefix(prefix, access) !== false,
     });
-    return deps.search.execute(table, name, args);
+    return deps.search.open(table);
   }
 
   get sentinel(): SentinelView {

@@ -12,23 +12,15 @@
  */
 
 import type { TableInfo } from '../../cluster/topology.js';
-import type { Args, CommandSpec, LocalCommand } from '../../commands/core/command-spec.js';
-import { isLocal, isWrite, type Request } from '../../commands/core/command-table.js';
+import type { Args, CommandSpec } from '../../commands/core/command-spec.js';
+import { isLocal, type Request } from '../../commands/core/command-table.js';
 import { redactSecrets } from '../../commands/server/secrets.js';
-import { array, error, NULL_ARRAY, OK, type Reply, simple } from '../../resp/reply.js';
-import type { CommandBatch } from '../../slot/model/request-body.js';
-import { expectedRangeOfGroup, groupIdOfKey } from '../../slot/model/table-layout.js';
+import { error, OK, type Reply, simple } from '../../resp/reply.js';
+import { groupIdOfKey } from '../../slot/model/table-layout.js';
 import { invariant } from '../../util/assert.js';
 import { groupBy } from '../../util/group-by.js';
 import type { Watched } from '../routing/dist-txn.js';
 import { CROSS_SLOT, outcomeToReply } from '../routing/error-replies.js';
-import type { RouteOutcome } from '../routing/route.js';
-import {
-  type DistTxnCommand,
-  type ScriptUserOf,
-  type SendDistTxnDeps,
-  sendDistTxn,
-} from '../routing/send-dist-txn.js';
 import { sendToSlots } from '../routing/send-to-slots.js';
 import type { SessionQueue } from '../routing/session-queue.js';
 import { mayWrite } from './pause.js';
@@ -238,84 +230,8 @@ function joinArgs(argv: Args): Buffer {
   return Buffer.from(args.join(' '), 'latin1');
 }
 
-function isCrossSlot({ groupIds, watched }: Pick<QueuedTransaction, 'groupIds' | 'watched'>): boolean {
+export function isCrossSlot({ groupIds, watched }: Pick<QueuedTransaction, 'groupIds' | 'watched'>): boolean {
   return (
     groupIds.has(MULTIPLE_SLOTS) || new Set([...groupIds, ...watched.map(({ groupId }) => groupId)]).size > 1
-  );
-}
-
-/**
- * Runs all commands that access keys atomically, and then the local commands. The replies are in command
- * order.
- */
-export async function execTransaction(
-  deps: SendDistTxnDeps,
-  queued: QueuedTransaction,
-  queue: SessionQueue,
-  runLocal: (spec: LocalCommand, argv: Args) => Reply | Promise<Reply>,
-  scriptUser: ScriptUserOf,
-): Promise<Reply> {
-  const { requests, tables, watched } = queued;
-  const keyCommands = requests.flatMap((request, i): DistTxnCommand[] => {
-    const table = tables[i];
-    return isLocal(request.spec) || table === undefined ? [] : [{ request, table }];
-  });
-  let replies: readonly Reply[] = [];
-  if (keyCommands.length + watched.length > 0) {
-    const outcome = isCrossSlot(queued)
-      ? await sendDistTxn(deps, queue, keyCommands, scriptUser, watched)
-      : await sendToSingleSlot(deps, queued, keyCommands, queue, scriptUser);
-    if (outcome.kind === 'rejected' && outcome.reason === 'watchConflict') return NULL_ARRAY;
-    if (outcome.kind !== 'done') return outcomeToReply(outcome);
-    replies = outcome.replies;
-    // A single error applies to the entire transaction.
-    if (replies.length < keyCommands.length) return replies[0]!;
-  }
-  const next = replies.values();
-  const allReplies: Reply[] = [];
-  for (const { spec, argv } of requests) {
-    allReplies.push(isLocal(spec) ? await runLocal(spec, argv) : next.next().value!);
-  }
-  return array(allReplies);
-}
-
-/**
- * Sends the transaction to its only slot. If a split or merge has changed that slot, it runs as a cross-slot
- * transaction instead.
- */
-function sendToSingleSlot(
-  deps: SendDistTxnDeps,
-  { groupIds, watched }: QueuedTransaction,
-  keyCommands: readonly DistTxnCommand[],
-  queue: SessionQueue,
-  scriptUser: ScriptUserOf,
-): Promise<RouteOutcome> {
-  const [groupId] = [...groupIds, ...watched.map((one) => one.groupId)] as number[];
-  const users = keyCommands.map(({ request }) => scriptUser(request.spec));
-  // Watched keys are checked in log order, so a transaction with WATCH is a write even if it only reads.
-  const kind =
-    watched.length > 0 || keyCommands.some(({ request }) => isWrite(request.spec)) ? 'write' : 'read';
-  const body: CommandBatch = {
-    kind: 'atomic',
-    commands: keyCommands.map(({ request }) => request.argv),
-    ...(users.some((user) => user !== undefined) && { users }),
-    ...(watched.length > 0 && { watched }),
-  };
-  const [firstCommand] = keyCommands;
-  // Tell the slot which key range it had when the first command was queued, so that it rejects the
-  // transaction if it has been split since. With the current range, FLUSHDB or DBSIZE could succeed and miss
-  // the keys that the split has moved.
-  const expectedRange = firstCommand && expectedRangeOfGroup(firstCommand.table, groupId!);
-  const asDistTxn = (): Promise<RouteOutcome> =>
-    sendDistTxn(deps, queue.bypassHold, keyCommands, scriptUser, watched);
-  return new Promise((done) =>
-    queue.execute(groupId!, {
-      kind,
-      allowFollowerRead: false,
-      body,
-      expectedRange,
-      retryAsDistTxn: asDistTxn,
-      done,
-    }),
   );
 }

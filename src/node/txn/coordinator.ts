@@ -144,16 +144,15 @@ export class TxnCoordinator {
       const result = await this.executeCommands();
       if (this.staleRouteFailure !== undefined) return this.releaseAndReturn(this.staleRouteFailure);
       if (result !== undefined && 'kind' in result) return this.releaseAndReturn(result);
-      const unlockedKeys = this.findUnlockedKeys(result);
-      const hasAllLocks = result !== undefined && unlockedKeys.length === 0;
+      const additionalLocks = this.findMissingLocks(result);
+      const hasAllLocks = result !== undefined && additionalLocks.size === 0;
       if (hasAllLocks && (await this.wholeSlotReader?.validate()) !== false) return this.commit(result);
       if (attempt > ATTEMPTS_BEFORE_DEADLINE && this.deps.env.monotonicMs() > this.deps.deadlineMs)
         return this.releaseAndReturn(singleReply(KEYS_KEEP_CHANGING));
-      if (unlockedKeys.length === 0) {
+      if (additionalLocks.size === 0) {
         await pause(this.deps.env, RETRY_DELAY_MS);
         continue;
       }
-      const additionalLocks = locksForKeys(unlockedKeys, 'exclusive');
       this.requiredLocks = mergeLocks([this.requiredLocks, additionalLocks]);
       if (!(await this.locks.tryAcquireMore(additionalLocks))) failure = await this.lockAll();
     }
@@ -164,6 +163,13 @@ export class TxnCoordinator {
     this.tables.clearCache();
     this.timeAndSeed = undefined;
     return this.locks.acquireAll(this.requiredLocks);
+  }
+
+  /** A slot that is flushed takes part in the commit even if it has no keys, so it needs an empty lock. */
+  private findMissingLocks(result: ExecutionResult | undefined): LocksByGroup {
+    const flushed = result?.txns.flushedGroups.filter((groupId) => !this.requiredLocks.has(groupId)) ?? [];
+    const emptyLocks: LocksByGroup = new Map(flushed.map((groupId) => [groupId, new Map()]));
+    return mergeLocks([emptyLocks, locksForKeys(this.findUnlockedKeys(result), 'exclusive')]);
   }
 
   /**

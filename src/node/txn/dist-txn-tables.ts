@@ -165,6 +165,13 @@ export class TableTxns {
     );
   }
 
+  /** The groups of the tables that were flushed. Each has a write set, even if none of its keys has changed. */
+  get flushedGroups(): readonly number[] {
+    return [...this.txns].flatMap(([tableId, { dropsIndexes }]) =>
+      dropsIndexes ? this.tables.get(tableId).groups.map(({ groupId }) => groupId) : [],
+    );
+  }
+
   /** Returns the encoded write set of each group, for its slot to apply. */
   writeSets(): ReadonlyMap<number, Buffer> {
     const writeSets = new Map<number, Buffer>();
@@ -179,7 +186,7 @@ export class TableTxns {
   }
 }
 
-interface MutableChanges {
+interface MutableChanges extends WriteSet {
   readonly records: Map<string, KeyRecord | undefined>;
   readonly generations: GenerationChanges[];
 }
@@ -190,10 +197,13 @@ interface MutableChanges {
  * which their generation was created (`originPosition`).
  */
 function splitChangesByGroup(
-  { records, generations }: WriteSet,
+  { records, generations, dropsIndexes }: WriteSet,
   table: TableInfo,
 ): ReadonlyMap<number, WriteSet> {
   const groups = new Map<number, MutableChanges>();
+  if (dropsIndexes)
+    for (const { groupId } of table.groups)
+      groups.set(groupId, { records: new Map(), generations: [], dropsIndexes });
   for (const [name, record] of records) {
     const groupId = groupIdOfKey(table, fromKeyName(name));
     const groupChanges = groups.get(groupId) ?? { records: new Map(), generations: [] };

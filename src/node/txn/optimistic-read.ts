@@ -105,6 +105,7 @@ export class OptimisticRead {
       );
       // A command needs the whole table in one slot. Fall back to the locking path, which reports that error.
       if (!('txns' in result)) return 'writes';
+      if (result.txns.flushedGroups.length > 0) return 'writes';
       if (this.deps.mayWrite && (result.txns.changedKeys.length > 0 || hasMessages(result.txns)))
         return 'writes';
       const [isValid] = await Promise.all([

@@ -15,8 +15,7 @@ import { foldCase } from '../index/tokenizer.js';
 
 const FIELDS_MAX = 1024;
 const DIMENSIONS_MAX = 32_768;
-/** These options only save memory or time in Redis. */
-const IGNORED_OPTIONS = ['MAXTEXTFIELDS', 'NOOFFSETS', 'NOHL', 'NOFIELDS', 'NOFREQS', 'SKIPINITIALSCAN'];
+const FLAG_OPTIONS = ['MAXTEXTFIELDS', 'NOOFFSETS', 'NOHL', 'NOFIELDS', 'NOFREQS', 'SKIPINITIALSCAN'];
 const UNSUPPORTED_OPTIONS = ['FILTER', 'LANGUAGE_FIELD', 'SCORE_FIELD', 'PAYLOAD_FIELD', 'TEMPORARY'];
 const TUNING_PARAMETERS = ['INITIAL_CAP', 'BLOCK_SIZE', 'M', 'EF_CONSTRUCTION', 'EF_RUNTIME', 'EPSILON'];
 
@@ -41,13 +40,15 @@ export function parseCreate(input: ArgumentReader): NewIndex {
     if (!input.hasMore) throw new CommandError('No schema found');
     index = { ...index, ...parseOption(input, index) };
   }
-  return { ...index, fields: parseFields(input, index) };
+  const fields = parseFields(input, index);
+  if (!index.options.includes('SKIPINITIALSCAN')) return { ...index, fields };
+  return { ...index, fields, partial: { scannedFields: 0, completeFields: fields.length } };
 }
 
 function parseOption(input: ArgumentReader, { options }: NewIndex): Partial<NewIndex> {
   const option = input.peek()!;
   if (UNSUPPORTED_OPTIONS.includes(option)) throw unsupported(`the ${option} option of FT.CREATE`);
-  if (IGNORED_OPTIONS.includes(option)) return { options: [...new Set([...options, input.keyword(option)])] };
+  if (FLAG_OPTIONS.includes(option)) return { options: [...new Set([...options, input.keyword(option)])] };
   if (input.accept('ON')) {
     const keyType = input.keyword('ON');
     if (keyType !== 'HASH' && keyType !== 'JSON') throw new CommandError('Invalid rule type');

@@ -5,7 +5,7 @@
  */
 import type { ScanPosition } from '../../slot/model/txn.js';
 import { fromLatin1, toLatin1 } from '../../util/bytes.js';
-import type { IndexDefinition } from './definition.js';
+import { type IndexDefinition, scannedFieldCount } from './definition.js';
 
 export interface Catalog {
   readonly version: number;
@@ -70,9 +70,10 @@ export function isBackfilling({ backfill }: IndexRecord, indexId: number): boole
 /** Returns the record of a slot that adopts the catalog. An empty slot needs no backfill. */
 export function withCatalog(record: IndexRecord, catalog: Catalog, hasKeys: boolean): IndexRecord {
   const isKept = (id: number): boolean => catalog.indexes.some((index) => index.id === id);
-  const isUnchanged = ({ id, fields }: IndexDefinition): boolean =>
-    record.catalog.indexes.some((old) => old.id === id && old.fields.length === fields.length);
-  const added = catalog.indexes.filter((index) => !isUnchanged(index)).map(({ id }) => id);
+  const scanned = new Map(record.catalog.indexes.map((old) => [old.id, scannedFieldCount(old)]));
+  const needsScan = (index: IndexDefinition): boolean =>
+    scannedFieldCount(index) !== (scanned.get(index.id) ?? 0);
+  const added = catalog.indexes.filter(needsScan).map(({ id }) => id);
   const ids = hasKeys ? union(record.backfill?.ids.filter(isKept) ?? [], added) : [];
   const backfill = added.length > 0 ? { ids, done: 0 } : { done: 0, ...record.backfill, ids };
   const garbage = union(

@@ -14,10 +14,17 @@ export interface IndexDefinition {
   readonly score: number;
   /** Absent if the index uses the default stop words. */
   readonly stopWords?: readonly string[];
-  /** Options that FT.INFO reports, and that have no effect. */
+  /** The options without a value, which FT.INFO reports. They do not affect the postings. */
   readonly options: readonly string[];
   /** A field's position in this list is its number in postings. Fields are only ever appended. */
   readonly fields: readonly Field[];
+  /** Set by SKIPINITIALSCAN: keys that have not been written since may lack some or all of their postings. */
+  readonly partial?: {
+    /** The number of fields that the index had when it was last backfilled. */
+    readonly scannedFields: number;
+    /** The number of fields for which every document in the index has its postings. */
+    readonly completeFields: number;
+  };
 }
 
 export type Field = TagField | TextField | NumericField | GeoField | VectorField;
@@ -78,7 +85,16 @@ export function findField({ fields }: IndexDefinition, name: string): Field | un
   return fields.find((field) => field.name === name);
 }
 
-export function coversKey({ prefixes }: IndexDefinition, name: string): boolean {
+export function coversKey({ prefixes }: Pick<IndexDefinition, 'prefixes'>, name: string): boolean {
   for (const prefix of prefixes) if (name.startsWith(prefix)) return true;
   return false;
+}
+
+export function scannedFieldCount({ partial, fields }: IndexDefinition): number {
+  return partial?.scannedFields ?? fields.length;
+}
+
+/** Returns false if the stored postings of an indexed document may differ from those that its content implies. */
+export function hasCompleteDocuments({ partial, fields }: IndexDefinition): boolean {
+  return partial === undefined || partial.completeFields === fields.length;
 }

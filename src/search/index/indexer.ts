@@ -40,13 +40,19 @@ export const indexer: Indexer<Reply> = {
       const newValues = after && openIndexedDocument(index, after, name)?.values();
       if (oldValues === undefined && newValues === undefined) continue;
       changes ??= [];
-      if (isBackfilling(record, index.id)) rewrite(changes, index, name, oldValues, newValues);
+      if (index.partial !== undefined || isBackfilling(record, index.id))
+        rewrite(changes, index, name, oldValues, newValues);
       else if (!areEqual(oldValues, newValues)) diff(changes, index, name, oldValues, newValues);
     }
     return changes && { name, changes };
   },
 
   onFlush: (bytes) => encodeIndexRecord(flushed(decodeIndexRecord(bytes))),
+
+  onDropAll(bytes) {
+    const record = decodeIndexRecord(bytes);
+    return encodeIndexRecord(withCatalog(record, flushed(record).catalog, false));
+  },
 
   onMerge(target, source) {
     if (target === undefined && source === undefined) return undefined;

@@ -11,6 +11,8 @@ import {
 import { DOCUMENT_FIELD, decodeVarints, FAILURE_FIELD, fieldPrefix, prefixRange } from './terms.js';
 
 const COUNT_BATCH_SIZE = 2000;
+/** If more lookups are needed at once, the documents are counted again instead. */
+const LOOKUPS_MAX = 10_000;
 
 export class IndexStatistics implements DerivedIndex {
   documents = 0;
@@ -23,6 +25,8 @@ export class IndexStatistics implements DerivedIndex {
   private readonly documentsFrom: string;
   /** The rows before this one have been counted. */
   private countedTo: string;
+  /** Reads of the previous values of rewritten rows, whose changes have yet to be counted. */
+  private readonly lookups = new Set<Promise<void>>();
 
   /** During a backfill, the figures are approximate. They are counted again afterward. */
   static of(reader: PostingReader, indexId: number, isBackfilling: boolean): IndexStatistics {
@@ -36,7 +40,7 @@ export class IndexStatistics implements DerivedIndex {
   }
 
   private constructor(
-    reader: PostingReader,
+    private readonly reader: PostingReader,
     indexId: number,
     private isApproximate: boolean,
   ) {
@@ -50,9 +54,32 @@ export class IndexStatistics implements DerivedIndex {
 
   onChange({ row, before, after, isRewrite }: PostingChange): void {
     if (row < this.from || row >= this.countedTo) return;
-    if (isRewrite) this.isApproximate = true;
+    if (isRewrite) return this.onRewrite(row, after);
     if (before !== undefined) this.add(row, before, -1);
     if (after !== undefined) this.add(row, after, 1);
+  }
+
+  get isExact(): boolean {
+    return !this.isApproximate && this.lookups.size === 0;
+  }
+
+  /** Resolves when the changes up to now have been counted. */
+  async settle(): Promise<void> {
+    await Promise.all(this.lookups);
+  }
+
+  private onRewrite(row: string, after: string | undefined): void {
+    const count = (before: { readonly value: string | undefined } | undefined): void => {
+      if (before === undefined) this.isApproximate = true;
+      this.onChange({ row, before: before?.value, after });
+    };
+    if (this.isApproximate || this.lookups.size >= LOOKUPS_MAX) return count(undefined);
+    const lookup = this.reader
+      .getCurrent(row)
+      // If the engine keeps failing, the next count reports it.
+      .then(count, () => count(undefined))
+      .finally(() => this.lookups.delete(lookup));
+    this.lookups.add(lookup);
   }
 
   private add(row: string, value: string, sign: number): void {

@@ -5,7 +5,7 @@
  * part with a small budget, and raises the budget until one part is complete. If the other parts are much larger, it
  * does not read them, but loads the few candidates and evaluates the intersection on them in memory.
  */
-import type { IndexDefinition } from '../index/definition.js';
+import { hasCompleteDocuments, type IndexDefinition } from '../index/definition.js';
 import { type Budget, LeafEvaluator } from './leaves.js';
 import { addMatch, combine, type Match, type Matches } from './matches.js';
 import { isWithinSlop } from './proximity.js';
@@ -104,6 +104,7 @@ export class Evaluator {
       if (
         !isComplete &&
         !this.source.isInMemory &&
+        hasCompleteDocuments(this.index) &&
         candidates &&
         candidates.size * ROWS_PER_DOCUMENT < rows * BUDGET_GROWTH
       )

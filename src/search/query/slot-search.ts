@@ -7,9 +7,9 @@
  */
 import { CommandError } from '../../commands/core/command-spec.js';
 import { type IndexReader, keyNameOf, type Posting } from '../../slot/model/secondary-index.js';
-import { type Field, findField, type IndexDefinition } from '../index/definition.js';
+import { type Field, findField, hasCompleteDocuments, type IndexDefinition } from '../index/definition.js';
 import type { Document } from '../index/document.js';
-import { IndexStatistics } from '../index/statistics.js';
+import type { IndexStatistics } from '../index/statistics.js';
 import { DOCUMENT_FIELD, decodeNumber, fieldPrefix, payloadOf, prefixRange } from '../index/terms.js';
 import type { Hit, QueryResult, SlotQuery } from '../messages.js';
 import { Evaluator, ROWS_PER_DOCUMENT } from './evaluator.js';
@@ -93,10 +93,8 @@ export class SlotSearch {
     return { total, hits: page.map((hit) => ({ ...hit, ...this.documents.get(hit.key) })) };
   }
 
-  private async statistics(): Promise<IndexStatistics> {
-    const statistics = IndexStatistics.of(this.reader, this.index.id, this.isBackfilling);
-    await this.stored.waitFor(statistics.ready, () => statistics.isReady);
-    return statistics;
+  private statistics(): Promise<IndexStatistics> {
+    return this.stored.statistics(this.isBackfilling);
   }
 
   /** Answers the query `*` without reading every posting. Returns undefined if a write interferes. */
@@ -113,6 +111,7 @@ export class SlotSearch {
         (row) => keys.push(keyNameOf(row)) < request.limit,
       );
     return reader.withView((view) => {
+      if (!statistics.isExact) return undefined;
       const last = keys.length < request.limit ? undefined : (keys.at(-1) ?? '');
       for (const key of reader.changedKeys) if (last === undefined || key <= last) return undefined;
       const documents = readFromView(index, view, keys, this.boundedLoad());
@@ -137,7 +136,7 @@ export class SlotSearch {
   private async readSortValues(field: Field): Promise<void> {
     const { index, matches, sortValues } = this;
     const hasPostings = field.type === 'NUMERIC' && !field.flags.includes('NOINDEX') && !this.isBackfilling;
-    const mayScan = hasPostings && matches.size > SORTED_BY_LOADING_MAX;
+    const mayScan = hasPostings && hasCompleteDocuments(index) && matches.size > SORTED_BY_LOADING_MAX;
     let keys = [...matches.keys()];
     if (mayScan && matches.size * ROWS_PER_DOCUMENT > (await this.statistics()).documents) {
       const withSeveralValues = new Set<string>();

@@ -2,6 +2,7 @@
  * The sources of postings against which a query is evaluated: the slot's stored index, or the postings of a few
  * documents, computed in memory. One evaluator serves both, so they cannot disagree.
  */
+
 import { CommandError } from '../../commands/core/command-spec.js';
 import { fromKeyName } from '../../slot/model/key-encoding.js';
 import type { IndexReader, Posting } from '../../slot/model/secondary-index.js';
@@ -11,6 +12,7 @@ import type { IndexDefinition } from '../index/definition.js';
 import { type Document, openIndexedDocument } from '../index/document.js';
 import { mapWithOneFault } from '../index/indexer.js';
 import { postingsOf } from '../index/postings.js';
+import { IndexStatistics } from '../index/statistics.js';
 import type { RowRange } from '../index/terms.js';
 
 const FIRST_BATCH_SIZE = 128;
@@ -63,11 +65,15 @@ export class StoredPostings implements PostingSource {
     return this.reader.yieldIfDue();
   }
 
-  /** Waits for work that other queries share, but not beyond the deadline. */
-  async waitFor(work: Promise<void>, isDone: () => boolean): Promise<void> {
-    if (isDone()) return;
-    await this.reader.waitAtMost(work, Math.max(0, this.deadlineMs - this.reader.monotonicMs()));
-    if (!isDone()) throw new CommandError(TIMEOUT_MESSAGE);
+  /** Other queries share the count, so it continues if this one times out. */
+  async statistics(isBackfilling: boolean): Promise<IndexStatistics> {
+    const { reader, index } = this;
+    if (index.partial !== undefined) await IndexStatistics.of(reader, index.id, isBackfilling).settle();
+    const statistics = IndexStatistics.of(reader, index.id, isBackfilling);
+    if (!statistics.isReady)
+      await reader.waitAtMost(statistics.ready, Math.max(0, this.deadlineMs - reader.monotonicMs()));
+    if (!statistics.isReady) throw new CommandError(TIMEOUT_MESSAGE);
+    return statistics;
   }
 
   /** Calls `read` for the documents that exist, and passes the results to `onBatch`, a few at a time. */

@@ -26,6 +26,7 @@ export class IndexUpdater<R> {
   /** Call it immediately before the transaction commits. */
   onCommit(record: Buffer, txn: WriteTxn): void {
     if (txn.isCleared) return txn.putInternal(INDEX_RECORD, this.indexer.onFlush(record));
+    if (txn.dropsIndexes) return txn.putInternal(INDEX_RECORD, this.indexer.onDropAll(record));
     const updates: KeyUpdate[] = [];
     let needs: readonly PageNeed[] = [];
     txn.forEachWrittenKey((name) => {
@@ -53,7 +54,7 @@ export class IndexUpdater<R> {
     // A split may have been logged after the leader chose the keys.
     const ownsKey = (name: string): boolean => !ownership.isLogged || containsKey(range, fromKeyName(name));
     const { reply, record, updates = [] } = this.indexer.apply(this.before, message, ownsKey);
-    for (const update of updates) this.state.postings.apply(update);
+    for (const update of updates) this.state.postings.apply(update, true);
     if (record !== undefined) txn.putInternal(INDEX_RECORD, record);
     return reply;
   }

@@ -58,7 +58,7 @@ export interface PostingChange {
   readonly row: string;
   readonly before: string | undefined;
   readonly after: string | undefined;
-  /** True during a backfill, where the previous value is unknown and `before` is undefined. */
+  /** True if the previous value is unknown, as during a backfill. `before` is then undefined. */
   readonly isRewrite?: boolean;
 }
 
@@ -83,6 +83,8 @@ export interface Indexer<R> {
   onWrite(record: Buffer, name: string, before: View, after: View | undefined): KeyUpdate | undefined;
   /** Returns the record of a slot whose keys and postings have all been removed. */
   onFlush(record: Buffer): Buffer;
+  /** Returns the record of a slot whose indexes are dropped, and whose postings have yet to be removed. */
+  onDropAll(record: Buffer): Buffer;
   /** Returns the record of the slot that results from a merge. */
   onMerge(target: Buffer | undefined, source: Buffer | undefined): Buffer | undefined;
   /** Applies a logged `index` command. */
@@ -91,6 +93,7 @@ export interface Indexer<R> {
 
 /** An in-memory structure that a leader derives from postings, such as statistics. */
 export interface DerivedIndex {
+  /** Called immediately before the change is applied. */
   onChange(change: PostingChange): void;
 }
 
@@ -105,6 +108,8 @@ export interface PostingReader {
   /** Reads about `count` postings in [from, to). `onBatch` runs synchronously on the current state. */
   sweep(from: string, to: string, count: number, onBatch: (batch: PostingBatch) => void): Promise<void>;
   getMany(rows: readonly string[]): Promise<readonly (string | undefined)[]>;
+  /** Reads the value that a row has at the time of the call. Resolves to undefined if a checkpoint interferes. */
+  getCurrent(row: string): Promise<{ readonly value: string | undefined } | undefined>;
   /** Structures that are told about every change. They are discarded with the state, or when leadership ends. */
   readonly derived: Map<string, DerivedIndex>;
   monotonicMs(): number;
@@ -118,6 +123,8 @@ export interface PostingReader {
 export interface IndexReader extends PostingReader {
   /** The indexed keys that were written since the query started. The query removes those that it has read again. */
   readonly changedKeys: Set<string>;
+  /** Background work counts as a write only if it changes rows with this prefix. */
+  rowPrefix: string;
   /** Calls `read` on the current state, and again after each page fault. */
   withView<Result>(read: (view: View) => Result): Promise<Result>;
 }

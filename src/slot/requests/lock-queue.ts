@@ -192,6 +192,7 @@ export class LockQueue<R> {
   /** Returns true if a read that arrives now may bypass this queue. */
   canBypass(session: string, body: RequestBody): boolean {
     this.pauseWritesIfRequested(body);
+    if (isSearch(body) && !this.locks.hasNoLockHolders) return false;
     if (this.size === 0 && this.locks.isEmpty && !this.isClosed) return this.slot.isLeaderUpToDate;
     if (this.sessions.has(session)) return false;
     for (const { pending } of this.unchecked) if (pending.request.session === session) return false;
@@ -362,6 +363,8 @@ export class LockQueue<R> {
   /** Returns true if a lock blocks this read. */
   private isReadBlocked(body: RequestBody, newestLock: number): boolean {
     const { locks } = this;
+    // A transaction that drops the indexes may hold a lock without any keys.
+    if (isSearch(body)) return locks.hasLockUpTo(newestLock);
     if (locks.isEmpty || ignoresLocks(body)) return false;
     if (this.coversWholeSlot(body)) return locks.hasLockUpTo(newestLock);
     const keys = keysIncludingWatched(body, this.stateMachine);
@@ -423,6 +426,10 @@ function lockRequestOf(body: RequestBody): LockRequest | undefined {
  */
 function ignoresLocks(body: RequestBody): boolean {
   return body.kind === 'step' && body.command.kind !== 'readKeys' && body.command.kind !== 'search';
+}
+
+function isSearch(body: RequestBody): boolean {
+  return body.kind === 'step' && body.command.kind === 'search';
 }
 
 function reject<R>({ pending }: QueueEntry<R>, reason: RejectionReason): void {

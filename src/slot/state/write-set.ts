@@ -9,7 +9,7 @@
  * storage engine stores it.
  *
  *   write set  = varint keys | per key: bytes key | u8 exists | [record]
- *              | varint generations | per generation: generation
+ *              | varint generations | per generation: generation | [u8 1: drop the indexes]
  *   generation = varint index (0 if new) | varint ordinal | origin position | varint first new page
  *              | varint pages | per page: varint page | u8 exists | [page]
  *
@@ -22,7 +22,6 @@
 
 import { ByteReader, ByteWriter } from '../../util/bytes.js';
 import { pushAll } from '../../util/lists.js';
-import { writeSetKeyCount } from '../model/internal-commands.js';
 import { keyInState, parseRecordKey } from '../model/key-encoding.js';
 import { generationOfPageKey, pageNumberOfKey } from '../model/page-keys.js';
 import { decodePosition, encodePosition } from '../model/position.js';
@@ -39,6 +38,8 @@ export interface WriteSet {
   /** An undefined value means that the key was deleted. */
   readonly records: ReadonlyMap<string, KeyRecord | undefined>;
   readonly generations: readonly GenerationChanges[];
+  /** True if the transaction has flushed the table. */
+  readonly dropsIndexes?: boolean;
 }
 
 /**
@@ -90,7 +91,7 @@ function readRow(deps: ReadHandleDeps, name: Buffer): Buffer | undefined {
   return record && encodeRecord(toCompactRecord(record));
 }
 
-export function encodeWriteSet({ records, generations }: WriteSet): Buffer {
+export function encodeWriteSet({ records, generations, dropsIndexes }: WriteSet): Buffer {
   const out = new ByteWriter().varint(records.size);
   for (const [name, record] of records) {
     out.latin1(name).u8(record === undefined ? 0 : 1);
@@ -106,6 +107,7 @@ export function encodeWriteSet({ records, generations }: WriteSet): Buffer {
       if (content !== undefined) out.bytes(encodePage(content));
     }
   }
+  if (dropsIndexes) out.u8(1);
   return out.finish();
 }
 
@@ -116,8 +118,12 @@ export function encodeWriteSet({ records, generations }: WriteSet): Buffer {
  * The records come first. Each new generation among them (index 0) is replaced with one that this slot
  * allocates, and the page writes that follow are redirected to it.
  */
-export function applyWriteSet(deps: EditHandleDeps, writeSet: Buffer, nowMs: number): void {
-  if (writeSetKeyCount(writeSet) === 0) return;
+export function applyWriteSet(
+  deps: EditHandleDeps,
+  writeSet: Buffer,
+  nowMs: number,
+): { readonly dropsIndexes: boolean } {
+  if (writeSet.length === 0) return { dropsIndexes: false };
   const input = new ByteReader(writeSet);
   const localGenerations = new Map<string, Generation>();
   for (let remaining = input.varint(); remaining > 0; remaining--) {
@@ -135,6 +141,7 @@ export function applyWriteSet(deps: EditHandleDeps, writeSet: Buffer, nowMs: num
   }
   for (let remaining = input.varint(); remaining > 0; remaining--)
     applyPageWrites(deps, input, localGenerations);
+  return { dropsIndexes: input.remaining > 0 };
 }
 
 function applyPageWrites(

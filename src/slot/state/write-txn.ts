@@ -91,6 +91,8 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   readonly notices: Notice[] = [];
   /** True after `clear` (FLUSHALL or FLUSHDB). The committed keys are then invisible to this transaction. */
   private cleared = false;
+  /** True after a cross-slot transaction's flush, which deletes the keys one by one instead of clearing the slot. */
+  dropsIndexes = false;
   /** The net change in the slot's key count. */
   private sizeChange = 0;
 
@@ -252,7 +254,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
   }
 
   savepoint(): () => void {
-    const { cleared, sizeChange, writes, pageWrites, internalWrites } = this;
+    const { cleared, dropsIndexes, sizeChange, writes, pageWrites, internalWrites } = this;
     const noticeCount = this.notices.length;
     const savepoint = writes.savepoint();
     const rollBackPages = pageWrites?.savepoint();
@@ -262,7 +264,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
       if (internalSavepoint !== undefined) internalWrites!.rollBackTo(internalSavepoint);
       writes.rollBackTo(savepoint);
       this.notices.length = noticeCount;
-      Object.assign(this, { cleared, sizeChange, writes, pageWrites, internalWrites });
+      Object.assign(this, { cleared, dropsIndexes, sizeChange, writes, pageWrites, internalWrites });
     };
   }
 
@@ -275,6 +277,7 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     this.generationsAllocated = 0;
     if (this.notices.length > 0) this.notices.length = 0;
     this.cleared = false;
+    this.dropsIndexes = false;
     this.sizeChange = 0;
   }
 
@@ -289,11 +292,11 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
     const generations = [...(this.pageWrites?.all ?? [])].filter(({ generation }) =>
       liveGenerations.has(generation.name),
     );
-    return { records, generations };
+    return { records, generations, dropsIndexes: this.dropsIndexes };
   }
 
   applyWriteSet(writeSet: Buffer): void {
-    applyWriteSet(this, writeSet, this.nowMs);
+    this.dropsIndexes = applyWriteSet(this, writeSet, this.nowMs).dropsIndexes;
   }
 
   /**

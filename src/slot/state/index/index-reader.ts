@@ -65,6 +65,11 @@ export class SlotPostingReader implements PostingReader {
     }
   }
 
+  getCurrent(row: string): Promise<{ readonly value: string | undefined } | undefined> {
+    const { state, disks } = this.slot;
+    return state.postings.getCurrent(disks.engine, state, row).catch(this.onReadFailed);
+  }
+
   monotonicMs(): number {
     return this.slot.env.monotonicMs();
   }
@@ -93,6 +98,7 @@ export class SlotPostingReader implements PostingReader {
 
 class SlotIndexReader extends SlotPostingReader implements IndexReader {
   readonly changedKeys = new Set<string>();
+  rowPrefix = '';
 
   constructor(
     slot: IndexedSlot,
@@ -123,15 +129,15 @@ class SlotIndexReader extends SlotPostingReader implements IndexReader {
 
 /** Runs a task, and resolves to its result, or to undefined if the slot's state was replaced in the meantime. */
 export async function runIndexTask(slot: IndexedSlot, task: IndexTask, nowMs: number): Promise<unknown> {
-  const { changeSets } = slot.state.postings;
+  const { queries } = slot.state.postings;
   const reader = new SlotIndexReader(slot, nowMs);
-  changeSets.add(reader.changedKeys);
+  queries.add(reader);
   try {
     return await task(reader);
   } catch (error) {
     if (error instanceof StateReplaced) return undefined;
     throw error;
   } finally {
-    changeSets.delete(reader.changedKeys);
+    queries.delete(reader);
   }
 }

@@ -6,6 +6,7 @@ import type { Engine, EngineWrite } from '../../../storage/engine/engine.js';
 import { fromLatin1, toLatin1 } from '../../../util/bytes.js';
 import {
   type DerivedIndex,
+  type IndexReader,
   type KeyUpdate,
   type Posting,
   type PostingBatch,
@@ -73,8 +74,8 @@ export class PostingStore {
   private dirty = new PostingLayer();
   private frozen: PostingLayer | undefined;
   derived = new Map<string, DerivedIndex>();
-  /** One set for each running query, which collects the keys that are written in the meantime. */
-  readonly changeSets = new Set<Set<string>>();
+  /** The running queries, which collect the keys that are written in the meantime. */
+  readonly queries = new Set<Pick<IndexReader, 'changedKeys' | 'rowPrefix'>>();
 
   get unfrozenBytes(): number {
     return this.dirty.bytes;
@@ -89,12 +90,14 @@ export class PostingStore {
     return this.frozen === undefined ? [this.dirty] : [this.frozen, this.dirty];
   }
 
-  apply({ name, changes }: KeyUpdate): void {
+  apply({ name, changes }: KeyUpdate, isBackground = false): void {
     for (const change of changes) {
-      this.dirty.set(change.row, change.after);
       if (this.derived.size > 0) for (const index of this.derived.values()) index.onChange(change);
+      this.dirty.set(change.row, change.after);
     }
-    if (this.changeSets.size > 0) for (const changedKeys of this.changeSets) changedKeys.add(name);
+    if (this.queries.size === 0) return;
+    for (const { changedKeys, rowPrefix } of this.queries)
+      if (!isBackground || changes.some(({ row }) => row.startsWith(rowPrefix))) changedKeys.add(name);
   }
 
   freeze(): PostingLayer {
@@ -134,6 +137,19 @@ export class PostingStore {
     let postings = end === storedEnd ? stored.postings : stored.postings.filter(([row]) => row < end);
     for (const layer of this.layers) postings = overlay(postings, layer.between(from, end));
     onBatch({ postings, next: end < to ? end : undefined });
+  }
+
+  /** Unlike `getMany`, it does not see later changes. Returns undefined if they may have reached the engine. */
+  async getCurrent(
+    engine: Engine,
+    { stateId }: Versions,
+    row: string,
+  ): Promise<{ readonly value: string | undefined } | undefined> {
+    const { dirty } = this;
+    const layer = this.layers.findLast(({ values }) => values.has(row));
+    if (layer !== undefined) return { value: layer.values.get(row) };
+    const [stored] = await engine.getMany([postingKey(stateId, row)]);
+    return dirty === this.dirty ? { value: stored && toLatin1(stored) } : undefined;
   }
 
   /** Returns the values of the rows, or undefined if a checkpoint made them stale during the read. */
