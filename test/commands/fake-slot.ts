@@ -23,7 +23,7 @@ import { WithHandles } from '../slot/with-handles.js';
 
 export class FakeSlot {
   /** The committed records by key (as latin1). Expired records remain until a write replaces them. */
-  private records: ReadonlyMap<string, KeyRecord> = new Map();
+  records: ReadonlyMap<string, KeyRecord> = new Map();
   private internals: ReadonlyMap<string, Buffer> = new Map();
   nowMs: number;
   /** The feature level of entries. */

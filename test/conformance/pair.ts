@@ -173,7 +173,8 @@ function withinSlack(name: string, theirs: Reply, ours: Reply): boolean {
 /** Redis 7.2 changed the wording of this error. */
 const REWORDED = /^ERR Unbalanced .*/;
 
-function comparable(name: string, reply: Reply): Reply {
+/** Removes what may differ between correct servers, such as the order of a set. */
+export function comparable(name: string, reply: Reply): Reply {
   if (reply.kind === 'error') return { ...reply, text: reply.text.replace(REWORDED, 'ERR Unbalanced') };
   if (name === 'xpending' || name === 'xinfo') return withoutTimes(reply);
   const read = DOUBLES.test(name) ? parseDoubles(reply) : reply;

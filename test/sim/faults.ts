@@ -100,6 +100,12 @@ export class FaultInjector {
     for (const fault of plan) this.after(fault.atUs, () => this.inject(fault));
   }
 
+  /** Injects one fault in the next event. It is skipped if it has no target then. */
+  injectNow(fault: PlannedFault): void {
+    this.active = true;
+    this.after(0, () => this.inject(fault, 1));
+  }
+
   /** Stops injecting faults, undoes all active ones, and restarts every machine that is down. */
   heal(): void {
     this.active = false;

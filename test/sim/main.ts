@@ -9,6 +9,7 @@
  * - `--routing`: many splits, merges and misrouted requests.
  * - `--growth`: automatic splits and merges under changing load.
  * - `--failover`: leader failures that clients must not notice.
+ * - `--everything`: all features at once, compared with a model.
  * - `--focus NAME`: a focused scenario (`focused/scenarios.ts`).
  *
  * `npm run sim -- --seed S [--faults 3,7] [--clients 1] [--commands 40] [--short] [--range]` replays one seed
@@ -23,6 +24,7 @@ import { parseArgs } from 'node:util';
 import { AUTO_SPLIT_MINIMUMS } from './auto-split-scenario.js';
 import { createJobs, type Report, runBatch } from './batch.js';
 import { SEEDS_FOR_FULL_COVERAGE, uncoveredPaths } from './coverage.js';
+import { EVERYTHING_MINIMUMS } from './everything-scenario.js';
 import { FAILOVER_MINIMUMS } from './failover-scenario.js';
 import { FOCUSED_MINIMUMS } from './focused/scenarios.js';
 import { runSeed } from './run-seed.js';
@@ -56,6 +58,7 @@ const OPTIONS = {
   routing: { type: 'boolean' },
   growth: { type: 'boolean' },
   failover: { type: 'boolean' },
+  everything: { type: 'boolean' },
   focus: { type: 'string' },
   shrink: { type: 'boolean' },
   'shrink-seconds': { type: 'string' },
@@ -83,6 +86,7 @@ function parseOptions(argv: readonly string[]): Options & { readonly single: boo
     ...(values.routing && { misroutes: true }),
     ...(values.growth && { isGrowing: true }),
     ...(values.failover && { failsOver: true }),
+    ...(values.everything && { testsEverything: true }),
     ...(values.focus !== undefined && { focus: values.focus }),
     shrink: values.shrink === true,
     shrinkSeconds: number('shrink-seconds', values['shrink-seconds'] ?? String(SHRINK_SECONDS)),
@@ -116,6 +120,7 @@ export function replayCommand(seed: number, options: RunOptions): string {
   if (options.misroutes) args.push('--routing');
   if (options.isGrowing) args.push('--growth');
   if (options.failsOver) args.push('--failover');
+  if (options.testsEverything) args.push('--everything');
   if (options.focus !== undefined) args.push(`--focus ${options.focus}`);
   if (options.faults !== undefined) args.push(`--faults ${listOf(options.faults)}`);
   if (options.clients !== undefined) args.push(`--clients ${listOf(options.clients)}`);
@@ -155,7 +160,9 @@ async function shrinkAndPrint(seed: number, options: ShrinkOptions, seconds: num
   return 1;
 }
 
-function minimumsFor({ focus, failsOver, isGrowing, form = 'long' }: RunOptions): CoverageMinimums {
+function minimumsFor(options: RunOptions): CoverageMinimums {
+  const { focus, failsOver, isGrowing, testsEverything, form = 'long' } = options;
+  if (testsEverything) return EVERYTHING_MINIMUMS;
   if (focus !== undefined) return FOCUSED_MINIMUMS;
   if (failsOver) return FAILOVER_MINIMUMS;
   return isGrowing ? AUTO_SPLIT_MINIMUMS : coverageMinimums(form);
@@ -163,7 +170,7 @@ function minimumsFor({ focus, failsOver, isGrowing, form = 'long' }: RunOptions)
 
 async function runSeeds(options: Options): Promise<number> {
   const { first, count, workers, twiceEvery, form = 'long', shrinkSeconds } = options;
-  const { by, isCarried, isGrowing, failsOver, changesMembers, misroutes } = options;
+  const { by, isCarried, isGrowing, failsOver, changesMembers, misroutes, testsEverything } = options;
   const runOptions = {
     form,
     ...(by && { by }),
@@ -172,9 +179,10 @@ async function runSeeds(options: Options): Promise<number> {
     ...(failsOver && { failsOver }),
     ...(changesMembers && { changesMembers }),
     ...(misroutes && { misroutes }),
+    ...(testsEverything && { testsEverything }),
     ...(options.focus !== undefined && { focus: options.focus }),
   };
-  const isRandom = !isGrowing && !failsOver && options.focus === undefined;
+  const isRandom = !isGrowing && !failsOver && !testsEverything && options.focus === undefined;
   const totals = new Totals(minimumsFor(options));
   const failed: number[] = [];
   const startedMs = performance.now();

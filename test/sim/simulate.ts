@@ -92,6 +92,8 @@ export interface RunOptions {
   readonly isGrowing?: boolean;
   /** Runs the failover scenario (`failover-scenario.ts`) instead of a random run. */
   readonly failsOver?: boolean;
+  /** Runs the test of all features (`everything-scenario.ts`) instead of a random run. */
+  readonly testsEverything?: boolean;
   /** Runs the focused scenario with this name (`focused/scenarios.ts`) instead of a random run. */
   readonly focus?: string;
 }

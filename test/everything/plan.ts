@@ -1,0 +1,108 @@
+/**
+ * Chooses the features, events and settings of one seed. Each seed leaves some out, so that the rest interact
+ * more often (swarm testing).
+ */
+import { type Random, seededRandom } from '../../src/runtime/random.js';
+
+/** The data types, by the prefix of the keys that usually hold them. */
+export const TYPE_KEYS = {
+  string: /^([a-d]|e:\d)$/,
+  hash: /^h:/,
+  set: /^s:/,
+  'sorted set': /^(z:|y$)/,
+  list: /^l:/,
+  stream: /^x$/,
+  geo: /^g:/,
+  hyperloglog: /^p:/,
+  json: /^\{?j:/,
+  bloom: /^bf:/,
+  cuckoo: /^cf:/,
+  'count-min': /^cms:/,
+  'top-k': /^top:/,
+  't-digest': /^td:/,
+} as const;
+
+export const FEATURES = [
+  'paged values',
+  'idle keys',
+  'expiry',
+  'watch',
+  'scripts',
+  'undeclared keys',
+  'transactions',
+  'cross-table transactions',
+  'blocking',
+  'indexes',
+  'size limits',
+  'acl',
+  'async tables',
+  'range tables',
+  'databases',
+  'follower reads',
+] as const;
+
+export const EVENTS = [
+  'split',
+  'merge',
+  'move',
+  'transfer',
+  'kill',
+  'restart',
+  'compaction',
+  'create table',
+  'drop table',
+] as const;
+
+export type DataType = keyof typeof TYPE_KEYS;
+export type Feature = (typeof FEATURES)[number];
+export type EventKind = (typeof EVENTS)[number];
+
+export interface Plan {
+  readonly seed: number;
+  readonly rounds: number;
+  readonly types: readonly DataType[];
+  readonly features: ReadonlySet<Feature>;
+  readonly events: readonly EventKind[];
+  readonly hasTinyPool: boolean;
+  /** Applies to the limits on log entries, log retention, checkpoints and snapshot chunks. */
+  readonly hasTinyLimits: boolean;
+}
+
+const TYPES = Object.keys(TYPE_KEYS) as DataType[];
+const ROUNDS = 40;
+
+export function planFor(seed: number): Plan {
+  const random = seededRandom(seed, 0xa11);
+  return {
+    seed,
+    rounds: ROUNDS,
+    types: subset(random, TYPES, 0.3),
+    features: new Set(subset(random, FEATURES, 0.6)),
+    events: subset(random, EVENTS, 0.5),
+    hasTinyPool: oneIn(random, 2),
+    hasTinyLimits: oneIn(random, 2),
+  };
+}
+
+/** Returns a plan that leaves nothing out. */
+export function fullPlan(seed: number): Plan {
+  return { ...planFor(seed), types: TYPES, features: new Set(FEATURES), events: EVENTS };
+}
+
+export function describePlan({ types, features, events }: Plan): string {
+  return `types: ${types.join(', ')}; features: ${[...features].join(', ')}; events: ${events.join(', ')}`;
+}
+
+/** Never returns an empty subset. */
+function subset<T>(random: Random, items: readonly T[], share: number): T[] {
+  const chosen = items.filter(() => random.float() < share);
+  return chosen.length > 0 ? chosen : subset(random, items, share);
+}
+
+export function oneIn(random: Random, count: number): boolean {
+  return random.below(count) === 0;
+}
+
+export function times<T>(count: number, make: (at: number) => T): T[] {
+  return Array.from({ length: count }, (_, at) => make(at));
+}

@@ -1,0 +1,208 @@
+/**
+ * One run of the randomized test of all features (docs/internals/everything.md). It alternates between playing a
+ * round of concurrent operations, often during an event, and checking the replies against the model.
+ */
+import assert from 'node:assert/strict';
+import { type Random, seededRandom } from '../../src/runtime/random.js';
+import { show } from '../commands/harness.js';
+import { pick } from '../sim/scenario.js';
+import { CREATE_USER } from './acl.js';
+import { Audit } from './audit.js';
+import { describe } from './checker.js';
+import { Client } from './client.js';
+import type { Model } from './model.js';
+import { commandsOf, type Observation, type Operation } from './operations.js';
+import { Operator, POLICIES, type Trigger } from './operator.js';
+import { Oracle } from './oracle.js';
+import { describePlan, type Feature, oneIn, type Plan, times } from './plan.js';
+import { itemsOf, textOf } from './replies.js';
+import { CLIENTS, type Round, type RoundContext, RoundGenerator, SHORT_TTL_MS } from './rounds.js';
+import type { TableSpec, Target } from './target.js';
+
+/** How far the clocks of two slots may be apart. */
+const CLOCK_MARGIN_MS = 150;
+/** Long enough for the periodic work of a node, such as eviction, to run a few times. */
+const IDLE_MS = 350;
+
+export class EverythingRun {
+  private readonly random: Random;
+  private readonly oracle: Oracle;
+  private readonly clients: readonly Client[];
+  private readonly admin: Client;
+  private readonly operator: Operator;
+  private readonly audit: Audit;
+  private readonly rounds: RoundGenerator;
+  private position = 0;
+
+  constructor(
+    private readonly target: Target,
+    private readonly plan: Plan,
+  ) {
+    const random = seededRandom(plan.seed, 0xa12);
+    const isRestricted = (at: number): boolean => at === CLIENTS - 1 && plan.features.has('acl');
+    this.random = random;
+    this.oracle = new Oracle(target);
+    this.clients = times(CLIENTS, (at) => new Client(target, random, at + 1, isRestricted(at)));
+    this.admin = new Client(target, random, 0);
+    this.operator = new Operator(target, plan, random, this.admin, this.oracle);
+    this.audit = new Audit(target, this.admin, this.oracle);
+    this.rounds = new RoundGenerator(plan, seededRandom(plan.seed, 0xa13));
+  }
+
+  /** Resolves with the model, which the final contents have matched. */
+  async run(): Promise<Model> {
+    const { operator, audit, plan } = this;
+    this.target.log(describePlan(plan));
+    if (plan.features.has('acl')) await this.admin.query('default', CREATE_USER);
+    await operator.setUp();
+    for (let round = 0; round < plan.rounds; round++) {
+      await this.step(pick(this.random, operator.tables));
+      await audit.resolve();
+      if (operator.isDisturbed && oneIn(this.random, 3)) await operator.settle();
+      if (!operator.isDisturbed) await operator.resetUnknownTables();
+    }
+    await operator.settle();
+    await operator.resetUnknownTables();
+    for (const table of operator.tables) {
+      await audit.checkContents(table.name);
+      await audit.checkScans(table);
+      if (plan.features.has('scripts')) await audit.checkStoredCode(table.name);
+      if (plan.features.has('indexes')) await audit.checkAlteredIndex(table.name);
+    }
+    for (const client of [this.admin, ...this.clients]) client.close();
+    return this.oracle.model;
+  }
+
+  /** Leaves the cluster ready for another run. */
+  tearDown(): Promise<void> {
+    return this.operator.tearDown();
+  }
+
+  private uses(feature: Feature, odds: number): boolean {
+    return this.plan.features.has(feature) && oneIn(this.random, odds);
+  }
+
+  private async step(table: TableSpec): Promise<void> {
+    const { rounds, oracle } = this;
+    const tables = this.operator.tables.map(({ name }) => name);
+    const context: RoundContext = { model: oracle.model, table: table.name, tables };
+    if (!oracle.knows(table.name)) return this.play(table, rounds.mixed(context));
+    if (this.uses('idle keys', 8)) return this.play(table, rounds.idleKeys(context));
+    if (this.uses('size limits', 30)) return this.evict(table);
+    if (this.uses('expiry', 12)) return this.expire(table, rounds.expiring(context));
+    if (this.uses('indexes', 6)) {
+      await this.play(table, rounds.redefining(context));
+      return this.audit.checkIndexes(table.name);
+    }
+    if (!oneIn(this.random, 20)) return this.play(table, rounds.mixed(context));
+    (await this.prepareEvents(table))();
+    if (oracle.knows(table.name)) await this.audit.checkScans(table);
+  }
+
+  /** Prepares up to two events. */
+  private async prepareEvents(table: TableSpec): Promise<Trigger> {
+    const triggers: Trigger[] = [];
+    for (let left = pick(this.random, [0, 0, 0, 0, 0, 0, 1, 1, 2]); left > 0; left--)
+      triggers.push(await this.operator.prepare(pick(this.random, this.plan.events), table));
+    return () => {
+      for (const trigger of triggers.splice(0)) trigger();
+    };
+  }
+
+  private async play(table: TableSpec, round: Round): Promise<void> {
+    const { target, random, operator } = this;
+    const operations = round.flat(2);
+    if (this.plan.features.has('size limits')) await this.makeRoom(operations);
+    // A follower of an async table may lack acknowledged writes.
+    const select = (client: Client) =>
+      client.select(table.name, !table.isAsync && this.uses('follower reads', 3));
+    const clients = this.clients.slice(0, round.length);
+    await Promise.all(clients.map(select));
+    const trigger = await this.prepareEvents(table);
+    // The events start when a random operation is sent or completes.
+    const triggerAt = this.position + random.below(2 * operations.length);
+    const tick = (): number => {
+      if (this.position === triggerAt) trigger();
+      return this.position++;
+    };
+    const observations: Observation[] = [];
+    const observe = async (caller: Client, operation: Operation): Promise<void> => {
+      const start = tick();
+      const result = await caller.perform(operation);
+      observations.push({ caller, operation, result, start, end: tick() });
+      target.log(describe(observations.at(-1)!));
+    };
+    const runClient = async (client: Client, at: number): Promise<void> => {
+      for (const pipeline of round[at]!) {
+        await target.sleep(random.float() ** 2 * 3);
+        if (client.isConnected) await Promise.all(pipeline.map((operation) => observe(client, operation)));
+      }
+      if (oneIn(random, 10)) client.close();
+    };
+    await Promise.all(clients.map(runClient));
+    this.oracle.check(observations, target.isPunctual && !operator.isDisturbed);
+    if (observations.some(({ result }) => result.kind === 'unknown')) await operator.settle();
+    if (oneIn(random, 12)) await target.sleep(IDLE_MS);
+  }
+
+  /** Raises the limits above any size that the operations can lead to. */
+  private async makeRoom(operations: readonly Operation[]): Promise<void> {
+    const { oracle, operator } = this;
+    const trial = oracle.model.fork();
+    const peaks = new Map<string, number>();
+    const commands = operations.flatMap(commandsOf);
+    // The order of the commands is not known yet, so they also run in reverse.
+    for (const one of [...commands, ...commands.toReversed()]) {
+      trial.run(this.admin, one);
+      for (const table of trial.tables.keys())
+        peaks.set(table, Math.max(peaks.get(table) ?? 0, trial.keyspace(table).bytesMax));
+    }
+    for (const { name } of [...operator.tables])
+      await operator.makeRoom(name, Math.max(peaks.get(name) ?? 0, oracle.model.keyspace(name).bytesMax));
+  }
+
+  private async expire(table: TableSpec, round: Round): Promise<void> {
+    await this.play(table, round);
+    await this.whileWatching(table.name, () => this.target.sleep(SHORT_TTL_MS + CLOCK_MARGIN_MS));
+    for (const state of this.oracle.states) state.advance(SHORT_TTL_MS + 1);
+  }
+
+  /** Lowers the limit for a while. Keys may disappear as the policy allows, and nothing else may change. */
+  private async evict(table: TableSpec): Promise<void> {
+    const { target, oracle, operator } = this;
+    const { name } = table;
+    await this.audit.checkContents(name);
+    const { records, bytesMax } = oracle.model.keyspace(name);
+    const policy = pick(this.random, POLICIES);
+    await this.whileWatching(name, async () => {
+      await operator.setLimit(name, 1 + Math.floor(bytesMax / 5), policy);
+      (await this.prepareEvents(table))();
+      await target.sleep(IDLE_MS);
+      if (operator.tables.includes(table)) await operator.makeRoom(name, bytesMax);
+    });
+    if (!oracle.knows(name)) return;
+    const remaining = itemsOf(await this.admin.query(name, ['keys', '*'])).map(textOf);
+    const evicted = [...records.keys()].filter((key) => !remaining.includes(key));
+    for (const key of evicted) {
+      const isVolatile = records.get(key)!.expireAtMs !== undefined;
+      const isAllowed = policy.startsWith('allkeys') || (policy.startsWith('volatile') && isVolatile);
+      assert.ok(isAllowed, `differs from the model: ${policy} evicted ${key} from ${name}`);
+      target.count('keys evicted');
+    }
+    for (const state of oracle.states) state.remove(name, evicted);
+    await this.audit.checkIndexes(name);
+  }
+
+  /** Checks that EXEC aborts if a watched key disappears during `action`. */
+  private async whileWatching(table: string, action: () => Promise<void>): Promise<void> {
+    const keys = [...this.oracle.model.keyspace(table).records.keys()];
+    if (keys.length === 0 || !this.uses('watch', 1)) return action();
+    const [client, count] = [this.clients[0]!, ['exists', ...keys]];
+    await client.select(table);
+    const [, before] = await client.send([['watch', ...keys], count]);
+    await action();
+    const [, , after] = await client.send([['multi'], count, ['exec']]);
+    if (before?.kind === 'integer' && after?.kind === 'array' && this.oracle.knows(table))
+      assert.equal(show(after.items[0]!), show(before), 'differs from the model: WATCH missed a removed key');
+  }
+}
