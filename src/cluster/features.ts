@@ -84,6 +84,12 @@ export const WRITE_IDS_LEVEL = 7;
 export const MESSAGE_TAKEOVER_LEVEL = 7;
 /** Nodes below this level neither enforce size limits, nor can they read the recorded size of a large value. */
 export const TABLE_LIMITS_LEVEL = 7;
+/** Nodes below this level let every client use a table that has no password of its own. */
+export const SHARED_PASSWORD_LEVEL = 8;
+/** Nodes below this level can neither request nor resend the Pub/Sub messages that a peer has missed. */
+export const MESSAGE_BACKLOG_LEVEL = 8;
+/** Nodes below this level cannot read a client tracking invalidation that names its table. */
+export const INVALIDATION_TABLE_LEVEL = 8;
 /** Slots store secondary indexes and run queries. */
 export const SEARCH_LEVEL = 7;
 /** Nodes below this level do not accept the flag that marks a request as traced. */

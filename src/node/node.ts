@@ -380,9 +380,7 @@ export class Node implements SessionDeps {
     this.diskWatch.close();
     this.nodeHeartbeat.close();
     this.membershipReconciler.close();
-    this.distTxns.close();
-    this.checker.close();
-    this.sizeLimits.close();
+    for (const part of [this.distTxns, this.checker, this.pubsub, this.sizeLimits]) part.close();
     this.indexMaintenance.close();
     this.binlog.stopWaiting();
     this.engine.stopWaiting?.();

@@ -30,6 +30,11 @@ export class Queue<Item> {
     return this.length === 0 ? undefined : this.items.at(-1);
   }
 
+  /** Returns the item that has `index` items before it. `index` must not be negative. */
+  at(index: number): Item | undefined {
+    return this.items[this.head + index];
+  }
+
   push(item: Item): void {
     this.items.push(item);
   }

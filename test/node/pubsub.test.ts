@@ -1,6 +1,7 @@
 /** Tests Pub/Sub across several nodes, over connections that the test opens and breaks. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import { KeyspaceEventConfig } from '../../src/node/pubsub/keyspace-events.js';
 import { PubSub } from '../../src/node/pubsub/pubsub.js';
 import type { Subscriber } from '../../src/node/pubsub/subscriptions.js';
@@ -17,6 +18,14 @@ const topic = (name: string, kind: 'channel' | 'pattern' | 'shard' = 'channel'):
 
 class RecordingSubscriber implements Subscriber {
   readonly messages: string[] = [];
+
+  onMessagesLost(): void {
+    this.messages.push('lost');
+  }
+
+  invalidate(names: readonly string[] | undefined): void {
+    this.messages.push(`invalidate ${names ?? 'all'}`);
+  }
 
   onMessage(_topic: Topic, message: Reply): boolean {
     const fields = message.kind === 'push' ? message.items : [];
@@ -35,13 +44,16 @@ class Mesh {
   readonly clock = new VirtualClock();
   readonly up = new Set<string>();
   readonly nodes = new Map<number, PubSub>();
-  featureLevel = 2;
   private readonly eventsOf = new Map<number, KeyspaceEventConfig>();
   /** Frames that were sent but not yet delivered, in order. */
   private readonly inFlight: (() => void)[] = [];
   frames = 0;
+  private processes = 0;
 
-  constructor(count: number) {
+  constructor(
+    count: number,
+    public featureLevel = FEATURE_LEVEL,
+  ) {
     for (let nodeId = 1; nodeId <= count; nodeId++) this.start(nodeId);
     for (let from = 1; from <= count; from++)
       for (let to = 1; to <= count; to++) if (from !== to) this.connect(from, to);
@@ -60,7 +72,7 @@ class Mesh {
     const events = new KeyspaceEventConfig();
     this.eventsOf.set(nodeId, events);
     const pubsub = new PubSub(
-      this.clock.env(nodeId).env,
+      this.clock.env(++this.processes).env,
       { send },
       { nodeId, topology: () => this.topology() },
       { keyEvents: events, trackingTableMaxKeys: 1000 },
@@ -312,6 +324,11 @@ test('frames round-trip', () => {
   for (const frame of [
     { kind: 'topics', number: 300, isFirst: true, changes: [{ topic: name, isAdded: false }] },
     { kind: 'topicsAck', number: 300 },
+    { kind: 'resume', requestId: 2 ** 50, backlogId: 5, seq: 300 },
+    { kind: 'position', requestId: 1, backlogId: 5, seq: 300, lostAgeMs: 0 },
+    { kind: 'position', requestId: 1, backlogId: 5, seq: 300, lostAgeMs: undefined },
+    { kind: 'sequenced', seq: 300, ageMs: 20, payload },
+    { kind: 'invalidate', isBroadcast: true, writer: 'w', database: 0, names: ['k'] },
     { kind: 'message', id: 2 ** 50, topic: name, payload },
     { kind: 'countRequest', id: 7, topics: [name, 'pa*'] },
     { kind: 'counts', id: 7, counts: [0, 1000] },
@@ -322,12 +339,12 @@ test('frames round-trip', () => {
 });
 
 for (const [featureLevel, expected] of [
+  [8, ['1', '2', '3', '4', 'again']],
   [7, ['1', '2', '3', '4', 'again']],
   [6, ['1', '2', '4', 'again']],
 ] as const) {
   test(`at feature level ${featureLevel}, no message arrives twice when a new leader inherits entries`, async () => {
-    const mesh = new Mesh(3);
-    mesh.featureLevel = featureLevel;
+    const mesh = new Mesh(3, featureLevel);
     const subscribers = [new RecordingSubscriber(), new RecordingSubscriber(), new RecordingSubscriber()];
     for (const [at, subscriber] of subscribers.entries())
       await mesh.subscribe(at + 1, subscriber, topic('c'));
@@ -356,3 +373,108 @@ for (const [featureLevel, expected] of [
       );
   });
 }
+
+/** Returns two nodes, and a subscriber to channel `c` on node 1. */
+async function subscribedPair(featureLevel?: number): Promise<[Mesh, RecordingSubscriber]> {
+  const [mesh, subscriber] = [new Mesh(2, featureLevel), new RecordingSubscriber()];
+  await mesh.subscribe(1, subscriber, topic('c'));
+  return [mesh, subscriber];
+}
+
+/** Publishes more than node 2 can retain, on a channel without subscribers. */
+async function overflowBacklog(mesh: Mesh): Promise<void> {
+  for (let count = 0; count < 40; count++) await mesh.publish(2, topic('other'), 'x'.repeat(500_000));
+}
+
+test('messages and keyspace events are resent once and in order after a connection breaks', async () => {
+  const [mesh, subscriber] = await subscribedPair();
+  mesh.events(2).setClusterWide('E$');
+  await mesh.subscribe(1, subscriber, topic('__keyevent@0__:set'));
+  await overflowBacklog(mesh);
+  void mesh.nodes.get(2)!.publish(topic('c'), Buffer.from('in flight'));
+  mesh.disconnect(1, 2);
+  await mesh.publish(2, topic('c'), 'while down');
+  const event = { key: Buffer.from('k'), eventClass: '$', event: 'set' };
+  mesh.nodes.get(2)!.publishNotices([event], 1, { term: 1, index: 1, isInherited: false });
+  await mesh.settle(5000);
+  mesh.connect(1, 2);
+  await mesh.publish(2, topic('c'), 'while resuming');
+  mesh.disconnect(1, 2);
+  mesh.connect(1, 2);
+  await mesh.settle(200);
+  assert.deepEqual(subscriber.messages, [
+    'message c in flight',
+    'message c while down',
+    'message __keyevent@0__:set k',
+    'message c while resuming',
+  ]);
+});
+
+test('a message that did not fit in the send buffer is sent later, before newer messages', async () => {
+  const [mesh, subscriber] = await subscribedPair();
+  mesh.up.delete('1>2');
+  await mesh.publish(2, topic('c'), '1');
+  mesh.up.add('1>2');
+  await mesh.publish(2, topic('c'), '2');
+  await mesh.settle(200);
+  assert.deepEqual(subscriber.messages, ['message c 1', 'message c 2']);
+});
+
+test('a client that subscribes while a peer is silent receives exactly the later messages', async () => {
+  const [mesh, early] = await subscribedPair();
+  const late = new RecordingSubscriber();
+  mesh.nodes.get(1)!.peerDown(2);
+  await mesh.publish(2, topic('new'), 'before');
+  await mesh.settle(100);
+  await mesh.subscribe(1, late, topic('new'));
+  await mesh.publish(2, topic('new'), 'after');
+  await mesh.publish(2, topic('c'), 'last');
+  await mesh.settle(100);
+  mesh.nodes.get(1)!.peerUp(2);
+  await mesh.settle();
+  assert.deepEqual([early.messages, late.messages], [['message c last'], ['message new after']]);
+});
+
+test('subscribers and prefix trackers miss nothing from a restarted node that does not know them yet', async () => {
+  const [mesh, subscriber] = await subscribedPair();
+  await mesh.subscribe(1, subscriber, toTopic('prefix', Buffer.from('k')));
+  await mesh.publish(2, topic('c'), '1');
+  mesh.disconnect(1, 2);
+  mesh.start(2);
+  await mesh.publish(2, topic('c'), '2');
+  mesh.connect(1, 2);
+  await mesh.settle();
+  assert.deepEqual(subscriber.messages, ['message c 1', 'invalidate all', 'message c 2']);
+});
+
+test('if messages cannot be resent, only the subscribers that could have received them are told', async () => {
+  const [mesh, early] = await subscribedPair();
+  const late = new RecordingSubscriber();
+  mesh.disconnect(1, 2);
+  await mesh.publish(2, topic('c'), 'evicted');
+  await overflowBacklog(mesh);
+  await mesh.settle(100);
+  await mesh.subscribe(1, late, topic('c'));
+  mesh.connect(1, 2);
+  await mesh.settle();
+  assert.deepEqual([early.messages, late.messages], [['lost'], []]);
+});
+
+test('no message is lost or repeated while the nodes learn of an upgrade, in either order', async () => {
+  for (const order of [
+    [1, 2],
+    [2, 1],
+  ]) {
+    const [mesh, subscriber] = await subscribedPair(7);
+    await mesh.publish(2, topic('c'), '0');
+    mesh.featureLevel = FEATURE_LEVEL;
+    for (const nodeId of order) {
+      mesh.nodes.get(nodeId)!.topologyChanged([{ nodeId: 1 }, { nodeId: 2 }]);
+      await mesh.publish(2, topic('c'), `${nodeId}`);
+    }
+    assert.deepEqual(
+      subscriber.messages,
+      [0, ...order].map((text) => `message c ${text}`),
+    );
+  }
+});

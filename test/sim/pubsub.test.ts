@@ -1,6 +1,6 @@
 /**
- * Pub/Sub in simulated clusters. Without faults, every message is delivered in order. After broken
- * connections and node crashes, messages stay in order and delivery soon resumes.
+ * Pub/Sub in simulated clusters. A connected subscriber receives every message in order, despite broken
+ * connections and crashes of other nodes.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -18,6 +18,7 @@ class Client {
   readonly replies: Reply[] = [];
   /** Payloads of messages. */
   readonly received: number[] = [];
+  onMessage = (): void => {};
   private readonly connection: ClientConnection;
 
   constructor(sim: SimCluster, machine: number) {
@@ -33,7 +34,10 @@ class Client {
   private take(reply: Reply): void {
     const [kindName, , payload] = reply.kind === 'array' ? reply.items.map(textOf) : [];
     if (kindName !== 'message') this.replies.push(reply);
-    else if (payload !== 'ready?') this.received.push(Number(payload));
+    else if (payload !== 'ready?') {
+      this.received.push(Number(payload));
+      this.onMessage();
+    }
   }
 }
 
@@ -94,8 +98,12 @@ async function scenario(sim: SimCluster): Promise<number> {
   const isComplete = (): boolean => subscribers.every(({ received }) => received.length === numbers.length);
   await sim.wait('every message', WAIT_MS, isComplete);
   for (const { received } of subscribers) assert.deepEqual(received, numbers);
-  for (const machine of all.slice(1)) sim.network.reset(sim.machines[machine - 1]!.nodeId, 1);
-  await publish(sim, publisher, 100, 20);
+  // Break the connections to the publisher's node in the middle of the traffic.
+  subscribers[0]!.onMessage = () => {
+    for (const { nodeId } of sim.machines.slice(1)) sim.network.reset(nodeId, sim.machines[0]!.nodeId);
+  };
+  for (let number = 100; number < 120; number++) await publish(sim, publisher, number, 1);
+  subscribers[0]!.onMessage = () => {};
   const last = sim.machines.at(-1)!;
   sim.stopMachine(last, 'kill');
   await publish(sim, publisher, 200, 20);
@@ -110,5 +118,11 @@ async function scenario(sim: SimCluster): Promise<number> {
     );
   });
   for (const { received } of subscribers) assert.ok(isRising(received), received.join());
+  const duringFaults = [100, 200].flatMap((from) => numbers.slice(0, 20).map((at) => from + at));
+  for (const { received } of subscribers.slice(0, -1))
+    assert.deepEqual(
+      received.filter((one) => one < 1000),
+      [...numbers, ...duringFaults],
+    );
   return 0;
 }

@@ -34,18 +34,15 @@ export class CountAggregator {
   ) {}
 
   /**
-   * Adds the peers' counts to `localCounts`. `sender(id)` returns a function that sends the query to a peer
-   * and returns whether it succeeded. The result is synchronous if no peer is queried.
+   * Adds the peers' counts to `localCounts`. `sendQuery(id)` sends the query and returns the peers that it was
+   * sent to. The result is synchronous if there are none.
    */
   count(
     localCounts: readonly number[],
-    peers: readonly NodeId[],
-    sender: (id: number) => (peer: NodeId) => boolean,
+    sendQuery: (id: number) => readonly NodeId[],
   ): readonly number[] | Promise<readonly number[]> {
-    if (peers.length === 0) return localCounts;
     const id = ++this.lastId;
-    const sendQuery = sender(id);
-    const queriedPeers = peers.filter((peer) => sendQuery(peer));
+    const queriedPeers = sendQuery(id);
     if (queriedPeers.length === 0) return localCounts;
     return new Promise((done) => {
       const deadlineMs = this.env.monotonicMs() + REPLY_TIMEOUT_MS;

@@ -9,6 +9,7 @@
 import { databaseNumber } from '../../cluster/databases.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import type { ChannelMessage, KeyEvent, Notice } from '../../slot/model/txn.js';
+import { type Topic, toTopic } from './topic.js';
 
 /** The classes that the alias `A` expands to. */
 const ALL_CLASSES = 'g$lshzxetd';
@@ -17,6 +18,7 @@ const ALL_CLASSES = 'g$lshzxetd';
  * classes that `A` does not include.
  */
 const OTHER_FLAGS = 'nKEm';
+const EVENT_TOPIC_PREFIX = toTopic('channel', Buffer.from('__key'));
 
 export class KeyspaceEventConfig {
   /** Called after `setClusterWide`. `PubSub` sets it in order to notify the other nodes. */
@@ -63,6 +65,13 @@ export class KeyspaceEventConfig {
       ...(this.letters.includes('E') ? [keyeventMessage(notice, database)] : []),
     ];
   }
+}
+
+/** Returns the database whose events are published on a topic, or undefined for any other topic. */
+export function databaseOfTopic(topic: Topic): number | undefined {
+  if (!topic.startsWith(EVENT_TOPIC_PREFIX)) return undefined;
+  const number = /^(?:space|event)@(\d+)__:/.exec(topic.slice(EVENT_TOPIC_PREFIX.length))?.[1];
+  return number === undefined ? undefined : Number(number);
 }
 
 function keyspaceMessage({ key, event }: KeyEvent, database: number): ChannelMessage {

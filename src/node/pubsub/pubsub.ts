@@ -12,16 +12,27 @@
  * receiver counts flow on that connection's `request` stream, and messages flow back on its `reply` stream.
  * The topic list is valid for as long as the connection lasts, and is resent after a reconnect.
  *
- * Nothing is buffered for an unreachable node. As in Redis, a message that cannot be sent is lost.
+ * After its topic list, a node asks for the messages that it has missed (node/pubsub/backlog.ts). If they are no
+ * longer available, it disconnects its subscribers. Invalidations are not resent: tracking clients are told that
+ * any key may have changed instead.
  */
-import { MESSAGE_TAKEOVER_LEVEL, PUBSUB_LEVEL } from '../../cluster/features.js';
+import { databaseNumber } from '../../cluster/databases.js';
+import {
+  INVALIDATION_TABLE_LEVEL,
+  MESSAGE_BACKLOG_LEVEL,
+  MESSAGE_TAKEOVER_LEVEL,
+  PUBSUB_LEVEL,
+} from '../../cluster/features.js';
 import type { ChannelKind } from '../../commands/server/session.js';
 import type { NodeId, PeerTransport, StreamKind } from '../../rpc/transport/transport.js';
 import type { Env } from '../../runtime/env.js';
 import type { Notice } from '../../slot/model/txn.js';
 import type { NoticeSource } from '../../slot/slot-deps.js';
 import type { Invalidation } from '../../slot/state/client-tracking.js';
+import { FormatError } from '../../util/bytes.js';
 import type { TopologyView } from '../topology/topology-view.js';
+import { Backlog } from './backlog.js';
+import { BacklogCursors } from './backlog-cursors.js';
 import { CountAggregator } from './count-aggregator.js';
 import { DuplicateFilter } from './duplicate-filter.js';
 import { KeyspaceEventConfig } from './keyspace-events.js';
@@ -55,6 +66,7 @@ export interface PubSubSettings extends TrackingTableSettings {
 /** Delay before retrying when the send buffer of the connection to a node was full. */
 const INVALIDATION_RETRY_MS = 100;
 type InvalidationFrame = Omit<PubSubFrame & { kind: 'invalidate' }, 'kind'>;
+type MessageFrame = Extract<PubSubFrame, { kind: 'message' | 'entryMessage' }>;
 
 const FIRST_ID_MAX = 2 ** 50;
 /** Id of messages whose receivers need not be counted. */
@@ -62,7 +74,7 @@ const UNCOUNTED = 0;
 
 export class PubSub {
   /** Subscriptions of this node's clients. */
-  readonly localSubscriptions = new Subscriptions();
+  readonly localSubscriptions: Subscriptions;
   /** Client tracking: the keys that this node's clients have cached. */
   readonly trackingTable: TrackingTable;
   /**
@@ -78,12 +90,17 @@ export class PubSub {
   /** The topics that clients of other nodes are subscribed to, by node. */
   private readonly peerTopics = new Map<NodeId, TopicSet>();
   private readonly peers = new Set<NodeId>();
+  private memberIds: ReadonlySet<NodeId> = new Set();
   private readonly duplicates = new DuplicateFilter();
   private readonly announcer: TopicAnnouncer;
   private readonly countAggregator: CountAggregator;
   private readonly events: KeyspaceEventConfig;
-  /** Whether the cluster's feature level allows Pub/Sub frames. */
-  private isEnabled = false;
+  private readonly backlog: Backlog;
+  private readonly cursors: BacklogCursors;
+  /** The cluster's feature level, as of the last topology change. It decides which frames may be sent. */
+  private featureLevel = 0;
+  /** Whether messages are sent through the backlog. A cluster of one node needs none. */
+  private usesBacklog = false;
   /**
    * Wall-clock time of the last CONFIG SET of `notify-keyspace-events` on any node, or 0 if there was none.
    */
@@ -95,6 +112,7 @@ export class PubSub {
     private readonly node: PubSubNode,
     settings: PubSubSettings = { keyEvents: new KeyspaceEventConfig(), trackingTableMaxKeys: 1_000_000 },
   ) {
+    this.localSubscriptions = new Subscriptions(env);
     this.trackingTable = new TrackingTable(settings);
     this.events = settings.keyEvents;
     this.needsKeyEvents = this.events.isOn;
@@ -103,10 +121,17 @@ export class PubSub {
       this.eventClassesSetAtMs = Math.max(Math.floor(env.wallMs()), this.eventClassesSetAtMs + 1);
       for (const peer of this.peers) this.sendEventClasses(peer);
     };
-    this.announcer = new TopicAnnouncer(env, this.localSubscriptions.topics, (to, frame) =>
-      transport.send(to, 'request', frame),
+    this.announcer = new TopicAnnouncer(
+      env,
+      this.localSubscriptions.topics,
+      (to, frame) => transport.send(to, 'request', frame),
+      (to) =>
+        !this.usesBacklog || this.sendFrame(to, 'request', { kind: 'resume', ...this.cursors.resume(to) }),
     );
-    this.countAggregator = new CountAggregator(env, Math.floor(env.random.float() * FIRST_ID_MAX));
+    const processId = Math.floor(env.random.float() * FIRST_ID_MAX);
+    this.countAggregator = new CountAggregator(env, processId);
+    this.backlog = new Backlog(env, processId, (to, frame) => this.sendFrame(to, 'reply', frame));
+    this.cursors = new BacklogCursors(processId);
   }
 
   // --- Called by clients -----------------------------------------------------------------------------------
@@ -133,13 +158,19 @@ export class PubSub {
    * of them are on this node. The last parameter is the publishing client, which may be a subscriber itself.
    */
   publish(topic: Topic, payload: Buffer, publisher?: Subscriber): number | Promise<number> {
-    const localCount = this.localSubscriptions.deliver(topic, payload, publisher);
-    const peers = this.peersMatching((topics) => topics.matches(topic));
-    if (peers.length === 0) return localCount;
-    const counts = this.countAggregator.count([localCount], peers, (id) =>
-      this.frameSender({ kind: 'message', id, topic, payload }),
+    const localCount = this.localSubscriptions.deliver(topic, payload, { sender: publisher });
+    const counts = this.countAggregator.count([localCount], (id) =>
+      this.sendMessage({ kind: 'message', id, topic, payload }),
     );
     return counts instanceof Promise ? counts.then(([count]) => count!) : localCount;
+  }
+
+  /** Sends a message to the peers that have subscribers. Returns those to which it could be sent immediately. */
+  private sendMessage(frame: MessageFrame): readonly NodeId[] {
+    const peers = this.peersMatching((topics) => topics.matches(frame.topic));
+    if (!this.usesBacklog) return this.sendToEach(peers, frame);
+    this.backlog.append(frame.topic, encodePubSubFrame(frame));
+    return peers.filter((peer) => this.backlog.isCaughtUp(peer));
   }
 
   /** Must be called after every change to the keyspace event classes or to any node's topics. */
@@ -157,8 +188,8 @@ export class PubSub {
     }
   }
 
-  private invalidateLocally({ isBroadcast, names, writer }: InvalidationFrame): void {
-    if (isBroadcast) this.localSubscriptions.keysChanged(names, writer);
+  private invalidateLocally({ isBroadcast, names, writer, database }: InvalidationFrame): void {
+    if (isBroadcast) this.localSubscriptions.keysChanged(names, writer, database);
     else if (names === undefined) this.trackingTable.invalidateAll();
     else this.trackingTable.invalidateKeys(names, writer);
   }
@@ -173,18 +204,19 @@ export class PubSub {
     this.pendingFullInvalidation.add(to);
     this.env.after(INVALIDATION_RETRY_MS, () => {
       this.pendingFullInvalidation.delete(to);
-      if (!this.peers.has(to)) return;
+      if (!this.peerTopics.has(to)) return;
       for (const isBroadcast of [true, false])
         this.sendInvalidation(to, { isBroadcast, names: undefined, writer: '' });
     });
   }
 
   /** Sends invalidations to the clients that track key prefixes (BCAST). */
-  private notifyPrefixTrackers(notices: readonly Notice[]): void {
+  private notifyPrefixTrackers(notices: readonly Notice[], database: number | undefined): void {
     if (!this.needsKeyEvents) return;
     for (const { names, writer } of changedKeysByWriter(notices)) {
-      const frame = { isBroadcast: true, names, writer };
-      this.invalidateLocally(frame);
+      const change = { isBroadcast: true, names, writer };
+      this.invalidateLocally({ ...change, database });
+      const frame = this.featureLevel >= INVALIDATION_TABLE_LEVEL ? { ...change, database } : change;
       const matches = ({ prefixes }: TopicSet): boolean =>
         [...prefixes].some((topic) => names === undefined || keysWithPrefix(topic, names).length > 0);
       for (const peer of this.peersMatching(matches)) this.sendInvalidation(peer, frame);
@@ -201,20 +233,18 @@ export class PubSub {
     if (source?.isInherited === true && !filtersDuplicates) return;
     const entry =
       source && filtersDuplicates ? { groupId, term: source.term, index: source.index } : undefined;
-    this.notifyPrefixTrackers(notices);
     const table = topology.locate(groupId)?.table;
+    this.notifyPrefixTrackers(notices, table && (databaseNumber(table) ?? table.tableId));
     const messages = notices.flatMap((notice) => this.events.messagesFor(notice, table));
     const isNewHere = entry === undefined || this.duplicates.admit(this.node.nodeId, entry);
     for (const { channel, payload, isSharded } of messages) {
       const topic = toTopic(isSharded ? 'shard' : 'channel', channel);
       if (isNewHere) this.localSubscriptions.deliver(topic, payload);
-      const peers = this.peersMatching((topics) => topics.matches(topic));
-      const send = this.frameSender(
+      this.sendMessage(
         entry
           ? { kind: 'entryMessage', entry, topic, payload }
           : { kind: 'message', id: UNCOUNTED, topic, payload },
       );
-      for (const peer of peers) send(peer);
     }
   }
 
@@ -222,8 +252,8 @@ export class PubSub {
   count(topics: readonly Topic[]): readonly number[] | Promise<readonly number[]> {
     const localCounts = topics.map((topic) => this.localSubscriptions.subscriberCount(topic));
     const peers = this.peersMatching((known) => topics.some((topic) => known.has(topic)));
-    return this.countAggregator.count(localCounts, peers, (id) =>
-      this.frameSender({ kind: 'countRequest', id, topics }),
+    return this.countAggregator.count(localCounts, (id) =>
+      this.sendToEach(peers, { kind: 'countRequest', id, topics }),
     );
   }
 
@@ -245,6 +275,7 @@ export class PubSub {
   peerDown(peer: NodeId): void {
     this.peers.delete(peer);
     this.announcer.peerDown(peer);
+    this.cursors.suspend(peer);
     this.countAggregator.peerDown(peer);
     // Messages from the node may have been lost.
     this.trackingTable.invalidateAll();
@@ -253,11 +284,29 @@ export class PubSub {
   /** Called when the topology changes. `nodes` lists all current nodes of the cluster. */
   topologyChanged(nodes: readonly { readonly nodeId: NodeId }[]): void {
     const nodeIds = new Set(nodes.map(({ nodeId }) => nodeId));
-    for (const known of this.peerTopics.keys()) if (!nodeIds.has(known)) this.peerTopics.delete(known);
+    // A new node may send its topics before it appears in this node's topology, so only former members are dropped.
+    for (const known of this.memberIds) {
+      if (nodeIds.has(known)) continue;
+      this.peerTopics.delete(known);
+      this.backlog.suspend(known);
+      this.cursors.remove(known);
+    }
+    this.memberIds = nodeIds;
     this.updateNeedsKeyEvents();
-    if (this.isEnabled || this.node.topology().featureLevel < PUBSUB_LEVEL) return;
-    this.isEnabled = true;
-    for (const peer of this.peers) this.sendInitialState(peer);
+    const { isEnabled: wasEnabled, usesBacklog: usedBacklog } = this;
+    this.featureLevel = this.node.topology().featureLevel;
+    this.usesBacklog = this.featureLevel >= MESSAGE_BACKLOG_LEVEL && nodes.length > 1;
+    if (this.isEnabled && (!wasEnabled || this.usesBacklog !== usedBacklog))
+      for (const peer of this.peers) this.sendInitialState(peer);
+  }
+
+  close(): void {
+    this.backlog.close();
+    this.peerTopics.clear();
+  }
+
+  private get isEnabled(): boolean {
+    return this.featureLevel >= PUBSUB_LEVEL;
   }
 
   private sendInitialState(peer: NodeId): void {
@@ -286,15 +335,18 @@ export class PubSub {
       case 'topicsAck':
         this.announcer.handleAck(from, frame.number);
         break;
-      case 'message': {
-        const count = this.localSubscriptions.deliver(frame.topic, frame.payload);
-        if (frame.id !== UNCOUNTED)
-          this.sendFrame(from, 'request', { kind: 'counts', id: frame.id, counts: [count] });
-        break;
-      }
+      case 'message':
       case 'entryMessage':
-        if (this.duplicates.admit(from, frame.entry))
-          this.localSubscriptions.deliver(frame.topic, frame.payload);
+        this.reportCount(from, frame, this.deliver(from, frame, 0));
+        break;
+      case 'sequenced':
+        this.handleSequenced(from, frame);
+        break;
+      case 'resume':
+        this.backlog.resume(from, this.peerTopics.get(from) ?? new TopicSet(), frame);
+        break;
+      case 'position':
+        this.handlePosition(from, frame);
         break;
       case 'countRequest': {
         const counts = frame.topics.map((topic) => this.localSubscriptions.subscriberCount(topic));
@@ -315,11 +367,44 @@ export class PubSub {
     }
   }
 
+  private handleSequenced(from: NodeId, { seq, ageMs, payload }: PubSubFrame & { kind: 'sequenced' }): void {
+    const frame = decodePubSubFrame(payload);
+    if (frame.kind !== 'message' && frame.kind !== 'entryMessage')
+      throw new FormatError('a sequenced Pub/Sub frame does not contain a message');
+    this.reportCount(from, frame, this.cursors.advance(from, seq) ? this.deliver(from, frame, ageMs) : 0);
+  }
+
+  private handlePosition(from: NodeId, frame: PubSubFrame & { kind: 'position' }): void {
+    const wasFollowing = this.cursors.isFollowing(from);
+    if (!this.cursors.moveTo(from, frame)) return;
+    // The peer may have changed keys while it did not know which prefixes this node's clients track.
+    if (!wasFollowing) this.localSubscriptions.keysChanged(undefined, '');
+    if (frame.lostAgeMs === undefined) return;
+    const clients = this.localSubscriptions.messagesLost(frame.lostAgeMs);
+    if (clients > 0)
+      this.env.log.warn('disconnected subscribers because a peer could not resend their messages', {
+        from,
+        clients,
+      });
+  }
+
+  /** Delivers a peer's message, and returns the number of receivers. */
+  private deliver(from: NodeId, frame: MessageFrame, ageMs: number): number {
+    if (frame.kind === 'entryMessage' && !this.duplicates.admit(from, frame.entry)) return 0;
+    return this.localSubscriptions.deliver(frame.topic, frame.payload, { ageMs });
+  }
+
+  private reportCount(to: NodeId, frame: MessageFrame, count: number): void {
+    if (frame.kind === 'message' && frame.id !== UNCOUNTED)
+      this.sendFrame(to, 'request', { kind: 'counts', id: frame.id, counts: [count] });
+  }
+
   private updatePeerTopics(from: NodeId, isFirst: boolean, changes: readonly TopicChange[]): void {
     let topics = isFirst ? undefined : this.peerTopics.get(from);
     if (topics === undefined) {
       topics = new TopicSet();
       this.peerTopics.set(from, topics);
+      this.backlog.suspend(from);
     }
     for (const { topic, isAdded } of changes) {
       if (isAdded) topics.add(topic);
@@ -344,10 +429,11 @@ export class PubSub {
     return changed.map((topic) => ({ topic, isAdded }));
   }
 
-  /** Encodes a frame once, and returns a function that sends it to a node. */
-  private frameSender(frame: PubSubFrame): (to: NodeId) => boolean {
+  /** Returns the peers to which the frame could be sent. */
+  private sendToEach(peers: readonly NodeId[], frame: PubSubFrame): readonly NodeId[] {
+    if (peers.length === 0) return peers;
     const bytes = encodePubSubFrame(frame);
-    return (to) => this.transport.send(to, 'reply', bytes);
+    return peers.filter((peer) => this.transport.send(peer, 'reply', bytes));
   }
 
   private sendFrame(to: NodeId, stream: StreamKind, frame: PubSubFrame): boolean {

@@ -60,6 +60,8 @@ export class TopicAnnouncer {
     private readonly env: Pick<Env, 'after' | 'defer'>,
     private readonly topics: TopicSet,
     private readonly send: (to: NodeId, frame: Buffer) => boolean,
+    /** Called when a peer has been sent the full list. If it returns false, the list is sent again. */
+    private readonly onListSent: (to: NodeId) => boolean,
   ) {}
 
   /**
@@ -143,8 +145,9 @@ export class TopicAnnouncer {
       else changes.push({ topic: next.value, isAdded: true });
     }
     if (!this.sendChanges(peer, changes, isFirst)) return;
-    if (isLast) peer.fullListSeq = peer.sentSeq;
-    else this.env.defer(() => this.sendListChunk(peer, unsentTopics, false));
+    if (!isLast) this.env.defer(() => this.sendListChunk(peer, unsentTopics, false));
+    else if (this.onListSent(peer.nodeId)) peer.fullListSeq = peer.sentSeq;
+    else this.resendLater(peer);
   }
 
   /** Sends changes to a peer. If that fails, returns false and schedules a resend of the full list. */
@@ -153,12 +156,16 @@ export class TopicAnnouncer {
     peer.sentSeq = seq;
     if (this.send(peer.nodeId, encodePubSubFrame({ kind: 'topics', number: seq, isFirst, changes })))
       return true;
+    this.resendLater(peer);
+    return false;
+  }
+
+  private resendLater(peer: Peer): void {
     peer.unsentTopics = undefined;
     peer.fullListSeq = Number.POSITIVE_INFINITY;
     this.env.after(RETRY_MS, () => {
       if (!peer.isDisconnected && peer.unsentTopics === undefined) this.sendFullList(peer);
     });
-    return false;
   }
 }
 

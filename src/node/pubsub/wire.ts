@@ -15,9 +15,14 @@
  *   set (request stream).
  * - `invalidate`: `varint flags | text writer | [bytes key]`. Invalidates keys that the session `writer`
  *   changed (reply stream). Flag 1 addresses prefix trackers instead of readers of the keys, and flag 2 means
- *   all keys.
+ *   all keys. With flag 4, `varint database` follows the flags.
  * - `entryMessage`: `varint groupId | varint term | varint index | bytes topic | bytes payload`. A message from
  *   a log entry, which more than one node may send. Used from feature level 7.
+ * - `resume`: `varint requestId | varint backlogId | varint seq`. Requests the messages after a position in the
+ *   peer's backlog (request stream). This kind, the next two and flag 4 are used from feature level 8.
+ * - `position`: `varint requestId | varint backlogId | varint seq | [varint lostAgeMs]`. States that the following
+ *   messages come after `seq`. If messages had to be skipped, `lostAgeMs` is the age of the newest of them.
+ * - `sequenced`: `varint seq | varint ageMs | bytes frame`. Wraps a `message` or an `entryMessage`.
  *
  * The first byte distinguishes these frames from forwarded requests (node/routing/wire.ts). Peers at feature
  * level 1 do not support them, and are sent none.
@@ -27,13 +32,26 @@ import type { EntryId } from './duplicate-filter.js';
 import type { Topic } from './topic.js';
 
 const TAG = 80;
+/** The flags of an `invalidate` frame. */
+const FLAGS = { broadcast: 1, allKeys: 2, database: 4 } as const;
 
 export interface TopicChange {
   readonly topic: Topic;
   readonly isAdded: boolean;
 }
 
+export interface BacklogPosition {
+  /** Identifies a `resume` frame. The `position` frames that answer it repeat its id. */
+  readonly requestId: number;
+  /** Identifies the publisher's process, because sequence numbers restart with it. */
+  readonly backlogId: number;
+  readonly seq: number;
+}
+
 export type PubSubFrame =
+  | ({ readonly kind: 'resume' } & BacklogPosition)
+  | ({ readonly kind: 'position'; readonly lostAgeMs?: number | undefined } & BacklogPosition)
+  | { readonly kind: 'sequenced'; readonly seq: number; readonly ageMs: number; readonly payload: Buffer }
   | {
       readonly kind: 'topics';
       readonly number: number;
@@ -58,6 +76,8 @@ export type PubSubFrame =
        */
       readonly isBroadcast: boolean;
       readonly writer: string;
+      /** The number that selects the table of the keys, if it is known. */
+      readonly database?: number | undefined;
       /** The changed keys, or undefined if any key may have changed. */
       readonly names: readonly string[] | undefined;
     }
@@ -73,6 +93,9 @@ const KINDS: readonly PubSubFrame['kind'][] = [
   'classes',
   'invalidate',
   'entryMessage',
+  'resume',
+  'position',
+  'sequenced',
 ];
 
 export function isPubSubFrame(bytes: Buffer): boolean {
@@ -80,7 +103,8 @@ export function isPubSubFrame(bytes: Buffer): boolean {
 }
 
 export function encodePubSubFrame(frame: PubSubFrame): Buffer {
-  const size = 'payload' in frame ? frame.topic.length + frame.payload.length + 48 : 64;
+  const size =
+    ('topic' in frame ? frame.topic.length : 0) + ('payload' in frame ? frame.payload.length : 0) + 64;
   const out = new ByteWriter(size).u8(TAG).u8(KINDS.indexOf(frame.kind));
   switch (frame.kind) {
     case 'topics':
@@ -102,8 +126,22 @@ export function encodePubSubFrame(frame: PubSubFrame): Buffer {
       for (const topic of frame.topics) writeTopic(out, topic);
       break;
     case 'invalidate':
-      out.varint((frame.isBroadcast ? 1 : 0) + (frame.names === undefined ? 2 : 0)).text(frame.writer);
+      out.varint(
+        (frame.isBroadcast ? FLAGS.broadcast : 0) |
+          (frame.names === undefined ? FLAGS.allKeys : 0) |
+          (frame.database === undefined ? 0 : FLAGS.database),
+      );
+      if (frame.database !== undefined) out.varint(frame.database);
+      out.text(frame.writer);
       for (const name of frame.names ?? []) writeTopic(out, name);
+      break;
+    case 'resume':
+    case 'position':
+      out.varint(frame.requestId).varint(frame.backlogId).varint(frame.seq);
+      if (frame.kind === 'position' && frame.lostAgeMs !== undefined) out.varint(frame.lostAgeMs);
+      break;
+    case 'sequenced':
+      out.varint(frame.seq).varint(frame.ageMs).bytes(frame.payload);
       break;
     case 'classes':
       out.varint(frame.atMs).text(frame.letters);
@@ -136,10 +174,19 @@ export function decodePubSubFrame(bytes: Buffer): PubSubFrame {
     case 'countRequest':
       return { kind, id: number, topics: readUntilEnd(input, () => input.latin1()) };
     case 'invalidate': {
+      const database = number & FLAGS.database ? input.varint() : undefined;
       const writer = input.text();
-      const names = readUntilEnd(input, () => input.latin1());
-      return { kind, isBroadcast: number % 2 === 1, writer, names: number >= 2 ? undefined : names };
+      const names = number & FLAGS.allKeys ? undefined : readUntilEnd(input, () => input.latin1());
+      return { kind, isBroadcast: (number & FLAGS.broadcast) !== 0, database, writer, names };
     }
+    case 'resume':
+      return { kind, requestId: number, backlogId: input.varint(), seq: input.varint() };
+    case 'position': {
+      const position = { requestId: number, backlogId: input.varint(), seq: input.varint() };
+      return { kind, ...position, lostAgeMs: input.remaining > 0 ? input.varint() : undefined };
+    }
+    case 'sequenced':
+      return { kind, seq: number, ageMs: input.varint(), payload: input.bytes() };
     case 'classes':
       return { kind, atMs: number, letters: input.text() };
     case 'counts':
