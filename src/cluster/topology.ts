@@ -135,6 +135,11 @@ export interface TableInfo extends TableLimit {
   /** The hash of the previous password, which remains valid until an operator drops it. */
   readonly olderPasswordHash?: string;
   /**
+   * Set on the default table if its password also protects the tables that have none
+   * (`cluster/table-passwords.ts`).
+   */
+  readonly sharesPassword?: true;
+  /**
    * Set if the table is range-partitioned, so that each slot holds a contiguous range of keys. If absent, the
    * table is hash-partitioned.
    */
@@ -242,6 +247,8 @@ export interface NodeReport {
   readonly version?: string;
   /** The expiry time of the node's TLS certificate, in Unix milliseconds. Absent if TLS is not used. */
   readonly certificateEndsMs?: number;
+  /** The SHA-256 fingerprint of the certificate on the node's client ports. Absent if they do not use TLS. */
+  readonly respTlsFingerprint?: string;
   readonly replicas: readonly ReplicaReport[];
   /** Desired members on this node that are corrupt and must be replaced. */
   readonly damaged?: readonly CorruptMember[];

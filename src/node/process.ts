@@ -35,7 +35,7 @@ import { diskStats } from './admin/disk-stats.js';
 import { startNodeHttp } from './admin/http.js';
 import { createNodeServices } from './admin/node-services.js';
 import { withProtectedMode } from './clients/auth/protected-mode.js';
-import { type ClientTls, startClientTls } from './clients/auth/tls.js';
+import { type ClientTls, fingerprintOf, startClientTls } from './clients/auth/tls.js';
 import { FailoverAnnouncer } from './clients/sentinel/failover-announcer.js';
 import { ClientSession, type Port } from './clients/session.js';
 import { StartupSessionDeps } from './clients/startup-deps.js';
@@ -374,6 +374,7 @@ class NodeProcess {
           address: advertisedAddress(config),
           onOutdated: (reason) => this.fatal(new Error(reason)),
           activity: () => this.activity.take(),
+          respTlsFingerprint: () => this.clientTls && fingerprintOf(this.clientTls.current()),
         });
         return this.placement;
       },

@@ -45,7 +45,7 @@ import { NodeRegistry, type NodeSession } from './nodes/registry.js';
 import { rollbackRisks } from './nodes/rollback-risks.js';
 import { Operations } from './operations/operations.js';
 import { ReplicaMover } from './operations/replica-mover.js';
-import { type PasswordHashing, Passwords } from './passwords.js';
+import { openTableRisks, type PasswordHashing, Passwords } from './passwords.js';
 import { PlannerLoop } from './planner-loop.js';
 import { DeadNodeReplacer } from './replicas/dead-node-replacement.js';
 import { corruptReplicaPlanner } from './replicas/rebuild-corrupt.js';
@@ -250,6 +250,7 @@ export class Manager {
       ...divergenceRisks(state, this.nodeRegistry),
       ...networkRisks(state.nodes, health),
       ...this.stalledOperations.risks(),
+      ...openTableRisks(state),
       ...expiringCertificateRisks(state, this.nodeRegistry, this.options.env.wallMs()),
     ];
   }

@@ -11,12 +11,22 @@
  */
 
 import { databaseNumber } from '../cluster/databases.js';
+import { SHARED_PASSWORD_LEVEL } from '../cluster/features.js';
+import { userTables } from '../cluster/manager-table.js';
+import { passwordSource } from '../cluster/table-passwords.js';
 import type { TableInfo } from '../cluster/topology.js';
 import type { Log } from '../runtime/env.js';
 import { invariant } from '../util/assert.js';
 import type { Catalog } from './catalog.js';
 import { PmError } from './errors.js';
-import { type ClusterRecord, DEFAULT_TABLE_NAME, findTable, type State } from './model.js';
+import type { Risk } from './health/risks.js';
+import {
+  type ClusterRecord,
+  clusterFeatureLevel,
+  DEFAULT_TABLE_NAME,
+  findTable,
+  type State,
+} from './model.js';
 import type { StaleMetadataGuard } from './stale-metadata-guard.js';
 import { checkPassword, rejectIfManagerTable } from './validate.js';
 
@@ -52,6 +62,23 @@ export class Passwords {
     const { dropOld, password } = desired;
     this.log.info('table password changed', { name, isNew: password !== undefined, dropOld });
     return state;
+  }
+
+  /** Sets whether the default table's password also protects the tables that have none. Returns that table. */
+  async share(isShared: boolean): Promise<TableInfo> {
+    await this.metadataGuard.check();
+    const state = await this.catalog.commit((current) => {
+      const { sharesPassword = false, ...table } = requirePasswordTable(current, DEFAULT_TABLE_NAME);
+      if (sharesPassword === isShared) return undefined;
+      if (isShared && clusterFeatureLevel(current) < SHARED_PASSWORD_LEVEL)
+        throw new PmError(
+          'FAILED_PRECONDITION',
+          'cannot share the default password until all nodes are upgraded: some run an older version',
+        );
+      return { putTable: isShared ? { ...table, sharesPassword: true } : table };
+    });
+    this.log.info('sharing of the default password changed', { isShared });
+    return requirePasswordTable(state, DEFAULT_TABLE_NAME);
   }
 
   /**
@@ -118,6 +145,21 @@ export class Passwords {
     const newest = await this.hashing.hashPassword(password);
     return { passwordHash: newest, ...(passwordHash && !dropOld && { olderPasswordHash: passwordHash }) };
   }
+}
+
+/**
+ * Returns a risk for each table that any client can use although the default table has a password. Without
+ * that password, protected mode rejects remote clients.
+ */
+export function openTableRisks(state: State): readonly Risk[] {
+  const defaultTable = findTable(state, DEFAULT_TABLE_NAME);
+  if (defaultTable?.passwordHash === undefined) return [];
+  return userTables(state.tables)
+    .filter((table) => passwordSource(table, defaultTable) === undefined)
+    .map(({ name }) => ({
+      kind: 'open-table',
+      text: `table ${name} has no password, so any client can use it; run \`talus table password ${name}\` or \`talus table share-password on\``,
+    }));
 }
 
 function requirePasswordTable(state: State, name: string): TableInfo {

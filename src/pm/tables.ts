@@ -8,6 +8,7 @@
  */
 
 import { DATABASES_MAX, findDatabaseTable } from '../cluster/databases.js';
+import { SHARED_PASSWORD_LEVEL } from '../cluster/features.js';
 import { desiredMembers, desiredNodeIds, hasMember, INCARNATION_MAX } from '../cluster/group-members.js';
 import {
   DEFAULT_TABLE_ID,
@@ -24,6 +25,7 @@ import {
   acceptsReplicas,
   allGroups,
   type Change,
+  clusterFeatureLevel,
   DEFAULT_TABLE_NAME,
   DROPPED_TABLES_MAX,
   findTable,
@@ -103,6 +105,8 @@ export function planCreateTable(
     mode,
     ...replicaCountFields(wanted, replicaCount),
     ...optionalFields,
+    ...(isDefault &&
+      clusterFeatureLevel(state) >= SHARED_PASSWORD_LEVEL && { sharesPassword: true as const }),
   };
   return planTableOnNodes(state, table, nodes, nodeRegistry);
 }

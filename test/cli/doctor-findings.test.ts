@@ -10,7 +10,15 @@ import type { AdminNode } from '../../src/rpc/admin/admin-wire.js';
 const NODE: AdminNode = {
   ...{ nodeId: 2, name: 'node-2', host: '10.0.0.2', zone: '', pid: 7, alive: true, leaders: 3 },
   ...{ respPort: 9221, clusterPort: 9321, peerPort: 9421, httpPort: 9621, managerPort: 0 },
-  ...{ machine: '', slots: 3, draining: false, version: '', certificateEndsMs: 0, disconnected: false },
+  ...{
+    machine: '',
+    slots: 3,
+    draining: false,
+    version: '',
+    certificateEndsMs: 0,
+    respTlsFingerprint: '',
+    disconnected: false,
+  },
 };
 const HEALTHY: NodeProbe = {
   ports: { 9221: undefined, 9321: undefined },

@@ -9,7 +9,14 @@ import type { AdminNode } from '../../src/rpc/admin/admin-wire.js';
 
 function node(nodeId: number, machine: string, alive = true): AdminNode {
   const ports = { respPort: 1, clusterPort: 2, peerPort: 3, httpPort: 4, managerPort: 0 };
-  const defaults = { slots: 0, draining: false, version: '', certificateEndsMs: 0, disconnected: false };
+  const defaults = {
+    slots: 0,
+    draining: false,
+    version: '',
+    certificateEndsMs: 0,
+    respTlsFingerprint: '',
+    disconnected: false,
+  };
   return {
     nodeId,
     name: `n${nodeId}`,

@@ -33,6 +33,7 @@ const EXAMPLES: Readonly<Record<string, Example>> = {
     request: { name: 'orders', password: 'sesame' },
     replies: /"passwordProtected":\s*true/,
   },
+  ShareDefaultPassword: { request: { enabled: true }, replies: /"sharesPassword":\s*true/ },
   SetTableLimit: {
     request: { name: 'orders', sizeLimitBytes: 1000, evictionPolicy: 'allkeys-lru' },
     replies: /"evictionPolicy":\s*"allkeys-lru"/,

@@ -77,7 +77,7 @@ test('the error for an invalid request states the expected value', async () => {
   assert.match(stderr, /slots: 99999 is not valid, expected an integer from 1 to 16384/);
 });
 
-test('INFO keyspace lists only databases that the connection can select, and named tables have a section of their own', async (context) => {
+test('INFO keyspace lists the tables that the connection can select, and named tables also have a section of their own', async (context) => {
   const { table } = (await call(ADMIN, 'CreateTable', { name: 'store', slots: 1 })) as {
     table: { tableId: string };
   };
@@ -88,15 +88,13 @@ test('INFO keyspace lists only databases that the connection can select, and nam
   await within('the table is selectable', () => client.call('SELECT', 'store').then(Boolean, () => false));
   await client.call('HSETEX', 'cart', 'EX', 1000, 'FIELDS', 1, 'item', 1);
   const size = 'keys=1,expires=0,avg_ttl=0,subexpiry=1';
-  await within('the key is counted', async () => (await info('keyspace')).length > 0);
-  assert.deepEqual(await info('keyspace'), [`db${table.tableId}:${size}`]);
-  assert.equal(await client.call('SELECT', table.tableId), 'OK');
-  await client.call('SELECT', 0);
-  await within('the other key is counted', async () => (await info('keyspace')).length > 0);
-  assert.deepEqual(
-    (await info('keyspace')).map((line) => line.split(':')[0]),
-    ['db0'],
-  );
+  await within('both keys are counted', async () => (await info('keyspace')).length > 1);
+  for (const database of [table.tableId, 0]) {
+    assert.equal(await client.call('SELECT', database), 'OK');
+    const [first, ...others] = await info('keyspace');
+    assert.match(first!, /^db0:/);
+    assert.deepEqual(others, [`db${table.tableId}:${size}`]);
+  }
   assert.ok((await info('tables')).includes(`table_store:id=${table.tableId},${size}`));
 });
 

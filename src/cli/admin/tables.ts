@@ -1,6 +1,6 @@
 /**
- * Implements `talus table create|list|replicas|slots|limit|password|drop`. A table is an independent keyspace, like
- * a Redis database, with its own replication settings.
+ * Implements `talus table` and its subcommands. A table is an independent keyspace, like a Redis database,
+ * with its own replication settings.
  */
 
 import { createInterface } from 'node:readline/promises';
@@ -37,6 +37,9 @@ export function registerTable(program: Command): void {
   registerSlots(table);
   registerTableLimit(table);
   registerPassword(table);
+  addClientOptions(table.command('share-password <on|off>'))
+    .description('set whether tables without a password require the password of table default')
+    .action(sharePassword);
   addClientOptions(table.command('list').description('list tables'))
     .option('--json', 'print output as JSON')
     .action(list);
@@ -124,6 +127,16 @@ async function setPassword(name: string, options: PasswordOptions): Promise<void
   );
 }
 
+async function sharePassword(value: string, options: Readonly<Record<string, unknown>>): Promise<void> {
+  if (value !== 'on' && value !== 'off')
+    throw new Error(`${JSON.stringify(value)} is not valid, expected on or off`);
+  const table = await withAdminClient(options, (client) => client.shareDefaultPassword(value === 'on'));
+  const effect = table.sharesPassword
+    ? `require the password of table default${table.passwordProtected ? '' : ', once it has one'}`
+    : 'are open to every client';
+  process.stdout.write(`tables without a password ${effect}\n`);
+}
+
 async function create(name: string, options: CreateOptions): Promise<void> {
   if (options.mode !== 'quorum' && options.mode !== 'async') {
     throw new Error(`--mode: ${JSON.stringify(options.mode)} is not valid, expected quorum or async`);
@@ -153,6 +166,8 @@ async function list(options: Readonly<Record<string, unknown>>): Promise<void> {
     process.stdout.write(`${JSON.stringify(tables.map(tableJson))}\n`);
     return;
   }
+  const isShared = tables.some((table) => table.sharesPassword && table.passwordProtected);
+  const withoutPassword = isShared ? 'default' : 'no';
   const rows = tables.map((table) => [
     table.tableId,
     table.name,
@@ -161,7 +176,7 @@ async function list(options: Readonly<Record<string, unknown>>): Promise<void> {
       ? `${table.replicas} of ${table.replicasWanted}`
       : table.replicas,
     formatEnumName(table.mode),
-    table.passwordProtected ? (table.olderPasswordValid ? 'rotating' : 'yes') : 'no',
+    table.passwordProtected ? (table.olderPasswordValid ? 'rotating' : 'yes') : withoutPassword,
     table.byRange ? 'range' : 'hash',
     formatLimit(table),
   ]);

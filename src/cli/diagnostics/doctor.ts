@@ -53,7 +53,10 @@ async function runChecks(options: Readonly<Record<string, unknown>>): Promise<vo
 function clusterFindings({ risks = [] }: AdminCluster): readonly Finding[] {
   // Too few hosts is only a warning, because a single-host cluster may be intentional.
   const atRisk = risks.map(
-    ({ kind, text }): Finding => ({ kind: kind === 'few-machines' ? 'look' : 'bad', text }),
+    ({ kind, text }): Finding => ({
+      kind: kind === 'few-machines' || kind === 'open-table' ? 'look' : 'bad',
+      text,
+    }),
   );
   return atRisk.length > 0
     ? atRisk

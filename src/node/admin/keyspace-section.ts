@@ -48,8 +48,7 @@ export class KeyspaceSection {
 
   /**
    * Returns the fields of both sections, omitting empty tables. `databases` lists the tables that the client
-   * can select by number, which migration tools do for every listed database. `tables` lists the named
-   * tables.
+   * can select by number. `tables` lists the named tables.
    */
   async sections(
     node: Node,

@@ -8,6 +8,7 @@
  * - A table is unlocked by its own password. The password of table `default` also unlocks all numbered
  *   databases. An invalid password is discarded at once. A valid password of the default user is kept, and is
  *   tried on tables that the connection selects later.
+ * - A table without a password requires that of table `default`, if it is shared (cluster/table-passwords.ts).
  * - After a failed SELECT, the connection has no table until another SELECT succeeds. Clients often continue
  *   after an error, and their writes or flushes must not go to the table that they meant to leave.
  * - An ACL user (created with ACL SETUSER) may use the tables that its rules list. Without such a list, it
@@ -16,7 +17,9 @@
  * - Tables are identified by id, so a table that is created under the name of a dropped one is a different
  *   table.
  */
-import { DATABASES_MAX, databaseNumber } from '../../cluster/databases.js';
+import { databaseNumber } from '../../cluster/databases.js';
+import { userTables } from '../../cluster/manager-table.js';
+import { passwordSource } from '../../cluster/table-passwords.js';
 import { DEFAULT_TABLE_ID, type TableInfo, type UserInfo } from '../../cluster/topology.js';
 import type { ClientContextView } from '../../commands/server/node-admin.js';
 import { error, OK, type Reply } from '../../resp/reply.js';
@@ -94,21 +97,27 @@ export class ClientContext implements ClientContextView {
   }
 
   /**
-   * Returns the database number under which INFO lists a table for this connection, or undefined if the table
-   * is not listed.
-   *
-   * Migration tools select every database that INFO lists, so a connection in a named table sees only that
-   * table, under its id. Other connections see the databases that they may use. These include a named table
-   * that predates numbered databases and whose id is a database number.
+   * Returns the number under which INFO lists a table, or undefined if this connection cannot select the table
+   * by a number. A named table is listed under its id.
    */
   listedDatabaseNumber(table: TableInfo): number | undefined {
-    const { currentTable } = this;
-    const selectedDatabase = databaseNumber(table) ?? table.tableId;
-    if (this.deps.topology().table(String(selectedDatabase))?.tableId !== table.tableId) return undefined;
-    if (currentTable !== undefined && databaseNumber(currentTable) === undefined)
-      return table.tableId === currentTable.tableId ? selectedDatabase : undefined;
-    const isDatabase = databaseNumber(table) !== undefined || selectedDatabase < DATABASES_MAX;
-    return isDatabase && this.mayUse(table) ? selectedDatabase : undefined;
+    const number = databaseNumber(table) ?? table.tableId;
+    const isSelectable = this.deps.topology().table(String(number))?.tableId === table.tableId;
+    return isSelectable && this.mayUse(table) ? number : undefined;
+  }
+
+  /**
+   * Returns whether the connection may learn which keys change in the table that `SELECT database` selects. If
+   * the table is not known, it could be any table.
+   */
+  mayObserve(database: number | undefined): boolean {
+    const topology = this.deps.topology();
+    const table = database === undefined ? undefined : topology.table(String(database));
+    if (table !== undefined) return this.mayUse(table);
+    // Another node may have created the database, and written to it, before this node learns of it.
+    if (database !== undefined && database < this.deps.databases.count)
+      return this.mayUseNewDatabase(database);
+    return this.isOperator && userTables(topology.topology.tables).every((other) => this.mayUse(other));
   }
 
   /** Number of the selected database; undefined in a named table. */
@@ -121,9 +130,11 @@ export class ClientContext implements ClientContextView {
   get user(): string {
     if (this.aclUserName !== undefined) return this.aclUserName;
     const { currentTable } = this;
-    return currentTable === undefined || databaseNumber(currentTable) !== undefined
-      ? DEFAULT_USER
-      : currentTable.name;
+    if (currentTable === undefined || databaseNumber(currentTable) !== undefined) return DEFAULT_USER;
+    // The default user must not escape its ACL rules by selecting a table that shares its password.
+    const isRestricted =
+      this.users.all.has(DEFAULT_USER) && this.passwordSource(currentTable)?.tableId === DEFAULT_TABLE_ID;
+    return isRestricted ? DEFAULT_USER : currentTable.name;
   }
 
   /** The database number, or the table id for a named table. */
@@ -218,8 +229,10 @@ export class ClientContext implements ClientContextView {
     const table = topology.table(user ?? DEFAULT_USER);
     if (user === undefined && table?.passwordHash === undefined) return this.authenticateAnyTable(password);
     if (table === undefined) return WRONG_PASSWORD;
-    if (table.passwordHash !== undefined) {
-      const isValid = await this.deps.passwordVerifier.verify(table, password);
+    const source = this.passwordSource(table);
+    if (source !== undefined) {
+      if (databaseNumber(source) !== undefined && !isDefaultOn) return WRONG_PASSWORD;
+      const isValid = await this.deps.passwordVerifier.verify(source, password);
       if (!isValid) return isValid === undefined ? TOO_MANY_PASSWORD_CHECKS : WRONG_PASSWORD;
       this.unlockedTableIds.add(table.tableId);
     }
@@ -287,6 +300,7 @@ export class ClientContext implements ClientContextView {
     const { databases } = this.deps;
     if (selectedDatabase >= databases.count) return NO_TABLE;
     if (this.deps.topology().tableById(DEFAULT_TABLE_ID) === undefined) return STARTING;
+    if (!this.mayUseNewDatabase(selectedDatabase)) return NOT_AUTHENTICATED;
     // `talus import` of every release retries on the words "is not there yet" (command-runner.ts).
     return databases.open(selectedDatabase).then(
       () => this.resolveTable(nameOrNumber),
@@ -333,8 +347,20 @@ export class ClientContext implements ClientContextView {
   private mayUse(table: TableInfo): boolean {
     if (this.aclUserName !== undefined) return !this.isDeniedByAcl(aclTableName(table), table);
     if (this.unlockedTableIds.has(table.tableId)) return true;
-    if (table.passwordHash === undefined) return this.mayUseOpenTables;
-    return this.unlockedTableIds.has(DEFAULT_TABLE_ID) && databaseNumber(table) !== undefined;
+    const source = this.passwordSource(table);
+    if (source === undefined) return this.mayUseOpenTables;
+    return this.unlockedTableIds.has(DEFAULT_TABLE_ID) && databaseNumber(source) !== undefined;
+  }
+
+  /** Returns whether the connection could use a numbered database that does not exist yet. */
+  private mayUseNewDatabase(database: number): boolean {
+    return this.aclUserName === undefined
+      ? this.isOperator
+      : !this.isDeniedByAcl(String(database), undefined);
+  }
+
+  private passwordSource(table: TableInfo): TableInfo | undefined {
+    return passwordSource(table, this.deps.topology().tableById(DEFAULT_TABLE_ID));
   }
 
   private switchTable({ tableId }: Pick<TableInfo, 'tableId'>): Reply {

@@ -7,13 +7,10 @@
  * string contents are all read in pages of limited size.
  */
 import { pushAll } from '../../util/lists.js';
-import { type PlainReply, RespClient, RespError } from './resp-client.js';
+import { type DataNode, type PlainReply, RespClient, RespError } from './resp-client.js';
 import type { DataAccess, KeysPage, KeysRequest, ValuePage, ValueRequest } from './wire.js';
 
-export interface DataNode {
-  readonly host: string;
-  readonly respPort: number;
-}
+export type { DataNode };
 
 /**
  * A page of keys ends once it has this many keys, or after `SCANS_MAX` calls of `SCAN`, because a pattern may
@@ -174,11 +171,11 @@ function infoReader(command: string): Reader {
  * Runs `read` on a new connection, after authenticating (if a password was given) and selecting the table.
  */
 export function withTableConnection<T>(
-  { host, respPort }: DataNode,
+  node: DataNode,
   { table, user, password }: DataAccess,
   read: (client: RespClient) => Promise<T>,
 ): Promise<T> {
-  return RespClient.withConnection(host, respPort, async (client) => {
+  return RespClient.withConnection(node, async (client) => {
     // A numbered database is owned by the default user. A named table is owned by the user of the same name.
     const owner = /^\d+$/.test(table) ? 'default' : table;
     if (password !== '') await client.send('AUTH', user === '' ? owner : user, password);

@@ -5,6 +5,7 @@
  * elements can be arbitrarily large.
  */
 import { connect, type Socket } from 'node:net';
+import { connect as connectTls, TLSSocket } from 'node:tls';
 import { DEFAULT_DECODER_LIMITS, ReplyDecoder } from '../../resp/decoder.js';
 import type { Reply } from '../../resp/reply.js';
 import { FormatError } from '../../util/bytes.js';
@@ -14,6 +15,13 @@ import { FormatError } from '../../util/bytes.js';
  * instead.
  */
 export type PlainReply = Buffer | string | number | null | readonly PlainReply[];
+
+export interface DataNode {
+  readonly host: string;
+  readonly respPort: number;
+  /** The fingerprint of the certificate that the node has reported. Empty or absent if it has reported none. */
+  readonly respTlsFingerprint?: string;
+}
 
 const IDLE_TIMEOUT_MS = 5000;
 const REPLY_BYTES_MAX = 4 * 1024 * 1024;
@@ -36,23 +44,20 @@ export class RespClient {
     socket.setTimeout(IDLE_TIMEOUT_MS, () => this.close(new RespError('timed out waiting for the node')));
     socket.on('data', (chunk: Buffer) => this.onData(chunk));
     socket.on('error', (error) => this.close(new RespError(`cannot reach the node: ${error.message}`)));
-    socket.on('close', () =>
-      this.close(
-        new RespError(
-          'the node closed the connection (the dashboard cannot browse keys if clients must use TLS)',
-        ),
-      ),
-    );
+    socket.on('close', () => this.close(new RespError('the node closed the connection')));
   }
 
   /** Opens a connection, runs `use` on it, and closes it. */
   static async withConnection<T>(
-    host: string,
-    port: number,
+    { host, respPort: port, respTlsFingerprint }: DataNode,
     use: (client: RespClient) => Promise<T>,
   ): Promise<T> {
-    const client = new RespClient(connect({ host, port }));
+    // The certificate may come from a CA that this process does not know, so it is pinned instead.
+    const client = new RespClient(
+      respTlsFingerprint ? connectTls({ host, port, rejectUnauthorized: false }) : connect({ host, port }),
+    );
     try {
+      await client.verifyNode(respTlsFingerprint);
       return await use(client);
     } finally {
       client.socket.destroy();
@@ -70,6 +75,19 @@ export class RespClient {
     return new Promise((resolve, reject) => {
       this.pending.push({ resolve, reject });
     });
+  }
+
+  /**
+   * Rejects unless it is safe to send a password. A node may require TLS without having reported a certificate,
+   * so even a plain connection must first get a reply. An error reply such as NOAUTH is enough.
+   */
+  private async verifyNode(fingerprint: string | undefined): Promise<void> {
+    await this.send('PING').catch(() => {});
+    if (this.closeError !== undefined) throw this.closeError;
+    if (this.socket instanceof TLSSocket && this.socket.getPeerCertificate().fingerprint256 !== fingerprint)
+      throw new RespError(
+        "the node's TLS certificate is not the one that it reported; if it was just replaced, try again",
+      );
   }
 
   private onData(chunk: Buffer): void {

@@ -34,6 +34,7 @@ export interface Risk {
     | 'unreachable-pm'
     | 'disconnected'
     | 'stalled'
+    | 'open-table'
     | 'certificate';
   readonly text: string;
 }

@@ -184,6 +184,10 @@ export class NodeRegistry {
     return this.nodes.get(nodeId)?.report?.certificateEndsMs;
   }
 
+  respTlsFingerprint(nodeId: number): string | undefined {
+    return this.nodes.get(nodeId)?.report?.respTlsFingerprint;
+  }
+
   mismatchesOf(nodeId: number): readonly Mismatch[] {
     return this.nodes.get(nodeId)?.report?.mismatches ?? [];
   }

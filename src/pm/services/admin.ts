@@ -15,6 +15,7 @@ import type {
   ReplaceNodeRequest,
   SetTableLimitRequest,
   SetTablePasswordRequest,
+  ShareDefaultPasswordRequest,
   TransferLeaderRequest,
   TransferLeaderResponse,
   UpdateTableRequest,
@@ -95,6 +96,11 @@ function tableChangeHandlers(manager: Manager, calls: CallDispatcher): UntypedSe
       const { name, password, dropOld } = request;
       const state = await manager.passwords.change(name, { dropOld, ...(password !== '' && { password }) });
       return { table: tableView(findTable(state, name)!) };
+    }),
+    ShareDefaultPassword: change('ShareDefaultPassword', async ({ enabled }: ShareDefaultPasswordRequest) => {
+      if (enabled === undefined)
+        throw new PmError('INVALID_ARGUMENT', 'enabled: must be set to true or false');
+      return { table: tableView(await manager.passwords.share(enabled)) };
     }),
     SetTableLimit: change(
       'SetTableLimit',

@@ -161,6 +161,10 @@ export class AdminClient extends PmClient {
     return (await this.call<{ table: AdminTable }>('SetTablePassword', request)).table;
   }
 
+  async shareDefaultPassword(enabled: boolean): Promise<AdminTable> {
+    return (await this.call<{ table: AdminTable }>('ShareDefaultPassword', { enabled })).table;
+  }
+
   async dropUser(name: string): Promise<void> {
     await this.call('DropUser', { name });
   }

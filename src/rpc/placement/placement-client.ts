@@ -83,6 +83,8 @@ export interface PlacementClientOptions {
    * only when a report is actually sent.
    */
   readonly activity?: () => Activity | undefined;
+  /** Returns the fingerprint of the certificate on the client ports, or undefined if they do not use TLS. */
+  readonly respTlsFingerprint?: () => string | undefined;
   /** Returns a warning for operators if this node's disk was rolled back, and an empty string otherwise. */
   readonly rollbackWarning?: () => string;
 }
@@ -347,7 +349,9 @@ export class GrpcPlacementClient implements PlacementClient {
     this.isReportInFlight = true;
     const activity = this.options.activity?.();
     const { certificateEndsMs } = this.options.security;
-    const report = encodeReport(this.reported.computeDelta(pendingReport), activity, certificateEndsMs);
+    const respTlsFingerprint = this.options.respTlsFingerprint?.() ?? '';
+    const delta = this.reported.computeDelta(pendingReport);
+    const report = encodeReport({ ...delta, respTlsFingerprint }, activity, certificateEndsMs);
     const rollbackWarning = this.options.rollbackWarning?.() ?? '';
     session.write({ report: { ...report, rollbackWarning } }, () => {
       if (this.session !== session) return;

@@ -103,6 +103,7 @@ export function decodeReport(report: WireReport): ReportDelta {
     ...(report.health && { health: report.health }),
     ...(report.version && { version: report.version }),
     ...(report.certificateEndsMs && { certificateEndsMs: report.certificateEndsMs }),
+    ...(report.respTlsFingerprint && { respTlsFingerprint: report.respTlsFingerprint }),
     ...(report.damaged.length > 0 && { damaged: report.damaged.map(decodeCorruptMember) }),
     ...(report.mismatches?.length && { mismatches: report.mismatches }),
   };

@@ -28,6 +28,12 @@ export function withProtectedMode(session: RequestHandler, deps: SessionDeps): R
       return 'resume';
     },
     inputEnded: () => session.inputEnded?.(),
+    get isInTransaction() {
+      return session.isInTransaction === true;
+    },
+    get isSubscriber() {
+      return session.isSubscriber === true;
+    },
     closed: () => session.closed(),
   };
 }

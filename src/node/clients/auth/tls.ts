@@ -53,6 +53,15 @@ export function watchClientTls(config: TlsConfig, env: Env): ClientTls | undefin
   return { current: () => certificate, stop };
 }
 
+const fingerprints = new WeakMap<ServerCertificate, string>();
+
+/** Returns the SHA-256 fingerprint of the first certificate in the chain. */
+export function fingerprintOf(certificate: ServerCertificate): string {
+  const fingerprint = fingerprints.get(certificate) ?? new X509Certificate(certificate.cert).fingerprint256;
+  fingerprints.set(certificate, fingerprint);
+  return fingerprint;
+}
+
 function readCertificate(certFile: string, keyFile: string): ServerCertificate {
   try {
     return { cert: readPemFile(certFile), key: readPemFile(keyFile) };
