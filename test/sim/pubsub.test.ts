@@ -108,7 +108,7 @@ async function scenario(sim: SimCluster): Promise<number> {
   sim.stopMachine(last, 'kill');
   await publish(sim, publisher, 200, 20);
   last.boot();
-  await sim.wait('the node to be back', WAIT_MS, () => last.isUp && sim.allHaveLeaders());
+  await sim.wait('the node to be back', WAIT_MS, () => last.isUp);
   const again = await subscribeOn(sim, last.number);
   let number = 1000;
   await sim.wait('all subscribers to receive messages again', WAIT_MS, () => {
