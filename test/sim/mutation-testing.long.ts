@@ -7,9 +7,9 @@ import { availableParallelism } from 'node:os';
 import { test } from 'node:test';
 import { formatRow, readMutants, SEEDS_MAX, testAllMutants } from './mutation-testing.js';
 
-test(`every mutant is detected within ${SEEDS_MAX} seeds`, async (context) => {
+test(`every mutant is detected within ${SEEDS_MAX} seeds`, async () => {
   const results = await testAllMutants(readMutants(), availableParallelism(), (result) =>
-    context.diagnostic(formatRow(result)),
+    console.log(formatRow(result)),
   );
   assert.deepEqual(
     results

@@ -12,7 +12,7 @@ import type { BinlogEntry } from '../../src/storage/binlog/binlog.js';
 
 const entry = (index: number): BinlogEntry => ({ index, term: 1, kind: 'empty', data: Buffer.alloc(0) });
 
-test('applies written entries of an async table in order, even if batches are reported out of order', () => {
+function createApplier(): { applier: Applier<string>; applied: readonly number[] } {
   const applied: number[] = [];
   const deps = {
     mustWaitToApply: () => false,
@@ -20,6 +20,7 @@ test('applies written entries of an async table in order, even if batches are re
     mayApply: () => true,
     shouldYield: () => false,
     wake: () => {},
+    onEntrySettled: () => {},
     onEntryApplied: ({ index }: BinlogEntry) => void applied.push(index),
   } as unknown as ApplierDeps<string>;
   const applier = new Applier<string>(
@@ -29,6 +30,11 @@ test('applies written entries of an async table in order, even if batches are re
     {} as Loader,
     deps,
   );
+  return { applier, applied };
+}
+
+test('applies written entries of an async table in order, even if batches are reported out of order', () => {
+  const { applier, applied } = createApplier();
   applier.addWritten([entry(3)]);
   applier.applyAvailable();
   assert.deepEqual(applied, []);
@@ -36,3 +42,18 @@ test('applies written entries of an async table in order, even if batches are re
   applier.applyAvailable();
   assert.deepEqual(applied, [1, 2, 3]);
 });
+
+for (const when of ['before', 'after']) {
+  test(`does not retain entries that are reported as written ${when} they are applied as committed`, () => {
+    const { applier, applied } = createApplier();
+    const entries = [entry(1), entry(2)];
+    if (when === 'before') applier.addWritten(entries);
+    applier.addCommitted(entries);
+    applier.applyAvailable();
+    if (when === 'after') applier.addWritten(entries);
+    assert.ok(applier.isIdle);
+    applier.addWritten([entry(3)]);
+    applier.applyAvailable();
+    assert.deepEqual(applied, [1, 2, 3]);
+  });
+}

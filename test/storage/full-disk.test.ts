@@ -1,5 +1,7 @@
 /** Tests the binlog on a full disk: it acknowledges no writes, loses none, and resumes automatically. */
 import assert from 'node:assert/strict';
+import { basename } from 'node:path';
+import { BOUNDS_FILE } from '../../src/storage/binlog/bounds.js';
 import { test } from 'node:test';
 import { sampleSpaceDuringStart } from '../../src/node/disk/disk-monitor.js';
 import { seededRandom } from '../../src/runtime/random.js';
@@ -210,6 +212,29 @@ test('a low disk purges all released entries regardless of the size limit, and k
   const { replicas } = await open(files.incarnation(), ({ replicaId }) => (replicaId === 1 ? 50 : 0));
   assert.deepEqual(replicas.get(2)!.hardState, { term: 9, votedFor: 4, commit: 0 });
   assert.deepEqual(replicas.get(1)!.entries, entryRange(51, 60, 1));
+});
+
+test('a purge that has no space to record the new start of the log deletes nothing, and succeeds later', async () => {
+  const files = new SimFiles();
+  const { binlog } = await open(files, undefined, { segmentBytes: 500, binlogBytesMax: 500 });
+  await binlog.append([descriptor(1)]);
+  for (let index = 1; index <= 60; index++) await binlog.append([append(1, entryRange(index, index, 1))]);
+  binlog.release(1, 60);
+  const writeFileAtomic = files.writeFileAtomic.bind(files);
+  // The disk fills up after the purge has copied the live records forward.
+  files.writeFileAtomic = async (path, bytes) => {
+    const recordsNewStart = path === BOUNDS_FILE && JSON.parse(String(bytes)).oldest > 1;
+    if (recordsNewStart) await setFreeBytes(files, 0);
+    return writeFileAtomic(path, bytes);
+  };
+  await binlog.purge();
+  assert.equal(await files.freeBytes(), 0);
+  assert.ok((await files.list('binlog')).includes(basename(SEGMENT)));
+  files.writeFileAtomic = writeFileAtomic;
+  await setFreeBytes(files, 1e6);
+  await purgeRepeatedly(binlog);
+  assert.ok(!(await files.list('binlog')).includes(basename(SEGMENT)));
+  assert.equal((await open(files.incarnation(), () => 60)).replicas.get(1)!.lastIndex, 60);
 });
 
 async function purgeRepeatedly(binlog: Binlog): Promise<void> {
