@@ -53,6 +53,7 @@ const ADMIN_LINES: readonly Line[] = [
   ['table list --json', /"name":"orders"/],
   ['table replicas orders 1 --wait --timeout 60', /all slots have been updated/],
   ['table slots orders 3 --wait --timeout 60', /: done/],
+  ['table limit orders --size 500mb --policy allkeys-lru', /500.*allkeys-lru/],
   ['table password orders --password-file PASSWORD --drop-old', /new password set/],
   ['table password orders --password-prompt', /requires a terminal/],
   ['table drop orders --yes', /orders dropped/],
@@ -86,6 +87,7 @@ const OTHER_LINES: readonly Line[] = [
     'import redis://127.0.0.1:PORT --to 127.0.0.1:PORT --cluster --cut-over --password-file PASSWORD',
     /AUTH <password> called without any password/,
   ],
+  ['import redis://127.0.0.1:PORT --to 127.0.0.1:PORT --scan --copy-only --state-dir DIRECTORY/scan --password-file PASSWORD', /AUTH <password> called without any password/],
   [
     'restore DIRECTORY/backup --data-dir DIRECTORY/restored --to 2020-01-01',
     /the earliest restorable time is/,
@@ -152,12 +154,13 @@ test('every command runs with each of its options', async (context) => {
 });
 
 test('this test covers every option of every command', () => {
+  const program = createProgram();
   const used = new Map<string, string>();
   for (const [commandLine] of [...ADMIN_LINES, ...OTHER_LINES, ...LONG_RUNNING_LINES]) {
-    const command = commandOf(createProgram(), commandLine.split(' '));
+    const command = commandOf(program, commandLine.split(' '));
     used.set(command, `${used.get(command) ?? ''} ${commandLine} `);
   }
-  for (const [name, command] of commandsOf(createProgram())) {
+  for (const [name, command] of commandsOf(program)) {
     if (command.commands.length > 0 || RUN_PROCESSES.includes(name)) continue;
     // The options of these commands are the settings. `test/cluster/maintenance.long.ts` runs them.
     if (name.startsWith('config check ')) continue;

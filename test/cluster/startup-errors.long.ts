@@ -80,7 +80,7 @@ test('startup fails if the data directory is not writable', async (context) => {
   await writeFile(cluster.dataDir, 'a file\n');
   assertFailsWithOneLine(
     await start(cluster),
-    new RegExp(`data-dir ${cluster.dataDir} is not writable: (ENOTDIR|EEXIST)`),
+    new RegExp(`cannot write to data-dir ${cluster.dataDir}: (ENOTDIR|EEXIST)`),
   );
 });
 
@@ -88,7 +88,7 @@ test('startup fails if the directory of a node is not writable', async (context)
   const cluster = await prepareCluster(context);
   await mkdir(cluster.dataDir, { recursive: true });
   await writeFile(join(cluster.dataDir, 'node-2'), 'a file\n');
-  assertFailsWithOneLine(await start(cluster), new RegExp(`data-dir ${cluster.dataDir}.* is not writable: `));
+  assertFailsWithOneLine(await start(cluster), new RegExp(`cannot write to data-dir ${cluster.dataDir}.*: `));
 });
 
 test('startup fails if a running cluster uses the data directory', async (context) => {

@@ -124,6 +124,8 @@ test('status shows nodes, slots and where their leaders are', async () => {
       mode: 'quorum',
       passwordProtected: false,
       olderPasswordValid: false,
+      sizeLimitBytes: 0,
+      evictionPolicy: 'noeviction',
       slots: 16,
     },
   );
