@@ -3,7 +3,7 @@
  * one.
  */
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { packageRoot } from '../src/rpc/grpc/package-root.js';
@@ -11,6 +11,9 @@ import { packageRoot } from '../src/rpc/grpc/package-root.js';
 const FIRST_RELEASE = '1ff0f60';
 export const SECOND_RELEASE = '859279b';
 export const THIRD_RELEASE = '55e83d6f';
+export const FOURTH_RELEASE = 'b4ca3cf1';
+
+export const NO_HISTORY = 'the released versions are not in this clone. Run: git fetch --unshallow';
 
 export interface ReleasedBuild {
   /** The path of the build's `bin/talus.js`. */
@@ -38,10 +41,13 @@ export function buildReleased(commit: string = FIRST_RELEASE): ReleasedBuild | u
   const packages = join(root, 'node_modules');
   if (!existsSync(packages)) throw new Error(`${packages} is missing`);
   symlinkSync(packages, join(directory, 'node_modules'));
+  const project = join(directory, 'tsconfig.released.json');
+  const compilerOptions = { declaration: false, sourceMap: false };
+  writeFileSync(project, JSON.stringify({ extends: './tsconfig.json', compilerOptions, include: ['src'] }));
   execFileSync(process.execPath, [
     join(packages, 'typescript', 'bin', 'tsc'),
     '-p',
-    join(directory, 'tsconfig.json'),
+    project,
     '--noCheck',
   ]);
   return {

@@ -14,7 +14,7 @@ import type { Outcome } from '../../testkit/child.js';
 import { startEtcd } from '../../testkit/etcd.js';
 import { freePorts } from '../../testkit/ports.js';
 import { isAlive } from '../../testkit/processes.js';
-import { buildReleased, SECOND_RELEASE } from '../../testkit/released-build.js';
+import { NO_HISTORY, buildReleased, SECOND_RELEASE } from '../../testkit/released-build.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from '../../testkit/wait.js';
 
@@ -199,7 +199,7 @@ async function migrateToEtcd(scenario: Scenario, etcd: string): Promise<string> 
 
 test('a released cluster is upgraded and its PM is migrated into the nodes, to etcd and back, while clients write', async (context) => {
   const released = buildReleased(SECOND_RELEASE);
-  if (released === undefined) return context.skip('the released version is not in this clone');
+  if (released === undefined) return context.skip(NO_HISTORY);
   context.after(() => released.remove());
   const etcd = await startEtcd(context);
   const cluster = await TalusCluster.start({ program: released.program, args: ['--slots', '4'] });

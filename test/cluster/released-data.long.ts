@@ -13,6 +13,7 @@ import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { run } from '../../testkit/child.js';
 import { temporaryDirectory } from '../../testkit/directories.js';
 import { clusterForTest } from '../../testkit/fixtures.js';
+import { RELEASES } from './released/contents.js';
 
 const RELEASED = join(packageRoot(), '..', 'shared', 'testdata', 'released');
 const ARCHIVE = /\.tar\.gz$/;
@@ -29,9 +30,12 @@ function archivesIn(directory: string): readonly { readonly directory: string; r
     .map((archive) => ({ directory, archive }));
 }
 
-test('data directories of released versions are available', {
-  skip: archives.length === 0 && `none in ${RELEASED}`,
-}, () => {});
+test('the data directories of all released versions are available', {
+  skip: archives.length === 0 && 'the released data directories are missing. See Optional test dependencies in CONTRIBUTING.md.',
+}, () => {
+  const missing = RELEASES.filter((commit) => !archives.some(({ directory }) => directory.endsWith(commit)));
+  assert.deepEqual(missing, []);
+});
 
 for (const { directory, archive } of archives) {
   test(`${join(directory, archive).slice(RELEASED.length + 1)} opens with all its data`, async (t) => {

@@ -49,7 +49,7 @@ export async function replace(cluster: TalusCluster, name: string, program: stri
   cluster.startAgain(name, program);
   if (!name.startsWith('node')) return;
   const node = Number(name.slice('node-'.length));
-  await waitUntil(() => cluster.isReady(node), WAIT_MS);
+  assert.ok(await waitUntil(() => cluster.isReady(node), WAIT_MS), `${name} did not become ready`);
 }
 
 /** Stops the writers and checks that every acknowledged write is present. Closes `client`. */

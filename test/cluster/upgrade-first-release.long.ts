@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TALUS } from '../../testkit/admin.js';
 import { waitUntil } from '../../testkit/processes.js';
-import { buildReleased } from '../../testkit/released-build.js';
+import { NO_HISTORY, buildReleased } from '../../testkit/released-build.js';
 import type { RespClient } from '../../testkit/resp-client.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { assertNothingLost, replace, WAIT_MS, Writer } from './rolling-upgrade.js';
@@ -18,7 +18,7 @@ async function replyStatus(client: RespClient, ...args: string[]): Promise<strin
 
 test('a cluster is upgraded node by node under load, with one node downgraded and upgraded again', async (context) => {
   const released = buildReleased();
-  if (released === undefined) return context.skip('the released version is not in this clone');
+  if (released === undefined) return context.skip(NO_HISTORY);
   const cluster = await TalusCluster.start({ program: released.program });
   context.after(async () => {
     await cluster.stop();

@@ -1,5 +1,5 @@
 /**
- * A rolling upgrade from the latest release under load, with the placement manager in the nodes and as a
+ * A rolling upgrade from the last two releases under load, with the placement manager in the nodes and as a
  * separate process.
  */
 import assert from 'node:assert/strict';
@@ -11,18 +11,26 @@ import { readTopology } from '../../src/node/topology/topology-file.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
 import { TALUS } from '../../testkit/admin.js';
 import { waitUntil } from '../../testkit/processes.js';
-import { buildReleased, THIRD_RELEASE } from '../../testkit/released-build.js';
+import { NO_HISTORY, buildReleased, FOURTH_RELEASE, THIRD_RELEASE } from '../../testkit/released-build.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { assertNothingLost, replace, WAIT_MS, Writer } from './rolling-upgrade.js';
 
-const released = buildReleased(THIRD_RELEASE);
-after(() => released?.remove());
-const skip = released === undefined && 'the released version is not in this clone';
+const latest = buildReleased(FOURTH_RELEASE);
+const previous = buildReleased(THIRD_RELEASE);
+after(() => {
+  latest?.remove();
+  previous?.remove();
+});
 
-for (const isBuiltIn of [true, false]) {
+const CASES = [true, false].flatMap((isBuiltIn) => [
+  { released: latest, oldLevel: 7, isBuiltIn },
+  { released: previous, oldLevel: 6, isBuiltIn },
+]);
+
+for (const { released, oldLevel, isBuiltIn } of CASES) {
   const manager = isBuiltIn ? 'in the nodes' : 'as a separate process';
-  test(`the latest release is upgraded node by node, with one downgrade and the manager ${manager}`, {
-    skip,
+  test(`the release at level ${oldLevel} is upgraded node by node, with one downgrade and the manager ${manager}`, {
+    skip: released === undefined && NO_HISTORY,
   }, async (t) => {
     const { program } = released!;
     const cluster = await TalusCluster.start({
@@ -40,7 +48,7 @@ for (const isBuiltIn of [true, false]) {
     await replace(cluster, 'node-2', TALUS);
     await replace(cluster, 'node-1', program);
     await replace(cluster, 'node-1', TALUS);
-    assert.equal(await level(), 6, 'the feature level stays while one node is old');
+    assert.equal(await level(), oldLevel, 'the feature level stays while one node is old');
     await replace(cluster, 'node-3', TALUS);
     assert.ok(
       await waitUntil(async () => (await level()) === FEATURE_LEVEL, WAIT_MS),

@@ -20,20 +20,12 @@ const build = buildReleased(release);
 if (build === undefined) throw new Error(`commit ${release} is not in this clone`);
 const args = ['--slots', '2', ...(age >= 2 ? ['--manager'] : [])];
 const cluster = await TalusCluster.start({ nodes: 1, program: build.program, args });
+const talus = (...command: string[]): Buffer => execFileSync(process.execPath, [build.program, ...command, '--pm', cluster.pmAddress]);
 try {
   await writeContents(await cluster.connect(), release, 'engine:');
   // Splits and merges have formats of their own.
-  for (const slots of age >= 1 ? ['4', '3'] : [])
-    execFileSync(process.execPath, [
-      build.program,
-      'table',
-      'slots',
-      'default',
-      slots,
-      '--wait',
-      '--pm',
-      cluster.pmAddress,
-    ]);
+  for (const slots of age >= 1 ? ['4', '3'] : []) talus('table', 'slots', 'default', slots, '--wait');
+  if (age >= 3) talus('table', 'limit', 'default', '--size', '100mb', '--policy', 'allkeys-lfu');
   await cluster.halt();
   await cluster.launch();
   const client = await cluster.connect();
