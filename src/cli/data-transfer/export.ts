@@ -8,7 +8,13 @@ import { systemEnv } from '../../runtime/system-env.js';
 import { plural } from '../../util/plural.js';
 import { syncDirectory } from '../../util/sync-directory.js';
 import { ProgressLine } from '../common/progress-line.js';
-import { DEFAULT_NODE_ADDRESS, type TlsOptions, targetAddress } from './import.js';
+import {
+  DEFAULT_NODE_ADDRESS,
+  rejectUnusedTlsFiles,
+  selectedTable,
+  type TlsOptions,
+  targetAddress,
+} from './import.js';
 
 interface Options extends TlsOptions {
   readonly rdb: string;
@@ -40,7 +46,9 @@ export function registerExport(program: Command): void {
 
 async function runExport(options: Options): Promise<void> {
   const { ReconnectingClient } = await import('../../import-export/client/reconnecting-client.js');
-  const { rdb, from, passwordFile, table } = options;
+  const { rdb, from, passwordFile } = options;
+  rejectUnusedTlsFiles(options, [from]);
+  const table = selectedTable(from, options.table);
   const address = { ...targetAddress(from, options, passwordFile, table), database: table ?? '0' };
   const client = await ReconnectingClient.open(address);
   try {

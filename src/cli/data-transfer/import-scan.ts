@@ -28,12 +28,13 @@ interface Endpoints {
 const ID_LENGTH = 8;
 const RESUME_HINT = 'run the same command again to resume the import';
 
+/** Returns the numbers of the databases that were imported. */
 export async function importByScanning(
   importer: Importer,
   endpoints: Endpoints,
   flags: ScanFlags,
   progressLine: ProgressLine,
-): Promise<void> {
+): Promise<readonly number[]> {
   const { ScanImport } = await import('../../import-export/scan/scan-import.js');
   const { from, masters, to } = endpoints;
   const stateDirectory = resolve(expandPath(flags.stateDir ?? defaultStateDirectory(from, flags)));
@@ -51,10 +52,6 @@ export async function importByScanning(
   });
   try {
     for (const scan of imports) await scan.prepare();
-    if (!flags.cluster && imports[0]!.isClusterNode)
-      progressLine.print(
-        'the source is a node of a cluster; use --cluster to import the keys of all its masters',
-      );
     await claimTables(importer, imports);
     const names = masters.map(({ address }) => formatAddress(address)).join(', ');
     progressLine.print(
@@ -62,6 +59,7 @@ export async function importByScanning(
     );
     await runImports(imports, flags, progressLine);
     if (!flags.copyOnly) await completeAll(importer, imports);
+    return databases;
   } finally {
     for (const scan of imports) scan.close();
     // After a failure, queued writes would otherwise reopen the connections to the target.

@@ -90,7 +90,9 @@ export function registerImport(program: Command): void {
     .action(runImport);
 }
 
-async function runImport(source: string, options: Options): Promise<void> {
+async function runImport(source: string, flags: Options): Promise<void> {
+  const table = selectedTable(flags.to, flags.table);
+  const options = { ...flags, ...(table !== undefined && { table }) };
   const env = systemEnv(silentLog);
   const progressLine = new ProgressLine(env);
   checkOptions(source, options);
@@ -103,24 +105,47 @@ async function runImport(source: string, options: Options): Promise<void> {
   });
   try {
     if (from === undefined) await importFile(importer, expandPath(source), progressLine);
-    else if (options.scan)
-      await importByScanning(
-        importer,
-        { from, to: settings.to, masters: await findMasters(from, options) },
-        options,
-        progressLine,
-      );
-    else await importLive(importer, from, options, progressLine);
+    else await importServer(importer, from, settings, options, progressLine);
   } finally {
     progressLine.clear();
     importer.close();
   }
 }
 
+/** Warns about omitted keys at the start, and again after the summary, which may follow hours later. */
+async function importServer(
+  importer: Importer,
+  from: ServerAddress,
+  { to, tableOf }: ImportOptions,
+  options: Options,
+  progressLine: ProgressLine,
+): Promise<void> {
+  const { describeOmittedKeys } = await import('../../import-export/source/omitted-keys.js');
+  const masters = await findMasters(from, options);
+  const warn = async (includesDatabase: (database: number) => boolean): Promise<void> => {
+    const scope = { masters, isWholeCluster: options.cluster === true, includesDatabase };
+    for (const text of await describeOmittedKeys(scope)) progressLine.print(`warning: ${text}`);
+  };
+  const isRequested = (database: number): boolean => tableOf(database) !== undefined;
+  await warn(isRequested);
+  if (options.scan) {
+    const scanned = await importByScanning(importer, { from, to, masters }, options, progressLine);
+    await warn((database) => scanned.includes(database));
+  } else {
+    await importLive(importer, masters, options, progressLine);
+    await warn(isRequested);
+  }
+}
+
 function checkOptions(source: string, options: Options): void {
+  rejectUnusedTlsFiles(options, [source, options.to]);
+  if (!isServerUrl(source) && (options.cluster || options.cutOver || options.passwordFile !== undefined))
+    throw new Error(
+      '--cluster, --cut-over and --password-file require a running server as the source, not a file',
+    );
   if (options.allDatabases && options.table !== undefined)
     throw new Error(
-      '--all-databases cannot be used with --table: each database is imported into the database with the same number',
+      '--all-databases cannot be used with --table or a database in --to: each database is imported into the database with the same number',
     );
   if (options.scan && !isServerUrl(source))
     throw new Error('--scan requires a running server as the source: specify a redis:// or rediss:// URL');
@@ -141,9 +166,11 @@ function sourceAddress(source: string, options: Options): ServerAddress {
 }
 
 function withCredentials(address: ServerAddress, files: TlsOptions, passwordFile?: string): ServerAddress {
+  // Without a password, AUTH would not be sent, and the connection would belong to the default user.
+  const password = address.password ?? ((address.user ?? 'default') === 'default' ? undefined : '');
   const reload: NonNullable<ServerAddress['reload']> = () => ({
     tls: withTls(address, files).tls!,
-    password: passwordFile === undefined ? address.password : readSecretFile(passwordFile),
+    password: passwordFile === undefined ? password : readSecretFile(passwordFile),
   });
   return { ...address, ...reload(), reload };
 }
@@ -162,6 +189,22 @@ function importOptions(options: Options, from: ServerAddress | undefined): Impor
     skipsModules: skipModules,
     isLive: from !== undefined && options.scan !== true,
   };
+}
+
+/** Returns the table that `--table` or the URL of a node selects. Database 0 is the default, and selects nothing. */
+export function selectedTable(url: string, table: string | undefined): string | undefined {
+  const { database = '0' } = parseAddress(url);
+  if (database === '0') return table;
+  if (table === undefined || table === database) return database;
+  throw new Error(
+    `--table ${table} conflicts with database ${database} in the node's address: specify only one`,
+  );
+}
+
+export function rejectUnusedTlsFiles(files: TlsOptions, addresses: readonly string[]): void {
+  if ((files.tlsCaFile ?? files.tlsCertFile ?? files.tlsKeyFile) === undefined) return;
+  if (!addresses.some((address) => isServerUrl(address) && parseAddress(address).isTls))
+    throw new Error('the TLS options require a rediss:// address; other connections are not encrypted');
 }
 
 function withTls(address: ServerAddress, { tlsCaFile, tlsCertFile, tlsKeyFile }: TlsOptions): ServerAddress {
@@ -214,12 +257,11 @@ function formatSummary({ keys, keysInOtherDatabases, keysSkipped }: RdbLoader): 
 
 async function importLive(
   importer: Importer,
-  from: ServerAddress,
+  masters: readonly Master[],
   options: Options,
   progressLine: ProgressLine,
 ): Promise<void> {
   const { LiveImport } = await import('../../import-export/import/live-import.js');
-  const masters = await findMasters(from, options);
   const live = new LiveImport(importer, masters, options.cutOver === true, (progress) =>
     progressLine.update(() => formatProgress(progress)),
   );

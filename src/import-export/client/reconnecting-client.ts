@@ -11,6 +11,7 @@ import type { ServerAddress } from './server-address.js';
 export class ReconnectingClient implements CommandRunner {
   connections = 0;
   private client: RespClient | undefined;
+  private opening: Promise<RespClient> | undefined;
 
   private constructor(private readonly address: ServerAddress) {}
 
@@ -31,6 +32,14 @@ export class ReconnectingClient implements CommandRunner {
 
   private async ensureConnected(): Promise<RespClient> {
     if (this.client?.isOpen === true) return this.client;
+    // Concurrent callers share one attempt, because a second connection would never be closed.
+    this.opening ??= this.connect().finally(() => {
+      this.opening = undefined;
+    });
+    return this.opening;
+  }
+
+  private async connect(): Promise<RespClient> {
     this.client = await RespClient.open(this.address);
     this.connections += 1;
     return this.client;

@@ -5,6 +5,7 @@
  * A *table* is a Talus keyspace, comparable to a Redis database, and the *target* is the Talus cluster that
  * receives the data. A *live* import follows a running server as its replica.
  */
+
 import { randomBytes } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { type RdbItem, RdbReader } from '../../rdb/file-reader.js';
@@ -20,6 +21,7 @@ import type { DatabaseToTable } from '../source/command-translator.js';
 import type { ReplicationLag } from '../source/replication-lag.js';
 import { Replicator, type ReplicatorDeps } from '../source/replicator.js';
 import { restoreExpiries } from '../target/deferred-expiries.js';
+import { EvictionGuard } from '../target/eviction-guard.js';
 import { ImportTarget } from '../target/import-target.js';
 import { KeyFinder } from '../target/key-finder.js';
 import { TargetTables } from '../target/target-tables.js';
@@ -83,6 +85,7 @@ export class Importer {
     const target = new ImportTarget(
       { address: to, env, runId, onRetry, defersExpiries: isLive, skipsModules },
       finder,
+      new EvictionGuard(client, env, report),
     );
     const tables = new TargetTables(client, env, target, mayMerge, report);
     return new Importer({ ...options, env, report, target, tables }, options, client);

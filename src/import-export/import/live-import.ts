@@ -10,6 +10,7 @@
 
 import type { Env, Timer } from '../../runtime/env.js';
 import { maxOf } from '../../util/lists.js';
+import { plural } from '../../util/plural.js';
 import { formatAddress } from '../client/server-address.js';
 import type { Master } from '../source/cluster-masters.js';
 import { MasterMonitor } from '../source/master-monitor.js';
@@ -177,5 +178,10 @@ async function summarize({ replicator, monitor }: MasterImport): Promise<string>
     remainingBytes > KEEP_ALIVE_BYTES
       ? `; ${remainingBytes} bytes written to the source after that offset were not imported`
       : '';
-  return `${formatAddress(address)}: imported everything up to replication offset ${receivedOffset}${note}`;
+  const { keysSkipped, commandsSkipped } = replicator.loader;
+  const skipped =
+    keysSkipped + commandsSkipped > 0
+      ? `, except ${plural(keysSkipped, 'key')} and ${plural(commandsSkipped, 'command')} of unsupported types`
+      : '';
+  return `${formatAddress(address)}: imported everything up to replication offset ${receivedOffset}${skipped}${note}`;
 }

@@ -32,6 +32,8 @@ export class RdbLoader {
   keysInOtherDatabases = 0;
   /** The number of keys whose type Talus does not support. */
   keysSkipped = 0;
+  /** The number of replicated commands that Talus does not support. */
+  commandsSkipped = 0;
   private skipCount = 0;
   private table: string | undefined;
   private readonly valueCommands: ValueCommands;
@@ -80,6 +82,7 @@ export class RdbLoader {
       throw new Error(
         `the source executed ${description}, which Talus does not support: use --skip-modules to skip such commands`,
       );
+    this.commandsSkipped += 1;
     this.reportSkipped(description);
   }
 
@@ -87,7 +90,10 @@ export class RdbLoader {
     const { skipsModules, report } = this.deps;
     if (item.key === undefined)
       return report(`skipped auxiliary data of module ${(item as { module: string }).module}`);
-    if (this.table === undefined) return;
+    if (this.table === undefined) {
+      this.keysInOtherDatabases += 1;
+      return;
+    }
     this.keysSkipped += 1;
     if (!skipsModules)
       throw new Error(`${describeUnsupportedKey(item)}: use --skip-modules to skip such keys`);

@@ -3,11 +3,12 @@
  * issue are sent together. It also detects which optional commands the server supports.
  */
 
+import { formatKey } from '../../rdb/file-reader.js';
 import type { Reply } from '../../resp/reply.js';
 import { type Env, yieldToEventLoop } from '../../runtime/env.js';
 import type { Send } from '../client/collection-chunks.js';
-import type { Argv } from '../client/command-encoding.js';
-import { retryTransientErrors } from '../client/command-runner.js';
+import { type Argv, argToBuffer } from '../client/command-encoding.js';
+import { isTransientError, retryTransientErrors } from '../client/command-runner.js';
 import { ReconnectingClient } from '../client/reconnecting-client.js';
 import { replyText } from '../client/reply-accessors.js';
 import { scanKeys } from '../client/scan-keys.js';
@@ -24,11 +25,12 @@ export interface ServerTraits {
   readonly hasFieldExpiries: boolean;
   /** True for Pika, in which one name can refer to several values of different types. */
   readonly isPika: boolean;
-  readonly isClusterNode: boolean;
 }
 
 interface QueuedCommand {
   readonly argv: Argv;
+  /** The key that the command reads, if any. */
+  readonly key?: Argv[number] | undefined;
   readonly resolve: (reply: Reply) => void;
   readonly reject: (error: Error) => void;
 }
@@ -38,6 +40,9 @@ const REDIRECTION = /^(?:MOVED|ASK) /;
 /** Errors that concern the connection or the server instead of one key. */
 const SERVER_ERROR = /^(?:ERR )?(?:NOAUTH|MASTERDOWN|DENIED)/;
 const PROBE_KEY = 'talus:import:probe';
+/** A command on which the server closes the connection this many times in a row is given up. */
+const DISCONNECTS_MAX = 3;
+const LISTED_KEYS_MAX = 10;
 
 export class ReadConnection {
   traits!: ServerTraits;
@@ -71,7 +76,7 @@ export class ReadConnection {
     new Promise((resolve, reject) => {
       const settle = (reply: Reply): void =>
         reply.kind === 'error' ? reject(this.toError(argv, reply.text)) : resolve(reply);
-      this.enqueue({ argv, resolve: settle, reject });
+      this.enqueue({ argv, key: argv[argv[0] === 'XINFO' ? 2 : 1], resolve: settle, reject });
     });
 
   /** Sends a command, and returns its reply even if it is an error. */
@@ -105,7 +110,6 @@ export class ReadConnection {
       // If the command exists but is not permitted, hashes are reported instead of losing their field expiries.
       hasFieldExpiries: fieldExpireTime.kind !== 'error' || !UNKNOWN_COMMAND.test(fieldExpireTime.text),
       isPika: /^pika_version:/m.test(info),
-      isClusterNode: /^(?:redis|server)_mode:cluster/m.test(info),
     };
   }
 
@@ -131,17 +135,56 @@ export class ReadConnection {
       const { queue } = this;
       this.queue = [];
       try {
-        if (this.isClosed) throw new Error(`the connection to ${this.name} is closed`);
-        const replies = await retryTransientErrors(
-          this.client,
-          this.env,
-          queue.map(({ argv }) => argv),
-        );
-        for (const [at, { resolve }] of queue.entries()) resolve(replies[at]!);
+        await this.sendPipeline(queue);
       } catch (error) {
         for (const { reject } of queue) reject(error as Error);
       }
     } while (this.queue.length > 0);
     this.isSending = false;
   }
+
+  /**
+   * A server may close the connection because of one key, for example if its value exceeds the limit of the output
+   * buffer. Bisecting the pipeline finds that key, and lets the other reads succeed.
+   */
+  private async sendPipeline(commands: readonly QueuedCommand[], disconnects = 0): Promise<void> {
+    if (this.isClosed) throw new Error(`the connection to ${this.name} is closed`);
+    const replies = await this.trySend(commands).catch((error: Error) => {
+      throw new Error(`${error.message}${describeReads(commands)}`);
+    });
+    if (replies !== undefined) {
+      for (const [at, { resolve }] of commands.entries()) resolve(replies[at]!);
+    } else if (commands.length > 1) {
+      const middle = Math.floor(commands.length / 2);
+      await this.sendPipeline(commands.slice(0, middle));
+      await this.sendPipeline(commands.slice(middle));
+    } else if (disconnects + 1 < DISCONNECTS_MAX) {
+      await this.sendPipeline(commands, disconnects + 1);
+    } else {
+      const { argv, reject } = commands[0]!;
+      reject(
+        new KeyNotImportable(
+          `${this.name} drops the connection on ${argv[0]}; check its log and its output buffer limit`,
+        ),
+      );
+    }
+  }
+
+  /** Returns undefined if the connection was lost, once the server answers again. */
+  private async trySend(commands: readonly QueuedCommand[]): Promise<readonly Reply[] | undefined> {
+    const { client, env } = this;
+    const argvs = commands.map(({ argv }) => argv);
+    const replies = await client.sendAll(argvs).catch(() => undefined);
+    if (replies === undefined && !this.isClosed) await retryTransientErrors(client, env, [['PING']]);
+    const mustRetry = replies?.some((reply) => reply.kind === 'error' && isTransientError(reply.text));
+    return mustRetry ? retryTransientErrors(client, env, argvs) : replies;
+  }
+}
+
+function describeReads(commands: readonly QueuedCommand[]): string {
+  const keys = [
+    ...new Set(commands.flatMap(({ key }) => (key === undefined ? [] : formatKey(argToBuffer(key))))),
+  ];
+  const more = keys.length > LISTED_KEYS_MAX ? ` and ${keys.length - LISTED_KEYS_MAX} more` : '';
+  return keys.length === 0 ? '' : ` (while reading ${keys.slice(0, LISTED_KEYS_MAX).join(', ')}${more})`;
 }

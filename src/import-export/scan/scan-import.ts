@@ -103,11 +103,6 @@ export class ScanImport {
     this.checkpoint = { id: randomUUID(), mayMerge, copied: 0, offset: 0 };
   }
 
-  /** Whether the only source server is one node of a cluster. */
-  get isClusterNode(): boolean {
-    return this.sources.length === 1 && this.sources[0]!.traits.isClusterNode;
-  }
-
   /** Marks the table as the target of this import. Returns false if the source turns out to be that same table. */
   async claimTable(): Promise<boolean> {
     await this.state.save(this.checkpoint);
@@ -155,6 +150,7 @@ export class ScanImport {
       this.options.onProgress({ phase: 'verified', keys: verified, total });
     }
     if (!this.checkpoint.mayMerge) result.deleted = await this.deleteExtraKeys();
+    await this.importer.deps.target.confirmStored();
     return result;
   }
 

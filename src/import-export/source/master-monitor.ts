@@ -1,6 +1,6 @@
 /**
- * Polls a master's replication offset with INFO, to measure the lag of a live import. If INFO is not
- * permitted, the import works without this information.
+ * Reads a master's replication offset and key counts with INFO. If INFO is not permitted, the import works without
+ * this information.
  */
 
 import { ReconnectingClient } from '../client/reconnecting-client.js';
@@ -24,10 +24,31 @@ export class MasterMonitor {
     return offset === undefined ? undefined : Number(offset);
   }
 
-  /** Returns the numbers of the databases that contain keys. Pika puts no colon after the number. */
+  /** Returns the numbers of the databases that the master lists. */
   async databases(): Promise<readonly number[]> {
+    return [...((await this.keyCounts())?.keys() ?? [])];
+  }
+
+  /** Returns the number of keys in each database. Pika has a line per type, and puts no colon after the number. */
+  async keyCounts(): Promise<ReadonlyMap<number, number> | undefined> {
     const keyspace = await this.info('keyspace');
-    return [...keyspace.matchAll(/^db(\d+)[: _]/gm)].map(([, number]) => Number(number));
+    if (keyspace === '') return undefined;
+    const counts = new Map<number, number>();
+    for (const [, database, keys = 0] of keyspace.matchAll(/^db(\d+)[: _](?:.*?keys=(\d+))?/gm))
+      counts.set(Number(database), (counts.get(Number(database)) ?? 0) + Number(keys));
+    return counts;
+  }
+
+  /** Returns the non-empty tables of a Talus source that are not numbered databases. */
+  async namedTables(): Promise<readonly string[]> {
+    const tables = await this.info('tables');
+    return [...tables.matchAll(/^table_([\w-]+):/gm)]
+      .map(([, name]) => name!)
+      .filter((name) => name !== 'default');
+  }
+
+  async isClusterNode(): Promise<boolean> {
+    return /^(?:redis|server)_mode:cluster/m.test(await this.info('server'));
   }
 
   private async info(section: string): Promise<string> {

@@ -16,6 +16,7 @@ import { groupBy } from '../../util/group-by.js';
 import { type Argv, argToBuffer, estimateCommandBytes } from '../client/command-encoding.js';
 import { BatchWriter, type TargetDeps } from './batch-writer.js';
 import { withDeferredExpiry } from './deferred-expiries.js';
+import type { EvictionGuard } from './eviction-guard.js';
 import { commandName, type KeyFinder } from './key-finder.js';
 import { type Destination, planRounds, type Round, type RoutedWrite, splitIntoBatches } from './rounds.js';
 
@@ -59,6 +60,7 @@ export class ImportTarget {
   constructor(
     private readonly deps: TargetDeps,
     private readonly finder: KeyFinder,
+    private readonly guard: EvictionGuard,
   ) {
     this.failed = new Promise((_, reject) => {
       this.fail = reject;
@@ -98,9 +100,15 @@ export class ImportTarget {
     if (this.failure !== undefined) throw this.failure;
   }
 
+  /** Like `drained`, but also rejects if a table may have evicted some of the keys. */
+  async confirmStored(): Promise<void> {
+    await this.drained();
+    await this.guard.confirm();
+  }
+
   /** Waits for all writes, deletes the marker keys, and closes the connections. */
   async finish(): Promise<void> {
-    await this.drained();
+    await this.confirmStored();
     const markerKeys = [...this.writers, this.crossSlotWriter].map(({ markerKey }) => markerKey);
     for (const database of this.databases)
       await this.crossSlotWriter.runWithoutTransaction(database, ['UNLINK', ...markerKeys]);
@@ -126,20 +134,33 @@ export class ImportTarget {
   private async runRounds(): Promise<void> {
     try {
       await yieldToEventLoop(this.deps.env);
-      while (this.queue.length > 0) {
-        const writes = this.takeQueue();
-        for (const round of planRounds(writes)) {
-          await this.run(round);
-          this.commandsDone +=
-            round.barrier === undefined ? round.singleWriter.length + round.crossWriter.length : 1;
-        }
-      }
+      while (this.queue.length > 0) await this.applyWithinLimits(this.takeQueue());
     } catch (error) {
       this.failure = error as Error;
       this.fail(this.failure);
       this.takeQueue();
     }
     this.round = undefined;
+  }
+
+  private async applyWithinLimits(writes: readonly RoutedWrite[]): Promise<void> {
+    await this.guard.recheck();
+    let applied = 0;
+    for (const [at, { database, argv }] of writes.entries()) {
+      if (this.guard.tryReserve(database, argv)) continue;
+      await this.apply(writes.slice(applied, at));
+      applied = at;
+      await this.guard.reserve(database, argv);
+    }
+    await this.apply(writes.slice(applied));
+  }
+
+  private async apply(writes: readonly RoutedWrite[]): Promise<void> {
+    for (const round of planRounds(writes)) {
+      await this.run(round);
+      this.commandsDone +=
+        round.barrier === undefined ? round.singleWriter.length + round.crossWriter.length : 1;
+    }
   }
 
   private takeQueue(): readonly RoutedWrite[] {

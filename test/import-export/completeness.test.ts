@@ -1,0 +1,116 @@
+/** An import of any kind either stores every key of its source, or says which keys it has left out. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { withAdmin } from '../../testkit/admin.js';
+import { reasonMissing } from '../../testkit/debian.js';
+import { temporaryDirectory } from '../../testkit/directories.js';
+import { clusterForFile } from '../../testkit/fixtures.js';
+import { type CliOutcome, runCli } from '../../testkit/in-process-cli.js';
+import { startRedis } from '../../testkit/redis-server.js';
+import { RespClient } from '../../testkit/resp-client.js';
+
+const KINDS = ['file', 'live', 'scan'] as const;
+const KEYS = 1000;
+const VALUE = 'v'.repeat(1000);
+
+const cluster = await clusterForFile({ nodes: 1 });
+const to = `127.0.0.1:${cluster.port}`;
+const skip = reasonMissing('redis-server');
+let tables = 0;
+
+interface Migration {
+  readonly source: RespClient;
+  readonly target: RespClient;
+  readonly table: string;
+  readonly stateDirectory: string;
+  run(kind: (typeof KINDS)[number], ...flags: readonly string[]): Promise<CliOutcome>;
+}
+
+/** Starts a Redis server with about 1 MB of keys, and creates a table that evicts at the given size. */
+async function prepare(context: TestContext, sizeLimitBytes = 0): Promise<Migration> {
+  const directory = temporaryDirectory(context);
+  const { port } = await startRedis(context, ['--dir', directory, '--repl-diskless-sync-delay', '0']);
+  const source = await RespClient.connect({ host: '127.0.0.1', port }, 60_000);
+  await source.query('MSET', ...Array.from({ length: KEYS }, (_, at) => [`key:${at}`, VALUE]).flat());
+  const table = `t${tables++}`;
+  await withAdmin(cluster.pmAddress, async (admin) => {
+    await admin.createTable({
+      name: table,
+      slots: 1,
+      replicas: 1,
+      mode: 'TABLE_MODE_QUORUM',
+      password: '',
+      byRange: false,
+    });
+    await admin.setTableLimit({ name: table, sizeLimitBytes, evictionPolicy: 'allkeys-lru' });
+  });
+  const target = await cluster.connect(1, 60_000);
+  context.after(() => target.close());
+  await target.query('SELECT', table);
+  const url = `redis://127.0.0.1:${port}`;
+  const stateDirectory = join(directory, 'state');
+  const args = {
+    file: [join(directory, 'dump.rdb')],
+    live: [url, '--cut-over'],
+    scan: [url, '--scan', '--state-dir', stateDirectory],
+  };
+  const run: Migration['run'] = async (kind, ...flags) => {
+    await source.query('SAVE');
+    return runCli('import', ...args[kind], '--to', to, '--table', table, ...flags);
+  };
+  return { source, target, table, stateDirectory, run };
+}
+
+for (const kind of KINDS) {
+  test(`a ${kind} import that does not fit fails before any key is evicted`, { skip }, async (context) => {
+    const { run } = await prepare(context, 600_000);
+    const evicted = await cluster.metric(1, 'talus_evicted_keys_total');
+    const { code, stdout, stderr } = await run(kind);
+    assert.deepEqual([code, stdout], [1, '']);
+    assert.match(
+      stderr,
+      /does not fit into table t\d+, whose policy allkeys-lru evicts keys at 600000 bytes/,
+    );
+    assert.equal(await cluster.metric(1, 'talus_evicted_keys_total'), evicted);
+  });
+
+  test(`a ${kind} import that fits succeeds, and warns about other databases`, { skip }, async (context) => {
+    const { source, target, run } = await prepare(context, 1_300_000);
+    await source.query('SELECT', '3');
+    await source.query('MSET', 'a', '1', 'b', '2');
+    const { code, stdout, stderr } = await run(kind);
+    assert.equal(code, 0, stderr);
+    assert.equal(await target.query('DBSIZE'), KEYS);
+    assert.match(stdout + stderr, / 2 keys in .*--all-databases/);
+  });
+}
+
+test('a scan import names a key that the source cannot send, and copies the others', {
+  skip,
+}, async (context) => {
+  const { source, target, stateDirectory, run } = await prepare(context);
+  await source.query('HSET', 'oversized', 'field', 'x'.repeat(2_000_000));
+  await source.query('CONFIG', 'SET', 'client-output-buffer-limit', 'normal 1mb 0 0');
+  const { code, stderr } = await run('scan');
+  assert.equal(code, 1);
+  assert.match(stderr, /cannot import key "oversized" of type hash: .* drops the connection/);
+  assert.match(
+    readFileSync(join(stateDirectory, 'not-imported-0.jsonl'), 'utf8'),
+    /^\{"key":"oversized".*\n$/,
+  );
+  assert.equal((await run('scan', '--skip-modules')).code, 0);
+  assert.equal(await target.query('DBSIZE'), KEYS);
+});
+
+test('a scan of Talus reads the table that the user name selects, and otherwise warns about it', {
+  skip,
+}, async (context) => {
+  const { target, table, stateDirectory } = await prepare(context);
+  await target.query('SET', 'key', 'value');
+  const scan = (url: string, database: string): Promise<CliOutcome> =>
+    runCli('import', url, '--scan', '--state-dir', stateDirectory, '--to', to, '--table', database);
+  assert.match((await scan(`redis://${table}@${to}`, '1')).stdout, /imported and verified 1 key\n/);
+  assert.match((await scan(`redis://${to}`, '2')).stderr, new RegExp(`not imported: table ${table} `));
+});
