@@ -61,8 +61,8 @@ function tryListen(port: number): Promise<Server | undefined> {
 }
 
 /** Listens on a loopback port that the kernel chooses, and returns that port. */
-export async function listen(server: Server): Promise<number> {
-  await once(server.listen(0, '127.0.0.1'), 'listening');
+export async function listen(server: Server, port = 0): Promise<number> {
+  await once(server.listen(port, '127.0.0.1'), 'listening');
   return portOf(server);
 }
 

@@ -1,4 +1,4 @@
-/** A TCP proxy whose current connections can be silenced or broken. It always accepts new ones. */
+/** A TCP proxy whose current connections can be silenced or broken. */
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { listen, portOf } from './ports.js';
@@ -7,14 +7,15 @@ export class TcpProxy {
   private readonly sockets = new Set<Socket>();
   private readonly server = createServer();
 
-  static async to(port: number): Promise<TcpProxy> {
+  /** By default, the proxy listens on a free port. */
+  static async to(port: number, { host = '127.0.0.1', listenPort = 0 } = {}): Promise<TcpProxy> {
     const proxy = new TcpProxy();
     proxy.server.on('connection', (near) => {
-      const far = connect(port, '127.0.0.1');
+      const far = connect(port, host);
       proxy.forward(near, far);
       proxy.forward(far, near);
     });
-    await listen(proxy.server);
+    await listen(proxy.server, listenPort);
     return proxy;
   }
 
@@ -34,6 +35,11 @@ export class TcpProxy {
   /** Closes all connections without a reset. */
   disconnect(): void {
     for (const socket of this.sockets) socket.destroy();
+  }
+
+  /** Keeps the current connections, as a new firewall rule does. */
+  refuseNewConnections(): void {
+    this.server.close();
   }
 
   /** Resets all connections. */

@@ -4,8 +4,16 @@
 groups:
   - name: talus
     rules:
+      - alert: TalusClusterDown
+        expr: (sum(talus_ready) or vector(0)) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "No node is ready to serve clients"
+          description: "Every node is down, has lost its quorum, or cannot be scraped. Start the nodes that are down, and request /readyz on the others to see what they are waiting for."
       - alert: TalusSlotsWithoutLeader
-        expr: max(talus_pm_slots_leaderless and on(instance) talus_pm_leading == 1) > 0
+        # Without a PM leader, the nodes' own counts are used.
+        expr: (max(talus_pm_slots_leaderless and on(instance) talus_pm_leading == 1) or max(talus_slots_unavailable)) > 0
         for: 30s
         labels: { severity: critical }
         annotations:
@@ -18,6 +26,13 @@ groups:
         annotations:
           summary: "Slots have been under-replicated for 10 minutes ({{ $value }} affected)"
           description: "Another failure could make these slots unavailable. Run `talus status` to see whether their replicas are down, unreachable or lagging. If a node has failed permanently, run `talus node replace`."
+      - alert: TalusReplicasColocated
+        expr: max(talus_pm_slots_colocated and on(instance) talus_pm_leading == 1) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "Slots have replicas that share a zone or a machine ({{ $value }} affected)"
+          description: "One failure could take several replicas of these slots. Run `talus rebalance` to separate them."
       - alert: TalusNodeDown
         expr: max((talus_pm_nodes - talus_pm_nodes_alive - (talus_pm_nodes_disconnected or 0 * talus_pm_nodes)) and on(instance) talus_pm_leading == 1) > 0
         for: 2m
@@ -80,7 +95,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The placement manager has no leader"
-          description: "Reads and writes continue, but tables and replica placement cannot change, and failed replicas are not replaced. Check that the placement manager is running and that its metadata store is available. The built-in placement manager needs a majority of its replicas."
+          description: "Tables and replica placement cannot change, and failed replicas are not replaced. If clients are affected too, a critical alert fires. Check that the placement manager is running and that its metadata store is available. The built-in placement manager needs a majority of its replicas."
       - alert: TalusDiskLow
         expr: talus_disk_low == 1
         for: 1m

@@ -4,6 +4,7 @@
  * Commands load their dependencies with dynamic imports when they run. Otherwise a node would load the
  * placement manager's code, and `talus status` would load the code of both.
  */
+
 import { Command } from 'commander';
 import { packageVersion } from '../rpc/grpc/package-root.js';
 import { registerCa } from './admin/ca.js';
@@ -12,6 +13,7 @@ import { registerOperations } from './admin/operations.js';
 import { registerSlot } from './admin/slots.js';
 import { registerTable } from './admin/tables.js';
 import { registerUser } from './admin/users.js';
+import { addOptionChecks } from './common/option-checks.js';
 import { registerConfig } from './config/check-command.js';
 import { registerBackup } from './data-transfer/backup.js';
 import { registerExport } from './data-transfer/export.js';
@@ -50,6 +52,7 @@ Every node setting can be given as a flag (--port), in the configuration file (p
 or as an environment variable (TALUS_PORT).`,
     );
 
+  addOptionChecks(program);
   registerStart(program);
   registerInit(program);
   registerJoin(program);

@@ -325,6 +325,8 @@ export interface PlacementClient {
    * The reason why there is no session with PM. Empty while a session is open, or if no failure is known yet.
    */
   readonly sessionError?: string;
+  /** True while the PM of the current session reports that there is no PM leader. */
+  readonly isLeaderless?: boolean;
   /** The `host:port` of the PM at the other end of the current session. */
   readonly sessionAddress?: string | undefined;
   /** Registers with PM, retrying until that succeeds, and then keeps a session open. */

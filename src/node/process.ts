@@ -2,6 +2,7 @@
  * The node process: runs a `Node` with real sockets, disk and peer connections, and implements startup and
  * graceful shutdown.
  */
+
 import type { TlsOptions } from 'node:tls';
 import type { MetadataSlot } from '../cluster/metadata-slot.js';
 import type { Boot, Topology } from '../cluster/topology.js';
@@ -65,6 +66,7 @@ import {
   type NodeDisk,
 } from './disk/engine-lifecycle.js';
 import { ManualCompaction } from './disk/manual-compaction.js';
+import { measureSlots } from './disk/measure-slots.js';
 import { loadOrCreateRegistrationKey } from './identity/json-files.js';
 import { type Identity, Node } from './node.js';
 import { Presence } from './presence.js';
@@ -455,7 +457,10 @@ class NodeProcess {
       followPm,
       beginManager: initializeManager,
       continuePass,
-      compact: () => compaction.follow(),
+      storage: {
+        compact: () => compaction.follow(),
+        measure: async (groupIds: readonly number[]) => measureSlots(this.env, this.node.replicas, groupIds),
+      },
       exchangeAddresses,
     };
     this.peers = await startPeerServer({ host: config.host, port: this.ports.peer, security, ...handlers });

@@ -25,6 +25,7 @@ import { DefaultTableBootstrap } from './default-table-bootstrap.js';
 import { PmError } from './errors.js';
 import { HealthView } from './health/health-view.js';
 import { networkRisks } from './health/network-risks.js';
+import { placementRisks } from './health/placement-risks.js';
 import { expiringCertificateRisks, type Risk, replicationRisks } from './health/risks.js';
 import { StalledOperations } from './health/stalled-operations.js';
 import { LeaderBalancer, preferredNodeIds } from './leader-balancer.js';
@@ -233,7 +234,7 @@ export class Manager {
     if (unavailableReason !== undefined)
       pmRisks.push({
         kind: 'no-pm',
-        text: `${unavailableReason}; clients are still served, but the cluster's metadata (tables, users, replica placement) cannot be changed`,
+        text: `${unavailableReason}; slots that have a quorum are still served, but the cluster's metadata (tables, users, replica placement) cannot be changed`,
       });
     const state = this.state();
     const leader = this.options.otherLeader?.();
@@ -251,6 +252,7 @@ export class Manager {
       ...networkRisks(state.nodes, health),
       ...this.stalledOperations.risks(),
       ...openTableRisks(state),
+      ...placementRisks(state, health),
       ...expiringCertificateRisks(state, this.nodeRegistry, this.options.env.wallMs()),
     ];
   }

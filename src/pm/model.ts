@@ -155,6 +155,8 @@ export interface Change {
     >
   >;
   readonly putNode?: NodeRecord;
+  /** Additional nodes to write. */
+  readonly putNodes?: readonly NodeRecord[];
   /** Replaces the node's record with this tombstone. */
   readonly removeNode?: RemovedNode;
   readonly putTable?: TableInfo;
@@ -274,12 +276,13 @@ function clusterWrite(state: State, counts: ChangeCounts): StoreWrite {
 }
 
 /** Returns the writes for everything in a change except the cluster record and the tables. */
-function simpleRecordWrites({ putNode, removeNode, users, operations }: Change): StoreWrite[] {
+function simpleRecordWrites(change: Change): StoreWrite[] {
+  const { removeNode, users, operations } = change;
   const writes: StoreWrite[] = [];
   if (users) writes.push({ kind: 'put', key: USERS_KEY, value: JSON.stringify(users) });
   if (operations) writes.push({ kind: 'put', key: OPERATIONS_KEY, value: JSON.stringify(operations) });
-  if (putNode)
-    writes.push({ kind: 'put', key: NODE_PREFIX + putNode.nodeId, value: JSON.stringify(putNode) });
+  for (const node of nodesPutBy(change))
+    writes.push({ kind: 'put', key: NODE_PREFIX + node.nodeId, value: JSON.stringify(node) });
   if (removeNode) {
     writes.push({ kind: 'delete', key: NODE_PREFIX + removeNode.nodeId });
     writes.push({ kind: 'put', key: REMOVED_PREFIX + removeNode.nodeId, value: JSON.stringify(removeNode) });
@@ -292,9 +295,9 @@ function simpleRecordWrites({ putNode, removeNode, users, operations }: Change):
  * from the store.
  */
 export function applyChange(state: State, cluster: ClusterRecord, change: Change): State {
-  const { putNode, removeNode, dropTableId } = change;
+  const { removeNode, dropTableId } = change;
   const idOf = (node: { readonly nodeId: number }): number => node.nodeId;
-  const nodes = putNode ? upsert(state.nodes, putNode, idOf) : state.nodes;
+  const nodes = nodesPutBy(change).reduce((all, node) => upsert(all, node, idOf), state.nodes);
   const put = tablesPutBy(change);
   for (const table of put) checkTable(state, table, dropTableId);
   const replacedIds = new Set([dropTableId, ...put.map(({ tableId }) => tableId)]);
@@ -435,4 +438,8 @@ export function requireSlot(state: State, tableName: string, slot: number): Grou
   const group = table.groups[slot];
   if (group !== undefined) return group;
   throw new PmError('INVALID_ARGUMENT', `slot: ${slot} is out of range, expected 0 to ${table.slots - 1}`);
+}
+
+function nodesPutBy({ putNode, putNodes = [] }: Change): readonly NodeRecord[] {
+  return putNode === undefined ? putNodes : [putNode, ...putNodes];
 }

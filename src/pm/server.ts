@@ -3,6 +3,7 @@
  * the gRPC and HTTP ports. A standalone PM (`pm/process.ts`), the built-in PM (`pm/built-in.ts`) and tests
  * all start it, each with its own store and environment.
  */
+
 import { Server } from '@grpc/grpc-js';
 import { ReflectionService } from '@grpc/reflection';
 import type { managerSettings } from '../cluster/manager-settings.js';
@@ -33,10 +34,11 @@ import { comparableSettings, type MigrationServiceDeps, migrationHandlers } from
 import type { ClusterRecord } from './model.js';
 import { compactHandler } from './nodes/compaction.js';
 import { adminHandlers } from './services/admin.js';
-import { CallDispatcher } from './services/call-dispatcher.js';
+import { CallDispatcher, READ } from './services/call-dispatcher.js';
 import { serveGrpcHealth } from './services/grpc-health.js';
 import { createHealth, type Health } from './services/health.js';
 import { type InheritedSettings, type JoinFiles, JoinHandler, type JoinOptions } from './services/joins.js';
+import { measureTable } from './services/measure-table.js';
 import { type PlacementOptions, placementHandlers } from './services/placement.js';
 import { serveTrust } from './services/trust.js';
 import type { AutoSplitLimits } from './slots/auto-split.js';
@@ -249,6 +251,9 @@ function addServices(
     ...site.handlers,
     Verify: verifyHandler(streams),
     Compact: compactHandler(streams),
+    MeasureTable: admin.unary('MeasureTable', READ, ({ name }: { name: string }) =>
+      measureTable(streams, name),
+    ),
   });
   const placementDefinition = serviceDefinition(placementProto, PLACEMENT_SERVICE);
   const nodeCallOptions = { security, env, tokenRequired: true, otherLeader };
@@ -262,6 +267,7 @@ function addServices(
     manager,
     calls: placement,
     otherLeader,
+    isLeaderless: () => leadership.unavailableReason !== undefined,
     clusterId,
     onActivity,
     identify,

@@ -13,6 +13,9 @@ import { buildTopology, type Change, findTable, type State } from './model.js';
 import type { StaleMetadataGuard } from './stale-metadata-guard.js';
 import { rejectIfManagerTable } from './validate.js';
 
+/** A smaller limit was probably meant in another unit than bytes. */
+const PLAUSIBLE_LIMIT_BYTES_MIN = 1_000_000;
+
 export class TableLimits {
   constructor(
     private readonly catalog: Catalog,
@@ -25,6 +28,12 @@ export class TableLimits {
     await this.metadataGuard.check();
     const state = await this.catalog.commit((current) => planChange(current, name, change));
     this.log.info('table size limit changed', { name, ...change });
+    const { sizeLimitBytes = 0 } = change;
+    if (sizeLimitBytes > 0 && sizeLimitBytes < PLAUSIBLE_LIMIT_BYTES_MIN)
+      this.log.warn('the size limit is less than 1 MB; check that its unit is not missing', {
+        name,
+        sizeLimitBytes,
+      });
     return state;
   }
 }

@@ -62,6 +62,12 @@ export function checkDatabase(number: number): void {
     throw invalidArgument('number', number, `an integer from 0 to ${DATABASES_MAX - 1}`);
 }
 
+/** Returns the value of a field that limits the size of a response. */
+export function requireCount(field: string, count: number): number {
+  if (count < 0) throw invalidArgument(field, count, 'a positive number, or 0 for the default');
+  return count;
+}
+
 export function checkReplicas(replicas: number): void {
   if (isWithin(replicas, 1, REPLICAS_MAX) && replicas % 2 === 1) return;
   throw invalidArgument(

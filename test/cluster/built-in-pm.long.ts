@@ -101,7 +101,7 @@ test('after a majority is permanently lost, PM and the data are recovered on the
   assert.match(early.stderr, /the placement manager has a leader, so its metadata does not need recovery/);
   await cluster.kill([2, 4]);
   await within('status reports that the metadata cannot be changed', async () =>
-    /no leader; clients are still served, but the cluster's metadata .* cannot be changed/.test(
+    /no leader; slots that have a quorum are still served, but the cluster's metadata .* cannot be changed/.test(
       (await cluster.talus(3, 'status')).stdout,
     ),
   );

@@ -178,3 +178,27 @@ test('a rebalance comes to an end although the weights of equally large slots fl
     ),
   );
 });
+
+test('after a rebalance, no replica could move to a zone with fewer replicas of its slot', () => {
+  fc.assert(
+    fc.property(cluster, ({ nodes, groups }) => {
+      const accepting = nodes.filter(({ role }) => role === 'accepting');
+      for (const { nodeIds } of applyMoves(groups, planMoves(nodes, groups, { even: true }).moves)) {
+        for (const from of accepting.filter(({ nodeId }) => nodeIds.includes(nodeId))) {
+          const others = nodes.filter((other) => other !== from && nodeIds.includes(other.nodeId));
+          const neighbors = ({ zone }: MoveNode): number =>
+            others.filter((other) => other.zone === zone).length;
+          const eligible = accepting.filter((to) => others.every(({ machine }) => machine !== to.machine));
+          assert.ok(eligible.every((to) => neighbors(to) >= neighbors(from)));
+        }
+      }
+    }),
+    { numRuns: 300 },
+  );
+});
+
+test('a rebalance separates replicas whose nodes were later given the same machine', () => {
+  const nodes = [...'ppqr'].map((machine, at) => node(at + 1, 'accepting', { machine }));
+  const { moves } = planMoves(nodes, [{ groupId: 1, nodeIds: [1, 2, 3], weight: 1 }], { even: true });
+  assert.deepEqual(moves, [{ groupId: 1, fromNodeId: 1, toNodeId: 4 }]);
+});

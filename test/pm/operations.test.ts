@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { desiredMembers, desiredNodeIds, hasMember } from '../../src/cluster/group-members.js';
 import type { GroupInfo, GroupMember } from '../../src/cluster/topology.js';
 import type { Operation } from '../../src/pm/operations/operation.js';
-import { type HarnessNode, type HarnessPm, PmHarness } from './pm-harness.js';
+import { type HarnessNode, type HarnessPm, type NodeOptions, PmHarness } from './pm-harness.js';
 import { rejection } from './rejection.js';
 
 const NAMES = ['a', 'b', 'c', 'd', 'e'];
@@ -24,11 +24,11 @@ class Cluster {
   /** The largest number of replicas that were being added to one node at the same time. */
   arrivalsMax = 0;
 
-  static async start(): Promise<Cluster> {
+  static async start(locations: readonly NodeOptions[] = []): Promise<Cluster> {
     const cluster = new Cluster();
     cluster.pm = await cluster.harness.pm();
     for (const [at, name] of NAMES.entries()) {
-      cluster.nodes.push(await cluster.harness.node(cluster.pm, name, 7000 + 10 * at));
+      cluster.nodes.push(await cluster.harness.node(cluster.pm, name, 7000 + 10 * at, locations[at]));
       if (at === 2) await cluster.harness.clock.pass(50);
     }
     await cluster.pass(3);
@@ -41,6 +41,10 @@ class Cluster {
 
   get operations(): readonly Operation[] {
     return this.pm.manager.state().operations;
+  }
+
+  get risks(): readonly string[] {
+    return this.pm.manager.risks().map(({ kind, text }) => `${kind}: ${text}`);
   }
 
   counts(): readonly number[] {
@@ -259,4 +263,74 @@ test('a drain is rejected if no other node can take the replicas', async () => {
     rejection('FAILED_PRECONDITION', /cannot drain node 1 \(a\): 16 of its replicas cannot be moved/),
   );
   assert.deepEqual(pm.manager.state().operations, []);
+});
+
+test('replicas that share a zone are reported until a rebalance has separated them', async () => {
+  const cluster = await Cluster.start([...'xxyzx'].map((zone) => ({ zone })));
+  assert.match(
+    cluster.risks.join(),
+    /^colocated: table default, slots 0-15: 2 of 3 replicas share zone "x".*rebalance/,
+  );
+  await cluster.harness.clock.settle(cluster.pm.manager.operations.rebalance(false));
+  await cluster.pass(90);
+  assert.deepEqual(cluster.counts().slice(2, 4), [16, 16]);
+  assert.deepEqual([cluster.operations[0]!.state, cluster.risks], ['done', []]);
+});
+
+test('a quorum in one of two zones is reported, but a single zone is not', async () => {
+  const risksIn = async (zones: string): Promise<string> =>
+    (await Cluster.start([...zones].map((zone) => ({ zone })))).risks.join();
+  assert.match(await risksIn('xxyyy'), /^few-zones: .*zone "x", whose failure would cause a loss of quorum/);
+  assert.equal(await risksIn('xxxxx'), '');
+});
+
+test('the replicas of a drained node leave its machine if they can', async () => {
+  const cluster = await Cluster.start([...'pqrps'].map((machine) => ({ machine })));
+  await cluster.harness.clock.settle(cluster.pm.manager.operations.drain('a'));
+  await cluster.pass(60);
+  assert.deepEqual(cluster.counts(), [0, 16, 16, 0, 16]);
+});
+
+test('draining a machine empties all of its nodes', async () => {
+  const cluster = await Cluster.start([...'pqrps'].map((machine) => ({ machine })));
+  const { operations } = cluster.pm.manager;
+  const { clock } = cluster.harness;
+  await clock.settle(operations.move('default', 0, 'a', 'd'));
+  await cluster.pass(10);
+  const started = await clock.settle(operations.drainMachine('p'));
+  assert.deepEqual(
+    started.map(({ copies }) => copies),
+    [15, 1],
+  );
+  assert.deepEqual(await clock.settle(operations.drainMachine('p')), started);
+  await cluster.pass(60);
+  assert.deepEqual(cluster.counts(), [0, 16, 16, 0, 16]);
+  assert.ok(cluster.operations.every(({ state }) => state === 'done'));
+  await assert.rejects(clock.settle(cluster.pm.manager.nodeChanges.replace('b', 'a')), /is draining/);
+});
+
+test('a machine whose replicas have nowhere else to go is left unchanged', async () => {
+  const cluster = await Cluster.start([...'pqrpq'].map((machine) => ({ machine })));
+  const { manager } = cluster.pm;
+  await assert.rejects(
+    cluster.harness.clock.settle(manager.operations.drainMachine('p')),
+    /cannot drain machine p: 16 of/,
+  );
+  assert.ok(manager.state().nodes.every(({ draining }) => !draining));
+});
+
+test('a move is a risk only if the replica that it replaces has failed', async () => {
+  const cluster = await Cluster.start();
+  const { manager } = cluster.pm;
+  const { groupId, birthNodeIds } = cluster.groups[0]!;
+  const follower = cluster.nodes[birthNodeIds[1]! - 1]!;
+  await cluster.harness.clock.settle(manager.operations.move('default', 0, `id:${follower.nodeId}`, 'd'));
+  await cluster.pass(1);
+  assert.ok(desiredNodeIds(cluster.groups[0]!).includes(4));
+  assert.ok(
+    manager.nodeRegistry.leaderOf(groupId)!.report.configuration!.voters.every(({ nodeId }) => nodeId !== 4),
+  );
+  assert.deepEqual(cluster.risks, []);
+  manager.closeSession(follower);
+  assert.match(cluster.risks.join(), /few-copies: table default, slot 0: 2 of 3/);
 });

@@ -28,10 +28,11 @@ export interface HarnessPm {
   crash(): void;
 }
 
-interface NodeOptions {
+export interface NodeOptions {
   /** Defaults to the node's key. */
   readonly name?: string;
   readonly machine?: string;
+  readonly zone?: string;
   readonly managerPort?: number;
   /** Defaults to the level of the first release. */
   readonly featureLevel?: number;

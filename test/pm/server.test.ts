@@ -272,7 +272,7 @@ test('an unreachable store is reported by status, by /readyz and by each failed 
   store.setReachable(false);
   await eventually('PM has lost leadership', () => !pm.leadership.isLeading);
   const { risks = [] } = await pm.admin.getCluster();
-  const text = `${store.unavailableReason}; clients are still served, but the cluster's metadata (tables, users, replica placement) cannot be changed`;
+  const text = `${store.unavailableReason}; slots that have a quorum are still served, but the cluster's metadata (tables, users, replica placement) cannot be changed`;
   assert.deepEqual(risks[0], { kind: 'no-pm', text });
   const ready = await fetch(`http://127.0.0.1:${pm.httpPort}/readyz`);
   assert.deepEqual(await ready.json(), {

@@ -2,8 +2,13 @@
  * Implements `talus node list|drain|activate|replace|remove`, the commands that manage cluster membership
  * through the placement manager (PM).
  */
+
 import type { Command } from 'commander';
-import { findNodeByNameOrId, type LivenessPreference } from '../../pm/nodes/node-lookup.js';
+import {
+  findNodeByNameOrId,
+  findNodesOnMachine,
+  type LivenessPreference,
+} from '../../pm/nodes/node-lookup.js';
 import type { AdminClient } from '../../rpc/admin/admin-client.js';
 import type { AdminNode } from '../../rpc/admin/admin-wire.js';
 import { pause, silentLog } from '../../runtime/env.js';
@@ -12,16 +17,26 @@ import { plural } from '../../util/plural.js';
 import {
   addClientOptions,
   formatTable,
-  integerOption,
   tolerateUnavailable,
   withAdminClient,
 } from '../common/admin-client.js';
+import { shellQuote } from '../common/shell-quote.js';
 import { formatNodeState, formatNodeVersion, nodeJson } from '../diagnostics/status.js';
-import { addWaitOptions, reportOperation, type WaitOptions } from './operations.js';
+import {
+  addWaitOptions,
+  reportOperation,
+  reportOperations,
+  timeoutOption,
+  type WaitOptions,
+} from './operations.js';
 
 interface ReplaceOptions extends Readonly<Record<string, unknown>> {
   readonly wait?: boolean;
   readonly timeout: number;
+}
+
+interface MachineOptions extends Readonly<Record<string, unknown>> {
+  readonly machine?: string;
 }
 
 const TIMEOUT_SECONDS = 600;
@@ -31,19 +46,16 @@ export function registerNodeSubcommands(node: Command): void {
   addClientOptions(node.command('list').description('list the nodes in the cluster'))
     .option('--json', 'print output as JSON')
     .action(list);
-  addWaitOptions(node.command('drain <node>').description('move all replicas off a running node')).action(
-    (selector: string, options: WaitOptions) =>
-      withAdminClient(options, async (client) => {
-        await printResolvedNode(client, selector, 'alive');
-        await reportOperation(client, await client.drainNode(selector), options);
-      }),
-  );
+  addWaitOptions(
+    node.command('drain [node]').description('move all replicas off a running node, or off a machine'),
+  )
+    .option('--machine <name>', 'drain all nodes of this machine')
+    .action(drain);
   addClientOptions(
-    node.command('activate <node>').description('allow a drained node to receive replicas again'),
-  ).action(async (selector: string, options: Readonly<Record<string, unknown>>) => {
-    const { nodeId, name } = await withAdminClient(options, (client) => client.activateNode(selector));
-    process.stdout.write(`node ${nodeId} (${name}) activated; it can receive replicas again\n`);
-  });
+    node.command('activate [node]').description('allow a drained node to receive replicas again'),
+  )
+    .option('--machine <name>', 'activate all nodes of this machine')
+    .action(activate);
   addClientOptions(
     node
       .command('replace <node> [replacement]')
@@ -52,12 +64,7 @@ export function registerNodeSubcommands(node: Command): void {
       ),
   )
     .option('--wait', "wait until the node's replicas have been rebuilt on other nodes")
-    .option(
-      '--timeout <seconds>',
-      'maximum time to wait with --wait',
-      integerOption('--timeout', 1),
-      TIMEOUT_SECONDS,
-    )
+    .addOption(timeoutOption(TIMEOUT_SECONDS))
     .action(replace);
   addClientOptions(
     node.command('remove <node>').description('permanently remove a stopped or failed node from the cluster'),
@@ -82,6 +89,44 @@ async function list(options: Readonly<Record<string, unknown>>): Promise<void> {
   process.stdout.write(
     `${formatTable(['NODE', 'NAME', 'RESP', 'STATE', 'SLOTS', 'LEADERS', 'VERSION'], rows)}\n`,
   );
+}
+
+async function drain(selector: string | undefined, options: MachineOptions & WaitOptions): Promise<void> {
+  requireNodeOrMachine(selector, options);
+  await withAdminClient(options, async (client) => {
+    if (selector === undefined)
+      return reportOperations(client, await client.drainMachine(options.machine!), options);
+    await printResolvedNode(client, selector, 'alive');
+    const operation = await client.drainNode(selector);
+    const { machine } = await resolveNode(client, selector, 'alive');
+    if (
+      machine &&
+      (await client.listNodes()).some((node) => node.machine === machine && node.alive && !node.draining)
+    )
+      process.stderr.write(
+        `replicas may move to other nodes of the same machine; to empty the machine, use --machine ${shellQuote(machine)}\n`,
+      );
+    await reportOperation(client, operation, options);
+  });
+}
+
+async function activate(selector: string | undefined, options: MachineOptions): Promise<void> {
+  requireNodeOrMachine(selector, options);
+  await withAdminClient(options, async (client) => {
+    const selectors =
+      selector === undefined
+        ? findNodesOnMachine(await client.listNodes(), options.machine!).map(({ nodeId }) => `id:${nodeId}`)
+        : [selector];
+    for (const node of selectors) {
+      const { nodeId, name } = await client.activateNode(node);
+      process.stdout.write(`node ${nodeId} (${name}) activated; it can receive replicas again\n`);
+    }
+  });
+}
+
+function requireNodeOrMachine(selector: string | undefined, { machine }: MachineOptions): void {
+  if ((selector === undefined) === (machine === undefined))
+    throw new Error('specify either a node or --machine <name>');
 }
 
 async function replace(node: string, by: string | undefined, options: ReplaceOptions): Promise<void> {

@@ -5,7 +5,7 @@
  * An operation is a long-running change, such as a drain or a split, that the placement manager (PM) executes
  * in the background. Interrupting a command that is waiting does not cancel the operation.
  */
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import type { AdminClient } from '../../rpc/admin/admin-client.js';
 import type { AdminOperation } from '../../rpc/admin/admin-wire.js';
 import { pause, silentLog } from '../../runtime/env.js';
@@ -31,16 +31,20 @@ const BAR_WIDTH = 30;
 export function addWaitOptions(command: Command): Command {
   return addClientOptions(command)
     .option('--wait', 'wait for the operation to finish and show its progress')
-    .option(
-      '--timeout <seconds>',
-      'maximum time to wait with --wait',
-      integerOption('--timeout', 1),
-      TIMEOUT_SECONDS,
-    );
+    .addOption(timeoutOption(TIMEOUT_SECONDS));
+}
+
+export function timeoutOption(defaultSeconds: number): Option {
+  return new Option('--timeout <seconds>', 'maximum time to wait; implies --wait')
+    .argParser(integerOption('--timeout', 1))
+    .default(defaultSeconds)
+    .implies({ wait: true });
 }
 
 export function registerOperations(program: Command): void {
-  addWaitOptions(program.command('rebalance').description('spread replicas evenly across the nodes'))
+  addWaitOptions(
+    program.command('rebalance').description('spread replicas across the zones, and evenly across the nodes'),
+  )
     .option('--dry-run', 'print the planned moves without executing them')
     .action(rebalance);
   const operation = program
@@ -64,15 +68,33 @@ export function registerOperations(program: Command): void {
  * Prints the operation that was started. With --wait, also shows its progress until it finishes, and throws
  * if it does not succeed.
  */
-export async function reportOperation(
+export function reportOperation(
   client: AdminClient,
   operation: AdminOperation,
+  options: WaitOptions,
+): Promise<void> {
+  return reportOperations(client, [operation], options);
+}
+
+/** Like `reportOperation`. The timeout applies to all operations together. */
+export async function reportOperations(
+  client: AdminClient,
+  operations: readonly AdminOperation[],
   { wait, timeout }: WaitOptions,
 ): Promise<void> {
-  process.stdout.write(`${formatOperation(operation)}\n`);
+  for (const operation of operations) process.stdout.write(`${formatOperation(operation)}\n`);
   if (!wait) return;
+  const deadlineMs = systemEnv(silentLog).monotonicMs() + timeout * 1000;
+  for (const operation of operations) await waitForOperation(client, operation, timeout, deadlineMs);
+}
+
+async function waitForOperation(
+  client: AdminClient,
+  operation: AdminOperation,
+  timeout: number,
+  deadlineMs: number,
+): Promise<void> {
   const env = systemEnv(silentLog);
-  const deadlineMs = env.monotonicMs() + timeout * 1000;
   const progress = new OperationProgress();
   let latest = operation;
   while (latest.state === 'running') {
@@ -99,7 +121,7 @@ export async function reportOperation(
 async function rebalance(options: WaitOptions & { readonly dryRun?: boolean }): Promise<void> {
   await withAdminClient(options, async (client) => {
     const { moves, operation } = await client.rebalance({ dryRun: options.dryRun === true });
-    if (moves.length === 0) {
+    if (moves.length === 0 && !operation) {
       process.stdout.write('nothing to move: the cluster is already balanced\n');
       return;
     }

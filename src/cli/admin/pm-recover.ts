@@ -2,7 +2,7 @@
  * Implements `talus pm recover`, which rebuilds the lost metadata of the placement manager (PM) from the
  * topology that the nodes have stored.
  */
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { type PmConfig, pmConfigSchema } from '../../pm/config.js';
 import type { RecoverRequest } from '../../pm/recover-metadata.js';
 import { loadSecurityFromSettings } from '../../rpc/security/credentials.js';
@@ -41,7 +41,12 @@ export function registerPmRecover(pm: Command): void {
       collectListOption,
     )
     .option('--without <node,...>', 'permanently lost nodes to skip', collectListOption)
-    .option('--in-nodes', 'recover the built-in PM (manager: true) by reinitializing it on one of the nodes');
+    .addOption(
+      new Option(
+        '--in-nodes',
+        'recover the built-in PM (manager: true) by reinitializing it on one of the nodes',
+      ).conflicts(['dataDir', 'metadata']),
+    );
   addConfigOptions(command, pmConfigSchema).action(
     async ({ fromNodes, without = [], inNodes = false, ...flags }: RecoverOptions) => {
       // A PM configuration file specifies its own credentials.

@@ -6,9 +6,11 @@
  * - `split` and `merge` split a slot in two, or merge two adjacent slots.
  * - `recover` performs unsafe recovery after a permanent loss of quorum.
  */
+
 import type { Command } from 'commander';
 import { MANAGER_TABLE } from '../../cluster/manager-table.js';
 import type { AdminClient } from '../../rpc/admin/admin-client.js';
+import { plural } from '../../util/plural.js';
 import { addClientOptions, integerOption, withAdminClient } from '../common/admin-client.js';
 import { resolveNode } from './nodes.js';
 import { addWaitOptions, reportOperation, type WaitOptions } from './operations.js';
@@ -122,6 +124,8 @@ async function recover(table: string, slotText: string | undefined, options: Rec
   process.stdout.write(
     'The recovered slots should have a leader within seconds; check with `talus status`. Replicas are added as hosts become available.\n',
   );
+  if (failures.length > 0)
+    throw new Error(`${plural(failures.length, 'slot was', 'slots were')} not recovered`);
 }
 
 async function slotsWithoutQuorum(client: AdminClient, table: string): Promise<readonly number[]> {

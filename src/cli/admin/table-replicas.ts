@@ -5,6 +5,7 @@
  * The placement manager (PM) stores the desired count, and the slot leaders converge on it in the background.
  * Interrupting the command therefore does not cancel the change, and the command is safe to repeat.
  */
+
 import type { Command } from 'commander';
 import type { AdminClient } from '../../rpc/admin/admin-client.js';
 import type { AdminSlot } from '../../rpc/admin/admin-wire.js';
@@ -17,6 +18,7 @@ import {
   tolerateUnavailable,
   withAdminClient,
 } from '../common/admin-client.js';
+import { timeoutOption } from './operations.js';
 
 interface ReplicasOptions extends Readonly<Record<string, unknown>> {
   readonly wait?: boolean;
@@ -36,12 +38,7 @@ export function registerTableReplicas(table: Command): void {
       .description('set the number of replicas per slot to 1, 3, 5 or 7'),
   )
     .option('--wait', 'wait until every slot has exactly this many replicas')
-    .option(
-      '--timeout <seconds>',
-      'maximum time to wait with --wait',
-      integerOption('--timeout', 1),
-      TIMEOUT_SECONDS,
-    )
+    .addOption(timeoutOption(TIMEOUT_SECONDS))
     .action(setReplicaCount);
 }
 

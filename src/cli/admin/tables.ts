@@ -6,7 +6,7 @@
 import { createInterface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { decodeSecret, readSecretFile } from '../../runtime/config-parsing.js';
 import { plural } from '../../util/plural.js';
 import { addClientOptions, formatTable, integerOption, withAdminClient } from '../common/admin-client.js';
@@ -71,7 +71,7 @@ function registerCreate(table: Command): void {
       'quorum',
     )
     .option('--password-file <file>', "path to a file that contains the table's password")
-    .option('--password-prompt', 'prompt for the password')
+    .addOption(new Option('--password-prompt', 'prompt for the password').conflicts('passwordFile'))
     .action(create);
 }
 
@@ -100,7 +100,7 @@ function registerPassword(table: Command): void {
       '--password-file <file>',
       'path to a file that contains the new password (default: standard input)',
     )
-    .option('--password-prompt', 'prompt for the new password')
+    .addOption(new Option('--password-prompt', 'prompt for the new password').conflicts('passwordFile'))
     .option('--drop-old', 'revoke the previous password; if used alone, no new password is set')
     .action(setPassword);
 }

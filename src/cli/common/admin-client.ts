@@ -149,12 +149,17 @@ export function tolerateUnavailable(error: unknown): string {
   throw error;
 }
 
+/** A larger number would wrap around in an `int32` field of the admin API. */
+const INT32_MAX = 2 ** 31 - 1;
+
 /**
- * Returns a parser for an integer argument that must be at least `min`. Error messages refer to the argument
+ * Returns a parser for an integer argument from `min` to `max`. Error messages refer to the argument
  * as `name`.
  */
-export function integerOption(name: string, min: number): (text: string) => number {
+export function integerOption(name: string, min: number, max = INT32_MAX): (text: string) => number {
   return (text) => {
+    if (Number(text) > max)
+      throw new Error(`${name}: ${JSON.stringify(text)} is not valid, expected an integer of at most ${max}`);
     if (/^\d+$/.test(text) && Number(text) >= min) return Number(text);
     throw new Error(`${name}: ${JSON.stringify(text)} is not valid, expected an integer of at least ${min}`);
   };

@@ -28,6 +28,8 @@ interface RestoreOptions {
 }
 
 const DAY_MS = 86_400_000;
+/** A longer timer overflows, and fires at once. */
+const INTERVAL_SECONDS_MAX = 24 * 86_400;
 const MIB = 1 << 20;
 
 export function registerBackup(program: Command): void {
@@ -42,9 +44,9 @@ export function registerBackup(program: Command): void {
     .option(
       '--every <duration>',
       'keep running and take a backup at this interval (in seconds, or with a unit such as 5m), for point-in-time recovery',
-      durationOption('--every', 'seconds'),
+      durationOption('--every', 'seconds', INTERVAL_SECONDS_MAX),
     )
-    .option('--full', 'take a full backup instead of an incremental one')
+    .option('--full', 'take a full backup instead of an incremental one; with --every, only the first time')
     .option(
       '--keep-days <days>',
       'retention period in days; backup data that is needed only for older restore points is deleted',
@@ -62,8 +64,8 @@ export function registerBackup(program: Command): void {
     .action(restoreBackup);
 }
 
-function durationOption(flag: string, unit: TimeUnit): (text: string) => number {
-  const parseInteger = integerOption(flag, 1);
+function durationOption(flag: string, unit: TimeUnit, max?: number): (text: string) => number {
+  const parseInteger = integerOption(flag, 1, max);
   return (text) => {
     const duration = parseDuration(text, unit);
     return parseInteger(Number.isInteger(duration) ? String(duration) : text);

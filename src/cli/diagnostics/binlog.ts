@@ -20,8 +20,16 @@ export function registerBinlog(program: Command): void {
   binlog
     .command('dump <dir>')
     .description('print all frames and entries in the binlog')
-    .option('--replica <n>', 'only print records of the replica with this ID', integerOption('replica', 1))
-    .option('--from <index>', 'only print entries, starting at this log index', integerOption('from', 1))
+    .option(
+      '--replica <n>',
+      'only print records of the replica with this ID',
+      integerOption('replica', 1, Number.MAX_SAFE_INTEGER),
+    )
+    .option(
+      '--from <index>',
+      'only print entries, starting at this log index',
+      integerOption('from', 1, Number.MAX_SAFE_INTEGER),
+    )
     .option('--json', 'print one JSON object per line')
     .action(async (dir: string, { replica, from, json }: DumpOptions) => {
       const { dumpBinlog, formatDumpLine } = await import('../../node/disk/binlog-tool.js');

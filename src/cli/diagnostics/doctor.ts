@@ -51,10 +51,11 @@ async function runChecks(options: Readonly<Record<string, unknown>>): Promise<vo
 }
 
 function clusterFindings({ risks = [] }: AdminCluster): readonly Finding[] {
-  // Too few hosts is only a warning, because a single-host cluster may be intentional.
+  // These are only warnings, because they may be intentional.
+  const warningKinds = ['few-machines', 'few-zones', 'colocated', 'open-table'];
   const atRisk = risks.map(
     ({ kind, text }): Finding => ({
-      kind: kind === 'few-machines' || kind === 'open-table' ? 'look' : 'bad',
+      kind: warningKinds.includes(kind) ? 'look' : 'bad',
       text,
     }),
   );

@@ -209,17 +209,20 @@ export function formatStatus(cluster: AdminCluster): string {
       ...(hasTls ? [formatCertificateExpiry(node)] : []),
     ]),
   );
-  return [...riskSection, header, nodes, ...cluster.tables.map(formatTableStatus)].join('\n\n');
+  return [
+    ...riskSection,
+    header,
+    nodes,
+    ...cluster.tables.map((table) => formatTableStatus(table, cluster.nodes)),
+  ].join('\n\n');
 }
 
-function formatTableStatus(table: AdminTable): string {
+function formatTableStatus(table: AdminTable, nodes: readonly AdminNode[]): string {
   const leaderless = table.slotList.filter((slot) => slot.leaderNodeId === 0).length;
   const leaderSummary =
     leaderless === 0 ? 'every slot has a leader' : `${plural(leaderless, 'slot')} without a leader`;
   const changing = table.slotList.filter((slot) => slot.leaderNodeId !== 0 && !slot.asWished).length;
-  const underReplicated = table.slotList.filter(
-    ({ missingNodeIds = [] }) => missingNodeIds.length > 0,
-  ).length;
+  const underReplicated = table.slotList.filter((slot) => isUnderReplicated(slot, nodes)).length;
   const states = [
     changing > 0 && `${plural(changing, 'slot')} changing membership`,
     underReplicated > 0 && `${plural(underReplicated, 'slot')} under-replicated`,
@@ -291,4 +294,19 @@ function formatReplica(replica: AdminReplica, slot: AdminSlot): string {
   const isLearner = replica.role === 'REPLICA_ROLE_LEARNER';
   const sign = !slot.wishedNodeIds.includes(nodeId) ? '-' : isLearner ? '+' : '';
   return `${sign}${nodeId}${behind > 0 ? `(-${behind})` : ''}`;
+}
+
+/** The target of a move is listed as missing, but the replica that it replaces is still a voter. */
+function isUnderReplicated(
+  { missingNodeIds = [], voterNodeIds, wishedNodeIds, replicas }: AdminSlot,
+  nodes: readonly AdminNode[],
+): boolean {
+  if (missingNodeIds.length === 0) return false;
+  const healthyVoters = replicas.filter(
+    ({ nodeId, damaged: corruption, unreachable, lagMs }) =>
+      voterNodeIds.includes(nodeId) &&
+      !(missingNodeIds.includes(nodeId) || corruption || unreachable || lagMs) &&
+      nodes.some((node) => node.nodeId === nodeId && node.alive),
+  );
+  return healthyVoters.length < wishedNodeIds.length;
 }

@@ -128,6 +128,7 @@ async function runCluster(config: StartConfig): Promise<void> {
     const ready = waitUntilReady(config, plan, children, () => isStopped);
     const outcome = await Promise.race([ready, children.failure, stopped]);
     if (outcome instanceof Error) throw outcome;
+    if (outcome !== undefined) warnAboutExistingTable(config, outcome);
     if (outcome !== undefined) printBanner(config, outcome, isBuiltInPm ? plan.pmAddresses : undefined);
     children.reportExits((name, exitDescription) => {
       const kind = name.startsWith('pm') ? 'pm' : 'node';
@@ -272,6 +273,18 @@ async function waitUntilReady(
   }
   client.close();
   return undefined;
+}
+
+/** `slots` and `replicas` apply only when the default table is created. */
+function warnAboutExistingTable({ slots, replicas }: StartConfig, { tables }: AdminCluster): void {
+  const table = tables.find(({ name }) => name === 'default')!;
+  const warn = (setting: string, value: number): void =>
+    void process.stderr.write(
+      `talus: warning: --${setting} does not change an existing table; run: talus table ${setting} default ${value}\n`,
+    );
+  if (slots > table.slots) warn('slots', slots);
+  if (replicas !== undefined && replicas !== (table.replicasWanted || table.replicas))
+    warn('replicas', replicas);
 }
 
 /**

@@ -249,7 +249,7 @@ function replicaFields(node: Node): Section {
     ['snapshots_sent', String(node.snapshots.stats.sent)],
     ['snapshots_received', String(node.snapshots.stats.received)],
     ['snapshots_failed', String(node.snapshots.stats.failed)],
-    ['placement_manager', node.placementUp ? 'up' : 'down'],
+    ['placement_manager', node.placementUp && !node.placement?.isLeaderless ? 'up' : 'down'],
   ];
 }
 

@@ -69,8 +69,8 @@ export function nodeMetrics(node: Node, stats: ProcessStats, maintenance?: Maint
   verifyMetrics(metric, node);
   commandMetrics(registry, () => node.view.commandStats);
   metric('topology_epoch', 'Epoch of the topology that this node uses', () => node.topology().epoch);
-  metric('placement_up', '1 if the placement manager is reachable, otherwise 0', () =>
-    node.placementUp ? 1 : 0,
+  metric('placement_up', '1 if the placement manager is reachable and has a leader, otherwise 0', () =>
+    node.placementUp && !node.placement?.isLeaderless ? 1 : 0,
   );
   return registry;
 }
@@ -214,6 +214,11 @@ function healthMetrics(metric: AddMetric, node: Node): void {
     'replication_lag_entries',
     'Largest number of log entries that a voter is missing, across the slots that this node leads',
     () => largest('lagEntries'),
+  );
+  metric(
+    'slots_unavailable',
+    'Number of slots that have no leader or no quorum that this node can reach',
+    () => node.readiness.countUnavailableSlots(),
   );
   metric('ready', '1 if /readyz reports that the node is ready, otherwise 0', () =>
     node.readiness.reasons().length === 0 ? 1 : 0,

@@ -89,6 +89,19 @@ export class Readiness {
     );
   }
 
+  /** Counts the slots of user tables that this node cannot use. Unlike PM's count, this needs no PM leader. */
+  countUnavailableSlots(): number {
+    const { deps } = this;
+    const isUnavailable = (groupId: number): boolean => {
+      if (deps.replicas.get(groupId) !== undefined) return !this.hasReachableLeader(groupId);
+      // The node learns the leader of a remote slot only when a client uses the slot.
+      const members = deps.members(groupId);
+      return members.filter((nodeId) => deps.isReachable(nodeId)).length * 2 <= members.length;
+    };
+    const groups = userTables(deps.topology().topology.tables).flatMap((table) => table.groups);
+    return groups.filter(({ groupId }) => isUnavailable(groupId)).length;
+  }
+
   private placementErrorSuffix(): string {
     const { placement } = this.deps;
     return placement?.sessionError ? `: ${placement.sessionError}` : '';

@@ -2,8 +2,10 @@
  * Builds the response to `GetActivity` (`talus top`) from the nodes' latest reports: the current load by
  * node, slot, command and key, busiest first.
  */
+
 import type { AdminActivity, CommandActivity, SlotActivity } from '../../rpc/admin/admin-wire.js';
 import type { Manager } from '../manager.js';
+import { requireCount } from '../validate.js';
 import type { ActivityHistory } from './history.js';
 import { LatencyHistogram } from './latency-histogram.js';
 import {
@@ -27,7 +29,7 @@ export function buildActivity(
 ): AdminActivity {
   const reports = recentReports(manager, history, now);
   const { callsPerSecond, failedPerSecond, p50, p99, clients } = summarizeReports([...reports.values()]);
-  const limit = rowsMax > 0 ? rowsMax : DEFAULT_ROWS;
+  const limit = requireCount('rows_max', rowsMax) || DEFAULT_ROWS;
   const keys = [...reports.keys()].flatMap((nodeId) => {
     const hot = history.hotKeysOf(nodeId, now.monotonicMs)?.keys ?? [];
     return hot.map(({ key, perMille }) => ({ key: Buffer.from(key), nodeId, perMille }));

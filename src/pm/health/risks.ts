@@ -29,6 +29,8 @@ export interface Risk {
     | 'no-leader'
     | 'few-copies'
     | 'few-machines'
+    | 'colocated'
+    | 'few-zones'
     | 'diverged'
     | 'unreachable'
     | 'unreachable-pm'
@@ -87,6 +89,24 @@ export function missingReplicas(group: GroupInfo, view: RiskView): readonly Miss
   const voters = view.leaderOf(group.groupId)?.report.configuration?.voters;
   const missing = desiredMembers(group).flatMap((member) => checkReplica(group, member, voters, view));
   return missing.sort((a, b) => a.nodeId - b.nodeId);
+}
+
+/**
+ * Returns whether the slot has fewer healthy replicas than desired. A replica that is being moved does not count as
+ * missing, because the old one keeps voting until the new one has caught up.
+ */
+export function isUnderReplicated(group: GroupInfo, view: RiskView): boolean {
+  const missing = missingReplicas(group, view);
+  if (missing.length === 0) return false;
+  if (missing.some(({ missingReason }) => missingReason !== 'is still receiving its replica')) return true;
+  const voters = view.leaderOf(group.groupId)?.report.configuration?.voters ?? [];
+  const healthy = voters.filter(
+    (voter) =>
+      // A node that is receiving a new replica has discarded its previous one.
+      !missing.some(({ nodeId }) => nodeId === voter.nodeId) &&
+      checkReplica(group, voter, voters, view).length === 0,
+  );
+  return healthy.length < desiredMembers(group).length;
 }
 
 /**
@@ -203,9 +223,9 @@ function diagnoseSlot(table: TableInfo, group: GroupInfo, view: RiskView): SlotP
       isRecoverable,
     };
   }
-  const missing = missingReplicas(group, view);
   const desired = desiredMembers(group).length;
-  if (hasLeader && missing.length === 0 && desired >= table.replicas) return undefined;
+  if (hasLeader && !isUnderReplicated(group, view) && desired >= table.replicas) return undefined;
+  const missing = missingReplicas(group, view);
   const total = Math.max(desired, table.replicas);
   const isPartitioned =
     !hasLeader && liveVoters.some((a) => liveVoters.some((b) => view.arePartitioned?.(a.nodeId, b.nodeId)));
@@ -255,7 +275,7 @@ function nodeLabel(nodes: readonly NodeInfo[], nodeId: number): string {
 }
 
 /** Formats slot numbers as ranges, such as `slot 4` or `slots 0-7, 9`. */
-function formatSlotRanges(slots: readonly number[]): string {
+export function formatSlotRanges(slots: readonly number[]): string {
   const ranges: [first: number, last: number][] = [];
   for (const slot of slots) {
     const range = ranges.at(-1);

@@ -82,6 +82,8 @@ export class NodeChanges {
     const label = `node ${replacement.nodeId} (${replacement.name})`;
     if (replacement.nodeId === nodeId)
       throw new PmError('INVALID_ARGUMENT', `${label} cannot replace itself`);
+    if (this.catalog.requireState().nodes.some((node) => node.nodeId === replacement.nodeId && node.draining))
+      throw new PmError('FAILED_PRECONDITION', `${label} is draining and cannot receive replicas`);
     if (this.nodeRegistry.isAlive(replacement.nodeId)) return;
     throw new PmError('FAILED_PRECONDITION', `${label} is down and cannot receive replicas`);
   }

@@ -40,6 +40,20 @@ export function findNodeByNameOrId<Node extends NamedNode>(
   throw new PmError('INVALID_ARGUMENT', `${sameName.length} nodes are named ${nodeRef}; specify ${ids}`);
 }
 
+/** Returns the nodes with this `machine` setting. Throws if there are none. */
+export function findNodesOnMachine<Node extends { readonly machine?: string }>(
+  nodes: readonly Node[],
+  machine: string,
+): readonly Node[] {
+  const known = [...new Set(nodes.flatMap((node) => node.machine || []))];
+  if (known.includes(machine)) return nodes.filter((node) => node.machine === machine);
+  const more = known.length > LISTED_NODES_MAX ? ', ...' : '';
+  throw new PmError(
+    'NOT_FOUND',
+    `machine ${JSON.stringify(machine)} does not exist; known machines: ${known.slice(0, LISTED_NODES_MAX).join(', ') || 'none'}${more}`,
+  );
+}
+
 function findById<Node extends NamedNode>({ nodes }: Nodes<Node>, nodeRef: string): Node | undefined {
   const [, idPrefix, id] = /^(id:)?(\d+)$/.exec(nodeRef) ?? [];
   const node = nodes.find(({ nodeId }) => String(nodeId) === id);

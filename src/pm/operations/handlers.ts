@@ -26,6 +26,9 @@ export function operationHandlers(manager: Manager, calls: CallDispatcher): Unty
     DrainNode: calls.unary('DrainNode', WRITE, async ({ node }: { node: string }) => ({
       operation: view(await operations.drain(node)),
     })),
+    DrainMachine: calls.unary('DrainMachine', WRITE, async ({ machine }: { machine: string }) => ({
+      operations: (await operations.drainMachine(machine)).map(view),
+    })),
     ActivateNode: calls.unary('ActivateNode', WRITE, async ({ node }: { node: string }) => {
       const { nodeId, name } = await operations.activate(node);
       return { nodeId, name };
@@ -36,7 +39,7 @@ export function operationHandlers(manager: Manager, calls: CallDispatcher): Unty
     }),
     SplitSlot: calls.unary('SplitSlot', WRITE, async ({ table, slot, at, atKey }: SplitSlotRequest) => {
       const splitPoint = {
-        ...(at > 0 && { hashSlot: at }),
+        ...(at !== 0 && { hashSlot: at }),
         ...(atKey.length > 0 && { key: toLatin1(atKey) }),
       };
       return { operation: view(await operations.splitSlot(table, slot, splitPoint)) };

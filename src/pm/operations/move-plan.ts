@@ -6,6 +6,7 @@
  * - A replica never moves to a node or machine that has another replica of the same slot. It also never moves
  *   where it would share a zone or host with more of the slot's replicas than before, unless it is leaving a
  *   draining node and there is no better target.
+ * - A rebalance first separates the replicas of a slot that share a machine or a zone, regardless of load.
  * - The caller assigns each replica a weight. Nodes within `BALANCE_TOLERANCE` of the average load are
  *   considered balanced, because moving more data would cost more than it gains.
  * - Each balancing move narrows the gap between two nodes, which reduces the sum of the squared loads, so
@@ -51,6 +52,9 @@ const GAP_PER_WEIGHT_MIN = 1.25;
  * take quadratic time.
  */
 const CANDIDATES_MAX = 32;
+const FORBIDDEN = Number.POSITIVE_INFINITY;
+/** The penalty for a move within a machine. It is less than any colocation penalty, so it only breaks ties. */
+const SAME_MACHINE_PENALTY = 0.5;
 
 /**
  * A node during planning. Its machine, host and zone are interned as numbers, because a large plan compares
@@ -95,8 +99,8 @@ export interface MovePlan {
 }
 
 /**
- * Plans the moves that empty the draining nodes. If `even` is true, also plans moves from overloaded to
- * underloaded nodes.
+ * Plans the moves that empty the draining nodes. If `even` is true, also plans the moves that separate
+ * colocated replicas, and moves from overloaded to underloaded nodes.
  */
 export function planMoves(
   nodes: readonly MoveNode[],
@@ -105,8 +109,21 @@ export function planMoves(
 ): MovePlan {
   const plan = new MovePlanner(nodes, groups);
   const stuck = plan.drainNodes();
-  if (even) plan.rebalance();
+  if (even) {
+    plan.separate();
+    // A balancing move can vacate the machine that another replica of its slot needs.
+    do plan.rebalance();
+    while (plan.separate());
+  }
   return { moves: plan.moves(), stuck };
+}
+
+/** Returns the ids of the groups in which a rebalance would move a replica out of a shared machine or zone. */
+export function findSeparableGroups(
+  nodes: readonly MoveNode[],
+  groups: readonly MoveGroup[],
+): ReadonlySet<number> {
+  return new MovePlanner(nodes, groups).separableGroups();
 }
 
 function draftNodeFactory(): (node: MoveNode) => DraftNode {
@@ -128,6 +145,7 @@ class MovePlanner {
   private readonly draftNodes: readonly DraftNode[];
   /** The nodes that accept replicas, sorted by ascending load. */
   private readonly targets: DraftNode[];
+  private readonly targetZones: readonly number[];
   private readonly drafts: readonly DraftGroup[];
   private readonly minWeight: number;
   /** The original node of each moved replica. Moving a replica a second time only changes its destination. */
@@ -147,6 +165,7 @@ class MovePlanner {
     });
     this.minWeight = groups.reduce((min, { weight }) => Math.min(min, weight), Number.POSITIVE_INFINITY);
     this.targets = this.draftNodes.filter(({ role }) => role === 'accepting');
+    this.targetZones = [...new Set(this.targets.map(({ zone }) => zone))];
     this.targets.sort((a, b) => a.load - b.load || a.nodeId - b.nodeId);
   }
 
@@ -163,6 +182,22 @@ class MovePlanner {
       }
     }
     return stuck;
+  }
+
+  /** Moves replicas out of shared machines and zones. Returns whether any replica has moved. */
+  separate(): boolean {
+    let hasMoved = false;
+    for (const draft of this.drafts) {
+      for (let move = this.findSeparation(draft); move !== undefined; move = this.findSeparation(draft)) {
+        this.move(draft, move.from, move.to);
+        hasMoved = true;
+      }
+    }
+    return hasMoved;
+  }
+
+  separableGroups(): ReadonlySet<number> {
+    return new Set(this.drafts.filter((draft) => this.findSeparation(draft)).map(({ groupId }) => groupId));
   }
 
   rebalance(): void {
@@ -185,6 +220,25 @@ class MovePlanner {
         toNodeId: to.nodeId,
       })),
     );
+  }
+
+  /** Returns a move after which fewer of the group's replicas share a machine or a zone. The fullest node gives first. */
+  private findSeparation(
+    draft: DraftGroup,
+  ): { readonly from: DraftNode; readonly to: DraftNode } | undefined {
+    for (const from of draft.draftNodes.toSorted((a, b) => b.load - a.load)) {
+      if (from.role !== 'accepting') continue;
+      const othersIn = (zone: number): number =>
+        draft.draftNodes.reduce((count, other) => count + Number(other !== from && other.zone === zone), 0);
+      const sharesMachine = colocationPenalty(from, draft, from) === FORBIDDEN;
+      const neighbors = othersIn(from.zone);
+      const isBetter = (zone: number): boolean => sharesMachine || othersIn(zone) < neighbors;
+      // Most groups are well placed, and there are far fewer zones than nodes.
+      if ((!sharesMachine && neighbors === 0) || !this.targetZones.some(isBetter)) continue;
+      const to = bestTarget(draft, from, this.targets);
+      if (to !== undefined && isBetter(to.zone)) return { from, to };
+    }
+    return undefined;
   }
 
   /**
@@ -253,7 +307,8 @@ function pickReplica(from: DraftNode, to: DraftNode, weight: number): DraftGroup
   ) {
     const draft = nextReplica(from);
     if (draft.weight * GAP_PER_WEIGHT_MIN >= gap || draft.draftNodes.includes(to)) continue;
-    if (colocationPenalty(to, draft, from) > colocationPenalty(from, draft, from)) continue;
+    const penalty = colocationPenalty(to, draft, from);
+    if (penalty === FORBIDDEN || penalty > colocationPenalty(from, draft, from)) continue;
     candidateCount++;
     if (best === undefined || Math.abs(draft.weight - weight) < Math.abs(best.weight - weight)) best = draft;
   }
@@ -287,8 +342,8 @@ function isZoneCrowded(from: DraftNode, zone: number): boolean {
 }
 
 /**
- * Returns the target that is best separated from the group's other replicas. Ties go to the least loaded
- * node.
+ * Returns the target that is best separated from the group's other replicas. Ties go to another machine
+ * than that of `from`, and then to the least loaded node.
  */
 function bestTarget(
   draft: DraftGroup,
@@ -299,7 +354,8 @@ function bestTarget(
   let min = Number.POSITIVE_INFINITY;
   for (const target of targets) {
     if (draft.draftNodes.includes(target)) continue;
-    const penalty = colocationPenalty(target, draft, from);
+    const isSameMachine = target.machine !== undefined && target.machine === from.machine;
+    const penalty = colocationPenalty(target, draft, from) + (isSameMachine ? SAME_MACHINE_PENALTY : 0);
     if (penalty >= min) continue;
     best = target;
     min = penalty;
@@ -316,7 +372,7 @@ function colocationPenalty(node: DraftNode, { draftNodes }: DraftGroup, from: Dr
   let sum = 0;
   for (const other of draftNodes) {
     if (other === from) continue;
-    if (node.machine !== undefined && node.machine === other.machine) return Number.POSITIVE_INFINITY;
+    if (node.machine !== undefined && node.machine === other.machine) return FORBIDDEN;
     if (node.zone === other.zone) sum += draftNodes.length;
     if (node.host === other.host) sum += 1;
   }

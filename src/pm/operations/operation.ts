@@ -41,6 +41,9 @@ export interface Operation {
   readonly endedAtMs?: number;
 }
 
+/** Placeholder fields for an operation that is only being planned and has not started. */
+export const PLANNED_OPERATION = { id: 0, state: 'running', copies: 0, startedAtMs: 0 } as const;
+
 /** The number of finished operations that are retained for listing. */
 const FINISHED_OPERATIONS_MAX = 50;
 

@@ -13,25 +13,18 @@ import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
 import { invariant } from '../../util/assert.js';
 import type { Catalog } from '../catalog.js';
 import { PmError } from '../errors.js';
-import {
-  allGroups,
-  applyChange,
-  type Change,
-  findTable,
-  type NodeRecord,
-  requireSlot,
-  type State,
-} from '../model.js';
+import { allGroups, type Change, findTable, type NodeRecord, requireSlot, type State } from '../model.js';
 import type { NodeChanges } from '../nodes/node-changes.js';
-import { dependsOnNode, type NodesView, shrinkAdvice } from '../nodes/removal.js';
+import { findNodesOnMachine } from '../nodes/node-lookup.js';
+import { dependsOnNode, type NodesView } from '../nodes/removal.js';
 import { sharesMachineWithAny } from '../replica-placement.js';
-import { planMetadataDownReplication } from '../replicas/metadata-replicas.js';
 import { rejectIfQuorumLost } from '../replicas/quorum.js';
 import { planMerge } from '../slots/merges.js';
 import { remainingSlotChanges, requireSplitSupport } from '../slots/split-merge-progress.js';
-import { pinSlotCount, planSplit, type SplitPoint } from '../slots/splits.js';
+import { pinSlotCount, planSplit, rejectOtherSplit, type SplitPoint } from '../slots/splits.js';
 import type { StaleMetadataGuard } from '../stale-metadata-guard.js';
 import { rejectIfManagerTable } from '../validate.js';
+import { planDrain } from './drain.js';
 import type { Move } from './move-plan.js';
 import { planOperationMoves } from './move-scheduling.js';
 import {
@@ -40,6 +33,7 @@ import {
   isSplitOrMergeOperation,
   markEnded,
   type Operation,
+  PLANNED_OPERATION,
   withOperation,
 } from './operation.js';
 
@@ -90,27 +84,28 @@ export class Operations {
    */
   async drain(nodeRef: string): Promise<Operation> {
     const node = this.nodeChanges.findNode(nodeRef, 'alive');
-    return this.start({ kind: 'drain', nodeId: node.nodeId }, (state) => {
-      const record = requireNodeRecord(state, node);
-      rejectIfQuorumLost(state, this.view, (group) => dependsOnNode(group, node.nodeId, this.view));
-      const change = {
-        putNode: draining(record),
-        ...planMetadataDownReplication(state, node.nodeId, this.view),
+    const [operation] = await this.drainNodes([node], `node ${node.nodeId} (${node.name})`);
+    return operation!;
+  }
+
+  /** Starts draining all nodes of a machine in one change, so that none of them receives another's replicas. */
+  async drainMachine(machine: string): Promise<readonly Operation[]> {
+    return this.drainNodes(
+      findNodesOnMachine(this.catalog.requireState().nodes, machine),
+      `machine ${machine}`,
+    );
+  }
+
+  private drainNodes(nodes: readonly NodeInfo[], label: string): Promise<readonly Operation[]> {
+    const goals = nodes.map(({ nodeId }): OperationGoal => ({ kind: 'drain', nodeId }));
+    return this.startAll(goals, (state) => {
+      const records = nodes.map((node) => requireNodeRecord(state, node));
+      const { change, moves } = planDrain(state, records, label, this.view);
+      return {
+        change,
+        amountOf: ({ nodeId }) =>
+          this.measure(toGroupIds(moves.filter(({ fromNodeId }) => fromNodeId === nodeId))),
       };
-      const after = applyChange(state, state.cluster, change);
-      const { moves, stuck } = planOperationMoves(
-        [{ ...PLANNED_OPERATION, kind: 'drain', nodeId: node.nodeId }],
-        after,
-        this.view,
-      );
-      if (stuck > 0) {
-        const reason = `cannot drain node ${node.nodeId} (${node.name}): ${stuck} of its replicas cannot be moved, because every other node is down, is draining, or is on a machine that already has a replica of the same slot`;
-        throw new PmError(
-          'FAILED_PRECONDITION',
-          `${reason}; start another node first${shrinkAdvice(state, node.nodeId)}`,
-        );
-      }
-      return { groupIds: toGroupIds(moves), change };
     });
   }
 
@@ -161,7 +156,13 @@ export class Operations {
       this.catalog.requireState(),
       this.view,
     );
-    if (dryRun || moves.length === 0) return { moves, operation: undefined };
+    if (dryRun) return { moves, operation: undefined };
+    // The last moves of a running rebalance are no longer planned, but a caller may want to wait for them.
+    if (moves.length === 0)
+      return {
+        moves,
+        operation: findRunningOperation(this.catalog.requireState().operations, { kind: 'rebalance' }),
+      };
     const operation = await this.start({ kind: 'rebalance' }, () => ({
       groupIds: toGroupIds(moves),
       change: {},
@@ -169,7 +170,8 @@ export class Operations {
     return { moves, operation };
   }
 
-  splitSlot(tableName: string, slot: number, splitPoint?: SplitPoint): Promise<Operation> {
+  async splitSlot(tableName: string, slot: number, splitPoint: SplitPoint = {}): Promise<Operation> {
+    rejectOtherSplit(this.catalog.requireState(), tableName, slot, splitPoint);
     return this.startSlotOperation('split', tableName, slot, (state) =>
       planSplit(state, tableName, slot, this.view, splitPoint),
     );
@@ -289,45 +291,55 @@ export class Operations {
   }
 
   private async start(goal: OperationGoal, decide: (state: State) => InitialWork): Promise<Operation> {
+    const [operation] = await this.startAll([goal], (state) => {
+      const { groupIds, change, ...amount } = decide(state);
+      return { change, amountOf: () => ({ ...this.measure(groupIds), ...amount }) };
+    });
+    return operation!;
+  }
+
+  /** Atomically starts an operation for each goal that does not have a running one. */
+  private async startAll(
+    goals: readonly OperationGoal[],
+    decide: (state: State) => { readonly change: Change; amountOf(goal: OperationGoal): Amount },
+  ): Promise<readonly Operation[]> {
     await this.metadataGuard.check();
     const state = await this.catalog.commit((current) => {
-      if (findRunningOperation(current.operations, goal) !== undefined) return undefined;
-      const { groupIds, change, ...amount } = decide(current);
-      const id = current.cluster.nextOperationId ?? 1;
+      const newGoals = goals.filter((goal) => findRunningOperation(current.operations, goal) === undefined);
+      if (newGoals.length === 0) return undefined;
+      const { change, amountOf } = decide(current);
+      const firstId = current.cluster.nextOperationId ?? 1;
       const startedAtMs = this.env.wallMs();
-      const operation: Operation = {
-        ...goal,
-        id,
-        state: 'running',
-        startedAtMs,
-        ...this.measure(groupIds),
-        ...amount,
-      };
+      const started = newGoals.map(
+        (goal, at): Operation => ({
+          ...goal,
+          id: firstId + at,
+          state: 'running',
+          startedAtMs,
+          ...amountOf(goal),
+        }),
+      );
       return {
         ...change,
-        cluster: { ...change.cluster, nextOperationId: id + 1 },
-        operations: withOperation(change.operations ?? current.operations, operation),
+        cluster: { ...change.cluster, nextOperationId: firstId + started.length },
+        operations: started.reduce(withOperation, change.operations ?? current.operations),
       };
     });
-    const operation = findRunningOperation(state.operations, goal);
-    invariant(operation !== undefined, 'operation is missing from the metadata after its commit', {
-      wanted: goal,
+    return goals.map((goal) => {
+      const operation = findRunningOperation(state.operations, goal);
+      invariant(operation !== undefined, 'operation is missing from the metadata after its commit', {
+        wanted: goal,
+      });
+      const { id, kind, copies } = operation;
+      this.env.log.info('operation started', { id, kind, copies });
+      return operation;
     });
-    this.env.log.info('operation started', {
-      id: operation.id,
-      kind: operation.kind,
-      copies: operation.copies,
-    });
-    return operation;
   }
 
   private planCancellation({ operations }: State, operation: Operation): Change {
     return { operations: withOperation(operations, markEnded(operation, 'cancelled', this.env.wallMs())) };
   }
 }
-
-/** Placeholder fields for an operation that is only being planned and has not started. */
-const PLANNED_OPERATION = { id: 0, state: 'running', copies: 0, startedAtMs: 0 } as const;
 
 function toGroupIds(items: readonly { readonly groupId: number }[]): readonly number[] {
   return items.map(({ groupId }) => groupId);
@@ -344,10 +356,6 @@ function requireNodeRecord(state: State, { nodeId, name }: NodeInfo): NodeRecord
   if (record === undefined)
     throw new PmError('NOT_FOUND', `node ${nodeId} (${name}) has already been removed`);
   return record;
-}
-
-function draining(node: NodeRecord): NodeRecord {
-  return { ...node, draining: true };
 }
 
 function withoutDraining({ draining: _draining, ...node }: NodeRecord): NodeRecord {

@@ -26,6 +26,7 @@ import { HealthView } from '../health/health-view.js';
 import type { Manager } from '../manager.js';
 import { findTable } from '../model.js';
 import { operationHandlers } from '../operations/handlers.js';
+import { requireCount } from '../validate.js';
 import { type CallDispatcher, READ, WRITE } from './call-dispatcher.js';
 import { clusterView, nodeViews, slotViews, tableView } from './views.js';
 
@@ -45,7 +46,7 @@ export function adminHandlers(manager: Manager, calls: CallDispatcher): UntypedS
     ...operationHandlers(manager, calls),
     ...tableChangeHandlers(manager, calls),
     GetCluster: calls.unary('GetCluster', READ, ({ slotsMax }: GetClusterRequest) =>
-      describeCluster(manager, slotsMax || Number.POSITIVE_INFINITY),
+      describeCluster(manager, requireCount('slots_max', slotsMax) || Number.POSITIVE_INFINITY),
     ),
     ListNodes: calls.unary('ListNodes', READ, () => ({ nodes: nodeViews(manager.state(), nodeRegistry) })),
     ListTables: calls.unary('ListTables', READ, () => ({
@@ -55,7 +56,7 @@ export function adminHandlers(manager: Manager, calls: CallDispatcher): UntypedS
       const table = findTable(manager.state(), name);
       if (!table) throw new PmError('NOT_FOUND', `table ${JSON.stringify(name)} does not exist`);
       const from = parsePageToken(pageToken);
-      const to = pageSize > 0 ? from + pageSize : table.slots;
+      const to = requireCount('page_size', pageSize) > 0 ? from + pageSize : table.slots;
       const nextPageToken = to < table.slots ? String(to) : '';
       return {
         slots: slotViews(table, new HealthView(nodeRegistry), from, to, manager.autoSplitter),
@@ -142,6 +143,12 @@ function parsePageToken(token: string): number {
 }
 
 async function create(manager: Manager, request: CreateTableRequest): Promise<{ table: AdminTable }> {
+  // An enum value that this version does not know is decoded as a number.
+  if (typeof request.mode === 'number')
+    throw new PmError(
+      'INVALID_ARGUMENT',
+      `mode: ${request.mode} is not valid, expected TABLE_MODE_QUORUM or TABLE_MODE_ASYNC`,
+    );
   const state = await manager.createTable({
     name: request.name,
     mode: request.mode === 'TABLE_MODE_ASYNC' ? 'async' : 'quorum',
@@ -156,6 +163,8 @@ async function create(manager: Manager, request: CreateTableRequest): Promise<{ 
 async function transfer(manager: Manager, request: TransferLeaderRequest): Promise<TransferLeaderResponse> {
   const { table, slot, toNode } = request;
   const toNodeId = toNode ? manager.nodeChanges.findNode(toNode, 'alive').nodeId : request.toNodeId;
+  if (request.toNodeId && request.toNodeId !== toNodeId)
+    throw new PmError('INVALID_ARGUMENT', 'to_node and to_node_id name different nodes; set only one');
   const { fromNodeId } = await manager.transferLeader(table, slot, toNodeId);
   return { fromNodeId, toNodeId };
 }

@@ -14,7 +14,8 @@ import { addCertificateMetric, type CertificatesInUse } from '../../rpc/http/cer
 import type { ProbeResult } from '../../rpc/http/ops-http.js';
 import { HealthView } from '../health/health-view.js';
 import { failedLinks } from '../health/network-risks.js';
-import { missingReplicas } from '../health/risks.js';
+import { colocatedGroups } from '../health/placement-risks.js';
+import { isUnderReplicated } from '../health/risks.js';
 import type { Leadership } from '../leadership.js';
 import type { Manager } from '../manager.js';
 import { describeMigration } from '../migration/migration-state.js';
@@ -137,8 +138,13 @@ function addRiskMetrics(gauge: AddGauge, manager: Manager): void {
   );
   count(
     'talus_pm_slots_short',
-    'Number of slots with a replica that is down, corrupt, unreachable, lagging or still being built',
-    (view) => groups(manager).filter((group) => missingReplicas(group, view).length > 0),
+    'Number of slots with a replica that is down, corrupt, unreachable, lagging or still being built, other than by a move',
+    (view) => groups(manager).filter((group) => isUnderReplicated(group, view)),
+  );
+  count(
+    'talus_pm_slots_colocated',
+    'Number of slots with replicas that share a zone or a machine, and that a rebalance would separate',
+    (view) => (manager.catalog.state === undefined ? [] : [...colocatedGroups(manager.catalog.state, view)]),
   );
   count(
     'talus_pm_nodes_disconnected',

@@ -39,6 +39,7 @@ export interface PlacementOptions {
   readonly manager: Manager;
   readonly calls: CallDispatcher;
   otherLeader(): string | undefined;
+  isLeaderless(): boolean;
   /** Returns the id of the cluster to which this process belongs, or an empty string if it has none yet. */
   clusterId(): string;
   readonly identify: IdentifyNode;
@@ -122,6 +123,7 @@ class StreamSession implements NodeSession {
    */
   private lastSentTopology: Topology | undefined;
   private acceptsDeltas = false;
+  private lastSentLeaderless = false;
   /** True while the stream's write buffer is full. */
   private blocked = false;
   private readonly replicas = new ReportDeltaDecoder();
@@ -171,6 +173,14 @@ class StreamSession implements NodeSession {
       );
     }
     if (message.report?.activity) this.options.onActivity(this.nodeId, message.report.activity);
+    this.sendStatus();
+  }
+
+  private sendStatus(): void {
+    const leaderless = this.options.isLeaderless();
+    if (this.blocked || leaderless === this.lastSentLeaderless) return;
+    this.lastSentLeaderless = leaderless;
+    this.write({ status: { leaderless } });
   }
 
   private hello(hello: Hello): void {

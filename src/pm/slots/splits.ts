@@ -65,11 +65,7 @@ export function planSplit(
   const table = findTable(state, name)!;
   if (splittingOrMergingGroups(table).has(groupId))
     reject(`slot ${slot} of table ${name} is already being split or merged`);
-  const requested = isByRange(table) ? splitPoint.key : splitPoint.hashSlot;
-  if (requested === undefined && splitPoint.key !== undefined)
-    reject(
-      `table ${name} is hash-partitioned, so the split point must be a hash slot number, not ${formatPosition(splitPoint.key)}`,
-    );
+  const requested = requestedPosition(table, splitPoint);
   if (isByRange(table) && (splitPoint.key?.length ?? 0) > SPLIT_KEY_BYTES_MAX)
     reject(`a split key must not be longer than ${SPLIT_KEY_BYTES_MAX} bytes`);
   const splitKey = requested ?? findMidpoint(table, slot, view);
@@ -82,6 +78,27 @@ export function planSplit(
   if (table.slots + (table.cuts?.length ?? 0) >= HASH_SLOTS)
     reject(`table ${name} already has the maximum number of slots`);
   return addSplits(state, pinSlotCount(table), [{ groupId, at: splitKey }]);
+}
+
+/** Throws if the slot is being split at another point, so that the request is not mistaken for a repeated one. */
+export function rejectOtherSplit(state: State, name: string, slot: number, splitPoint: SplitPoint): void {
+  const table = findTable(state, name);
+  const pending = table?.cuts?.find(({ groupId }) => groupId === table.groups[slot]?.groupId);
+  if (pending !== undefined && (requestedPosition(table!, splitPoint) ?? pending.at) !== pending.at)
+    reject(`slot ${slot} of table ${name} is already being split at ${formatPosition(pending.at)}`);
+}
+
+/** A caller that does not know how the table is partitioned may give the same number in both forms. */
+function requestedPosition(table: TableInfo, { hashSlot, key }: SplitPoint): Position | undefined {
+  if (hashSlot !== undefined && key !== undefined && Number(key) !== hashSlot)
+    throw new PmError('INVALID_ARGUMENT', 'at and at_key name different split points; set only one');
+  if (isByRange(table) && key === undefined && hashSlot !== undefined)
+    reject(`table ${table.name} is range-partitioned, so the split point must be a key, not a hash slot`);
+  if (!isByRange(table) && hashSlot === undefined && key !== undefined)
+    reject(
+      `table ${table.name} is hash-partitioned, so the split point must be a hash slot number, not ${formatPosition(key)}`,
+    );
+  return isByRange(table) ? key : hashSlot;
 }
 
 function noSplitKeyMessage(table: TableInfo): string {

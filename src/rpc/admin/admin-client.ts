@@ -21,6 +21,7 @@ import {
   type CompactResponse,
   type CreateTableRequest,
   type ListSlotsResponse,
+  type MeasureTableResponse,
   type MergeSlotRequest,
   type MoveSlotRequest,
   type RebalanceResponse,
@@ -157,6 +158,10 @@ export class AdminClient extends PmClient {
     return (await this.call<{ table: AdminTable }>('SetTableLimit', request)).table;
   }
 
+  measureTable(name: string): Promise<MeasureTableResponse> {
+    return this.call('MeasureTable', { name });
+  }
+
   async setTablePassword(request: SetTablePasswordRequest): Promise<AdminTable> {
     return (await this.call<{ table: AdminTable }>('SetTablePassword', request)).table;
   }
@@ -194,6 +199,10 @@ export class AdminClient extends PmClient {
 
   async drainNode(node: string): Promise<AdminOperation> {
     return (await this.call<{ operation: AdminOperation }>('DrainNode', { node })).operation;
+  }
+
+  async drainMachine(machine: string): Promise<readonly AdminOperation[]> {
+    return (await this.call<{ operations: AdminOperation[] }>('DrainMachine', { machine })).operations;
   }
 
   activateNode(node: string): Promise<ChangedNode> {

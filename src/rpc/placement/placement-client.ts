@@ -109,6 +109,7 @@ const AVOID_DURATION_MS = 5000;
 export class GrpcPlacementClient implements PlacementClient {
   private readonly service: ServiceDefinition = placementService();
   sessionError = '';
+  isLeaderless = false;
   private handlers: PlacementHandlers | undefined;
   private identity: { readonly clusterId: string; readonly nodeId: number } | undefined;
   private channel: GrpcClient | undefined;
@@ -315,6 +316,7 @@ export class GrpcPlacementClient implements PlacementClient {
       this.handlers!.onTopology(topology);
       this.markSessionUp();
     }
+    if (message.status) this.isLeaderless = message.status.leaderless;
     if (message.notice) this.handlers!.onNotice?.(message.notice.text);
     if (message.transfers) this.handlers!.onTransfers(message.transfers.orders);
   }
@@ -396,6 +398,7 @@ export class GrpcPlacementClient implements PlacementClient {
     this.session = undefined;
     this.channel = undefined;
     this.isUp = false;
+    this.isLeaderless = false;
     session?.on('error', () => {});
     session?.cancel();
     channel?.close();

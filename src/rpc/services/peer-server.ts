@@ -19,7 +19,7 @@ import { endpointOptions } from '../transport/limits.js';
 import { type ExchangeHandler, serveAddresses } from './address-service.js';
 import { backupHandlers, backupService, type SlotReader } from './backup-service.js';
 import { type ContinuePass, consistencyHandlers, consistencyService } from './consistency-service.js';
-import { type Compact, storageHandlers, storageService } from './storage-service.js';
+import { type StorageMaintenance, storageHandlers, storageService } from './storage-service.js';
 import { topologyHandlers, topologyService } from './topology-service.js';
 
 export interface PeerServerOptions {
@@ -45,8 +45,8 @@ export interface PeerServerOptions {
   readonly onBackupCompleted?: (throughMs: number) => Promise<void>;
   /** Runs a consistency check on a slot that this node leads, for `talus verify`. */
   readonly continuePass?: ContinuePass;
-  /** Compacts this node's storage, for `talus compact`. */
-  readonly compact?: Compact;
+  /** Serves `talus compact` and `talus table limit`. */
+  readonly storage?: StorageMaintenance;
   /** Enables gRPC reflection, so that `grpcurl` can list the services. Off by default. */
   readonly reflection?: boolean;
 }
@@ -78,8 +78,8 @@ export async function startPeerServer(options: PeerServerOptions): Promise<PeerS
     server.addService(backupService(), backupHandlers(security, slots, onBackup, options.onBackupCompleted));
   if (options.continuePass !== undefined)
     server.addService(consistencyService(), consistencyHandlers(security, options.continuePass));
-  if (options.compact !== undefined)
-    server.addService(storageService(), storageHandlers(security, options.compact));
+  if (options.storage !== undefined)
+    server.addService(storageService(), storageHandlers(security, options.storage));
   if (topology !== undefined)
     server.addService(topologyService(), topologyHandlers(security, topology, followPm, beginManager));
   if (options.exchangeAddresses !== undefined) serveAddresses(server, security, options.exchangeAddresses);

@@ -1,14 +1,21 @@
 /**
  * The client and server of talus.storage.v1.StorageService, through which the placement manager (PM) asks a
- * node to compact its storage. The call streams its progress and has no deadline, because it may take hours.
+ * node to compact or measure its storage. A compaction streams its progress and has no deadline, because it may take
+ * hours.
  */
 import type {
   handleServerStreamingCall,
+  handleUnaryCall,
   ServiceDefinition,
   UntypedServiceImplementation,
 } from '@grpc/grpc-js';
 import { status } from '@grpc/grpc-js';
-import type { CompactRequest, CompactResponse } from '../generated/storage.js';
+import type {
+  CompactRequest,
+  CompactResponse,
+  MeasureRequest,
+  MeasureResponse,
+} from '../generated/storage.js';
 import { GrpcClient } from '../grpc/grpc-client.js';
 import { loadProto, serviceDefinition } from '../grpc/proto.js';
 import type { Security } from '../security/credentials.js';
@@ -16,19 +23,27 @@ import type { Security } from '../security/credentials.js';
 export type CompactionProgress = CompactResponse;
 
 /** Starts a compaction or joins the running one, and yields its progress. Stopping early does not cancel it. */
-export type Compact = () => AsyncIterable<CompactionProgress>;
+type Compact = () => AsyncIterable<CompactionProgress>;
+
+export type Measurement = MeasureResponse;
+
+export interface StorageMaintenance {
+  readonly compact: Compact;
+  measure(groupIds: readonly number[]): Promise<Measurement>;
+}
+
+const UNAUTHENTICATED = { code: status.UNAUTHENTICATED, details: 'wrong or missing cluster token' };
 
 export function storageService(): ServiceDefinition {
   return serviceDefinition(loadProto('talus/storage/v1/storage.proto'), 'talus.storage.v1.StorageService');
 }
 
-export function storageHandlers(security: Security, compact: Compact): UntypedServiceImplementation {
-  const handler: handleServerStreamingCall<CompactRequest, CompactResponse> = async (call) => {
-    if (!security.isAuthorized(call.metadata))
-      return void call.emit('error', {
-        code: status.UNAUTHENTICATED,
-        details: 'wrong or missing cluster token',
-      });
+export function storageHandlers(
+  security: Security,
+  { compact, measure }: StorageMaintenance,
+): UntypedServiceImplementation {
+  const handleCompact: handleServerStreamingCall<CompactRequest, CompactResponse> = async (call) => {
+    if (!security.isAuthorized(call.metadata)) return void call.emit('error', UNAUTHENTICATED);
     try {
       for await (const progress of compact()) {
         if (call.cancelled) return;
@@ -39,7 +54,14 @@ export function storageHandlers(security: Security, compact: Compact): UntypedSe
       call.emit('error', { code: status.ABORTED, details: (error as Error).message });
     }
   };
-  return { Compact: handler };
+  const handleMeasure: handleUnaryCall<MeasureRequest, MeasureResponse> = (call, callback) => {
+    if (!security.isAuthorized(call.metadata)) return callback(UNAUTHENTICATED);
+    measure(call.request.groupIds).then(
+      (measurement) => callback(null, measurement),
+      (error: Error) => callback({ code: status.ABORTED, details: error.message }),
+    );
+  };
+  return { Compact: handleCompact, Measure: handleMeasure };
 }
 
 /** Compacts the node at the given peer address. Iteration rejects with a `ServiceError`. */
@@ -50,4 +72,15 @@ export async function* compactNode(address: string, security: Security): AsyncGe
   } finally {
     client.close();
   }
+}
+
+/** Measures slots on their leader, at the given peer address. Rejects with a `ServiceError`. */
+export function measureOnNode(
+  address: string,
+  security: Security,
+  groupIds: readonly number[],
+  deadlineMs: number,
+): Promise<Measurement> {
+  const client = new GrpcClient(storageService(), address, security);
+  return client.unary<Measurement>('Measure', { groupIds }, deadlineMs).finally(() => client.close());
 }
