@@ -17,18 +17,24 @@ export class BalancedCluster {
     return balanced;
   }
 
+  private currentLoad: Load | undefined;
+
   protected constructor(
     readonly cluster: TalusCluster,
     private readonly balancer: Balancer,
   ) {}
 
   async stop(): Promise<void> {
+    await this.currentLoad?.stop();
     this.balancer.close();
     await this.cluster.stop();
   }
 
   load(prefix: string, habits: LoadProfile): Load {
-    return new Load(this.balancer.port, prefix, habits);
+    // A test that has failed leaves its load running.
+    void this.currentLoad?.stop();
+    this.currentLoad = new Load(this.balancer.port, prefix, habits);
+    return this.currentLoad;
   }
 
   async untilAllReady(): Promise<void> {

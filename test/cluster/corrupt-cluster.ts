@@ -80,6 +80,8 @@ export class CorruptCluster {
         TALUS_LOG_MEMORY_BYTES_MAX: '1024',
       },
     });
+    // After a backup, nodes retain the binlog up to its size limit, so there are old segments to corrupt.
+    await cluster.talusOutput('backup', join(cluster.directory, 'backup'));
     const corrupt = new CorruptCluster(cluster, valueBytesMin);
     for (let round = 0; round < 12; round++) await corrupt.write();
     return corrupt;
