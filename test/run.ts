@@ -22,6 +22,7 @@ interface Options extends Partial<Record<keyof typeof SUITES, boolean>> {
 const command = new Command('node dist/test/run.js')
   .argument('[prefix...]', 'run only the files whose path below test/ starts with one of these')
   .option('--unit', 'run the self-contained tests of the core directories')
+  .option('--operations', 'run the *.long.ts files that CI runs on every change')
   .option('--long', 'run the *.long.ts files')
   .option('--shard <i/n>', 'run the i-th of n disjoint parts of the suite', parseShard)
   .option('--resume', 'leave out the files in which every test has already passed')

@@ -44,12 +44,7 @@ export function buildReleased(commit: string = FIRST_RELEASE): ReleasedBuild | u
   const project = join(directory, 'tsconfig.released.json');
   const compilerOptions = { declaration: false, sourceMap: false };
   writeFileSync(project, JSON.stringify({ extends: './tsconfig.json', compilerOptions, include: ['src'] }));
-  execFileSync(process.execPath, [
-    join(packages, 'typescript', 'bin', 'tsc'),
-    '-p',
-    project,
-    '--noCheck',
-  ]);
+  execFileSync(process.execPath, [join(packages, 'typescript', 'bin', 'tsc'), '-p', project, '--noCheck']);
   return {
     program: join(directory, 'bin', 'talus.js'),
     remove: () => rmSync(directory, { recursive: true, force: true }),

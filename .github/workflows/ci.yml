@@ -4,6 +4,9 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: '17 2 * * *'
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -11,16 +14,54 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-latest
-    # The tests install Debian's packages, which requires Debian and root.
+    # The tests use Debian's packages, and create network namespaces and loop devices.
     container:
       image: node:${{ matrix.node }}-bookworm
-      options: --init
+      options: --init --privileged
     strategy:
       fail-fast: false
       matrix:
         node: [20, 24]
-    timeout-minutes: 30
+    timeout-minutes: 75
+    steps:
+      # The upgrade tests build released versions from the history.
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2
+      - run: .ci/run
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: test-node-${{ matrix.node }}
+          path: .out/tests
+          include-hidden-files: true
+
+  long:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    container:
+      image: node:20-bookworm
+      options: --init --privileged
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3, 4, 5, 6, 7, 8]
+    timeout-minutes: 330
+    env:
+      TALUS_TEST_REQUIRE_DEBIAN: 1
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - uses: mamba-org/setup-micromamba@v2
+      - run: testkit/install.sh debian && testkit/install.sh conda
+      - run: npm ci && npm run test:long -- --shard ${{ matrix.shard }}/${{ strategy.job-total }}
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: long-${{ matrix.shard }}
+          path: .out/tests
+          include-hidden-files: true

@@ -14,7 +14,7 @@ import type { Outcome } from '../../testkit/child.js';
 import { startEtcd } from '../../testkit/etcd.js';
 import { freePorts } from '../../testkit/ports.js';
 import { isAlive } from '../../testkit/processes.js';
-import { NO_HISTORY, buildReleased, SECOND_RELEASE } from '../../testkit/released-build.js';
+import { buildReleased, NO_HISTORY, SECOND_RELEASE } from '../../testkit/released-build.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { within } from '../../testkit/wait.js';
 

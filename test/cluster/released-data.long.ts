@@ -31,7 +31,9 @@ function archivesIn(directory: string): readonly { readonly directory: string; r
 }
 
 test('the data directories of all released versions are available', {
-  skip: archives.length === 0 && 'the released data directories are missing. See Optional test dependencies in CONTRIBUTING.md.',
+  skip:
+    archives.length === 0 &&
+    'the released data directories are missing. See Optional test dependencies in CONTRIBUTING.md.',
 }, () => {
   const missing = RELEASES.filter((commit) => !archives.some(({ directory }) => directory.endsWith(commit)));
   assert.deepEqual(missing, []);

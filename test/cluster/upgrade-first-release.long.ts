@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TALUS } from '../../testkit/admin.js';
 import { waitUntil } from '../../testkit/processes.js';
-import { NO_HISTORY, buildReleased } from '../../testkit/released-build.js';
+import { buildReleased, NO_HISTORY } from '../../testkit/released-build.js';
 import type { RespClient } from '../../testkit/resp-client.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { assertNothingLost, replace, WAIT_MS, Writer } from './rolling-upgrade.js';

@@ -11,7 +11,7 @@ import { readTopology } from '../../src/node/topology/topology-file.js';
 import { nodeFiles } from '../../src/storage/node-files.js';
 import { TALUS } from '../../testkit/admin.js';
 import { waitUntil } from '../../testkit/processes.js';
-import { NO_HISTORY, buildReleased, FOURTH_RELEASE, THIRD_RELEASE } from '../../testkit/released-build.js';
+import { buildReleased, FOURTH_RELEASE, NO_HISTORY, THIRD_RELEASE } from '../../testkit/released-build.js';
 import { TalusCluster } from '../../testkit/talus-cluster.js';
 import { assertNothingLost, replace, WAIT_MS, Writer } from './rolling-upgrade.js';
 

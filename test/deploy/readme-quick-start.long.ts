@@ -4,7 +4,7 @@
  */
 import test from 'node:test';
 import { reasonNoNamespaces } from '../../testkit/namespaces.js';
-import { NO_HISTORY, buildReleased } from '../../testkit/released-build.js';
+import { buildReleased, NO_HISTORY } from '../../testkit/released-build.js';
 import { runIsolated } from './machines.js';
 
 const PROGRAM = new URL('first-screen-main.js', import.meta.url);

@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { packageRoot } from '../../src/rpc/grpc/package-root.js';
 import { groupIntoBatches, isSelfContained } from './batches.js';
+import { OPERATION_TESTS } from './operations.js';
 
 const UNIT_DIRECTORIES = ['.', 'commands', 'raft', 'resp', 'slot'];
 const TIMING_SENSITIVE = ['async-failover', 'hostile', 'kill'].map((name) => `cluster/${name}.test`);
@@ -24,7 +25,12 @@ export const SUITES = {
     concurrency: 3,
     timeoutMinutes: 15,
   },
-  long: { includes: (name) => name.endsWith('.long'), concurrency: 1, timeoutMinutes: 120 },
+  operations: {
+    includes: (name) => isLong(name) && OPERATION_TESTS.has(name),
+    concurrency: 3,
+    timeoutMinutes: 25,
+  },
+  long: { includes: isLong, concurrency: 1, timeoutMinutes: 240 },
 } satisfies Record<string, Suite>;
 
 /** The files that run in one process. */
@@ -64,6 +70,10 @@ export function planJobs(names: readonly string[], { index, count }: Shard): Job
 
 function isRegular(name: string): boolean {
   return name.endsWith('.test');
+}
+
+function isLong(name: string): boolean {
+  return name.endsWith('.long');
 }
 
 function isBatched(name: string): boolean {

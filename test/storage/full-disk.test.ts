@@ -1,11 +1,11 @@
 /** Tests the binlog on a full disk: it acknowledges no writes, loses none, and resumes automatically. */
 import assert from 'node:assert/strict';
 import { basename } from 'node:path';
-import { BOUNDS_FILE } from '../../src/storage/binlog/bounds.js';
 import { test } from 'node:test';
 import { sampleSpaceDuringStart } from '../../src/node/disk/disk-monitor.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import type { Binlog } from '../../src/storage/binlog/binlog.js';
+import { BOUNDS_FILE } from '../../src/storage/binlog/bounds.js';
 import { DiskFull, isDiskFull, SyncFailed } from '../../src/storage/disk-full.js';
 import { DISK_FULL, DISK_LOW, DISK_OK, DiskSpaceMonitor } from '../../src/storage/disk-space.js';
 import { VirtualClock } from '../pm/virtual-env.js';

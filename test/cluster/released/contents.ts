@@ -100,18 +100,38 @@ function steps(p: string): readonly Step[] {
     step(third, [`tdigest.create ${p}digest`, `tdigest.add ${p}digest 1 2 9`], `tdigest.max ${p}digest`),
     // Large enough for the value log.
     step(fourth, [`set ${p}separated ${'abcdefghij'.repeat(200)}`], `getrange ${p}separated 1985 -1`),
-    step(fourth, [
-      `ft.create ${p}items prefix 1 ${p}item: schema n numeric sortable title text color tag place geo v vector flat 6 type float32 dim 1 distance_metric l2`,
-      `hset ${p}item:1 n 1 title running color red place 13.4,52.5 v AAAA`,
-      `hset ${p}item:2 n 2 title walked color blue place 2.3,48.8 v BBBB`,
-      `ft.aliasadd ${p}alias ${p}items`],
+    step(
+      fourth,
+      [
+        `ft.create ${p}items prefix 1 ${p}item: schema n numeric sortable title text color tag place geo v vector flat 6 type float32 dim 1 distance_metric l2`,
+        `hset ${p}item:1 n 1 title running color red place 13.4,52.5 v AAAA`,
+        `hset ${p}item:2 n 2 title walked color blue place 2.3,48.8 v BBBB`,
+        `ft.aliasadd ${p}alias ${p}items`,
+      ],
       `ft.search ${p}items run nocontent`,
       `ft.search ${p}alias @color:{blue} nocontent`,
       `ft.search ${p}items @n:[2\t5] nocontent`,
       `ft.search ${p}items @place:[13\t52\t100\tkm] nocontent`,
-      `ft.search ${p}items *=>[KNN\t1\t@v\t$q] params 2 q BBBB nocontent dialect 2`),
-    step(fourth, [`ft.create ${p}people on json prefix 1 ${p}person: schema $.skills[*] as skill tag`, `json.set ${p}person:1 $ {"skills":["go","sql"]}`], `ft.search ${p}people @skill:{sql}`),
-    step(fourth, [`xadd ${p}jobs 1-1 n 1`, `xgroup create ${p}jobs g 0`, `xreadgroup group g anna streams ${p}jobs >`, `xnack ${p}jobs g fail ids 1 1-1`], `xpending ${p}jobs g`),
+      `ft.search ${p}items *=>[KNN\t1\t@v\t$q] params 2 q BBBB nocontent dialect 2`,
+    ),
+    step(
+      fourth,
+      [
+        `ft.create ${p}people on json prefix 1 ${p}person: schema $.skills[*] as skill tag`,
+        `json.set ${p}person:1 $ {"skills":["go","sql"]}`,
+      ],
+      `ft.search ${p}people @skill:{sql}`,
+    ),
+    step(
+      fourth,
+      [
+        `xadd ${p}jobs 1-1 n 1`,
+        `xgroup create ${p}jobs g 0`,
+        `xreadgroup group g anna streams ${p}jobs >`,
+        `xnack ${p}jobs g fail ids 1 1-1`,
+      ],
+      `xpending ${p}jobs g`,
+    ),
     step(fourth, [`xadd ${p}once idmp producer first * n 1`], `xrange ${p}once - +`),
     step(fourth, [], 'config get maxmemory', 'config get maxmemory-policy'),
   ];

@@ -20,7 +20,8 @@ const build = buildReleased(release);
 if (build === undefined) throw new Error(`commit ${release} is not in this clone`);
 const args = ['--slots', '2', ...(age >= 2 ? ['--manager'] : [])];
 const cluster = await TalusCluster.start({ nodes: 1, program: build.program, args });
-const talus = (...command: string[]): Buffer => execFileSync(process.execPath, [build.program, ...command, '--pm', cluster.pmAddress]);
+const talus = (...command: string[]): Buffer =>
+  execFileSync(process.execPath, [build.program, ...command, '--pm', cluster.pmAddress]);
 try {
   await writeContents(await cluster.connect(), release, 'engine:');
   // Splits and merges have formats of their own.

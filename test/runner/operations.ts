@@ -1,0 +1,66 @@
+/** The long test files that CI runs on every change. Paths are relative to `test/`, without the extension. */
+
+/** For each page of `docs/guides/`, the files that perform its operations on real processes. */
+export const TESTS_BY_GUIDE: Readonly<Record<string, readonly string[]>> = {
+  'admin-api': ['cluster/admin-api.long'],
+  backup: ['backup/backup-and-restore.long', 'cluster/maintenance.long', 'deploy/operations.long'],
+  concepts: ['cluster/async-failover.test', 'cluster/range-table.long'],
+  dashboard: ['dashboard/page.test'],
+  install: [
+    'cluster/start.long',
+    'cluster/startup-errors.long',
+    'deploy/containers.long',
+    'deploy/helm-chart.long',
+    'deploy/service.long',
+  ],
+  'migrating-from-redis': [
+    'import-export/live-import.long',
+    'import-export/module-file.long',
+    'import-export/scan.long',
+    'import-export/sources.long',
+  ],
+  operations: [
+    'cli/commands.long',
+    'cli/every-option.long',
+    'cli/local-nodes.long',
+    'cluster/disk-space.long',
+    'cluster/drain-one-node.long',
+    'cluster/placement-options.long',
+    'cluster/replica-count.long',
+    'cluster/status.long',
+    'cluster/tracing.long',
+    'deploy/first-machine-lost.long',
+    'deploy/operations.long',
+  ],
+  'production-checklist': ['deploy/operations.long'],
+  runbook: [
+    'cluster/corruption-sample.long',
+    'cluster/full-disk.long',
+    'cluster/memory.long',
+    'cluster/node-identity.long',
+    'cluster/snapshot.long',
+    'deploy/operations.long',
+    'pm/etcd-failures.long',
+  ],
+  search: ['search/backup.long'],
+  security: ['cli/local-nodes-trust.long', 'cluster/passwords-and-tokens.long'],
+  sentinel: ['clients/sentinel.long'],
+  upgrading: ['cluster/released-data.long', 'cluster/upgrade-first-release.long', 'cluster/upgrade.long'],
+};
+
+/** Tests of the mechanisms that the operations rely on. */
+const MECHANISM_TESTS = [
+  'cluster/cold-writes.long',
+  'cluster/expiry-batches.long',
+  'cluster/loading.long',
+  'jepsen/cluster.long',
+  'sim/auto-split-scenario.long',
+  'sim/built-in-placement.long',
+  'sim/crash-points-sample.long',
+  'sim/split-merge-transparency.long',
+];
+
+export const OPERATION_TESTS: ReadonlySet<string> = new Set([
+  ...Object.values(TESTS_BY_GUIDE).flat(),
+  ...MECHANISM_TESTS,
+]);
