@@ -246,7 +246,7 @@ function readListpackWithExpiries(input: Input): NextPart {
     const elements = inString(readListpack)(from);
     if (elements.length % 3 !== 0) throw new MalformedValue('a hash field is incomplete');
     return Array.from({ length: elements.length / 3 }, (_, at): Field => {
-      const [key, value, time] = elements.slice(3 * at);
+      const [key, value, time] = elements.slice(3 * at, 3 * at + 3);
       return withExpiry({ key: key!, value: value! }, Number(time!.toString('latin1')), 0);
     });
   }, asHash)(input);
