@@ -141,7 +141,7 @@ const incrby = {
   keys: UPDATE_KEY,
   validate: (args: Args) => checkArity(args.length % 2 === 0, 'topk.incrby'),
   weight(args: Args) {
-    const draws = args.reduce((sum, arg, at) => (at > 2 && at % 2 === 1 ? sum + Number(arg) || sum : sum), 0);
+    const draws = parseIncrements(args).reduce((sum, { amount = 0 }) => sum + amount, 0);
     return args.length + draws / DRAWS_PER_ARGUMENT;
   },
   write: (txn, args, context) => incrementAll(txn, args[1]!, parseIncrements(args), context),
