@@ -92,6 +92,12 @@ export const MESSAGE_BACKLOG_LEVEL = 8;
 export const INVALIDATION_TABLE_LEVEL = 8;
 /** Slots store secondary indexes and run queries. */
 export const SEARCH_LEVEL = 7;
+/** Nodes below this level backfill every index, even one that was created with `SKIPINITIALSCAN`. */
+export const SKIP_INITIAL_SCAN_LEVEL = 8;
+/** From this level on, `FLUSHDB` in a cross-slot transaction also drops the indexes. */
+export const TXN_DROPS_INDEXES_LEVEL = 8;
+/** From this level on, setting a hash field to its current value counts as a write of the key. */
+export const UNCHANGED_HASH_WRITES_LEVEL = 8;
 /** Nodes below this level do not accept the flag that marks a request as traced. */
 export const TRACES_LEVEL = 4;
 /** Nodes below this level ignore ACL users and give every client full permissions. */

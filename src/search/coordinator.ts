@@ -36,6 +36,8 @@ export interface SearchTable {
   readonly user: string;
   /** Sends a message to the table's first slot or to all of them. Rejects with a `CommandError` on any failure. */
   send(kind: 'search' | 'index', to: 'first' | 'all', message: Buffer): Promise<readonly Reply[]>;
+  /** Throws if some nodes are too old to honor the option. */
+  requireOption(name: string): void;
   /** Runs a single-key command as if the client had sent it. */
   execute(argv: Args): Promise<Reply>;
   /** Returns true if the user's ACL rules cover every key with this prefix. */

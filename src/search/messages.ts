@@ -65,6 +65,8 @@ export interface QueryText {
   readonly filters: readonly string[];
   readonly params: readonly (readonly [name: string, value: string])[];
   readonly dialect: number;
+  /** The language in which the words are stemmed, if it is not that of the index. */
+  readonly language?: string;
   readonly isVerbatim?: boolean;
   readonly keepsStopWords?: boolean;
   readonly inFields?: readonly string[];

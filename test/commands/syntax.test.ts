@@ -87,7 +87,7 @@ test('every description belongs to a command, and every command with arguments h
   for (const name of syntaxDescriptions().keys()) assert.ok(commandRegistry.findByName(name), name);
   const undescribed = all.filter(({ name, arity, subcommands, group }) => {
     // QUIT ignores its arguments, and the variadic SENTINEL subcommands only return an error.
-    const isExempt = name === 'quit' || (group === 'sentinel' && arity < 0) || name.startsWith('ft.');
+    const isExempt = name === 'quit' || (group === 'sentinel' && arity < 0);
     const takesArguments = subcommands === undefined && arity !== name.split('|').length;
     return takesArguments && !isExempt && !syntaxDescriptions().has(name);
   });

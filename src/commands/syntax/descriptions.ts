@@ -24,6 +24,12 @@ const SORT = `@key [BY ~pattern] ${LIMIT} [GET ~pattern]... [ASC | DESC] [ALPHA]
 const REFERENCES = '[KEEPREF | DELREF | ACKED]';
 const TRIM = "(MAXLEN | MINID) ['=' | '~'] threshold [LIMIT #count]";
 const IDS = '(IDS #numids id...)';
+const SCHEMA_FIELDS = `(identifier [AS name]
+  (TEXT [NOSTEM] [WEIGHT %weight] | TAG [SEPARATOR separator] [CASESENSITIVE] | NUMERIC | GEO |
+  VECTOR (FLAT | HNSW) #count (parameter value)...)
+  [WITHSUFFIXTRIE] [INDEXEMPTY] [INDEXMISSING] [SORTABLE [UNF]] [NOINDEX])...`;
+const QUERY = `index query [VERBATIM] [NOSTOPWORDS] [SLOP #slop] [INORDER] [LANGUAGE language] [SCORER scorer]
+  [WITHCOUNT | WITHOUTCOUNT] [TIMEOUT #milliseconds] [PARAMS #count (name value)...] [DIALECT #dialect]`;
 
 const DESCRIPTIONS = `
 decr digest get getdel incr strlen: @key
@@ -180,6 +186,24 @@ json.mset: (@key path json)...
 json.numincrby json.nummultby json.numpowby: @key path %number
 json.set: @key path json [NX | XX] [FPHA (FP16 | BF16 | FP32 | FP64)]
 json.strappend: @key [path] json
+
+ft.aggregate: ${QUERY} [ADDSCORES] [LOAD ('*' | #count field...)]
+  [GROUPBY #count property... [REDUCE function #count [arg...] [AS name]]...]...
+  [SORTBY #count (property [ASC | DESC])... [MAX #count]] [APPLY expression [AS name]]... [FILTER expression]...
+  ${LIMIT} [WITHCURSOR [COUNT #count] [MAXIDLE #milliseconds]]
+ft.aliasadd ft.aliasupdate: alias index
+ft.aliasdel: alias
+ft.alter: index [SKIPINITIALSCAN] SCHEMA ADD ${SCHEMA_FIELDS}
+ft.create: index [ON (HASH | JSON)] [PREFIX #count prefix...] [LANGUAGE language] [SCORE %score] [MAXTEXTFIELDS]
+  [NOOFFSETS] [NOHL] [NOFIELDS] [NOFREQS] [STOPWORDS #count [word...]] [SKIPINITIALSCAN] SCHEMA ${SCHEMA_FIELDS}
+ft.cursor: (READ index #cursor [COUNT #count] | DEL index #cursor)
+ft.drop: index [KEEPDOCS]
+ft.dropindex: index [DD]
+ft.info: index
+ft.search: ${QUERY} [NOCONTENT] [WITHSCORES] [WITHPAYLOADS] [WITHSORTKEYS] [FILTER field %min %max]...
+  [GEOFILTER field %longitude %latitude %radius unit]... [INKEYS #count key...] [INFIELDS #count field...]
+  [RETURN #count (field [AS name])...] [SORTBY field [ASC | DESC]] ${LIMIT}
+ft.tagvals: index field
 
 pfadd: @key [element...]
 pfcount: @key...

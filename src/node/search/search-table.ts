@@ -1,5 +1,5 @@
 /** Connects a client's search command to the slots of its table. */
-import { SEARCH_LEVEL } from '../../cluster/features.js';
+import { SEARCH_LEVEL, SKIP_INITIAL_SCAN_LEVEL } from '../../cluster/features.js';
 import { type Args, CommandError } from '../../commands/core/command-spec.js';
 import type { Reply } from '../../resp/reply.js';
 import { pause } from '../../runtime/env.js';
@@ -19,8 +19,11 @@ export interface SearchClient extends Pick<SearchTable, 'tableId' | 'user' | 'ma
 /** Resolves once the client's earlier requests have completed, so that the command sees their writes. */
 export async function openSearchTable(client: SearchClient): Promise<SearchTable> {
   const { queue, tableId, user, execute, mayAccessPrefix } = client;
-  if (client.topology().featureLevel < SEARCH_LEVEL)
-    throw new CommandError(`ERR search needs feature level ${SEARCH_LEVEL}; upgrade all nodes first`);
+  const requireLevel = (feature: string, level: number): void => {
+    if (client.topology().featureLevel < level)
+      throw new CommandError(`ERR ${feature} needs feature level ${level}; upgrade all nodes first`);
+  };
+  requireLevel('search', SEARCH_LEVEL);
   await new Promise<void>((resolve) => queue.afterPendingRequests(resolve));
   const { env, settings } = queue.router;
   const send: SearchTable['send'] = async (kind, to, message) => {
@@ -47,5 +50,6 @@ export async function openSearchTable(client: SearchClient): Promise<SearchTable
       await pause(env, REROUTE_PAUSE_MS);
     }
   };
-  return { tableId, env, user, send, execute, mayAccessPrefix };
+  const requireOption = (name: string): void => requireLevel(name, SKIP_INITIAL_SCAN_LEVEL);
+  return { tableId, env, user, send, execute, requireOption, mayAccessPrefix };
 }

@@ -10,7 +10,7 @@
  * incarnation of the value. Pages must be stored in the same slot as their key, so a value that moves to a
  * key in another slot or table is copied to new pages there.
  */
-import { FEATURE_LEVEL } from '../../cluster/features.js';
+import { TXN_DROPS_INDEXES_LEVEL } from '../../cluster/features.js';
 import { CommandError } from '../../commands/core/command-spec.js';
 import type { Position } from '../../slot/model/position.js';
 import {
@@ -150,7 +150,7 @@ export class TableTxn extends WriteTxn {
       for (const key of keys) this.delete(key);
       from = page.next;
     }
-    this.dropsIndexes = this.deps.featureLevel >= FEATURE_LEVEL;
+    this.dropsIndexes = this.deps.featureLevel >= TXN_DROPS_INDEXES_LEVEL;
   }
 }
 

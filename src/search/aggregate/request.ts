@@ -6,6 +6,7 @@ import {
   defaultQueryOptions,
   parseAliasedNames,
   type QueryOptions,
+  requireSupportedScorer,
 } from '../commands/query-options.js';
 import type { SortOrder } from '../messages.js';
 import { compileExpression, type Expression } from './expression.js';
@@ -76,6 +77,7 @@ class RequestParser {
       if (steps.length > STEPS_MAX)
         throw new CommandError(`The aggregation has more than ${STEPS_MAX} steps`);
     }
+    if (request.addsScores) requireSupportedScorer(request.query);
     return { ...request, steps: steps.map((step) => step()) };
   }
 

@@ -1,28 +1,23 @@
 /** The commands that change or list the indexes and aliases of a table. */
 import { CommandError } from '../../commands/core/command-spec.js';
 import { latin1, OK, type Reply } from '../../resp/reply.js';
-import { pause } from '../../runtime/env.js';
 import { fromLatin1, toArgs } from '../../util/bytes.js';
 import type { ArgumentReader } from '../arguments.js';
 import type { Coordinator } from '../coordinator.js';
 import { type Catalog, findIndex } from '../index/catalog.js';
 import type { IndexDefinition } from '../index/definition.js';
 import { TIMEOUT_MS_MAX } from '../query/sources.js';
+import { waitForBackfill } from './backfill-wait.js';
 import { parseCreate, parseFields } from './schema.js';
 
 /** Every slot keeps the catalog in memory, and rewrites it with each step of a backfill. */
 const CATALOG_BYTES_MAX = 512 * 1024;
-/**
- * Redis indexes a few existing keys so quickly that many applications never check for a backfill. FT.CREATE and
- * FT.ALTER therefore wait this long for it.
- */
-const BACKFILL_WAIT_MS = 500;
-const BACKFILL_POLL_MS = 10;
 const DELETIONS_PER_BATCH = 128;
 
 export async function create(coordinator: Coordinator, input: ArgumentReader): Promise<Reply> {
   const index = parseCreate(input);
   coordinator.checkAccess(index, 'read');
+  if (index.partial !== undefined) coordinator.table.requireOption('SKIPINITIALSCAN');
   await coordinator.changeCatalog((catalog) => {
     if (findIndex(catalog, index.name) !== undefined) throw new CommandError('Index already exists');
     const indexes = [...catalog.indexes, { id: catalog.nextId, ...index }];
@@ -34,14 +29,17 @@ export async function create(coordinator: Coordinator, input: ArgumentReader): P
 
 export async function alter(coordinator: Coordinator, input: ArgumentReader): Promise<Reply> {
   const name = input.text('index');
-  input.accept('SKIPINITIALSCAN');
+  const skipsScan = input.accept('SKIPINITIALSCAN');
+  if (skipsScan) coordinator.table.requireOption('SKIPINITIALSCAN');
   if (!input.accept('SCHEMA')) throw new CommandError('ALTER must be followed by SCHEMA');
   if (!input.accept('ADD')) throw new CommandError('Unknown action passed to ALTER SCHEMA');
   const fieldsAt = input.at;
   await coordinator.changeCatalog((catalog) => {
     const index = coordinator.requireIndex(catalog, name);
     input.at = fieldsAt;
-    const altered = { ...index, fields: parseFields(input, index) };
+    const { length } = index.fields;
+    const { partial = { scannedFields: length, completeFields: length }, ...rest } = index;
+    const altered = { ...rest, fields: parseFields(input, index), ...(skipsScan && { partial }) };
     return checkSize({
       ...catalog,
       indexes: catalog.indexes.map((other) => (other === index ? altered : other)),
@@ -54,21 +52,6 @@ export async function alter(coordinator: Coordinator, input: ArgumentReader): Pr
 function checkSize(catalog: Catalog): Catalog {
   if (JSON.stringify(catalog).length <= CATALOG_BYTES_MAX) return catalog;
   throw new CommandError('ERR the index definitions of a table may take at most 512 KiB');
-}
-
-/** The change has already been made, so it does not matter if the progress cannot be read. */
-async function waitForBackfill(coordinator: Coordinator, name: string): Promise<void> {
-  const { env } = coordinator.table;
-  const deadlineMs = env.monotonicMs() + BACKFILL_WAIT_MS;
-  try {
-    while (env.monotonicMs() < deadlineMs) {
-      const { slots } = await coordinator.info(name);
-      if (slots.every(({ backfilledKeys }) => backfilledKeys === undefined)) return;
-      await pause(env, BACKFILL_POLL_MS);
-    }
-  } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
-  }
 }
 
 export function dropIndex(coordinator: Coordinator, input: ArgumentReader): Promise<Reply> {

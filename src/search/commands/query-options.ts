@@ -3,13 +3,26 @@ import { CommandError } from '../../commands/core/command-spec.js';
 import { type ArgumentReader, quote } from '../arguments.js';
 import type { QueryText } from '../messages.js';
 import { TIMEOUT_MS_MAX } from '../query/sources.js';
-import { unsupported } from './schema.js';
+import { parseLanguage } from './schema.js';
 
 /** The maximum number of results, including those that an offset skips. */
 export const RESULTS_MAX = 1_000_000;
 const DIALECT_MAX = 4;
+const SUPPORTED_SCORERS = ['BM25STD', 'BM25'];
+const OTHER_SCORERS = [
+  'TFIDF',
+  'TFIDF.DOCNORM',
+  'BM25STD.NORM',
+  'BM25STD.TANH',
+  'DISMAX',
+  'DOCSCORE',
+  'HAMMING',
+];
 
-export type QueryOptions = { -readonly [Name in keyof QueryText]: QueryText[Name] } & { timeoutMs: number };
+export type QueryOptions = { -readonly [Name in keyof QueryText]: QueryText[Name] } & {
+  timeoutMs: number;
+  scorer?: string;
+};
 
 export function defaultQueryOptions(text: string): QueryOptions {
   return { text, filters: [], params: [], dialect: 1, timeoutMs: TIMEOUT_MS_MAX };
@@ -25,13 +38,22 @@ export function acceptQueryOption(input: ArgumentReader, options: QueryOptions):
   else if (input.accept('TIMEOUT'))
     options.timeoutMs = Math.min(input.integer('TIMEOUT') || TIMEOUT_MS_MAX, TIMEOUT_MS_MAX);
   else if (input.accept('PARAMS')) options.params = parseParams(input.list('PARAMS'));
-  // Words are always stemmed in the language of the index.
-  else if (input.accept('LANGUAGE')) input.text('LANGUAGE');
-  else if (input.accept('SCORER')) {
-    const scorer = input.keyword('SCORER');
-    if (scorer !== 'BM25' && scorer !== 'BM25STD') throw unsupported(`the scorer ${quote(scorer)}`);
-  } else return false;
+  else if (input.accept('LANGUAGE')) options.language = parseLanguage(input);
+  else if (input.accept('SCORER')) options.scorer = parseScorer(input);
+  else return false;
   return true;
+}
+
+function parseScorer(input: ArgumentReader): string {
+  const scorer = input.keyword('SCORER');
+  if (SUPPORTED_SCORERS.includes(scorer) || OTHER_SCORERS.includes(scorer)) return scorer;
+  throw new CommandError(`No such scorer ${quote(scorer)}`);
+}
+
+/** Call it only if the result depends on scores, because redis-py names TFIDF in every aggregation. */
+export function requireSupportedScorer({ scorer }: QueryOptions): void {
+  if (scorer !== undefined && !SUPPORTED_SCORERS.includes(scorer))
+    throw new CommandError(`ERR the scorer ${scorer} is not supported; use BM25STD`);
 }
 
 function parseParams(list: readonly string[]): QueryText['params'] {

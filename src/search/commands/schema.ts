@@ -18,11 +18,21 @@ const DIMENSIONS_MAX = 32_768;
 const FLAG_OPTIONS = ['MAXTEXTFIELDS', 'NOOFFSETS', 'NOHL', 'NOFIELDS', 'NOFREQS', 'SKIPINITIALSCAN'];
 const UNSUPPORTED_OPTIONS = ['FILTER', 'LANGUAGE_FIELD', 'SCORE_FIELD', 'PAYLOAD_FIELD', 'TEMPORARY'];
 const TUNING_PARAMETERS = ['INITIAL_CAP', 'BLOCK_SIZE', 'M', 'EF_CONSTRUCTION', 'EF_RUNTIME', 'EPSILON'];
+const LANGUAGES =
+  `arabic armenian basque catalan chinese danish dutch english finnish french german greek hindi hungarian
+  indonesian irish italian lithuanian malay nepali norwegian portuguese romanian russian serbian spanish swedish tagalog
+  tamil turkish yiddish`.split(/\s+/);
 
 export type NewIndex = Omit<IndexDefinition, 'id'>;
 
 export function unsupported(feature: string): CommandError {
   return new CommandError(`ERR ${feature} is not supported`);
+}
+
+export function parseLanguage(input: ArgumentReader): string {
+  const language = foldCase(input.text('LANGUAGE'));
+  if (!LANGUAGES.includes(language)) throw new CommandError(`No such language ${quote(language)}`);
+  return language;
 }
 
 export function parseCreate(input: ArgumentReader): NewIndex {
@@ -58,7 +68,7 @@ function parseOption(input: ArgumentReader, { options }: NewIndex): Partial<NewI
     const prefixes = input.list('PREFIX');
     return prefixes.length === 0 ? {} : { prefixes };
   }
-  if (input.accept('LANGUAGE')) return { language: foldCase(input.text('LANGUAGE')) };
+  if (input.accept('LANGUAGE')) return { language: parseLanguage(input) };
   if (input.accept('STOPWORDS')) return { stopWords: input.list('STOPWORDS').map(foldCase) };
   if (!input.accept('SCORE')) throw input.unknownArgument();
   const score = input.number('SCORE');
@@ -88,6 +98,7 @@ function parseField(input: ArgumentReader, keyType: NewIndex['keyType']): Field 
   let field = parseType(input, { identifier, name, flags }, keyType);
   for (;;) {
     const flag = FIELD_FLAGS.find((candidate) => input.accept(candidate));
+    if (flag === 'CASESENSITIVE' && field.type === 'TEXT') throw unsupported('CASESENSITIVE on a TEXT field');
     if (flag !== undefined) {
       if (!flags.includes(flag)) flags.push(flag);
     } else if (field.type === 'TAG' && input.accept('SEPARATOR')) {

@@ -14,6 +14,7 @@ import {
   parseAliasedNames,
   type QueryOptions,
   RESULTS_MAX,
+  requireSupportedScorer,
 } from './query-options.js';
 import { unsupported } from './schema.js';
 
@@ -96,12 +97,14 @@ function planQuery(
   { query, flags, returned, sortBy, offset, count }: SearchRequest,
   index: IndexDefinition,
 ): SlotQuery {
+  const isScored = count > 0 && (sortBy === undefined || flags.has('WITHSCORES'));
+  if (isScored) requireSupportedScorer(query);
   const hasContent = !flags.has('NOCONTENT');
   return {
     ...query,
     sortBy,
     limit: count === 0 ? 0 : offset + count,
-    isScored: count > 0 && (sortBy === undefined || flags.has('WITHSCORES')),
+    isScored,
     loadsAll: hasContent && returned === undefined,
     load: hasContent ? (returned ?? []).map(([name]) => findField(index, name)?.identifier ?? name) : [],
   };

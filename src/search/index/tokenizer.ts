@@ -45,7 +45,7 @@ export function isStopWord({ stopWords }: IndexDefinition, word: string): boolea
 }
 
 /** Returns the word itself if it has no other stem. */
-export function stemOf({ language }: IndexDefinition, word: string): string {
+export function stemOf({ language }: Pick<IndexDefinition, 'language'>, word: string): string {
   const isStemmed = word.length >= STEMMED_LENGTH_MIN && word.length <= STEMMED_LENGTH_MAX;
   return isStemmed && language === 'english' && isAscii(word) ? stem(word) : word;
 }

@@ -140,3 +140,11 @@ export function parseAttributes(scanner: Scanner, allowed: readonly string[]): M
   scanner.expect('}');
   return attributes;
 }
+
+export function booleanAttribute(attributes: ReadonlyMap<string, string>, name: string): boolean | undefined {
+  const text = attributes.get(name);
+  if (text === undefined) return undefined;
+  if (!/^(true|false|1|0)$/i.test(text))
+    throw new CommandError(`Invalid value (${quote(text)}) for \`${name}\``);
+  return /^(true|1)$/i.test(text);
+}

@@ -17,7 +17,6 @@ import {
   termOf,
   truncatePayload,
 } from '../index/terms.js';
-import { stemOf } from '../index/tokenizer.js';
 import { distanceFrom } from '../index/vectors.js';
 import { addMatch, type Matches, UNSCORED } from './matches.js';
 import { canMatch, literalPrefixOf, matchesPattern } from './patterns.js';
@@ -133,15 +132,14 @@ export class LeafEvaluator {
   }
 
   private async evaluateWord(node: WordNode): Promise<void> {
-    const { pattern, fields } = node;
+    const { pattern, fields, stem } = node;
     await this.evaluatePattern(pattern, fields);
-    if (!node.isStemmed) return;
+    if (stem === undefined) return;
     const stemmedFields = this.index.fields.flatMap(({ type, flags }, number) =>
       type === 'TEXT' && !flags.includes('NOSTEM') && fields?.includes(number) !== false ? [number] : [],
     );
     if (stemmedFields.length === 0) return;
     // Other forms of the word are indexed under the marked stem, unless they equal the stem.
-    const stem = stemOf(this.index, pattern.text);
     await this.evaluatePattern({ kind: 'exact', text: STEM_MARK + stem }, stemmedFields);
     if (stem !== pattern.text) await this.evaluatePattern({ kind: 'exact', text: stem }, stemmedFields);
   }
@@ -177,6 +175,7 @@ export class LeafEvaluator {
       frequency += (this.index.fields[numbers[at]!] as TextField | undefined)?.weight ?? 0;
       positions.push(numbers[at + 1]!);
     }
+    if (this.index.options.includes('NOFREQS')) frequency = 1;
     return { key, frequency, documentLength: numbers[0]!, positions };
   }
 }

@@ -26,7 +26,10 @@ export function hitOrder(
   const { name, isDescending } = sortBy;
   const field = distanceNames.includes(name) ? undefined : findField(index, name);
   const isFolded =
-    field?.flags.includes('SORTABLE') && !field.flags.includes('UNF') && index.keyType === 'HASH';
+    field?.flags.includes('SORTABLE') &&
+    !field.flags.includes('UNF') &&
+    !field.flags.includes('CASESENSITIVE') &&
+    index.keyType === 'HASH';
   const keyOf = ({ distances, sortValue }: Hit): number | string | undefined => {
     if (field === undefined) return distances?.find(([distanceName]) => distanceName === name)?.[1];
     if (sortValue === undefined) return undefined;

@@ -7,10 +7,11 @@
 import { CommandError } from '../../commands/core/command-spec.js';
 import { quote } from '../arguments.js';
 import type { Field, IndexDefinition } from '../index/definition.js';
-import { foldCase, isStopWord, splitWords } from '../index/tokenizer.js';
+import { foldCase, isStopWord, splitWords, stemOf } from '../index/tokenizer.js';
 import type { QueryText } from '../messages.js';
 import {
   affixPattern,
+  booleanAttribute,
   parseAttributes,
   parseBlob,
   parseComparison,
@@ -49,6 +50,7 @@ export function parseQuery(index: IndexDefinition, options: QueryText): Query {
 class Parser {
   private readonly scanner: Scanner;
   private readonly distanceNames: string[] = [];
+  private readonly inFields: Scope;
   private depth = 0;
   private operands = 0;
 
@@ -59,12 +61,13 @@ class Parser {
   ) {
     if (text.length > QUERY_BYTES_MAX) throw new CommandError('The query is longer than 1 MiB');
     this.scanner = new Scanner(text, new Map(options.params));
+    const inFields = options.inFields?.map((name) => index.fields.findIndex((field) => field.name === name));
+    this.inFields = inFields?.length === 0 ? undefined : inFields;
   }
 
   parse(): Query {
-    const { scanner, options, index, distanceNames } = this;
-    const scope = options.inFields?.map((name) => index.fields.findIndex((field) => field.name === name));
-    const root = this.peek() === '' ? NOTHING : (this.expression(scope) ?? NOTHING);
+    const { scanner, distanceNames } = this;
+    const root = this.peek() === '' ? NOTHING : (this.expression(this.inFields) ?? NOTHING);
     const knn = scanner.accept('=>') ? this.knn() : undefined;
     if (this.peek() !== '') throw scanner.syntaxError();
     return { root, distanceNames, ...(knn && { knn }) };
@@ -170,7 +173,13 @@ class Parser {
     const pattern = this.wordPattern();
     const isExact = pattern.kind === 'exact';
     if (isExact && this.isSkipped(pattern.text)) return undefined;
-    return { kind: 'word', pattern, fields, isStemmed: isExact && this.options.isVerbatim !== true };
+    const { isVerbatim, language = this.index.language } = this.options;
+    return {
+      kind: 'word',
+      pattern,
+      fields,
+      stem: isExact && !isVerbatim ? stemOf({ language }, pattern.text) : undefined,
+    };
   }
 
   private isSkipped(word: string): boolean {
@@ -197,7 +206,7 @@ class Parser {
     const words = text === '' ? [''] : splitWords(text).filter((word) => !this.isSkipped(word));
     const children = words.map((word): QueryNode => {
       this.countOperand();
-      return { kind: 'word', pattern: { kind: 'exact', text: word }, fields, isStemmed: false };
+      return { kind: 'word', pattern: { kind: 'exact', text: word }, fields };
     });
     return children.length > 1 ? { kind: 'and', children, slop: 0, isInOrder: true } : children[0];
   }
@@ -230,7 +239,8 @@ class Parser {
     while (scanner.accept('|')) scope.push(this.field()[1]);
     if (field.type === 'NUMERIC' && scanner.peek() !== ':') return parseComparison(scanner, number);
     scanner.expect(':');
-    if (scope.every((at) => this.index.fields[at]!.type === 'TEXT')) return this.operand(scope);
+    if (scope.every((at) => this.index.fields[at]!.type === 'TEXT'))
+      return this.operand(scope.filter((at) => this.inFields?.includes(at) !== false));
     if (scope.length > 1 || scanner.peek() !== (field.type === 'TAG' ? '{' : '['))
       throw new CommandError(
         `Syntax error at offset ${scanner.at}: ${quote(field.name)} is a ${field.type} field`,
@@ -242,16 +252,19 @@ class Parser {
 
   private withAttributes(operand: QueryNode | undefined): QueryNode | undefined {
     const attributes = parseAttributes(this.scanner, NODE_ATTRIBUTES);
-    const [slop, inOrder, weight] = ['slop', 'inorder', 'weight'].map((name) => attributes.get(name));
+    const [slop, weight] = ['slop', 'weight'].map((name) => attributes.get(name));
+    const isInOrder = booleanAttribute(attributes, 'inorder');
+    if (booleanAttribute(attributes, 'phonetic'))
+      throw new CommandError('ERR phonetic matching is not supported');
     const distanceName = attributes.get('yield_distance_as');
     let node = operand;
-    if (node?.kind === 'vectorRange' && distanceName !== undefined) {
+    if (distanceName !== undefined) {
+      if (node?.kind !== 'vectorRange') throw new CommandError('Invalid attribute yield_distance_as');
       node = { ...node, distanceName };
       this.distanceNames.push(distanceName);
     }
     if (node?.kind === 'and' && slop !== undefined) node = { ...node, slop: toNumber(slop) };
-    if (node?.kind === 'and' && inOrder !== undefined)
-      node = { ...node, isInOrder: /^(true|1)$/i.test(inOrder) };
+    if (node?.kind === 'and' && isInOrder !== undefined) node = { ...node, isInOrder };
     if (node === undefined || weight === undefined) return node;
     const factor = toNumber(weight);
     if (factor < 0 || !Number.isFinite(factor))

@@ -48,7 +48,8 @@ export interface WordNode {
   readonly pattern: Pattern;
   /** Undefined means all TEXT fields. */
   readonly fields: readonly number[] | undefined;
-  readonly isStemmed: boolean;
+  /** Set if other forms of the word match too. */
+  readonly stem?: string | undefined;
 }
 
 export interface NumericNode {

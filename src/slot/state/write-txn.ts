@@ -15,7 +15,7 @@
  * - *Internal records*: replicated bookkeeping, such as locks, that clients cannot see.
  */
 
-import { FEATURE_LEVEL, TABLE_LIMITS_LEVEL } from '../../cluster/features.js';
+import { FEATURE_LEVEL, TABLE_LIMITS_LEVEL, UNCHANGED_HASH_WRITES_LEVEL } from '../../cluster/features.js';
 import { invariant } from '../../util/assert.js';
 import type { ModuleKind } from '../../util/module-kinds.js';
 import type { InternalChanges } from '../model/internal-records.js';
@@ -110,6 +110,10 @@ export class WriteTxn extends BaseView implements Txn, PageWriter {
 
   override get isCleared(): boolean {
     return this.cleared;
+  }
+
+  get writesUnchangedHashes(): boolean {
+    return this.featureLevel >= UNCHANGED_HASH_WRITES_LEVEL;
   }
 
   get recordsSizes(): boolean {

@@ -113,7 +113,7 @@ function collectionAt(
 
 /**
  * Runs one edit: opens the body of the key (or an empty one) as trees, calls `edit`, and stores the new body
- * if it differs. The key is deleted if no live element remains.
+ * if it differs or `alwaysStores` is set. The key is deleted if no live element remains.
  */
 function change<Result>(
   deps: EditHandleDeps,
@@ -121,13 +121,14 @@ function change<Result>(
   kind: CollectionKind,
   edit: (open: OpenBody) => Result,
   open = (body: Body): EditedBody => openToEdit(body, kind === 'list', deps),
+  alwaysStores = false,
 ): Result {
   const record = collectionAt(deps, key, [kind]);
   const before: Body = record?.body ?? emptyBody(kind);
   const opened = open(before);
   const result = edit(opened);
   const body = opened.body(key);
-  if (body === before) return result;
+  if (body === before && !alwaysStores) return result;
   if (bodyCount(body) === 0 || hasExpired(fieldExpiryOf(body)?.lastMs, deps.nowMs)) deps.delete(key);
   else deps.put(key, { kind, body, expireAtMs: record?.expireAtMs });
   return result;
@@ -169,7 +170,7 @@ class FieldsHandle implements EditableFields {
   }
 
   put(name: Buffer, value: Buffer): Buffer | undefined {
-    return this.edit((fields) => fields.put(name, value));
+    return this.write((fields) => fields.put(name, value));
   }
 
   delete(name: Buffer): Buffer | undefined {
@@ -177,7 +178,7 @@ class FieldsHandle implements EditableFields {
   }
 
   putAll(pairs: readonly Pair[]): number {
-    return this.edit((fields) => fields.putAll(pairs));
+    return this.write((fields) => fields.putAll(pairs));
   }
 
   putStored(members: readonly Pair[]): number {
@@ -206,14 +207,19 @@ class FieldsHandle implements EditableFields {
     return readFields(this.deps, this.key);
   }
 
-  private edit<Result>(edit: (fields: EditableHashOrderedFields) => Result): Result {
-    return change(this.deps, this.key, this.kind, ({ members, expiring }) =>
+  /** As in Redis, setting a hash field to its current value is a write, which WATCH and indexes must see. */
+  private write<Result>(edit: (fields: EditableHashOrderedFields) => Result): Result {
+    return this.edit(edit, this.kind === 'hash' && this.deps.writesUnchangedHashes === true);
+  }
+
+  private edit<Result>(edit: (fields: EditableHashOrderedFields) => Result, alwaysStores = false): Result {
+    const editBody = ({ members, expiring }: OpenBody): Result =>
       edit(
         expiring === undefined
           ? new EditableHashOrderedFields(members)
           : new ExpiringHash(expiring, this.deps.nowMs),
-      ),
-    );
+      );
+    return change(this.deps, this.key, this.kind, editBody, undefined, alwaysStores);
   }
 }
 

@@ -23,6 +23,8 @@ export interface ReadHandleDeps extends PageReader {
 }
 
 export interface EditHandleDeps extends ReadHandleDeps, PageWriter {
+  /** False for log entries below `UNCHANGED_HASH_WRITES_LEVEL`. */
+  readonly writesUnchangedHashes?: boolean;
   put(key: Buffer, record: KeyRecord): void;
   delete(key: Buffer): boolean;
 }
