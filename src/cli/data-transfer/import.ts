@@ -122,18 +122,24 @@ async function importServer(
 ): Promise<void> {
   const { describeOmittedKeys } = await import('../../import-export/source/omitted-keys.js');
   const masters = await findMasters(from, options);
-  const warn = async (includesDatabase: (database: number) => boolean): Promise<void> => {
+  const warn = async (
+    includesDatabase: (database: number) => boolean,
+    ifUnknown: readonly string[],
+  ): Promise<void> => {
     const scope = { masters, isWholeCluster: options.cluster === true, includesDatabase };
-    for (const text of await describeOmittedKeys(scope)) progressLine.print(`warning: ${text}`);
+    for (const text of (await describeOmittedKeys(scope)) ?? ifUnknown)
+      progressLine.print(`warning: ${text}`);
   };
   const isRequested = (database: number): boolean => tableOf(database) !== undefined;
-  await warn(isRequested);
+  // If the source is unreachable, the import itself fails with a better message.
+  await warn(isRequested, []);
+  const unknown = ['the source did not answer INFO keyspace, so it may have keys that were not imported'];
   if (options.scan) {
     const scanned = await importByScanning(importer, { from, to, masters }, options, progressLine);
-    await warn((database) => scanned.includes(database));
+    await warn((database) => scanned.includes(database), unknown);
   } else {
     await importLive(importer, masters, options, progressLine);
-    await warn(isRequested);
+    await warn(isRequested, unknown);
   }
 }
 

@@ -10,16 +10,18 @@ export interface ImportScope {
   includesDatabase(database: number): boolean;
 }
 
-/** Returns one warning for each part of the source that is outside the scope. */
-export async function describeOmittedKeys(scope: ImportScope): Promise<readonly string[]> {
+/** Returns one warning for each part of the source that is outside the scope, or undefined if that is unknown. */
+export async function describeOmittedKeys(scope: ImportScope): Promise<readonly string[] | undefined> {
   const warnings = new Set<string>();
   const keysByDatabase = new Map<number, number>();
   for (const { address } of scope.masters) {
     const monitor = new MasterMonitor(address);
     const counts = await monitor.keyCounts();
-    if (counts === undefined)
-      warnings.add('the source did not answer INFO keyspace, so it may have keys in other databases');
-    for (const [database, keys] of counts ?? [])
+    if (counts === undefined) {
+      monitor.close();
+      return undefined;
+    }
+    for (const [database, keys] of counts)
       if (keys > 0 && !scope.includesDatabase(database))
         keysByDatabase.set(database, (keysByDatabase.get(database) ?? 0) + keys);
     if (!scope.isWholeCluster && (await monitor.isClusterNode()))
