@@ -10,8 +10,10 @@ import { VirtualClock } from '../pm/virtual-env.js';
 class HeartbeatHarness {
   readonly clock = new VirtualClock();
   readonly events: string[] = [];
+  pausedMs = 0;
+  private readonly env = this.clock.env(1).env;
   readonly nodeHeartbeat = new NodeHeartbeat(
-    this.clock.env(1).env,
+    { ...this.env, monotonicMs: () => this.env.monotonicMs() + this.pausedMs },
     { heartbeatMs: 300, peerSilenceMs: 1500 },
     {
       sendHeartbeat: () => void this.events.push('beat'),
@@ -138,6 +140,18 @@ test('a peer that announces a stall is marked down only after the stall and the 
   harness.nodeHeartbeat.onHeartbeat(2, { stopping: false, busyMs: 3000 });
   harness.nodeHeartbeat.onMessage(2);
   await harness.clock.pass(4200);
+  assert.deepEqual(harness.take(), ['2 back']);
+  await harness.clock.pass(600);
+  assert.deepEqual(harness.take(), ['2 gone']);
+});
+
+test("a pause of this node does not shorten a peer's announced stall", async () => {
+  const harness = new HeartbeatHarness();
+  harness.nodeHeartbeat.start();
+  harness.nodeHeartbeat.onConnected(2);
+  harness.nodeHeartbeat.onHeartbeat(2, { stopping: false, busyMs: 6000 });
+  harness.pausedMs = 900;
+  await harness.clock.pass(6300);
   assert.deepEqual(harness.take(), ['2 back']);
   await harness.clock.pass(600);
   assert.deepEqual(harness.take(), ['2 gone']);

@@ -27,6 +27,7 @@ export interface NodeHeartbeatEvents {
 }
 
 interface PeerLiveness {
+  /** In the future during a stall that the peer has announced. */
   lastSeenMs: number;
   silent: boolean;
   /** Whether the peer has announced that it is shutting down. */
@@ -134,7 +135,7 @@ export class NodeHeartbeat {
     if (wasPaused) this.staleMessagesUntilMs = nowMs + peerSilenceMs;
     this.lastCheckMs = nowMs;
     for (const [peer, liveness] of [...this.peers]) {
-      if (wasPaused && !liveness.silent) liveness.lastSeenMs = nowMs;
+      if (wasPaused && !liveness.silent) liveness.lastSeenMs = Math.max(liveness.lastSeenMs, nowMs);
       if (liveness.silent || nowMs - liveness.lastSeenMs < peerSilenceMs) continue;
       liveness.silent = true;
       this.events.onPeerDown(peer);
