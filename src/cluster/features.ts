@@ -80,6 +80,12 @@ export const CLUSTER_CLOCK_LEVEL = 7;
 export const VALUE_LOG_LEVEL = 7;
 /** Nodes below this level can read neither the ids of forwarded writes nor log entries with receipts. */
 export const WRITE_IDS_LEVEL = 7;
+/** Nodes below this level cannot report how much of a term's log was committed. */
+export const TERM_QUERY_LEVEL = 8;
+/** Leaders below this level log any read that is forwarded as a write, however large its reply is. */
+export const READ_VETTING_LEVEL = 8;
+/** Nodes below this level would take a rejection in a receipt for the command's reply. */
+export const LOGGED_REJECTIONS_LEVEL = 8;
 /** Nodes below this level cannot detect that two leaders have published the messages of the same entry. */
 export const MESSAGE_TAKEOVER_LEVEL = 7;
 /** Nodes below this level neither enforce size limits, nor can they read the recorded size of a large value. */

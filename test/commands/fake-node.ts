@@ -189,9 +189,13 @@ export class FakeSession implements Session {
 
   readonly sync = { isReplica: false, onlyFunctions: false, send: async (): Promise<Reply> => OK };
 
-  waitForReplicas(needed: number, timeoutMs: number): Promise<number> {
+  async waitForEarlierCommands(): Promise<void> {
+    this.calls.push('earlier commands');
+  }
+
+  waitForReplicas(needed: number, timeoutMs: number): Promise<{ count: number; isCommitted: boolean }> {
     this.calls.push(`replicas ${needed} ${timeoutMs}`);
-    return Promise.resolve(2);
+    return Promise.resolve({ count: 2, isCommitted: true });
   }
 
   readonly blocked = {

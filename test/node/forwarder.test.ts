@@ -1,6 +1,7 @@
 /**
  * Tests the forwarder: serving forwarded requests, chunking large replies, and handling malformed replies.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Forwarder, type LocalSlots } from '../../src/node/routing/forwarder.js';
@@ -11,6 +12,7 @@ import {
   encodeRequest,
 } from '../../src/node/routing/wire.js';
 import { array, bulk, type Reply } from '../../src/resp/reply.js';
+import { UNKNOWN_PROGRESS } from '../../src/slot/apply/term-history.js';
 import type { SlotRequest } from '../../src/slot/requests/request.js';
 import type { AckQuery } from '../../src/slot/requests/wait-acks.js';
 import { FormatError } from '../../src/util/bytes.js';
@@ -42,7 +44,7 @@ function createForwarder(bytesMax = Number.POSITIVE_INFINITY): Served {
     leadership: () => ({ nodeId: 9, term: 4 }),
     rangeOf: () => undefined,
     appliedPosition: () => undefined,
-    outcomes: { answer: () => [] },
+    outcomes: { answer: () => [], termProgress: () => UNKNOWN_PROGRESS },
     removalProof: (groupId: number, memberId: number) => ({
       verdict: groupId === 7 && memberId === 4294967298 ? ('removed' as const) : ('unknown' as const),
       term: 4,

@@ -1,8 +1,10 @@
 /** The view of the cluster for a `Forwarder` whose peers are all reachable, and whose writes get no ids. */
+import { FEATURE_LEVEL } from '../../src/cluster/features.js';
 import type { ForwardingCluster } from '../../src/node/routing/forwarder.js';
 
 export const CLUSTER: ForwardingCluster = {
   nodeId: 1,
+  topology: () => ({ featureLevel: FEATURE_LEVEL, locate: () => undefined }),
   isReachable: () => true,
   usesWriteIds: () => false,
   nodesWithLog: () => [],

@@ -45,7 +45,7 @@ test('a committed write gets its reply, and the others are sent again in order, 
   await harness.clock.pass(10);
   assert.deepEqual(harness.replies, ['a -> first']);
   assert.deepEqual(harness.sentCommands.slice(3), ['3: b', '3: c', '3: d']);
-  assert.deepEqual(harness.session.writes.get(GROUP), { index: 9, term: 1 });
+  assert.deepEqual(harness.session.writes.list()[0]?.at, { index: 9, term: 1 });
   assert.ok(idOf(harness, 3).sequence > c);
 });
 

@@ -83,10 +83,13 @@ test('WAIT tracks a rerouted write in its new slot, and earlier writes in their 
   harness.done(harness.sent[0]!, 'ok', first);
   harness.rejected(harness.sent[1]!, 'moved');
   harness.done(harness.sent[2]!, 'ok', second);
-  assert.deepEqual(Object.fromEntries(harness.session.writes), {
-    [now.groups[0]!.groupId]: first,
-    [now.groups[1]!.groupId]: second,
-  });
+  assert.deepEqual(
+    Object.fromEntries(harness.session.writes.list().map(({ groupId, at }) => [groupId, at])),
+    {
+      [now.groups[0]!.groupId]: first,
+      [now.groups[1]!.groupId]: second,
+    },
+  );
 });
 
 test('a command held behind rerouted commands can itself be rerouted', async () => {

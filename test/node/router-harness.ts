@@ -2,7 +2,9 @@
  * Test harness for a node's real router, forwarder and leader cache, with fake peers that reply when the test
  * tells them to. Forwarded requests are recorded in `sent`, and requests to local replicas in `local`.
  */
+
 import assert from 'node:assert/strict';
+import { WRITE_IDS_LEVEL } from '../../src/cluster/features.js';
 import type { TableInfo } from '../../src/cluster/topology.js';
 import { type Request, resolveCommand } from '../../src/commands/core/command-table.js';
 import { Forwarder, type Leadership, type RemovalProof } from '../../src/node/routing/forwarder.js';
@@ -17,6 +19,7 @@ import { encodeReply } from '../../src/resp/encoder.js';
 import { bulk, type Reply } from '../../src/resp/reply.js';
 import { ReplyWriter } from '../../src/resp/writer.js';
 import type { LogPosition } from '../../src/slot/apply/applier.js';
+import { UNKNOWN_PROGRESS } from '../../src/slot/apply/term-history.js';
 import type { RejectionReason, SlotRequest } from '../../src/slot/requests/request.js';
 import type { AckQuery } from '../../src/slot/requests/wait-acks.js';
 import { VirtualClock } from '../pm/virtual-env.js';
@@ -51,6 +54,7 @@ export class RouterHarness {
   /** The queries about writes in doubt that were sent to peers. */
   readonly outcomeQueries: { readonly peer: number; readonly query: OutcomeQuery }[] = [];
   usesWriteIds = false;
+  featureLevel = WRITE_IDS_LEVEL;
   localApplied: LogPosition | undefined;
   readonly replies: string[] = [];
   members: readonly number[] = [2, 3];
@@ -84,7 +88,7 @@ export class RouterHarness {
       leadership: () => this.localLeadership,
       rangeOf: () => undefined,
       appliedPosition: () => this.localApplied,
-      outcomes: { answer: () => [] },
+      outcomes: { answer: () => [], termProgress: () => UNKNOWN_PROGRESS },
       removalProof: () => this.localRemovalProof,
       queryAcks: (_groupId: number, query: AckQuery) => this.onAcks(query),
       removeWaiter: () => {},
@@ -95,6 +99,7 @@ export class RouterHarness {
       slots,
       {
         nodeId: SELF,
+        topology: () => ({ featureLevel: this.featureLevel, locate: () => undefined }),
         isReachable: (nodeId) => !this.unreachable.has(nodeId) && !this.silent.has(nodeId),
         usesWriteIds: () => this.usesWriteIds,
         nodesWithLog: () => this.members,

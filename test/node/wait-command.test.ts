@@ -16,10 +16,11 @@ function startWait(
   timeoutMs: number,
 ): { count: number; isClosed: boolean } {
   const result = { count: -1, isClosed: false };
-  const writes = new Map(groups.map((groupId) => [groupId, AT]));
-  const options = { needed, timeoutMs, isClientClosed: () => result.isClosed };
-  void waitForAcks(harness.router, writes, options).then((count) => {
-    result.count = count;
+  const { writes } = harness.session;
+  for (const groupId of groups) writes.add(groupId, harness.table, AT);
+  const options = { needed, needsCommit: false, timeoutMs, isClientClosed: () => result.isClosed };
+  void waitForAcks(harness.router, writes, options).then(({ count }) => {
+    result.count = count!;
   });
   return result;
 }

@@ -113,9 +113,14 @@ export class FailoverWorkload {
   }
 }
 
-function plain(reply: Reply): unknown {
-  if (reply.kind === 'array') return reply.items.map(plain);
+/** Converts a reply into a value that is easy to compare. */
+export function plain(reply: Reply): unknown {
+  if (reply.kind === 'array' || reply.kind === 'push') return reply.items.map(plain);
   if (reply.kind === 'integer') return Number(reply.value);
   if (reply.kind === 'bulk') return reply.bytes.toString();
-  return reply.kind === 'null' ? null : reply.kind === 'simple' ? reply.text : reply;
+  return reply.kind === 'null'
+    ? null
+    : reply.kind === 'simple' || reply.kind === 'error'
+      ? reply.text
+      : reply;
 }

@@ -10,8 +10,8 @@ import { type AckReply, type AckSource, AckWaiters } from '../../src/slot/reques
  */
 function ackSource(...matches: number[]): AckSource {
   return {
-    status: { term: 7, commitIndex: 8 },
-    peers: matches.map((match) => ({ match }) as PeerProgress),
+    status: { term: 7, commitIndex: 8, configuration: { voters: [1, 2, 3], votersOutgoing: [] } },
+    peers: matches.map((match, at) => ({ id: at + 2, match }) as PeerProgress),
     containsEntry: (index, term) => index === 9 && term === 7,
   };
 }
@@ -54,4 +54,19 @@ test('a deposed leader rejects a query about a newer term', () => {
 test('rejects a query when the limit on waiters is reached', () => {
   const acks = new AckWaiters(ackSource(9), true, 0);
   assert.deepEqual(addWaiter(acks, 7, 1), [{ kind: 'rejected' }]);
+});
+
+test('during a move, only the copies that count toward a quorum are reported', () => {
+  const count = (voters: number[], votersOutgoing: number[], ...matches: number[]) => {
+    const source = ackSource(...matches);
+    const status = { ...source.status, configuration: { voters, votersOutgoing } };
+    const acks = new AckWaiters({ ...source, status }, true, 10);
+    const replies = addWaiter(acks, 7, 0);
+    acks.replyToSatisfied();
+    return replies[0]?.kind === 'acks' && replies[0].count;
+  };
+  assert.equal(count([1, 2, 3], [], 8, 8, 9), 0, 'a learner');
+  assert.equal(count([1, 2, 4], [1, 2, 3], 8, 9, 8), 0, 'a voter that is leaving');
+  assert.equal(count([2, 3, 4], [1, 2, 3], 9, 8, 8), 0, 'a leader that is leaving');
+  assert.equal(count([1, 2, 4], [1, 2, 3], 9, 9, 9), 2);
 });

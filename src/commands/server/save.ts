@@ -8,16 +8,10 @@ import { flagsAndCategories } from '../core/command-flags.js';
 import type { LocalCommand } from '../core/command-spec.js';
 import { SYNTAX_ERROR } from '../core/errors.js';
 import { operatorOnly } from '../core/operator-only.js';
-import type { Session } from './session.js';
 
 const SAVE_SPEC = { since: '1.0.0', group: 'server' } as const;
 const SAVE_FLAGS = ['admin', 'noscript', 'no_async_loading'] as const;
 const IN_PROGRESS = error('ERR Background save already in progress');
-
-/** Waits as `WAIT 0` does, so that a save includes the writes that precede it in a pipeline. */
-async function waitForEarlierCommands(session: Session): Promise<void> {
-  await session.waitForReplicas(0, 0);
-}
 
 const save = {
   name: 'save',
@@ -28,7 +22,7 @@ const save = {
   ...flagsAndCategories([], [...SAVE_FLAGS, 'no_multi']),
   local: operatorOnly(async (session) => {
     const { saves } = session.node;
-    await waitForEarlierCommands(session);
+    await session.waitForEarlierCommands();
     if (saves.isBackgroundSaveRunning) return IN_PROGRESS;
     return (await saves.save()) ? OK : error("ERR the checkpoint did not complete; see the node's log");
   }),
@@ -45,7 +39,7 @@ const bgsave = {
     const { saves } = session.node;
     if (args.length > 2 || (args.length === 2 && !isKeyword(args[1]!, 'schedule')))
       return error(SYNTAX_ERROR);
-    await waitForEarlierCommands(session);
+    await session.waitForEarlierCommands();
     if (saves.isBackgroundSaveRunning) return IN_PROGRESS;
     void saves.saveInBackground();
     return simple('Background saving started');

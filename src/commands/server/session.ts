@@ -98,10 +98,16 @@ export interface Session {
   readonly sentinel: SentinelView;
   /**
    * Implements WAIT. For each slot that this connection has written to, counts the other replicas that have
-   * its last write on disk, and returns the minimum. Resolves when that reaches `needed`, when it no longer
-   * can, or after `timeoutMs`.
+   * its writes on disk, and returns the minimum. Resolves when that reaches `needed`, when it no longer
+   * can, or after `timeoutMs`. With `needsCommit`, it also waits until writes to async tables are committed.
    */
-  waitForReplicas(needed: number, timeoutMs: number): Promise<number>;
+  waitForReplicas(
+    needed: number,
+    timeoutMs: number,
+    needsCommit?: boolean,
+  ): Promise<{ count: number; isCommitted: boolean }>;
+  /** Resolves when the commands that precede this one in the pipeline have completed. */
+  waitForEarlierCommands(): Promise<void>;
   /** Whether the selected table acknowledges writes before they are synced to disk. */
   readonly isAsync: boolean;
   readonly pubsub: PubSubView;

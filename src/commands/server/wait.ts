@@ -20,7 +20,8 @@ const wait = {
   ...flagsAndCategories(['blocking', 'connection'], ['blocking']),
   async local(session, args) {
     const needed = Math.min(Math.max(0, Number(integerArgument(args[1]!))), REPLICAS_MAX);
-    return integer(await session.waitForReplicas(needed, timeoutArgument(args[2]!)));
+    const { count } = await session.waitForReplicas(needed, timeoutArgument(args[2]!));
+    return integer(count);
   },
 } as const satisfies LocalCommand;
 
@@ -41,8 +42,12 @@ const waitAof = {
     if (needed < 0) throw new CommandError(NOT_POSITIVE);
     const timeoutMs = timeoutArgument(args[3]!);
     if (local > 0 && session.isAsync) throw new CommandError(NUMLOCAL_IN_ASYNC_TABLE);
-    const count = await session.waitForReplicas(Math.min(needed, REPLICAS_MAX), timeoutMs);
-    return array([integer(session.isAsync ? 0 : 1), integer(count)]);
+    const { count, isCommitted } = await session.waitForReplicas(
+      Math.min(needed, REPLICAS_MAX),
+      timeoutMs,
+      local > 0,
+    );
+    return array([integer(isCommitted && !session.isAsync ? 1 : 0), integer(count)]);
   },
 } as const satisfies LocalCommand;
 

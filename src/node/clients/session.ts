@@ -354,11 +354,19 @@ export class ClientSession implements Session, RequestHandler {
     return this.context.currentTable?.mode === 'async';
   }
 
-  async waitForReplicas(needed: number, timeoutMs: number): Promise<number> {
-    await new Promise<void>((resolve) => this.queue.afterPendingRequests(resolve));
-    const { writes } = this.queue;
-    if (writes.size === 0) return (this.context.currentTable?.replicas ?? 1) - 1;
-    return waitForAcks(this.deps.router, writes, { needed, timeoutMs, isClientClosed: () => this.isClosed });
+  waitForEarlierCommands(): Promise<void> {
+    return new Promise((resolve) => this.queue.afterPendingRequests(resolve));
+  }
+
+  async waitForReplicas(
+    needed: number,
+    timeoutMs: number,
+    needsCommit = false,
+  ): Promise<{ count: number; isCommitted: boolean }> {
+    await this.waitForEarlierCommands();
+    const options = { needed, needsCommit, timeoutMs, isClientClosed: () => this.isClosed };
+    const { count, isCommitted } = await waitForAcks(this.deps.router, this.queue.writes, options);
+    return { count: count ?? (this.context.currentTable?.replicas ?? 1) - 1, isCommitted };
   }
 
   describe(currentArgs: Args): string {

@@ -13,6 +13,7 @@ import { estimateReplyBytes } from '../../resp/encoder.js';
 import type { Reply } from '../../resp/reply.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
 import type { EntryExecution } from '../../slot/apply/entry-execution.js';
+import { type TermHistory, type TermProgress, UNKNOWN_PROGRESS } from '../../slot/apply/term-history.js';
 import type { SlotOutcomes } from '../../slot/slot-deps.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { OutcomeQuery, WriteVerdict } from '../routing/outcome-query.js';
@@ -23,6 +24,7 @@ import { RetainedReplies } from './retained-replies.js';
 interface AppliedRange {
   readonly after: LogPosition;
   readonly lastTerm: number;
+  readonly terms: TermHistory;
   /** True if the group has been merged into another, so that its log takes no more client writes. */
   readonly isSealed: boolean;
 }
@@ -86,6 +88,11 @@ export class WriteOutcomes implements SlotOutcomes<Reply> {
     });
   }
 
+  termProgress(groupId: number, term: number): TermProgress {
+    const replica = this.replicas.get(groupId)?.applier ?? this.closed.get(groupId);
+    return replica?.terms.progressOf(term) ?? UNKNOWN_PROGRESS;
+  }
+
   /** Forgets all replies, as a restart would. */
   private startOver(): void {
     this.retained.clear();
@@ -99,6 +106,7 @@ function appliedRangeOf({ applier, state }: NodeSlot): AppliedRange {
   return {
     after: applier.startPosition,
     lastTerm: applier.term,
+    terms: applier.terms,
     isSealed: state.ownership.mergeTarget !== undefined,
   };
 }

@@ -10,6 +10,7 @@
  * `unknown`. A request that the transport did not accept was never sent, so it is reported as `rejected`.
  */
 
+import { TERM_QUERY_LEVEL } from '../../cluster/features.js';
 import type { MemberId } from '../../raft/message.js';
 import { estimateReplyBytes } from '../../resp/encoder.js';
 import { FairScheduler } from '../../resp/fair-scheduler.js';
@@ -17,6 +18,7 @@ import type { Reply } from '../../resp/reply.js';
 import type { NodeId, PeerTransport } from '../../rpc/transport/transport.js';
 import type { Env } from '../../runtime/env.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
+import type { TermProgress } from '../../slot/apply/term-history.js';
 import type { Waiter } from '../../slot/blocked/blocked-clients.js';
 import type { Interval } from '../../slot/model/position.js';
 import type { RequestBody } from '../../slot/model/request-body.js';
@@ -25,6 +27,7 @@ import type { AckQuery, AckReply } from '../../slot/requests/wait-acks.js';
 import { toSmi } from '../../util/bytes.js';
 import type { RouterSettings } from '../config/settings.js';
 import type { Tracer } from '../stats/tracer.js';
+import type { TopologyView } from '../topology/topology-view.js';
 import type { Attempt, ForwardedRequest, ForwardOutcome } from './attempt.js';
 import { BlockedCalls } from './blocked-calls.js';
 import { LargeReplies } from './large-replies.js';
@@ -81,8 +84,11 @@ export interface LocalSlots {
   rangeOf(groupId: number): Interval | undefined;
   /** Returns the last entry that the local replica has applied, or undefined if there is no local replica. */
   appliedPosition(groupId: number): LogPosition | undefined;
-  /** Reports what happened to forwarded writes whose replies were lost. */
-  readonly outcomes: { answer(groupId: number, query: OutcomeQuery): readonly WriteVerdict[] };
+  /** Reports what happened to forwarded writes whose replies were lost, and to async writes. */
+  readonly outcomes: {
+    answer(groupId: number, query: OutcomeQuery): readonly WriteVerdict[];
+    termProgress(groupId: number, term: number): TermProgress;
+  };
   removalProof(groupId: number, memberId: MemberId, memberTerm: number): RemovalProof;
   queryAcks(groupId: number, query: AckQuery): void;
   /**
@@ -95,6 +101,7 @@ export interface LocalSlots {
 /** What the forwarder needs to know about the cluster. */
 export interface ForwardingCluster {
   readonly nodeId: NodeId;
+  topology(): Pick<TopologyView, 'featureLevel' | 'locate'>;
   isReachable(nodeId: NodeId): boolean;
   /** Returns whether writes to the group get ids, which requires a quorum table and support on all nodes. */
   usesWriteIds(groupId: number): boolean;
@@ -118,6 +125,7 @@ export class Forwarder {
   private readonly outstanding: OutstandingRequests;
   private readonly leaderQueries = new Map<number, (leader: Leadership) => void>();
   private readonly removalProofRequests = new Map<number, (proof: RemovalProof) => void>();
+  private readonly termQueries = new Map<number, (progress: TermProgress) => void>();
   private readonly ackQueries = new Map<number, (onReply: AckReply) => void>();
   private readonly peerRequests: PeerRequests<WireRequest & { kind: 'execute' }>;
   private readonly largeReplies: LargeReplies;
@@ -257,6 +265,19 @@ export class Forwarder {
     if (!this.transport.send(peer, 'request', message)) settle({ kind: 'rejected' });
   }
 
+  /**
+   * Asks a node, which may be this one, how much of a term's log is committed. `onReply` is never called if no
+   * reply arrives in time.
+   */
+  queryTerm(node: NodeId, groupId: number, term: number, onReply: (progress: TermProgress) => void): void {
+    if (node === this.cluster.nodeId) return onReply(this.local.outcomes.termProgress(groupId, term));
+    if (this.cluster.topology().featureLevel < TERM_QUERY_LEVEL || !this.cluster.isReachable(node)) return;
+    const requestId = ++this.nextRequestId;
+    this.termQueries.set(requestId, onReply);
+    this.env.after(REPLY_GRACE_MS, () => this.termQueries.delete(requestId));
+    this.transport.send(node, 'request', encodeRequest({ kind: 'term', requestId, groupId, term }));
+  }
+
   /** Removes a blocked client from the wait queue on the peer that leads the group. */
   removeWaiter(peer: NodeId, groupId: number, session: string, part: number): void {
     this.transport.send(
@@ -295,6 +316,11 @@ export class Forwarder {
       this.sendReply(from, { kind: 'removalProof', requestId, ...proof });
       return;
     }
+    if (request.kind === 'term') {
+      const progress = this.local.outcomes.termProgress(groupId, request.term);
+      this.sendReply(from, { kind: 'term', requestId, progress });
+      return;
+    }
     if (request.kind === 'outcomes') return void this.sendReply(from, this.answer(groupId, request.query));
     if (request.kind === 'acks') return this.handleAckQuery(from, request);
     if (request.kind === 'leave') return this.local.removeWaiter(groupId, request.session, request.part);
@@ -318,6 +344,9 @@ export class Forwarder {
       case 'removalProof':
         this.removalProofRequests.get(reply.requestId)?.({ verdict: reply.verdict, term: reply.term });
         this.removalProofRequests.delete(reply.requestId);
+        break;
+      case 'term':
+        this.termQueries.get(reply.requestId)?.(reply.progress);
         break;
       case 'part':
         this.outstanding.addPart(reply.requestId, reply.bytes);

@@ -8,6 +8,7 @@ import type { Interval } from '../../slot/model/position.js';
 import type { RouterSettings } from '../config/settings.js';
 import type { Tracer } from '../stats/tracer.js';
 import type { TopologyView } from '../topology/topology-view.js';
+import { AsyncCommits } from './async-commits.js';
 import type { Forwarder, LocalSlots } from './forwarder.js';
 import { KeysScanQueue } from './keys-scan.js';
 import type { LeaderCache } from './leader-cache.js';
@@ -31,6 +32,7 @@ export interface RoutingNode {
 
 export class Router {
   readonly keysScans = new KeysScanQueue();
+  readonly asyncCommits: AsyncCommits;
 
   constructor(
     readonly env: Env,
@@ -40,7 +42,9 @@ export class Router {
     readonly leaders: LeaderCache,
     readonly settings: RouterSettings,
     readonly tracer?: Tracer,
-  ) {}
+  ) {
+    this.asyncCommits = new AsyncCommits(env, forwarder);
+  }
 
   get nodeId(): number {
     return this.node.nodeId;

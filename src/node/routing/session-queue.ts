@@ -31,7 +31,6 @@
 
 import type { Reply } from '../../resp/reply.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
-import { HASH_SLOTS } from '../../slot/model/hash-slot.js';
 import type { Interval } from '../../slot/model/position.js';
 import type { RequestBody } from '../../slot/model/request-body.js';
 import type { Outcome } from '../../slot/requests/request.js';
@@ -44,6 +43,7 @@ import type { Payload } from './payload.js';
 import { findNewRoute, REROUTE_PAUSE_MS } from './reroute.js';
 import { MOVED, type RouteOutcome, type RouteRequest } from './route.js';
 import type { Router } from './router.js';
+import { SessionWrites } from './session-writes.js';
 import {
   bySequence,
   isBehindMoved,
@@ -69,11 +69,7 @@ const NO_LEADER: RouteOutcome = { kind: 'rejected', reason: 'noLeader' };
 export type RequestSender = Pick<SessionQueue, 'execute' | 'afterPendingRequests'>;
 
 export class SessionQueue {
-  /**
-   * The log position of the session's latest write in each group, for WAIT. The size is limited to the number
-   * of groups that the largest table can have.
-   */
-  readonly writes = new Map<number, LogPosition>();
+  readonly writes: SessionWrites;
   /**
    * Number of requests so far, including those served synchronously and excluding those that bypass the hold.
    */
@@ -132,6 +128,7 @@ export class SessionQueue {
     readonly router: Router,
     public name: string,
   ) {
+    this.writes = new SessionWrites(router.asyncCommits);
     this.layout = router.node.topology().layout;
   }
 
@@ -522,16 +519,16 @@ export class SessionQueue {
     request.transitionTo('completed');
     // A rerouted write is in another group's log, and its replacement has already recorded that position.
     if (outcome.kind === 'done' && outcome.logPosition !== undefined && !wasRerouted)
-      this.recordWrite(request.groupId, outcome.logPosition);
+      this.recordWrite(request, outcome.logPosition);
     request.trace?.ended(outcome.kind);
     request.source.done(outcome, request.isInterrupted ? undefined : request.leader);
     if (request.isReplacement && !wasRerouted && --this.replacementCount === 0) this.reroute();
     this.releaseBarriers(request.arrival);
   }
 
-  private recordWrite(groupId: number, at: LogPosition): void {
-    this.writes.set(groupId, at);
-    if (this.writes.size > HASH_SLOTS) this.writes.delete(this.writes.keys().next().value!);
+  private recordWrite({ groupId, source }: QueuedRequest, at: LogPosition): void {
+    const table = source.command?.table ?? this.router.forwarder.cluster.topology().locate(groupId)?.table;
+    this.writes.add(groupId, table, at);
   }
 
   /**

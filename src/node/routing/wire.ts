@@ -15,6 +15,7 @@
  *       acks     varint index | varint term (of the entry) | varint needed | varint remainingMs
  *       leave    text session | varint part: a blocked client has stopped waiting
  *       outcomes a query (`node/routing/outcome-query.ts`)
+ *       term     varint term: how much of this term's log is committed
  *     reply    u8 version (1) | u8 kind | varint requestId | ...
  *       part     bytes: one part of a single large reply; `done` carries the last part
  *       done     varint replies | each: bytes, RESP3 | for a write: varint index | varint term of its log entry
@@ -25,6 +26,7 @@
  *       removalProof  u8 verdict | varint term
  *       acks     varint count | u8 lost
  *       outcomes verdicts (`node/routing/outcome-query.ts`)
+ *       term     varint committedIndex | u8 isFinal
  *       woken    varint groupId | text session | varint part: a blocked client may now succeed. With an empty session,
  *                all of the receiver's clients that are blocked in that group must register again. requestId is 0.
  *
@@ -34,6 +36,7 @@
 
 import type { MemberId } from '../../raft/message.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
+import type { TermProgress } from '../../slot/apply/term-history.js';
 import { decodeArgv, decodeList, encodeArgv } from '../../slot/model/list-codec.js';
 import { decodeInterval, encodeInterval, type Interval } from '../../slot/model/position.js';
 import type { WriteId } from '../../slot/model/receipts.js';
@@ -112,6 +115,7 @@ export type WireRequest =
       readonly session: string;
       readonly part: number;
     }
+  | { readonly kind: 'term'; readonly requestId: number; readonly groupId: number; readonly term: number }
   | { readonly kind: 'leader'; readonly requestId: number; readonly groupId: number }
   | {
       readonly kind: 'removalProof';
@@ -147,6 +151,7 @@ export type WireReply =
       readonly term: number;
       readonly range?: Interval | undefined;
     }
+  | { readonly kind: 'term'; readonly requestId: number; readonly progress: TermProgress }
   | { readonly kind: 'unknown'; readonly requestId: number }
   | { readonly kind: 'outcomes'; readonly requestId: number; readonly verdicts: readonly WriteVerdict[] }
   | {
@@ -179,6 +184,7 @@ const REQUEST_KINDS: readonly WireRequest['kind'][] = [
   'acks',
   'leave',
   'outcomes',
+  'term',
 ];
 const VERDICTS: readonly RemovalVerdict[] = ['unknown', 'member', 'removed'];
 
@@ -187,6 +193,7 @@ export function encodeRequest(request: WireRequest): Buffer {
   out.u8(VERSION).u8(REQUEST_KINDS.indexOf(request.kind));
   out.varint(request.requestId).varint(request.groupId);
   if (request.kind === 'leader') return out.finish();
+  if (request.kind === 'term') return out.varint(request.term).finish();
   if (request.kind === 'leave') return out.text(request.session).varint(request.part).finish();
   if (request.kind === 'removalProof') return out.varint(request.memberId).varint(request.term).finish();
   if (request.kind === 'outcomes') {
@@ -294,6 +301,11 @@ function decodeQuery(
     input.end();
     return { kind, requestId, groupId, query };
   }
+  if (kind === 'term') {
+    const term = input.varint();
+    input.end();
+    return { kind, requestId, groupId, term };
+  }
   if (kind === 'leave') {
     const waiter = { session: input.text(), part: input.varint() };
     input.end();
@@ -321,6 +333,7 @@ const REPLY_KINDS: readonly WireReply['kind'][] = [
   'part',
   'woken',
   'outcomes',
+  'term',
 ];
 
 export function encodeReplyMessage(reply: WireReply): Buffer {
@@ -353,6 +366,9 @@ export function encodeReplyMessage(reply: WireReply): Buffer {
       break;
     case 'outcomes':
       encodeVerdicts(out, reply.verdicts);
+      break;
+    case 'term':
+      out.varint(reply.progress.committedIndex).u8(reply.progress.isFinal ? 1 : 0);
       break;
     case 'unknown':
   }
@@ -392,6 +408,8 @@ export function decodeReplyMessage(bytes: Buffer): WireReply {
       };
     case 'outcomes':
       return { kind, requestId, verdicts: decodeVerdicts(input) };
+    case 'term':
+      return { kind, requestId, progress: { committedIndex: input.varint(), isFinal: input.u8() === 1 } };
     case 'unknown':
       return { kind, requestId };
     default:

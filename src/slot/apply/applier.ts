@@ -31,6 +31,7 @@ import type { StateMachine } from '../model/state-machine.js';
 import type { Loader } from '../state/pool/loader.js';
 import type { SlotState } from '../state/slot-state.js';
 import { EntryExecution, type ExecutionHooks } from './entry-execution.js';
+import { TermHistory } from './term-history.js';
 
 /** The members of `Slot` that the applier uses. */
 export interface ApplierDeps<R> extends LoopControl {
@@ -95,6 +96,7 @@ export class Applier<R> {
   settledTerm: number;
   /** This process has applied every entry after this position, and has seen the replies to their commands. */
   startPosition: LogPosition;
+  readonly terms: TermHistory;
   /** Committed entries from Raft, all of which come after `settledIndex`. */
   private readonly committed = new Queue<BinlogEntry>();
   /** This leader's own entries that are in the binlog file and may be applied early. */
@@ -117,6 +119,7 @@ export class Applier<R> {
     this.settledIndex = applied.index;
     this.settledTerm = applied.term;
     this.startPosition = applied;
+    this.terms = new TermHistory(applied.index, applied.term);
   }
 
   /** True while an entry is partially applied. */
@@ -181,6 +184,7 @@ export class Applier<R> {
     this.written.clear();
     this.settledIndex = index;
     this.settledTerm = term;
+    this.terms.onCommitted(index, term);
   }
 
   /**
@@ -222,6 +226,7 @@ export class Applier<R> {
     });
     this.settledIndex = entry.index;
     this.settledTerm = entry.term;
+    this.terms.onCommitted(entry.index, entry.term);
     this.deps.onEntrySettled(entry);
   }
 

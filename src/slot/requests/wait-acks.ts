@@ -1,13 +1,14 @@
 /**
- * Implements WAIT at the leader: reports how many other members have a log entry on disk.
+ * Implements WAIT at the leader: reports how many other voters have a log entry on disk.
  *
  * The count is based on Raft's `match` index, which advances only once a member has persisted the entry. An
  * entry that is not in the leader's log was lost in a leader change, and its count is permanently 0.
  *
  * A compacted entry cannot be looked up. It counts as present if it is from the leader's own term, or if the
  * group is a quorum group, where entries commit before they are acknowledged. Otherwise the leader cannot
- * prove that it has the entry, and reports 0.
+ * prove that it has the entry, and the client's node decides (`node/routing/wait-command.ts`).
  */
+import type { MemberId } from '../../raft/message.js';
 import type { PeerProgress } from '../../raft/progress.js';
 
 export interface AckQuery {
@@ -28,7 +29,11 @@ export type AckReply =
 
 /** The parts of `Raft` that this file uses. */
 export interface AckSource {
-  readonly status: { readonly term: number; readonly commitIndex: number };
+  readonly status: {
+    readonly term: number;
+    readonly commitIndex: number;
+    readonly configuration: Readonly<Record<'voters' | 'votersOutgoing', readonly MemberId[]>>;
+  };
   readonly peers: readonly PeerProgress[];
   containsEntry(index: number, term: number): boolean;
 }
@@ -79,9 +84,17 @@ export class AckWaiters {
    * there and not one from another term.
    */
   private countAcks(query: AckQuery): Extract<AckReply, { kind: 'acks' }> {
-    const lost = !this.hasEntry(query);
-    const count = lost ? 0 : this.raft.peers.filter(({ match }) => match >= query.index).length;
-    return { kind: 'acks', count, lost };
+    if (!this.hasEntry(query)) return { kind: 'acks', count: 0, lost: true };
+    const { peers, status } = this.raft;
+    const { voters, votersOutgoing } = status.configuration;
+    const hasReached = (member: MemberId): boolean =>
+      !peers.some(({ id, match }) => id === member && match < query.index);
+    // A count of n means that n + 1 voters have the entry. That must hold in both halves of a joint configuration.
+    const copies = Math.min(
+      voters.filter(hasReached).length,
+      votersOutgoing.length > 0 ? votersOutgoing.filter(hasReached).length : Number.POSITIVE_INFINITY,
+    );
+    return { kind: 'acks', count: Math.max(0, copies - 1), lost: false };
   }
 
   /**
