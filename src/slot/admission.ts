@@ -48,7 +48,6 @@ import type { RejectionReason, SlotRequest } from './requests/request.js';
 import { RequestTracker, type RequestTrackerListener } from './requests/request-tracker.js';
 import { ReroutedSessions } from './requests/rerouted-sessions.js';
 import type { ServedSlot } from './requests/served-slot.js';
-import { UnloggedReplies } from './requests/unlogged-replies.js';
 import { areWatchedKeysUnchanged, firstWatchedExpiryMs } from './requests/watch-check.js';
 import { LoadProgress } from './state/scan/scan-index-loader.js';
 import { ReadView } from './state/view.js';
@@ -64,14 +63,12 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
   readonly reads: Reads<R>;
   private readonly fastPath = new ReadOnlyFastPath();
   private readonly reroutedSessions: ReroutedSessions;
-  private readonly unloggedReplies: UnloggedReplies;
 
   constructor(
     private readonly slot: ServedSlot<R>,
     private readonly channels: BlockedClientNotifier,
   ) {
     this.reroutedSessions = new ReroutedSessions(slot.env, slot.peers);
-    this.unloggedReplies = new UnloggedReplies(slot.settings.raft.proposalBytesMax);
     this.lockQueue = new LockQueue(slot, this);
     this.requests = new RequestTracker(slot, this);
     this.reads = new Reads(slot, this.requests, this.lockQueue);
@@ -88,10 +85,9 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
       if (this.isTableFullFor(request.body)) return request.done({ kind: 'rejected', reason: 'tableFull' });
     }
     const { blocking } = this.slot.stateMachine;
-    const accepted = this.unloggedReplies.attachTo(request);
     if (request.blockingPart !== undefined && blocking !== undefined)
-      this.blockedClients(blocking).submit(accepted);
-    else this.enqueue(accepted);
+      this.blockedClients(blocking).submit(request);
+    else this.enqueue(request);
   }
 
   /** Cross-slot transactions are checked by their coordinator, which knows their commands. */
@@ -188,7 +184,6 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
         ...this.requests.sessionOrders.busySessions(),
       ])
         this.reroutedSessions.add(session);
-    this.unloggedReplies.clear();
     this.lockQueue.rejectAll(reason);
     this.requests.rejectUnlogged(reason);
   }
@@ -278,8 +273,9 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
         : undefined;
       if (replies === undefined) return false;
       this.fastPath.recordReadOnly(name);
-      const encoded = writeId && this.slot.outcomes?.encode(replies, this.unloggedReplies.bytesMax);
-      if (writeId && encoded) this.unloggedReplies.add(session, writeId, encoded);
+      const { unloggedReplies } = this.requests;
+      const encoded = writeId && this.slot.outcomes?.encode(replies, unloggedReplies.bytesMax);
+      if (writeId && encoded) unloggedReplies.add(session, writeId, encoded);
       // Reply asynchronously, as for all other requests, because the caller may still be submitting more.
       this.slot.env.defer(() => request.done({ kind: 'done', replies }));
       return true;
@@ -343,8 +339,8 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     return true;
   }
 
-  private returnsData({ kind, body }: SlotRequest<R>): boolean {
-    if (kind === 'read' || body.kind === 'atomic') return true;
+  private returnsData({ kind, body, isLoggedRead }: SlotRequest<R>): boolean {
+    if (kind === 'read' || isLoggedRead || body.kind === 'atomic') return true;
     return (
       body.kind === 'pipelined' && body.commands.some((argv) => this.slot.stateMachine.returnsData?.(argv))
     );

@@ -96,7 +96,7 @@ export class Serving<R> implements ApplyListener<R> {
         execution.writer = write.request.session;
         this.slot.state.watches.trackedKeys.writer = execution.writer;
         if (write.sessionOrder.pendingReadCount > 0)
-          this.admission.reads.runBeforeWrite(write, execution, isCommitted);
+          this.admission.reads.runBeforeWrite(write, execution, isCommitted ? undefined : entry);
       },
     };
   }

@@ -581,6 +581,7 @@ export class Slot<R>
 
   onEntrySettled(entry: BinlogEntry): void {
     this.raft.applied(entry.index);
+    this.requests.onCommitted(entry);
     if (entry.kind === 'command') this.clock.onCommitted();
     // Only a state that was applied early can be frozen before its last entry is committed.
     if (this.earlyApply !== undefined) this.freezer.onSettled(entry.index);

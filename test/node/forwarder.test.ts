@@ -12,13 +12,12 @@ import {
   encodeRequest,
 } from '../../src/node/routing/wire.js';
 import { array, bulk, type Reply } from '../../src/resp/reply.js';
-import { UNKNOWN_PROGRESS } from '../../src/slot/apply/term-history.js';
 import type { SlotRequest } from '../../src/slot/requests/request.js';
 import type { AckQuery } from '../../src/slot/requests/wait-acks.js';
 import { FormatError } from '../../src/util/bytes.js';
 import { VirtualClock } from '../pm/virtual-env.js';
 import { encoded } from '../resp/chunking.js';
-import { CLUSTER, SETTINGS } from './forwarding-cluster.js';
+import { CLUSTER, NO_OUTCOMES, SETTINGS } from './forwarding-cluster.js';
 import { RouterHarness } from './router-harness.js';
 
 interface Served {
@@ -44,7 +43,7 @@ function createForwarder(bytesMax = Number.POSITIVE_INFINITY): Served {
     leadership: () => ({ nodeId: 9, term: 4 }),
     rangeOf: () => undefined,
     appliedPosition: () => undefined,
-    outcomes: { answer: () => [], termProgress: () => UNKNOWN_PROGRESS },
+    outcomes: NO_OUTCOMES,
     removalProof: (groupId: number, memberId: number) => ({
       verdict: groupId === 7 && memberId === 4294967298 ? ('removed' as const) : ('unknown' as const),
       term: 4,
@@ -205,6 +204,7 @@ test('a large reply is sent in chunks, which small replies can overtake', async 
   const slots = {
     readNow: () => undefined,
     execute: (_groupId: number, request: SlotRequest<Reply>): void => void toLeader.push(request),
+    outcomes: NO_OUTCOMES,
   } as unknown as LocalSlots;
   const send = (_to: number, _stream: string, bytes: Buffer): boolean => {
     sizes.push(bytes.length);

@@ -9,13 +9,14 @@ import { array, bulk, type Reply } from '../../src/resp/reply.js';
 import { silentLog } from '../../src/runtime/env.js';
 import { systemEnv } from '../../src/runtime/system-env.js';
 import { joinAll, startNode, type TestNode } from '../rpc/loopback.js';
-import { CLUSTER, SETTINGS } from './forwarding-cluster.js';
+import { CLUSTER, NO_OUTCOMES, SETTINGS } from './forwarding-cluster.js';
 
 const ITEMS = 50;
 const ITEM_BYTES = 400_000;
 
 /** Replies immediately: with 20 MB to the command `large`, and with an echo to any other. */
 const slots = {
+  outcomes: NO_OUTCOMES,
   readNow: (
     _groupId: number,
     _session: string,

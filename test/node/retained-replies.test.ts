@@ -31,6 +31,16 @@ test('a reply that is too large leaves a marker, and evicts nothing', () => {
   );
 });
 
+test('large replies are given up before any small one is evicted', () => {
+  const store = new RetainedReplies(LIMIT);
+  for (let sequence = 1; sequence <= 40; sequence++) add(store, 1, sequence, 1, sequence % 2 ? 1 : 1500);
+  assert.equal(store.evictedUpTo(1), 0);
+  assert.deepEqual(
+    [...store.find(1, [1, 2, 3]).values()].map(({ replies }) => replies.length),
+    [1, 0, 1],
+  );
+});
+
 test('an origin whose low-water mark is stuck does not evict the replies of others', () => {
   const store = new RetainedReplies(LIMIT);
   add(store, 1, 1, 1);

@@ -19,10 +19,10 @@ import { encodeReply } from '../../src/resp/encoder.js';
 import { bulk, type Reply } from '../../src/resp/reply.js';
 import { ReplyWriter } from '../../src/resp/writer.js';
 import type { LogPosition } from '../../src/slot/apply/applier.js';
-import { UNKNOWN_PROGRESS } from '../../src/slot/apply/term-history.js';
 import type { RejectionReason, SlotRequest } from '../../src/slot/requests/request.js';
 import type { AckQuery } from '../../src/slot/requests/wait-acks.js';
 import { VirtualClock } from '../pm/virtual-env.js';
+import { NO_OUTCOMES } from './forwarding-cluster.js';
 
 export const SELF = 1;
 export const GROUP = 7;
@@ -88,7 +88,7 @@ export class RouterHarness {
       leadership: () => this.localLeadership,
       rangeOf: () => undefined,
       appliedPosition: () => this.localApplied,
-      outcomes: { answer: () => [], termProgress: () => UNKNOWN_PROGRESS },
+      outcomes: NO_OUTCOMES,
       removalProof: () => this.localRemovalProof,
       queryAcks: (_groupId: number, query: AckQuery) => this.onAcks(query),
       removeWaiter: () => {},

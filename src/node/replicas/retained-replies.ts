@@ -4,7 +4,7 @@
  * (docs/internals/failover.md). One store serves all replicas, and outlives them.
  *
  * A reply is dropped when its origin's low-water mark passes it, which normally takes a few milliseconds. It
- * is evicted earlier if the store exceeds its byte limit.
+ * is evicted earlier if the store exceeds its byte limit. Large replies go first, and leave a marker.
  *
  * Invariant: a write that a replica has applied, and that its origin may still ask about, is either in the
  * store or at most `evictedUpTo`. Only `clear` breaks this.
@@ -19,8 +19,8 @@ export interface RetainedWrite {
   readonly sequence: number;
   readonly logPosition: LogPosition;
   /** Empty if the replies were too large to retain. */
-  readonly replies: readonly Reply[];
-  readonly bytes: number;
+  replies: readonly Reply[];
+  bytes: number;
 }
 
 interface OriginReplies {
@@ -35,12 +35,13 @@ interface OriginReplies {
 const WRITE_OVERHEAD_BYTES = 128;
 /** One write may use this share of the limit. An eviction frees as much, so that evictions are rare. */
 const SHARE_MAX = 1 / 8;
+const LARGE_WRITE_BYTES = 1024;
 
 export class RetainedReplies {
   bytes = 0;
   private readonly byOrigin = new Map<number, OriginReplies>();
 
-  constructor(private readonly bytesMax: number) {}
+  constructor(readonly bytesMax: number) {}
 
   get originCount(): number {
     return this.byOrigin.size;
@@ -77,6 +78,10 @@ export class RetainedReplies {
     return this.byOrigin.get(origin)?.evictedUpTo ?? 0;
   }
 
+  bytesOf(origin: number): number {
+    return this.byOrigin.get(origin)?.bytes ?? 0;
+  }
+
   clear(): void {
     this.byOrigin.clear();
     this.bytes = 0;
@@ -91,9 +96,20 @@ export class RetainedReplies {
   /** Evicts from the origins that use the most memory, so that a stalled node does not affect the others. */
   private evict(): void {
     const targetBytes = this.bytesMax * (1 - SHARE_MAX);
-    for (const retained of [...this.byOrigin.values()].sort((a, b) => b.bytes - a.bytes))
+    for (const retained of [...this.byOrigin.values()].sort((a, b) => b.bytes - a.bytes)) {
+      for (const write of retained.writes)
+        if (this.bytes > targetBytes && write.bytes > LARGE_WRITE_BYTES) this.dropReplies(retained, write);
       while (this.bytes > targetBytes && retained.writes.length > 0)
         retained.evictedUpTo = Math.max(retained.evictedUpTo, this.dropOldest(retained).sequence);
+    }
+  }
+
+  private dropReplies(retained: OriginReplies, write: RetainedWrite): void {
+    const replyBytes = write.bytes - WRITE_OVERHEAD_BYTES;
+    write.replies = [];
+    write.bytes -= replyBytes;
+    retained.bytes -= replyBytes;
+    this.bytes -= replyBytes;
   }
 
   private dropOldest(retained: OriginReplies): RetainedWrite {

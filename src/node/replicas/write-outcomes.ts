@@ -9,15 +9,19 @@
  * - The replica's view is *complete*: it applied those entries itself, rather than receiving them in a snapshot
  *   or a checkpoint, and the write's reply cannot have been evicted.
  */
+import { LOGGED_REJECTIONS_LEVEL } from '../../cluster/features.js';
 import { estimateReplyBytes } from '../../resp/encoder.js';
 import type { Reply } from '../../resp/reply.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
 import type { EntryExecution } from '../../slot/apply/entry-execution.js';
 import { type TermHistory, type TermProgress, UNKNOWN_PROGRESS } from '../../slot/apply/term-history.js';
+import type { RejectionReason } from '../../slot/requests/request.js';
 import type { SlotOutcomes } from '../../slot/slot-deps.js';
 import type { NodeSlot } from '../node-slot.js';
 import type { OutcomeQuery, WriteVerdict } from '../routing/outcome-query.js';
 import { encodePeerReply } from '../routing/peer-reply.js';
+import { type ExecuteRequest, rejectionAsReply } from '../routing/wire.js';
+import { ReadVetting } from './read-vetting.js';
 import { RetainedReplies } from './retained-replies.js';
 
 /** The part of a group's log that a replica has applied since its state was loaded. */
@@ -35,6 +39,7 @@ const CLOSED_REPLICAS_MAX = 1024;
 
 export class WriteOutcomes implements SlotOutcomes<Reply> {
   readonly retained: RetainedReplies;
+  readonly vetting: ReadVetting;
   /** What the most recently destroyed replicas had applied, by group id. A merge destroys all replicas of a group. */
   private readonly closed = new Map<number, AppliedRange>();
 
@@ -46,6 +51,7 @@ export class WriteOutcomes implements SlotOutcomes<Reply> {
     bytesMax: number,
   ) {
     this.retained = new RetainedReplies(bytesMax);
+    this.vetting = new ReadVetting(replicas, this.retained);
   }
 
   /** Retains the replies to the forwarded writes in a committed entry. */
@@ -57,6 +63,17 @@ export class WriteOutcomes implements SlotOutcomes<Reply> {
       this.retained.add(id, logPosition, precomputed?.map(toRawReply) ?? own);
     }
     if (this.retained.originCount > ORIGINS_MAX) this.startOver();
+  }
+
+  /** Keeps a rejection that the client will see, so that its session's next write takes it into the log. */
+  onRejected({ groupId, session, writeId }: ExecuteRequest, reason: RejectionReason): void {
+    const slot = this.replicas.get(groupId);
+    if (writeId === undefined || slot?.isLeader !== true || reason === 'notLeader' || reason === 'moved')
+      return;
+    if (slot.peers.featureLevel() < LOGGED_REJECTIONS_LEVEL) return;
+    slot.requests.unloggedReplies.add(session, writeId, [
+      Buffer.from(encodePeerReply(rejectionAsReply(reason))),
+    ]);
   }
 
   encode(replies: readonly Reply[], bytesMax: number): readonly Buffer[] | undefined {

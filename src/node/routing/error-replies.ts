@@ -43,6 +43,7 @@ const REJECTIONS: Readonly<Record<(RouteOutcome & { kind: 'rejected' })['reason'
   moved: error(
     'TRYAGAIN the slot was split or merged while the command was in flight; the command was not executed',
   ),
+  readDeclined: error('TRYAGAIN an earlier read in the pipeline was delayed; the command was not executed'),
   watchConflict: error('TRYAGAIN a watched key was modified'),
   tableFull: error("OOM command not allowed when used memory > 'maxmemory'."),
   diskFull: error('MISCONF the disk is nearly full; commands that may need more space are rejected'),

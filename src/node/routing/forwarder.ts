@@ -10,7 +10,7 @@
  * `unknown`. A request that the transport did not accept was never sent, so it is reported as `rejected`.
  */
 
-import { TERM_QUERY_LEVEL } from '../../cluster/features.js';
+import { READ_VETTING_LEVEL, TERM_QUERY_LEVEL } from '../../cluster/features.js';
 import type { MemberId } from '../../raft/message.js';
 import { estimateReplyBytes } from '../../resp/encoder.js';
 import { FairScheduler } from '../../resp/fair-scheduler.js';
@@ -22,7 +22,7 @@ import type { TermProgress } from '../../slot/apply/term-history.js';
 import type { Waiter } from '../../slot/blocked/blocked-clients.js';
 import type { Interval } from '../../slot/model/position.js';
 import type { RequestBody } from '../../slot/model/request-body.js';
-import type { Outcome, SlotRequest } from '../../slot/requests/request.js';
+import type { Outcome, RejectionReason, SlotRequest } from '../../slot/requests/request.js';
 import type { AckQuery, AckReply } from '../../slot/requests/wait-acks.js';
 import { toSmi } from '../../util/bytes.js';
 import type { RouterSettings } from '../config/settings.js';
@@ -40,6 +40,7 @@ import type { Leadership } from './route.js';
 import {
   decodeReplyMessage,
   decodeRequest,
+  type ExecuteRequest,
   encodeReplyMessage,
   encodeRequest,
   parseTrackingNodeId,
@@ -88,6 +89,8 @@ export interface LocalSlots {
   readonly outcomes: {
     answer(groupId: number, query: OutcomeQuery): readonly WriteVerdict[];
     termProgress(groupId: number, term: number): TermProgress;
+    onRejected(request: ExecuteRequest, reason: RejectionReason): void;
+    readonly vetting: { admit(request: ExecuteRequest): (() => void) | undefined };
   };
   removalProof(groupId: number, memberId: MemberId, memberTerm: number): RemovalProof;
   queryAcks(groupId: number, query: AckQuery): void;
@@ -114,6 +117,7 @@ const VERDICTS_BYTES_TARGET = 1 << 20;
 /** Extra time for a reply to arrive, because the peer may send it as late as the deadline. */
 const REPLY_GRACE_MS = 500;
 const REQUEST_ID_START_MAX = 2 ** 50;
+const READ_DECLINED = { kind: 'rejected', reason: 'readDeclined' } as const;
 
 export class Forwarder {
   /**
@@ -127,7 +131,7 @@ export class Forwarder {
   private readonly removalProofRequests = new Map<number, (proof: RemovalProof) => void>();
   private readonly termQueries = new Map<number, (progress: TermProgress) => void>();
   private readonly ackQueries = new Map<number, (onReply: AckReply) => void>();
-  private readonly peerRequests: PeerRequests<WireRequest & { kind: 'execute' }>;
+  private readonly peerRequests: PeerRequests<ExecuteRequest>;
   private readonly largeReplies: LargeReplies;
   /** The blocked calls of this node's clients. */
   readonly blocked: BlockedCalls;
@@ -168,6 +172,11 @@ export class Forwarder {
     );
   }
 
+  /** Whether leaders check the reads that they are asked to log. */
+  get areReadsVetted(): boolean {
+    return this.cluster.topology().featureLevel >= READ_VETTING_LEVEL;
+  }
+
   send(peer: NodeId, groupId: number, expectedTerm: number, request: ForwardedRequest): void {
     const { origin, outstanding } = this;
     const requestId = ++this.nextRequestId;
@@ -183,6 +192,8 @@ export class Forwarder {
       remainingMs: request.deadlineMs - this.env.monotonicMs(),
       session: request.session,
       access: request.kind,
+      isLoggedRead: request.isLoggedRead && this.areReadsVetted,
+      followsLoggedRead: request.followsLoggedRead && this.areReadsVetted,
       body: request.body,
       acceptsMultipartReply: true,
       waits: request.blockingPart,
@@ -325,6 +336,7 @@ export class Forwarder {
     if (request.kind === 'acks') return this.handleAckQuery(from, request);
     if (request.kind === 'leave') return this.local.removeWaiter(groupId, request.session, request.part);
     if (this.peerRequests.add(from, request, message.length)) return;
+    this.local.outcomes.onRejected(request, 'busy');
     this.sendReply(from, this.toWireReply(requestId, groupId, { kind: 'rejected', reason: 'busy' }));
   }
 
@@ -382,13 +394,18 @@ export class Forwarder {
     }
   }
 
-  private executeForPeer(from: NodeId, request: WireRequest & { kind: 'execute' }): void {
+  private executeForPeer(from: NodeId, request: ExecuteRequest): void {
     const { requestId, groupId, session, body, expectedTerm, expectedRange } = request;
+    const release = this.local.outcomes.vetting.admit(request);
+    if (release === undefined)
+      return void this.sendReply(from, this.toWireReply(requestId, groupId, READ_DECLINED));
     const trackingNodeId = parseTrackingNodeId(session);
     const isRead = request.access === 'read';
     const trace = request.trace && this.tracer?.traceForwardedRequest(request.trace, groupId);
     const done = (outcome: Outcome<Reply>): void => {
       trace?.ended(outcome.kind);
+      release();
+      if (outcome.kind === 'rejected') this.local.outcomes.onRejected(request, outcome.reason);
       if (
         outcome.kind === 'done' &&
         request.acceptsMultipartReply &&
@@ -415,6 +432,7 @@ export class Forwarder {
         session,
         trackingNodeId,
         kind: request.access,
+        isLoggedRead: request.isLoggedRead,
         allowFollowerRead: false,
         body,
         deadlineMs,

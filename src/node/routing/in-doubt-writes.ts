@@ -11,6 +11,7 @@ import type { Env, Timer } from '../../runtime/env.js';
 import { maxOf, minOf } from '../../util/lists.js';
 import type { Attempt, ForwardOutcome } from './attempt.js';
 import type { OutcomeQuery, WriteVerdict } from './outcome-query.js';
+import { parseRejection } from './wire.js';
 
 export interface InDoubtWritesDeps {
   readonly env: Pick<Env, 'after' | 'monotonicMs'>;
@@ -73,12 +74,7 @@ export class InDoubtWrites {
     for (const verdict of verdicts) {
       const write = this.bySequence.get(verdict.sequence);
       if (write === undefined) continue;
-      if (verdict.kind === 'done')
-        this.deps.complete(write.attempt, {
-          kind: 'done',
-          replies: verdict.replies,
-          logPosition: verdict.logPosition,
-        });
+      if (verdict.kind === 'done') this.deps.complete(write.attempt, loggedOutcome(verdict));
       else if (verdict.kind === 'notLogged') this.deps.complete(write.attempt, NOT_LOGGED);
       else if (!write.unknownTo.includes(from)) write.unknownTo = [...write.unknownTo, from];
     }
@@ -117,6 +113,13 @@ export class InDoubtWrites {
       sequences: asked.map(({ attempt }) => attempt.sequence),
     });
   }
+}
+
+function loggedOutcome({ replies, logPosition }: WriteVerdict & { kind: 'done' }): ForwardOutcome {
+  const reason = parseRejection(replies[0]);
+  return reason === undefined
+    ? { kind: 'done', replies, logPosition }
+    : { kind: 'rejected', reason, leader: undefined };
 }
 
 /** Identifies the inquiry to which a write belongs. */

@@ -46,6 +46,7 @@ import type { Router } from './router.js';
 import { SessionWrites } from './session-writes.js';
 import {
   bySequence,
+  endLoggedRead,
   isBehindMoved,
   isIdle,
   isReroutable,
@@ -297,8 +298,9 @@ export class SessionQueue {
     if (request.kind === slotQueue.kind || request.body.kind === 'step') return true;
     const { nodeId, forwarder } = this.router;
     if (leader.nodeId === nodeId || !forwarder.cluster.usesWriteIds(slotQueue.groupId)) return true;
-    if (request.kind === 'write' || !request.mayBeLogged || !startsWithReadsToLog(slotQueue.requests))
-      return false;
+    if (request.kind === 'write' || !request.mayBeLogged) return false;
+    if (slotQueue.loggedReadsInFlight >= slotQueue.loggedReadsWindow) return false;
+    if (!startsWithReadsToLog(slotQueue.requests, forwarder.areReadsVetted)) return false;
     request.kind = 'write';
     return true;
   }
@@ -326,6 +328,8 @@ export class SessionQueue {
     slotQueue.kind = request.kind;
     slotQueue.skippedHold = request.source.skipsHold === true;
     slotQueue.inFlight++;
+    request.followsLoggedRead = slotQueue.loggedReadsInFlight > 0;
+    if (request.isLoggedRead) slotQueue.loggedReadsInFlight++;
     if (leader.nodeId === node.nodeId) local.execute(slotQueue.groupId, request, leader.term);
     else forwarder.send(leader.nodeId, slotQueue.groupId, leader.term, request);
   }
@@ -352,11 +356,7 @@ export class SessionQueue {
     // that point, so that no later request can overtake it.
     if (outcome.kind !== 'done') this.updateLeaderCache(request, outcome);
     slotQueue.inFlight--;
-    // A full disk rejects a logged read, but not an ordinary one.
-    const mustRetryAsRead =
-      request.kind !== request.source.kind && outcome.kind === 'rejected' && outcome.reason === 'diskFull';
-    if (mustRetryAsRead) request.mayBeLogged = false;
-    request.kind = request.source.kind;
+    const mustRetryAsRead = request.isLoggedRead && endLoggedRead(slotQueue, request, outcome);
     if (request.allowFollowerRead) {
       // A retry goes to the leader with a fresh no-leader timeout. Time spent on the local replica does not
       // count.
@@ -391,6 +391,7 @@ export class SessionQueue {
 
   private mayRetry(request: QueuedRequest, outcome: ForwardOutcome): boolean {
     if (outcome.kind === 'done') return false;
+    if (outcome.kind === 'rejected' && outcome.reason === 'readDeclined') return true;
     const nowMs = this.router.env.monotonicMs();
     if (outcome.kind === 'rejected')
       return outcome.reason === 'notLeader' && this.noLeaderDeadline(request) > nowMs;

@@ -83,6 +83,7 @@ export class QueuedRequest implements ForwardedRequest {
   /** How the current attempt is sent. This differs from `source.kind` while a read is being logged. */
   kind: 'read' | 'write';
   mayBeLogged = true;
+  followsLoggedRead = false;
   /** Whether contact with the leader was lost during the latest attempt. */
   isInterrupted = false;
   allowFollowerRead: boolean;
@@ -123,6 +124,10 @@ export class QueuedRequest implements ForwardedRequest {
     this.isReplacement = source.command?.rerouteDeadlineMs !== undefined;
   }
 
+  get isLoggedRead(): boolean {
+    return this.kind !== this.source.kind;
+  }
+
   transitionTo(next: RequestState): void {
     const { state, groupId, sequence } = this;
     invariant(isValidTransition(next, state), 'invalid request state transition', {
@@ -160,6 +165,12 @@ export class SlotQueue {
   /** How the latest request was sent, and whether it bypassed the session's hold. */
   kind: 'read' | 'write' = 'read';
   skippedHold = false;
+  loggedReadsInFlight = 0;
+  /**
+   * The limit on `loggedReadsInFlight`. A declined read wastes everything that was sent behind it, so the limit
+   * then starts again at 1 and grows with each success, like TCP's congestion window.
+   */
+  loggedReadsWindow = Number.POSITIVE_INFINITY;
   readonly moved: QueuedRequest[] = [];
   /** The sequence numbers of the newest read and write that have run or may have run. */
   readonly executed: LatestSequences = { ...NO_SEQUENCES };
@@ -198,6 +209,22 @@ export function markMoved(slotQueue: SlotQueue, request: QueuedRequest): void {
 export function markRetry(slotQueue: SlotQueue, request: QueuedRequest): void {
   request.transitionTo('retry');
   slotQueue.requests.unshift(request);
+}
+
+/** Turns a logged read back into a read after an attempt. Returns true if it must be retried as one. */
+export function endLoggedRead(
+  slotQueue: SlotQueue,
+  request: QueuedRequest,
+  outcome: ForwardOutcome,
+): boolean {
+  request.kind = 'read';
+  slotQueue.loggedReadsInFlight--;
+  if (outcome.kind === 'done') slotQueue.loggedReadsWindow++;
+  if (outcome.kind !== 'rejected') return false;
+  if (outcome.reason === 'readDeclined') slotQueue.loggedReadsWindow = 1;
+  // A full disk rejects a logged read, but not an ordinary one.
+  if (outcome.reason === 'diskFull') request.mayBeLogged = false;
+  return !request.mayBeLogged;
 }
 
 export function recordExecuted(slotQueue: SlotQueue, request: QueuedRequest): void {

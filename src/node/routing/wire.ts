@@ -4,7 +4,8 @@
  * persisted an entry (WAIT), and for the outcomes of writes whose replies were lost.
  *
  *     request  u8 version (1) | u8 kind | varint requestId | varint groupId | ...
- *       execute  varint expectedTerm | varint remainingMs | text session | u8 read/write | u8 form | commands | if form 3: varint part
+ *       execute  varint expectedTerm | varint remainingMs | text session | u8 access | u8 form | commands | if form 3: varint part
+ *                access: 0 read, 1 write; flag 2: a read to be logged; flag 4: sent behind such a read
  *                form: 0 non-atomic, 1 atomic, 2 non-atomic and accepts a multi-part reply, 3 like 2 for a blocking command
  *                flag 32 in form: the expected key range follows (`slot/model/position.ts`)
  *                flag 64 in form: varint sequence | varint (sequence - lowWater) of the write's id follow. Its origin
@@ -35,6 +36,7 @@
  */
 
 import type { MemberId } from '../../raft/message.js';
+import { integer, type Reply } from '../../resp/reply.js';
 import type { LogPosition } from '../../slot/apply/applier.js';
 import type { TermProgress } from '../../slot/apply/term-history.js';
 import { decodeArgv, decodeList, encodeArgv } from '../../slot/model/list-codec.js';
@@ -61,6 +63,7 @@ const VERSION = 1;
 const [PIPELINED, ATOMIC, MULTIPART, BLOCKING, HAS_TRACE, HAS_RANGE, HAS_ID] = [
   0, 1, 2, 3, 16, 32, 64,
 ] as const;
+const [WRITE, LOGGED_READ, FOLLOWS_LOGGED_READ] = [1, 2, 4] as const;
 const REASONS: readonly RejectionReason[] = [
   'notLeader',
   'busy',
@@ -71,7 +74,18 @@ const REASONS: readonly RejectionReason[] = [
   'watchConflict',
   'moved',
   'tableFull',
+  'readDeclined',
 ];
+
+/** Represents a rejection in a receipt. No command that a slot executes replies with a push. */
+export function rejectionAsReply(reason: RejectionReason): Reply {
+  return { kind: 'push', items: [integer(REASONS.indexOf(reason))] };
+}
+
+export function parseRejection(reply: Reply | undefined): RejectionReason | undefined {
+  const code = reply?.kind === 'push' ? reply.items[0] : undefined;
+  return code?.kind === 'integer' ? (REASONS[Number(code.value)] ?? 'notLeader') : undefined;
+}
 
 export type WireRequest =
   | {
@@ -82,6 +96,10 @@ export type WireRequest =
       readonly remainingMs: number;
       readonly session: string;
       readonly access: 'read' | 'write';
+      /** Set for a read that is sent as a write, which the leader may decline (`node/replicas/read-vetting.ts`). */
+      readonly isLoggedRead?: boolean | undefined;
+      /** Set if the session had such a read in flight to the group when it sent this request. */
+      readonly followsLoggedRead?: boolean | undefined;
       /** The commands to execute, or a cross-slot transaction. */
       readonly body: Payload;
       /**
@@ -206,7 +224,11 @@ export function encodeRequest(request: WireRequest): Buffer {
     return out.finish();
   }
   out.varint(request.expectedTerm).varint(remainingMs).text(request.session);
-  out.u8(request.access === 'write' ? 1 : 0);
+  out.u8(
+    (request.access === 'write' ? WRITE : 0) +
+      (request.isLoggedRead ? LOGGED_READ : 0) +
+      (request.followsLoggedRead ? FOLLOWS_LOGGED_READ : 0),
+  );
   const commands = encodePayload(request.body);
   out.u8(encodeForm(request)).varint(commands.length);
   for (const argv of commands) encodeArgv(out, argv);
@@ -244,7 +266,8 @@ export function decodeRequest(bytes: Buffer): WireRequest {
   const expectedTerm = input.varint();
   const remainingMs = input.varint();
   const session = input.text();
-  const access = input.u8() === 1 ? 'write' : 'read';
+  const accessFlags = input.u8();
+  const access = accessFlags & WRITE ? 'write' : 'read';
   const formAndFlags = input.u8();
   const form = formAndFlags % HAS_TRACE;
   const commands = decodeList(input, () => decodeArgv(input));
@@ -265,6 +288,8 @@ export function decodeRequest(bytes: Buffer): WireRequest {
     body,
   };
   if (form === MULTIPART || form === BLOCKING) request.acceptsMultipartReply = true;
+  if (accessFlags & LOGGED_READ) request.isLoggedRead = true;
+  if (accessFlags & FOLLOWS_LOGGED_READ) request.followsLoggedRead = true;
   if (waits !== undefined) request.waits = waits;
   if (expectedRange !== undefined) request.expectedRange = expectedRange;
   if (writeId !== undefined) request.writeId = writeId;
@@ -284,7 +309,7 @@ function decodeWriteId(input: ByteReader, requestId: number): WriteId {
  * more (docs/reference/performance.md).
  */
 type MutableExecuteRequest = { -readonly [Name in keyof ExecuteRequest]: ExecuteRequest[Name] };
-type ExecuteRequest = WireRequest & { kind: 'execute' };
+export type ExecuteRequest = WireRequest & { kind: 'execute' };
 
 function decodeQuery(
   kind: Exclude<WireRequest['kind'], 'execute'>,

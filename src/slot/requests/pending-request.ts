@@ -7,7 +7,7 @@
  * - A write continues to `queued` and then to `logged`. It becomes `superseded` if its entry is not committed.
  * - A read continues to `readIndexQueued`, `readIndexPending`, possibly `parked`, and `ready`. It alternates
  *   between `ready` and `loading` until its data is in memory. If the leader is deposed, the read may become
- *   `beforeWrite`.
+ *   `beforeWrite`. In an async group, a read that has run may become `unconfirmed`.
  *
  * *Slot time* is the clock that the slot's leader stamps on log entries, and by which keys expire.
  *
@@ -47,6 +47,8 @@ export type RequestState =
   | 'loading'
   /** A read on a deposed leader, which runs if its session's next write is committed, and is rejected otherwise. */
   | 'beforeWrite'
+  /** A read that ran within an uncommitted entry without a lease. It replies if that entry is committed. */
+  | 'unconfirmed'
   /** The request has completed. It may still be in a list, where it is skipped. */
   | 'completed';
 
@@ -57,14 +59,15 @@ const NEXT_STATES: Readonly<Record<RequestState, readonly RequestState[]>> = {
   queued: ['logged', 'completed'],
   logged: ['completed', 'superseded'],
   superseded: ['completed'],
-  readIndexQueued: ['readIndexPending', 'completed', 'beforeWrite'],
-  readIndexPending: ['ready', 'parked', 'completed', 'beforeWrite'],
-  parked: ['ready', 'completed', 'beforeWrite'],
+  readIndexQueued: ['readIndexPending', 'completed', 'beforeWrite', 'unconfirmed'],
+  readIndexPending: ['ready', 'parked', 'completed', 'beforeWrite', 'unconfirmed'],
+  parked: ['ready', 'completed', 'beforeWrite', 'unconfirmed'],
   // After an attempt, a read may have to wait for slot time, for the disk, or for another read index if the
   // lease has expired.
-  ready: ['completed', 'ready', 'loading', 'readIndexQueued', 'beforeWrite'],
-  loading: ['ready', 'completed'],
-  beforeWrite: ['completed'],
+  ready: ['completed', 'ready', 'loading', 'readIndexQueued', 'beforeWrite', 'unconfirmed'],
+  loading: ['ready', 'completed', 'unconfirmed'],
+  beforeWrite: ['completed', 'unconfirmed'],
+  unconfirmed: ['completed'],
   completed: [],
 };
 
@@ -141,6 +144,11 @@ export class PendingRead<R> extends BasePendingRequest<R> {
    * would fault on different pages.
    */
   seed: number | undefined;
+
+  /** False once the read will not run again, and so no longer takes part in its session's order. */
+  get isPending(): boolean {
+    return this.state !== 'completed' && this.state !== 'unconfirmed';
+  }
 }
 
 /**
@@ -183,7 +191,7 @@ export class SessionOrder<R> {
   /** Drops completed reads from the front and returns the rest, which may still include completed reads. */
   pendingReads(): readonly PendingRead<R>[] {
     const { reads } = this;
-    while (reads[0]?.state === 'completed') reads.shift();
+    while (reads[0]?.isPending === false) reads.shift();
     return reads;
   }
 
@@ -192,7 +200,7 @@ export class SessionOrder<R> {
     const pending: PendingRead<R>[] = [];
     for (const read of this.pendingReads()) {
       if (read.writesBefore > write.writesBefore) break;
-      if (read.state !== 'completed') pending.push(read);
+      if (read.isPending) pending.push(read);
     }
     return pending;
   }
@@ -238,7 +246,7 @@ export class SessionOrders<R> {
   /** Returns the pending reads of all sessions. */
   pendingReads(): PendingRead<R>[] {
     const reads = [...this.bySession.values()].flatMap((sessionOrder) => sessionOrder.pendingReads());
-    return reads.filter(({ state }) => state !== 'completed');
+    return reads.filter((read) => read.isPending);
   }
 
   /** Drops all sessions and returns their held requests, grouped by session. */

@@ -131,6 +131,10 @@ export class Proposals<R> implements ClockEntryProposer {
   private propose(batch: readonly PendingWrite<R>[]): boolean {
     const timeMs = this.slot.clock.nextStamp();
     const writes = this.rejectExpiredWatches(this.rejectFenced(batch), timeMs);
+    this.requests.unloggedReplies.attachTo(
+      writes,
+      this.slot.settings.raft.proposalBytesMax - this.batchSize.bytes,
+    );
     const result = this.append(
       timeMs,
       writes.map((write) => write.request.body),

@@ -16,6 +16,7 @@
  * requests a new read index, and its result is valid if this member has remained the leader throughout.
  */
 import { type Random, seededRandom } from '../../runtime/random.js';
+import type { LogPosition } from '../apply/applier.js';
 import type { EntryExecution } from '../apply/entry-execution.js';
 import { type CommandBatch, keysOfBody, type RequestBody } from '../model/request-body.js';
 import type { IndexTask } from '../model/secondary-index.js';
@@ -149,27 +150,34 @@ export class Reads<R> {
    * This log position is as good as a read index, because the write was proposed after the read arrived, in
    * the same term. Every write that was acknowledged before the read arrived therefore precedes it in the
    * log, and no other leader can have acknowledged anything in between. This holds once the write is
-   * committed. The leader of an async group applies entries earlier, so it checks its lease instead.
+   * committed. The leader of an async group applies entries earlier, and passes their position as `uncommitted`.
+   * Without a lease, as during a leadership transfer, it holds back the replies until the commit.
    *
    * Throws `PageFault` if data is not in memory. The entry then waits for the load, and this method is called
    * again.
    */
-  runBeforeWrite(write: PendingWrite<R>, execution: EntryExecution<R>, isCommitted: boolean): void {
+  runBeforeWrite(
+    write: PendingWrite<R>,
+    execution: EntryExecution<R>,
+    uncommitted: LogPosition | undefined,
+  ): void {
     for (const read of write.sessionOrder.pendingReadsBefore(write))
-      this.runAtLogPosition(read, execution, isCommitted);
+      this.runAtLogPosition(read, execution, uncommitted);
   }
 
-  private runAtLogPosition(read: PendingRead<R>, execution: EntryExecution<R>, isCommitted: boolean): void {
+  private runAtLogPosition(
+    read: PendingRead<R>,
+    execution: EntryExecution<R>,
+    uncommitted: LogPosition | undefined,
+  ): void {
     const { timeMs } = execution.entry;
     if (this.slot.loader.bytesLoadedFor(execution) > this.slot.settings.readBytesMax)
       return this.rejectTooLarge(read);
     if (this.lockQueue.blocksAdmittedRead(read.request)) return this.rejectForRetry(read);
     const replies = this.execute(read.request.body, timeMs, execution.progress, read, timeMs);
-    const isFresh = isCommitted || this.leaseHolds();
-    this.requests.settleRead(
-      read,
-      isFresh ? { kind: 'done', replies } : { kind: 'rejected', reason: 'notLeader' },
-    );
+    if (uncommitted === undefined || this.leaseHolds())
+      this.requests.settleRead(read, { kind: 'done', replies });
+    else this.requests.settleReadOnCommit(read, replies, uncommitted);
   }
 
   private run(read: PendingRead<R>): void {
@@ -259,7 +267,7 @@ export class Reads<R> {
     void this.slot.loader.loadThrottled(needs, read.progress, read).then(() => {
       // The read completed while it was waiting for the load, so only this call can unpin the data that was
       // loaded for it.
-      if (read.state === 'completed') return this.slot.loader.release(read);
+      if (!read.isPending) return this.slot.loader.release(read);
       // A completed load counts as progress and postpones timeouts, even though no request has completed yet.
       this.requests.recordProgress();
       if (this.slot.loader.bytesLoadedFor(read) > this.slot.settings.readBytesMax) this.rejectTooLarge(read);
@@ -274,7 +282,7 @@ export class Reads<R> {
     if (this.hasExpiredData(nowMs)) return this.onPageFault(read, [{ kind: 'clock', untilMs: nowMs }]);
     this.requests.markLoading(read);
     const onResult = (result: unknown): void => {
-      if (read.state === 'completed') return;
+      if (!read.isPending) return;
       if (result === undefined) return this.rejectForRetry(read);
       read.progress ??= new LoadProgress();
       read.progress.taskResult = result;

@@ -28,6 +28,7 @@ import {
 import type { Outcome, RejectionReason, SlotRequest } from './request.js';
 import type { ServedSlot } from './served-slot.js';
 import { StallTimeout } from './stall-timeout.js';
+import { UnloggedReplies } from './unlogged-replies.js';
 
 /** The two events that can unblock other requests. `Admission` handles them. */
 export interface RequestTrackerListener<R> {
@@ -47,6 +48,7 @@ interface LoggedEntry<R> extends LogPosition {
 
 export class RequestTracker<R> {
   readonly sessionOrders = new SessionOrders<R>();
+  readonly unloggedReplies: UnloggedReplies;
   private queued: PendingWrite<R>[] = [];
   /**
    * In log order. This is an array because entries are added and removed at its ends, and a map would put
@@ -57,6 +59,8 @@ export class RequestTracker<R> {
   /** The reads of each read index round in flight, keyed by the round's context. */
   private readonly awaitingReadIndex = new ChurnMap<number, PendingRead<R>[]>();
   private ready: PendingRead<R>[] = [];
+  /** The reads in state `unconfirmed`, in the order of the entries within which they ran. */
+  private readonly unconfirmed: { readonly read: PendingRead<R>; readonly at: LogPosition }[] = [];
   /** Number of tracked requests, including those held behind a barrier. */
   outstanding = 0;
   /** `expire` has nothing to do before this time. */
@@ -67,6 +71,7 @@ export class RequestTracker<R> {
     private readonly slot: ServedSlot<R>,
     private readonly admission: RequestTrackerListener<R>,
   ) {
+    this.unloggedReplies = new UnloggedReplies(slot.settings.raft.proposalBytesMax);
     this.timeout = new StallTimeout(() => slot.env.monotonicMs(), slot.settings.requestTimeoutMs);
   }
 
@@ -192,6 +197,7 @@ export class RequestTracker<R> {
   abandonUpTo(index: number): void {
     const count = this.logged.findLastIndex((entry) => entry.index <= index) + 1;
     for (const entry of this.logged.splice(0, count)) this.completeAsUnknown(entry);
+    for (const { read } of this.unconfirmed.splice(0)) this.complete(read, NOT_LEADER);
   }
 
   private takeLogged(index: number): LoggedEntry<R> | undefined {
@@ -226,7 +232,6 @@ export class RequestTracker<R> {
    * and the write was committed, they could not be retried in order.
    */
   private keepReadsBeforeWrites(): void {
-    if (this.slot.descriptor.isAsync === true) return;
     for (const { writes } of this.logged)
       for (const write of writes.filter(({ state }) => state === 'logged'))
         for (const read of write.sessionOrder.pendingReadsBefore(write))
@@ -306,7 +311,7 @@ export class RequestTracker<R> {
    * write would wait for the read, and would block the whole slot.
    */
   markLoading(read: PendingRead<R>): void {
-    if (!isPending(read)) return;
+    if (!read.isPending) return;
     read.transitionTo('loading');
     if (!read.isBarrier) this.markAsBarrier(read);
   }
@@ -324,8 +329,36 @@ export class RequestTracker<R> {
   }
 
   settleRead(read: PendingRead<R>, outcome: Outcome<R>): void {
-    if (!isPending(read)) return;
+    if (!read.isPending) return;
     if (outcome.kind === 'done') this.recordProgress();
+    this.releaseRead(read);
+    this.complete(read, outcome);
+    if (read.sessionOrder.held.length > 0) this.admission.onReadCompleted(read.sessionOrder);
+  }
+
+  /** Holds back a read's replies until the entry within which it ran is committed. */
+  settleReadOnCommit(read: PendingRead<R>, replies: readonly R[], at: LogPosition): void {
+    this.releaseRead(read);
+    read.transitionTo('unconfirmed');
+    read.unconfirmedReplies = replies;
+    this.unconfirmed.push({ read, at });
+    this.trackDeadline(read);
+    if (read.sessionOrder.held.length > 0) this.admission.onReadCompleted(read.sessionOrder);
+  }
+
+  /** Completes the reads that ran within this committed entry, and rejects those whose entries it rules out. */
+  onCommitted({ index, term }: LogPosition): void {
+    const { unconfirmed } = this;
+    if (unconfirmed.length === 0) return;
+    const undecided = unconfirmed.findIndex(({ at }) => at.index > index && at.term >= term);
+    for (const { read, at } of unconfirmed.splice(0, undecided < 0 ? unconfirmed.length : undecided))
+      this.complete(
+        read,
+        at.term === term ? { kind: 'done', replies: read.unconfirmedReplies! } : NOT_LEADER,
+      );
+  }
+
+  private releaseRead(read: PendingRead<R>): void {
     const { sessionOrder } = read;
     sessionOrder.pendingReadCount--;
     if (read.isBarrier) sessionOrder.barriers--;
@@ -335,8 +368,6 @@ export class RequestTracker<R> {
         readsOut: sessionOrder.pendingReadCount,
       });
     if (read.progress !== undefined) this.slot.loader.release(read);
-    this.complete(read, outcome);
-    if (sessionOrder.held.length > 0) this.admission.onReadCompleted(sessionOrder);
   }
 
   private markAsBarrier(read: PendingRead<R>): void {
@@ -372,10 +403,10 @@ export class RequestTracker<R> {
    * rejects the read.
    */
   private mayWaitAgain(read: PendingRead<R>): boolean {
-    if (!isPending(read)) return false;
+    if (!read.isPending) return false;
     this.trackDeadline(read);
     if (this.slot.isClosed) this.settleRead(read, NOT_LEADER);
-    return isPending(read);
+    return read.isPending;
   }
 
   // Timeouts and rejections, for both reads and writes.
@@ -412,6 +443,8 @@ export class RequestTracker<R> {
       }
     const timedOutReads = this.waitingReads().filter(isTimedOut);
     for (const read of timedOutReads) this.settleRead(read, { kind: 'rejected', reason: 'timeout' });
+    for (const { read } of this.unconfirmed)
+      if (isTimedOut(read)) this.complete(read, { kind: 'rejected', reason: 'timeout' });
   }
 
   /**
@@ -428,6 +461,7 @@ export class RequestTracker<R> {
       ...this.sessionOrders.pendingReads().filter(({ isBarrier }) => isBarrier),
     ];
     const held = this.sessionOrders.takeHeld();
+    this.unloggedReplies.clear();
     this.queued = [];
     this.needsReadIndex = [];
     this.awaitingReadIndex.clear();
@@ -454,11 +488,7 @@ export class RequestTracker<R> {
 
 const NOT_LEADER = { kind: 'rejected', reason: 'notLeader' } as const;
 
-function isPending<R>({ state }: PendingRead<R>): boolean {
-  return state !== 'completed';
-}
-
 /** Returns false for a read that has left its list, because it has completed or is being kept for a write. */
-function isWaiting<R>({ state }: PendingRead<R>): boolean {
-  return state !== 'completed' && state !== 'beforeWrite';
+function isWaiting<R>({ isPending, state }: PendingRead<R>): boolean {
+  return isPending && state !== 'beforeWrite';
 }

@@ -23,6 +23,8 @@ export type RejectionReason =
   | 'replyTooLarge'
   /** A watched key (WATCH) may have changed, or has expired. */
   | 'watchConflict'
+  /** The request is a read that the leader will not log, or was sent behind one. The sender always retries it. */
+  | 'readDeclined'
   /** The keys now belong to another slot. */
   | 'moved';
 
@@ -45,6 +47,8 @@ export interface SlotRequest<R, B = RequestBody> {
    */
   readonly trackingNodeId?: number | undefined;
   readonly kind: 'read' | 'write';
+  /** Set for a read that is submitted as a write (`node/routing/logged-reads.ts`). */
+  readonly isLoggedRead?: boolean | undefined;
   /** Whether a follower may serve this read. */
   readonly allowFollowerRead: boolean;
   readonly body: B;

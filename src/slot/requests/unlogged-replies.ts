@@ -1,6 +1,6 @@
 /**
  * The replies to forwarded writes that a leader has served without logging them, because they changed nothing
- * (`slot/read-only-fast-path.ts`).
+ * (`slot/read-only-fast-path.ts`) or were rejected.
  *
  * If such a reply is lost, the write is normally just sent again. That would be out of order once a later write
  * of the same session has been committed, so that later write takes the replies that its sender has not
@@ -35,15 +35,24 @@ export class UnloggedReplies {
     this.bytes += bytes;
   }
 
-  /** Returns the request, with the session's unacknowledged replies attached if it has any. */
-  attachTo<R>(request: SlotRequest<R>): SlotRequest<R> {
-    const { session, writeId } = request;
-    const precomputed = writeId && this.bySession.get(session);
-    if (writeId === undefined || precomputed === undefined) return request;
-    this.bySession.delete(session);
-    this.dropAcknowledged(precomputed, writeId);
-    for (const { replies } of precomputed) this.bytes -= maxReceiptBytes(replies);
-    return precomputed.length === 0 ? request : { ...request, precomputed };
+  /**
+   * Attaches to each write of an entry the unacknowledged replies of its session, as far as they fit in
+   * `bytesLeft`. This is done last, so that the replies do not depend on a write that is still rejected.
+   */
+  attachTo<R>(writes: readonly { request: SlotRequest<R> }[], bytesLeft: number): void {
+    if (this.bySession.size === 0) return;
+    const bytesBefore = this.bytes;
+    for (const write of writes) {
+      const { session, writeId, precomputed = [] } = write.request;
+      const pending = writeId && this.bySession.get(session);
+      if (writeId === undefined || pending === undefined) continue;
+      this.dropAcknowledged(pending, writeId);
+      const bytes = pending.reduce((sum, { replies }) => sum + maxReceiptBytes(replies), 0);
+      if (bytesBefore - this.bytes + bytes > bytesLeft) continue;
+      this.bySession.delete(session);
+      this.bytes -= bytes;
+      if (pending.length > 0) write.request = { ...write.request, precomputed: [...precomputed, ...pending] };
+    }
   }
 
   clear(): void {
