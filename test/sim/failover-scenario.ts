@@ -24,7 +24,21 @@ const PAUSE_EXTENSION_US = 100_000;
 const SETTLE_MS_MAX = 20_000;
 /** The commands that each client sends around one fault. */
 const COMMANDS_PER_FAULT = 30;
-const FAULT_KINDS = ['kill', 'power', 'pause', 'isolate', 'one link', 'reset', 'reset', 'transfer'] as const;
+const FAULT_KINDS = [
+  'kill',
+  'power',
+  'pause',
+  'isolate',
+  'one link',
+  'reset',
+  'reset',
+  'transfer',
+  'lost replies',
+  'lost replies',
+  'slow commit',
+] as const;
+/** Makes a commit take longer than several rounds of queries for a write's outcome. */
+const DISK_SLOWDOWN = 300;
 
 export function simulateFailover(
   seed: number,
@@ -148,6 +162,8 @@ class FailoverScenario {
     for (const [from, to] of links) sim.network.partition(from, to);
     if (kind === 'kill' || kind === 'power') this.stop(victim, kind === 'kill' ? 'kill' : 'drop');
     if (kind === 'pause') victim.proc!.pause(durationUs + 1);
+    if (kind === 'lost replies') await this.killWithRepliesInFlight(victim, pick(random, others));
+    if (kind === 'slow commit') await this.resetDuringCommit(victim, others);
     if (kind === 'reset') for (const { nodeId } of others) sim.network.reset(nodeId, victim.nodeId);
     if (kind === 'transfer')
       for (const slot of victim.node!.replicas.all) slot.transferLeadershipTo(pick(random, others).nodeId);
@@ -158,6 +174,25 @@ class FailoverScenario {
       await this.waitForClients(others, () => kind === 'pause' && victim.proc!.pause(PAUSE_EXTENSION_US));
     for (const [from, to] of links) sim.network.heal(from, to);
     sim.bootIfDown(victim);
+  }
+
+  /** The leader goes on committing one node's writes for a while, but that node never gets the replies. */
+  private async killWithRepliesInFlight(leader: SimMachine, { nodeId }: SimMachine): Promise<void> {
+    this.sim.network.clog(leader.nodeId, nodeId);
+    await this.pass(this.random.below(80_000));
+    this.stop(leader, 'kill');
+    this.sim.network.reset(nodeId, leader.nodeId);
+    this.sim.network.heal(leader.nodeId, nodeId);
+  }
+
+  /** The leader stays in office, and is asked about writes that it has logged but not committed. */
+  private async resetDuringCommit(leader: SimMachine, others: readonly SimMachine[]): Promise<void> {
+    for (const machine of others) machine.diskSlowdown = DISK_SLOWDOWN;
+    await this.pass(30_000);
+    // If all followers lost their connections, they would elect another leader.
+    this.sim.network.reset(pick(this.random, others).nodeId, leader.nodeId);
+    await this.pass(100_000);
+    for (const machine of others) machine.diskSlowdown = 1;
   }
 
   /** The restarted replicas do not apply the checkpointed entries again, so they lack those replies. */

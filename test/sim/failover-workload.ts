@@ -14,6 +14,8 @@ const INCREMENT = "return redis.call('INCR', KEYS[1])";
 const INCREMENT_BOTH = "return {redis.call('INCR', KEYS[1]), redis.call('INCR', KEYS[2])}";
 /** It is sent as a write, but the leader can answer it without logging it. */
 const PEEK = "return tonumber(redis.call('GET', KEYS[1]) or 0)";
+/** A leader declines to log a read of this many bytes. */
+const LARGE_BYTES = 9000;
 
 type Expected = number | string | null | readonly Expected[];
 
@@ -40,7 +42,7 @@ export class FailoverWorkload {
   private keys: Keys | undefined;
   private session = '';
   private generation = 0;
-  /** The rest of a MULTI block. */
+  /** The rest of a sequence of commands, such as a MULTI block. */
   private readonly queued: Command[] = [];
 
   constructor(private readonly deps: FailoverWorkloadDeps) {}
@@ -66,12 +68,12 @@ export class FailoverWorkload {
     const both = [keys.name(0, 'count'), keys.name(1, 'count')];
     const incrementBoth = (): number[] => [++keys.counts[0]!, ++keys.counts[1]!];
     const expect = (expected: Expected, ...argv: string[]): Command => this.command(keys, argv, expected);
-    const increments = (names: readonly string[], results: readonly number[]): readonly Command[] => [
+    const increments = (names: readonly string[], results: Expected): readonly Command[] => [
       expect('OK', 'MULTI'),
       ...names.map((name) => expect('QUEUED', 'INCR', name)),
       expect(results, 'EXEC'),
     ];
-    switch (random.below(14)) {
+    switch (random.below(17)) {
       case 0:
       case 1:
         return [expect(keys.counts[half] === 0 ? null : `${keys.counts[half]}`, 'GET', counter)];
@@ -92,6 +94,21 @@ export class FailoverWorkload {
       case 8:
         if (keys.moved === keys.pushed) return this.generate(keys);
         return [expect(`${++keys.moved}`, 'BLMOVE', list, done, 'LEFT', 'RIGHT', '10')];
+      case 9:
+        return [
+          expect('OK', 'WATCH', counter),
+          expect(++keys.counts[half]!, 'INCR', counter),
+          ...increments([counter], null),
+        ];
+      case 10:
+        return [
+          expect(keys.counts[half]!, 'EVAL', PEEK, '1', counter),
+          expect(++keys.counts[half]!, 'INCR', counter),
+        ];
+      case 11: {
+        const [key, value] = [keys.name(half, 'large'), `${random.u32()}`.padEnd(LARGE_BYTES)];
+        return [expect('OK', 'SET', key, value), expect(value, 'GET', key), expect(1, 'DEL', key)];
+      }
       default:
         return [expect(++keys.counts[half]!, 'INCR', counter)];
     }

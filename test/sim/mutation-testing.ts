@@ -100,7 +100,7 @@ const SCENARIO_KINDS: readonly (readonly [paths: RegExp, kind: ScenarioKind])[] 
   ],
   [/^src\/pm\/replicas\//, 'disks'],
   [
-    /\/(write-outcomes|retained-replies|write-fences|unlogged-replies|outstanding-requests|commit-replies)\.ts$/,
+    /\/(write-outcomes|read-vetting|retained-replies|write-fences|unlogged-replies|outstanding-requests|commit-replies)\.ts$/,
     'failover',
   ],
   [/^src\/pm\/tables\.ts$/, 'members'],
