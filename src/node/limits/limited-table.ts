@@ -2,13 +2,17 @@
  * Enforces the size limit of one table in the slots that this node leads.
  *
  * The limit applies to the table as a whole, however unevenly its keys are distributed. Each leader knows the sizes
- * of the other slots from their recent reports, and evicts its own slot's share of the excess. A missing report
- * counts as zero, so a failure can delay an eviction but never cause one.
+ * of the other slots from their recent reports, and evicts its own slot's share of the excess. Only measured
+ * bytes count toward the excess. A report that is missing, or describes another key range, counts as zero, so a
+ * failover, split or merge can delay an eviction but never cause one.
  */
 import { evictionPolicyOf } from '../../cluster/table-limit.js';
 import type { TableInfo } from '../../cluster/topology.js';
 import type { SlotUsageReport } from '../../rpc/codec/usage-codec.js';
 import type { Env } from '../../runtime/env.js';
+import type { Interval } from '../../slot/model/position.js';
+import { encodeInterval } from '../../slot/model/range-records.js';
+import { intervalOf } from '../../slot/model/table-layout.js';
 import { type AccessMeasure, AccessSketch } from '../../slot/state/usage/access-sketch.js';
 import type { NodeSlot } from '../node-slot.js';
 import { SlotEvictor } from './slot-evictor.js';
@@ -36,8 +40,6 @@ export class LimitedTable {
   private accesses: AccessSketch | undefined;
   /** The size of the slots that other nodes lead. */
   private remoteBytes = 0;
-  /** Used to estimate the size of a slot until it has been measured. */
-  private bytesPerKey = 0;
   private previousBytes = 0;
   private slowdown = 0;
 
@@ -45,7 +47,7 @@ export class LimitedTable {
 
   get usedBytes(): number {
     let bytes = this.remoteBytes;
-    for (const evictor of this.evictors.values()) bytes += this.sizeOf(evictor);
+    for (const { usage } of this.evictors.values()) bytes += usage.expectedBytes;
     return bytes;
   }
 
@@ -60,14 +62,17 @@ export class LimitedTable {
     this.updateEvictors(table);
     const remote = this.remoteReports(table);
     this.remoteBytes = remote.reduce((sum, { bytes }) => sum + bytes, 0);
-    const counted = [...remote, ...[...this.evictors.values()].map(({ usage }) => usage)];
-    const countedKeys = counted.reduce((sum, { keys }) => sum + keys, 0);
-    if (countedKeys > 0) this.bytesPerKey = counted.reduce((sum, { bytes }) => sum + bytes, 0) / countedKeys;
-    this.enforce(table);
-    return [...this.evictors].map(([groupId, evictor]) => ({
+    this.enforce(
+      table,
+      remote.reduce((sum, { measuredBytes }) => sum + measuredBytes, 0),
+    );
+    return [...this.evictors].map(([groupId, { usage, slot }]) => ({
       groupId,
-      bytes: this.sizeOf(evictor),
-      keys: evictor.slot.state.keys,
+      measuredBytes: usage.bytes,
+      keys: usage.keys,
+      bytes: usage.expectedBytes,
+      term: slot.raft.term,
+      range: encodeRange(slot.state.range),
     }));
   }
 
@@ -83,24 +88,30 @@ export class LimitedTable {
     }
     for (const { groupId } of groups) {
       const slot = this.deps.getReplica(groupId);
-      if (slot?.isLeaderUpToDate === true && !this.evictors.has(groupId))
-        this.evictors.set(groupId, new SlotEvictor(this.deps.env, slot));
+      if (slot?.isLeaderUpToDate !== true || this.evictors.has(groupId)) continue;
+      const evictor = new SlotEvictor(this.deps.env, slot);
+      evictor.usage.inheritedBytes = this.reportFor(groupId, slot.state.range)?.bytes ?? 0;
+      this.evictors.set(groupId, evictor);
     }
   }
 
   /** The source of a pending merge is left out, because the target may already count its keys. */
-  private remoteReports({ groups, merges = [] }: TableInfo): readonly SlotUsageReport[] {
-    const isRemote = (groupId: number): boolean =>
-      !this.evictors.has(groupId) && !merges.some(({ guestId }) => guestId === groupId);
-    return groups.flatMap(({ groupId }) => (isRemote(groupId) ? (this.deps.reportOf(groupId) ?? []) : []));
+  private remoteReports(table: TableInfo): readonly SlotUsageReport[] {
+    const isMerging = (groupId: number): boolean =>
+      table.merges?.some(({ guestId }) => guestId === groupId) === true;
+    return table.groups.flatMap(({ groupId }, slot) =>
+      this.evictors.has(groupId) || isMerging(groupId)
+        ? []
+        : (this.reportFor(groupId, intervalOf(table, slot)) ?? []),
+    );
   }
 
-  private sizeOf({ usage, slot }: SlotEvictor): number {
-    if (usage.isMeasured) return usage.bytes;
-    return usage.bytes + Math.round(Math.max(0, slot.state.keys - usage.keys) * this.bytesPerKey);
+  private reportFor(groupId: number, range: Interval): SlotUsageReport | undefined {
+    const report = this.deps.reportOf(groupId);
+    return report?.range === undefined || report.range === encodeRange(range) ? report : undefined;
   }
 
-  private enforce(table: TableInfo): void {
+  private enforce(table: TableInfo, remoteMeasuredBytes: number): void {
     const { usedBytes } = this;
     const limit = table.sizeLimitBytes!;
     const policy = evictionPolicyOf(table);
@@ -110,8 +121,7 @@ export class LimitedTable {
       policy !== 'noeviction' && usedBytes > limit * OVERRUN && usedBytes > this.previousBytes;
     this.slowdown = Math.max(0, Math.min(this.slowdown + (isLosingGround ? 1 : -1), SLOWDOWN_MAX));
     this.previousBytes = usedBytes;
-    // An estimate is not a reason to delete keys.
-    const measuredBytes = evictors.reduce((sum, { usage }) => sum + usage.bytes, this.remoteBytes);
+    const measuredBytes = evictors.reduce((sum, { usage }) => sum + usage.bytes, remoteMeasuredBytes);
     const damping = this.remoteBytes > 0 ? DAMPING_WITH_OTHER_LEADERS : 1;
     const excess = measuredBytes > limit ? (measuredBytes - limit * LOW_WATERMARK) * damping : 0;
     for (const evictor of evictors) {
@@ -121,7 +131,8 @@ export class LimitedTable {
       evictor.request(policy, excess > 0 ? (excess * usage.bytes) / measuredBytes : 0);
       const hasNothingToEvict =
         evictor.isExhausted || (usage.isMeasured && usage.keys === 0 && policy.startsWith('volatile'));
-      usage.rejectAboveBytes = rejectionThreshold(table, hasNothingToEvict) - (usedBytes - usage.bytes);
+      usage.rejectAboveBytes =
+        rejectionThreshold(table, hasNothingToEvict) - (usedBytes - usage.expectedBytes);
     }
   }
 
@@ -130,6 +141,10 @@ export class LimitedTable {
     if (this.accesses?.measure !== measure) this.accesses = measure && new AccessSketch(measure);
     this.accesses?.reserve([...this.evictors.values()].reduce((sum, { slot }) => sum + slot.state.keys, 0));
   }
+}
+
+function encodeRange(range: Interval): string {
+  return encodeInterval(range).toString('latin1');
 }
 
 /** A slot that has nothing to evict gives the table's other slots some room to do so. */

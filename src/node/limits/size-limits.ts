@@ -6,7 +6,7 @@
 import type { TableLimitChange } from '../../cluster/table-limit.js';
 import type { PlacementClient, TableInfo } from '../../cluster/topology.js';
 import { CommandError } from '../../commands/core/command-spec.js';
-import { encodeUsageMessage, type SlotUsageReport } from '../../rpc/codec/usage-codec.js';
+import { decodeUsageMessage, encodeUsageMessage, type SlotUsageReport } from '../../rpc/codec/usage-codec.js';
 import type { PeerTransport } from '../../rpc/transport/transport.js';
 import { type Env, pause, type Timer } from '../../runtime/env.js';
 import type { Replicas } from '../replicas/replicas.js';
@@ -23,7 +23,7 @@ export interface SizeLimitsNode {
 const UPDATE_INTERVAL_MS = 100;
 /** Unchanged sizes are sent again after this long. */
 const RESEND_MS = 1000;
-/** A report is ignored after this long. It outlasts an election, so that the new leader has an estimate. */
+/** A report is ignored after this long. It outlasts an election, so that the new leader can start from it. */
 const REPORT_LIFETIME_MS = 5000;
 const TOPOLOGY_TIMEOUT_MS = 5000;
 const TOPOLOGY_POLL_MS = 5;
@@ -67,9 +67,12 @@ export class SizeLimits {
     }
   }
 
+  /** Ignores the reports of deposed leaders. */
   onReports(reports: readonly SlotUsageReport[]): void {
     const expiresAtMs = this.env.monotonicMs() + REPORT_LIFETIME_MS;
-    for (const report of reports) this.reports.set(report.groupId, { ...report, expiresAtMs });
+    for (const report of reports)
+      if (report.term >= (this.reports.get(report.groupId)?.term ?? 0))
+        this.reports.set(report.groupId, { ...report, expiresAtMs });
   }
 
   /** Must be called whenever the topology has changed. It then repeats for as long as some table has a limit. */
@@ -112,11 +115,14 @@ export class SizeLimits {
 
   private send(reports: readonly SlotUsageReport[]): void {
     if (reports.length === 0) return;
-    const message = encodeUsageMessage(reports);
+    const { featureLevel } = this.node.publishedTopology();
+    const message = encodeUsageMessage(reports, featureLevel);
     const nowMs = this.env.monotonicMs();
     if (this.lastMessage?.equals(message) && nowMs < this.resendAtMs) return;
     this.lastMessage = message;
     this.resendAtMs = nowMs + RESEND_MS;
+    // If this node loses a leadership, it must not fall back on a report from before that leadership.
+    this.onReports(decodeUsageMessage(message)!);
     for (const { nodeId } of this.node.publishedTopology().topology.nodes)
       if (nodeId !== this.node.nodeId) this.transport.send(nodeId, 'control', message);
   }

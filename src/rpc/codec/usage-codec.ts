@@ -2,30 +2,50 @@
  * The wire encoding of the message with which a node tells its peers the sizes of the slots that it leads in tables
  * with a size limit (`node/limits/size-limits.ts`). It travels on the control stream.
  *
- * The message is `u8 0x55`, followed by `varint groupId | varint bytes | varint keys` for each slot.
+ * The message is `u8 0x57`, followed by `varint groupId | varint measuredBytes | varint keys | varint bytes |
+ * varint term | string range` for each slot. Below feature level 8, the tag is 0x55 and each slot ends after `keys`.
  */
 import { ByteReader, ByteWriter } from '../../util/bytes.js';
 
-const USAGE_TAG = 0x55;
+const MEASURED_USAGE_LEVEL = 8;
+const SHORT_USAGE_TAG = 0x55;
+const USAGE_TAG = 0x57;
 
 export interface SlotUsageReport {
   readonly groupId: number;
-  readonly bytes: number;
+  /** The size of the keys that the leader has counted itself. The slot is at least this large. */
+  readonly measuredBytes: number;
   readonly keys: number;
+  /** The best knowledge of the slot's size. It exceeds `measuredBytes` only while a new leader is counting. */
+  readonly bytes: number;
+  readonly term: number;
+  /** The key range that the sizes refer to, in encoded form. Undefined below feature level 8. */
+  readonly range: string | undefined;
 }
 
-export function encodeUsageMessage(reports: readonly SlotUsageReport[]): Buffer {
-  const out = new ByteWriter().u8(USAGE_TAG);
-  for (const { groupId, bytes, keys } of reports) out.varint(groupId).varint(bytes).varint(keys);
+export function encodeUsageMessage(reports: readonly SlotUsageReport[], featureLevel: number): Buffer {
+  const isShort = featureLevel < MEASURED_USAGE_LEVEL;
+  const out = new ByteWriter().u8(isShort ? SHORT_USAGE_TAG : USAGE_TAG);
+  for (const { groupId, measuredBytes, keys, bytes, term, range = '' } of reports) {
+    out.varint(groupId).varint(measuredBytes).varint(keys);
+    if (!isShort) out.varint(bytes).varint(term).latin1(range);
+  }
   return out.finish();
 }
 
 /** Decodes a usage message. Returns undefined for any other message on the control stream. */
-export function decodeUsageMessage(bytes: Buffer): readonly SlotUsageReport[] | undefined {
-  if (bytes[0] !== USAGE_TAG) return undefined;
-  const input = new ByteReader(bytes, 1);
+export function decodeUsageMessage(message: Buffer): readonly SlotUsageReport[] | undefined {
+  const tag = message[0];
+  if (tag !== USAGE_TAG && tag !== SHORT_USAGE_TAG) return undefined;
+  const input = new ByteReader(message, 1);
   const reports: SlotUsageReport[] = [];
-  while (input.remaining > 0)
-    reports.push({ groupId: input.varint(), bytes: input.varint(), keys: input.varint() });
+  while (input.remaining > 0) {
+    const head = { groupId: input.varint(), measuredBytes: input.varint(), keys: input.varint() };
+    reports.push(
+      tag === USAGE_TAG
+        ? { ...head, bytes: input.varint(), term: input.varint(), range: input.latin1() }
+        : { ...head, bytes: head.measuredBytes, term: 0, range: undefined },
+    );
+  }
   return reports;
 }

@@ -17,6 +17,8 @@ export class SlotUsage {
   keys = 0;
   /** The position at which the measurement continues, or undefined once it is complete. */
   unmeasuredFrom: ScanPosition | undefined;
+  /** The size that the previous leader last reported, adjusted by the changes since. */
+  inheritedBytes = 0;
   /** Set if the table's eviction policy depends on accesses. */
   accesses: AccessSketch | undefined;
   /** Above this size, the leader rejects the commands that may need more space. */
@@ -32,19 +34,27 @@ export class SlotUsage {
     return this.unmeasuredFrom === undefined;
   }
 
+  /** The slot's size as far as it is known. It is good enough to reject a write, but not to evict a key. */
+  get expectedBytes(): number {
+    return this.isMeasured ? this.bytes : Math.max(this.bytes, this.inheritedBytes);
+  }
+
   get isFull(): boolean {
-    return this.bytes > this.rejectAboveBytes;
+    return this.expectedBytes > this.rejectAboveBytes;
   }
 
   onKeyChanged(before: CachedRecord | undefined, after: CachedRecord): void {
     const { name, record } = after;
     if (record !== undefined) this.accesses?.onWrite(name);
-    if (this.unmeasuredFrom !== undefined && !isBefore(this.order.positionOf(after), this.unmeasuredFrom))
-      return;
     // Only a record that was loaded before the measurement began can lack its value.
     const oldBytes = before?.lacksValue ? this.bytes / Math.max(1, this.keys) : keySize(name, before?.record);
+    const growth = keySize(name, record) - Math.round(oldBytes);
+    if (this.unmeasuredFrom !== undefined) {
+      this.inheritedBytes += growth;
+      if (!isBefore(this.order.positionOf(after), this.unmeasuredFrom)) return;
+    }
     this.keys += Number(record !== undefined) - Number(before?.record !== undefined);
-    this.bytes = this.keys === 0 ? 0 : Math.max(0, this.bytes + keySize(name, record) - Math.round(oldBytes));
+    this.bytes = this.keys === 0 ? 0 : Math.max(0, this.bytes + growth);
   }
 
   onCleared(): void {
