@@ -144,7 +144,7 @@ test('the commit resolver stops retrying once it no longer leads the coordinator
     clock.env(1).env,
     () => session,
     () => leads,
-    () => false,
+    () => undefined,
   );
   resolver.resolve('1.1.x.1', COORDINATOR, [{ groupId: 2, writeSet: Buffer.alloc(0) }]);
   await clock.pass(1000);
@@ -184,7 +184,7 @@ test('conflicting transactions queue at the coordinator, and then run as one bat
 
 test('an orphan lock is released if its coordinator slot is being merged away', async () => {
   const replica = (groupId: number, lockHolders: readonly string[], isMergingAway: boolean): unknown => ({
-    ...{ isLeader: true, raft: { term: 1 }, appliedPosition: { term: 1 }, descriptor: { groupId } },
+    ...{ isLeader: true, raft: { term: 1 }, applier: { settledTerm: 1 }, descriptor: { groupId } },
     state: {
       ...{ ownership: { isMergingAway }, internal: { namesWithPrefix: () => [], get: () => undefined } },
       locks: { lockHolders, hasLockHolder: (unit: string) => lockHolders.includes(unit) },
@@ -210,7 +210,7 @@ test('an orphan lock is released if its coordinator slot is being merged away', 
     {} as CommitResolver,
     () => session,
     () => false,
-    () => false,
+    () => undefined,
   );
   orphans.sweep();
   orphans.sweep();

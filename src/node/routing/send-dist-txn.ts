@@ -97,13 +97,16 @@ function sendToCoordinator(
   isLedLocally: (groupId: number) => boolean,
 ): Promise<RouteOutcome> {
   // Scripts and functions are looked up in the coordinator slot, so the coordinator must belong to the
-  // script's table.
+  // script's table. Otherwise a quorum table is preferred to an async one, because it can hide a failover.
   const scriptTable = txnCommands.find(({ request }) => request.spec.group === 'scripting')?.table;
-  const candidates =
-    scriptTable === undefined ? txnCommands : txnCommands.filter(({ table }) => table === scriptTable);
+  const preferred = txnCommands.filter(({ table }) =>
+    scriptTable === undefined ? table.mode !== 'async' : table === scriptTable,
+  );
+  const candidates = preferred.length > 0 ? preferred : txnCommands;
+  const isUnrestricted = scriptTable === undefined && candidates.length === txnCommands.length;
   const groupIds = [
     ...candidates.flatMap(({ table, request }) => request.keys.map((key) => groupIdOfKey(table, key))),
-    ...(scriptTable === undefined ? watched.flatMap(({ groupId, keys }) => keys.map(() => groupId)) : []),
+    ...(isUnrestricted ? watched.flatMap(({ groupId, keys }) => keys.map(() => groupId)) : []),
   ];
   const coordinator = chooseCoordinator(groupIds, isLedLocally) ?? candidates[0]!.table.groups[0]!.groupId;
   const commands = txnCommands.map(({ table: { tableId }, request: { spec, argv } }) => {

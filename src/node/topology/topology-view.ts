@@ -182,6 +182,10 @@ export class TopologyView {
     );
   }
 
+  isTableDropped(tableId: number): boolean {
+    return this.droppedTableIds.has(tableId);
+  }
+
   tableById(tableId: number): TableInfo | undefined {
     return this.byId.get(tableId);
   }

@@ -12,6 +12,7 @@ import type { InternalCommand, ParticipantWriteSet } from '../../slot/model/inte
 import { internalBatch } from '../../slot/model/request-body.js';
 import type { SessionQueue } from '../routing/session-queue.js';
 import { sendToSlot } from '../routing/session-queue.js';
+import type { GroupFate } from './txn-id.js';
 
 /** Delay before a failed write is retried. */
 const RETRY_INTERVAL_MS = 200;
@@ -28,11 +29,8 @@ export class CommitResolver {
      * unresolved transactions in that slot's log.
      */
     private readonly isLeader: (coordinator: number) => boolean,
-    /**
-     * Returns whether the group was merged into another. A merge waits for all transactions, so nothing
-     * remains to be delivered to such a group.
-     */
-    private readonly isGroupGone: (groupId: number) => boolean,
+    /** Nothing remains to be delivered to a group that was merged or dropped. */
+    private readonly fateOf: (groupId: number, txnId: string) => GroupFate | undefined,
   ) {}
 
   close(): void {
@@ -67,12 +65,14 @@ export class CommitResolver {
   private async writeWithRetry(
     coordinator: number,
     groupId: number,
-    command: InternalCommand,
+    command: InternalCommand & { readonly txnId: string },
   ): Promise<boolean> {
     const body = internalBatch(command);
-    while (!this.closed && this.isLeader(coordinator)) {
+    const { txnId } = command;
+    // The slot of a dropped table has no next leader.
+    while (!this.closed && (this.isLeader(coordinator) || this.fateOf(coordinator, txnId) === 'dropped')) {
       const outcome = await sendToSlot(this.session(), groupId, 'write', body);
-      if (outcome.kind === 'done' || this.isGroupGone(groupId)) return true;
+      if (outcome.kind === 'done' || this.fateOf(groupId, txnId) !== undefined) return true;
       await new Promise<void>((resolve) => void this.env.after(RETRY_INTERVAL_MS, resolve));
     }
     return false;

@@ -39,8 +39,10 @@ import { commitReplies } from './commit-replies.js';
 import { CommitResolver } from './commit-resolver.js';
 import { publishNotices, TxnCoordinator, type TxnCoordinatorDeps, toRejection } from './coordinator.js';
 import { DistTxnQueue, type QueuedDistTxn } from './dist-txn-queue.js';
+import { whenDurable } from './durable-commit.js';
 import { OptimisticRead } from './optimistic-read.js';
 import { OrphanLocks, SWEEP_INTERVAL_MS } from './orphan-locks.js';
+import { fateOfGroup, formatTxnId, type GroupFate } from './txn-id.js';
 
 interface DistTxnNode {
   readonly incarnation: string;
@@ -49,7 +51,7 @@ interface DistTxnNode {
   readonly pubsub: Pick<PubSub, 'needsKeyEvents' | 'publishNotices'>;
   readonly view: { readonly costs: Pick<CommandCosts, 'instrument'> };
   topology(): TopologyView;
-  publishedTopology(): Pick<TopologyView, 'isGroupGone'>;
+  publishedTopology(): TopologyView;
 }
 
 export interface DistTxnManagerDeps {
@@ -111,12 +113,10 @@ export class DistTxnManager implements DistTxnDriver {
       sessionQueue ??= new SessionQueue(node.router, `${node.incarnation}:units`);
       return sessionQueue;
     };
-    // Once a group counts as gone, its locks and write sets are dropped, so this check must never be wrong.
-    // It therefore uses the topology that the placement manager has published, and not `node.topology()`,
-    // which includes unconfirmed splits and merges.
-    const isGone = (groupId: number): boolean => node.publishedTopology().isGroupGone(groupId);
+    const fateOf = (groupId: number, txnId: string): GroupFate | undefined =>
+      fateOfGroup(node.publishedTopology(), groupId, txnId);
     const isLeader = (groupId: number): boolean => replicas.get(groupId)?.isLeader === true;
-    this.resolver = new CommitResolver(env, session, isLeader, isGone);
+    this.resolver = new CommitResolver(env, session, isLeader, fateOf);
     const isInProgress = (txnId: string): boolean => this.inProgress.has(txnId);
     this.orphans = new OrphanLocks(
       replicas,
@@ -124,7 +124,7 @@ export class DistTxnManager implements DistTxnDriver {
       this.resolver,
       session,
       isInProgress,
-      isGone,
+      fateOf,
     );
   }
 
@@ -324,7 +324,8 @@ export class DistTxnManager implements DistTxnDriver {
           // but its client gets `unknown` on time.
           commitTimer = env.after(node.router.settings.requestTimeoutMs, () => complete({ kind: 'unknown' }));
           const { proposalBytesMax } = coordinator.slot.settings.raft;
-          return sender.commit(command, commitReplies(txns, replies, proposalBytesMax));
+          const applied = sender.commit(command, commitReplies(txns, replies, proposalBytesMax));
+          return whenDurable(coordinator.slot, coordinatorDeps.topology, command, applied);
         },
         resolve: (others) => this.resolver.resolve(id, coordinatorDeps.coordinator, others),
       });
@@ -363,7 +364,11 @@ export class DistTxnManager implements DistTxnDriver {
     const locks = mergeLocks(
       txns.map((txn) => (txn.topology === topology ? txn.locks : this.computeLocks(topology, txn.distTxn))),
     );
-    const id = `${coordinator}.${term}.${node.incarnation}.${++this.lastTxnNumber}`;
+    const watchedTables = distTxn.watched.flatMap(
+      ({ groupId }) => topology.locate(groupId)?.table.tableId ?? [],
+    );
+    const tableIds = new Set([slot.descriptor.tableId, ...tablesOf(distTxn), ...watchedTables]);
+    const id = formatTxnId(coordinator, `${term}.${node.incarnation}.${++this.lastTxnNumber}`, tableIds);
     const { requestTimeoutMs } = node.router.settings;
     const nextDeadlineMs = (): number => env.monotonicMs() + requestTimeoutMs;
     const sender = new DistTxnSender(
@@ -398,12 +403,12 @@ export class DistTxnManager implements DistTxnDriver {
   }
 }
 
-function knowsTables(topology: TopologyView, { commands }: DistTxn): boolean {
-  const ids = commands.flatMap(({ tableId, argv }) => [
-    tableId,
-    keyInOtherDatabase(argv)?.tableId ?? tableId,
-  ]);
-  return ids.every((tableId) => topology.tableById(tableId) !== undefined);
+function tablesOf({ commands }: DistTxn): readonly number[] {
+  return commands.flatMap(({ tableId, argv }) => [tableId, keyInOtherDatabase(argv)?.tableId ?? tableId]);
+}
+
+function knowsTables(topology: TopologyView, distTxn: DistTxn): boolean {
+  return tablesOf(distTxn).every((tableId) => topology.tableById(tableId) !== undefined);
 }
 
 function isStillLeader({ slot, term }: CoordinatorState): boolean {

@@ -20,13 +20,19 @@ import type { RouteOutcome } from '../routing/route.js';
 import type { SessionQueue } from '../routing/session-queue.js';
 import { sendToSlot } from '../routing/session-queue.js';
 import type { CommitResolver } from './commit-resolver.js';
+import { type GroupFate, parseCoordinatorId } from './txn-id.js';
 
 /** Interval between sweeps. A lock is considered old if two consecutive sweeps find it. */
 export const SWEEP_INTERVAL_MS = 300;
+/**
+ * The last leader of a dropped coordinator slot delivers its write sets from memory. Their locks are kept for this
+ * many sweeps, which outlasts a failover of the participant.
+ */
+const SWEEPS_AFTER_DROP = 30;
 
 export class OrphanLocks {
-  /** The locks found by the previous sweep, as `groupId/txnId`. */
-  private seen = new Set<string>();
+  /** The number of consecutive sweeps that have found each lock, by `groupId/txnId`. */
+  private seen = new Map<string, number>();
 
   constructor(
     private readonly replicas: Pick<Replicas, 'get'>,
@@ -34,26 +40,25 @@ export class OrphanLocks {
     private readonly resolver: CommitResolver,
     private readonly session: () => SessionQueue,
     private readonly isInProgress: (txnId: string) => boolean,
-    /**
-     * Returns whether the group was merged into another, which implies that it had no unresolved
-     * transactions.
-     */
-    private readonly isGroupGone: (groupId: number) => boolean,
+    private readonly fateOf: (groupId: number, txnId: string) => GroupFate | undefined,
   ) {}
 
   sweep(): void {
-    const seen = new Set<string>();
+    const seen = new Map<string, number>();
     for (const slot of this.activeReplicas.take()) {
       if (!slot.isLeader) continue;
-      // Until a leader has applied an entry from its own term, its state may be missing entries from previous
-      // leaders.
-      const isCaughtUp = slot.appliedPosition.term === slot.raft.term;
+      // Until a leader has committed and applied an entry from its own term, its state may lack entries of
+      // previous leaders or, in an async group, contain some that can still be lost.
+      const isCaughtUp = slot.applier.settledTerm === slot.raft.term;
       if (!isCaughtUp || !slot.state.locks.hasNoLockHolders) this.activeReplicas.markActive(slot);
       if (!isCaughtUp) continue;
       this.resolveCommitted(slot);
       for (const txnId of slot.state.locks.lockHolders) {
         const name = `${slot.descriptor.groupId}/${txnId}`;
-        seen.add(name);
+        const sweeps = (this.seen.get(name) ?? 0) + 1;
+        seen.set(name, sweeps);
+        if (sweeps <= SWEEPS_AFTER_DROP && this.fateOf(parseCoordinatorId(txnId), txnId) === 'dropped')
+          continue;
         if (this.seen.has(name) && !this.isInProgress(txnId))
           void this.releaseIfOrphaned(slot.descriptor.groupId, txnId);
       }
@@ -68,6 +73,8 @@ export class OrphanLocks {
     } = slot;
     for (const txnId of listTxnRecords(internal)) {
       this.activeReplicas.markActive(slot);
+      // The commit of a transaction that is still in progress may not be durable yet.
+      if (this.isInProgress(txnId)) continue;
       this.resolver.resolve(txnId, descriptor.groupId, decodeTxnRecord(internal.get(txnRecordName(txnId))!));
     }
   }
@@ -76,7 +83,7 @@ export class OrphanLocks {
     const coordinator = parseCoordinatorId(txnId);
     if (
       coordinator !== groupId &&
-      !this.isGroupGone(coordinator) &&
+      this.fateOf(coordinator, txnId) === undefined &&
       !this.isUnknownToMergingCoordinator(coordinator, txnId)
     ) {
       // Send the query as a write, so that the coordinator's leader also checks the transactions that are not
@@ -103,9 +110,4 @@ export class OrphanLocks {
   private write(groupId: number, command: InternalCommand): Promise<RouteOutcome> {
     return sendToSlot(this.session(), groupId, 'write', internalBatch(command));
   }
-}
-
-/** Returns the group id of a transaction's coordinator, which is the prefix of the transaction id. */
-function parseCoordinatorId(txnId: string): number {
-  return Number(txnId.slice(0, txnId.indexOf('.')));
 }

@@ -1,0 +1,32 @@
+/**
+ * The id of a cross-slot transaction: `coordinator.term.incarnation.number`. If the transaction spans tables, their
+ * ids follow as `/table/table...`, starting with the coordinator's. Locks and transaction records name only groups,
+ * so the id is what tells recovery that a group has disappeared with its table.
+ */
+import type { TopologyView } from '../topology/topology-view.js';
+
+/** `unique` distinguishes the transactions of one coordinator slot. */
+export function formatTxnId(coordinator: number, unique: string, tableIds: ReadonlySet<number>): string {
+  return [`${coordinator}.${unique}`, ...(tableIds.size > 1 ? tableIds : [])].join('/');
+}
+
+/** Returns the group id of a transaction's coordinator. */
+export function parseCoordinatorId(txnId: string): number {
+  return Number(txnId.slice(0, txnId.indexOf('.')));
+}
+
+/** `merged` implies that the group had no unresolved transactions, whereas a table can be dropped at any time. */
+export type GroupFate = 'merged' | 'dropped';
+
+/**
+ * Returns why one of the transaction's groups no longer exists, or undefined if it may exist. Its locks and write
+ * sets are then given up, so `published` must not include unconfirmed splits and merges.
+ */
+export function fateOfGroup(published: TopologyView, groupId: number, txnId: string): GroupFate | undefined {
+  if (published.locate(groupId) !== undefined || published.splitCreating(groupId) !== undefined)
+    return undefined;
+  const tableIds = txnId.split('/').slice(1, groupId === parseCoordinatorId(txnId) ? 2 : undefined);
+  // A topology that lists such a table as dropped is newer than the transaction, so it knows all of its groups.
+  if (tableIds.some((tableId) => published.isTableDropped(Number(tableId)))) return 'dropped';
+  return published.isGroupGone(groupId) ? 'merged' : undefined;
+}
