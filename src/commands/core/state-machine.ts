@@ -21,6 +21,7 @@
 
 import { error, integer, NULL_ARRAY, type Reply } from '../../resp/reply.js';
 import type { InternalCommand } from '../../slot/model/internal-commands.js';
+import type { UndeclaredKeys } from '../../slot/model/state-machine.js';
 import {
   CrossSlotAccess,
   PageFault,
@@ -72,6 +73,7 @@ export interface CommandStateMachine {
    * none for an unknown command or wrong arity.
    */
   keys(argv: Args): readonly Buffer[];
+  undeclaredKeys(argv: Args): UndeclaredKeys | undefined;
   isBlindWrite(argv: Args): boolean;
   mayNeedSpace(argv: Args): boolean;
   /** Returns the keys that the command reads but does not change. */
@@ -135,6 +137,7 @@ export function createStateMachine(
     readInternal: readInternalCommand,
     applyInternal: applyInternalCommand,
     keys,
+    undeclaredKeys,
     isBlindWrite,
     mayNeedSpace,
     keysRead,
@@ -212,6 +215,12 @@ function unknownCommandError(argv: Args, { index }: WriteContext): InvariantErro
 function keys(argv: Args): readonly Buffer[] {
   const request = resolveCommand(argv);
   return request.kind === 'rejected' ? [] : request.keys;
+}
+
+function undeclaredKeys(argv: Args): UndeclaredKeys | undefined {
+  const spec = lookupCommand(argv);
+  if (spec?.scripts?.kind === 'call') return 'claimed';
+  return spec?.keyPatterns !== undefined && argv.some((arg) => arg.includes('*')) ? 'unclaimed' : undefined;
 }
 
 function isBlindWrite(argv: Args): boolean {

@@ -4,7 +4,7 @@
  */
 
 import { type InternalCommand, keysOfInternalCommand } from './internal-commands.js';
-import type { Argv, StateMachine } from './state-machine.js';
+import type { Argv, StateMachine, UndeclaredKeys } from './state-machine.js';
 import type { ScriptUser } from './txn.js';
 
 export type RequestBody = CommandBatch | InternalBatch;
@@ -75,4 +75,13 @@ export function hasKeylessCommand(
 ): boolean {
   if (body.kind === 'step') return keysOfInternalCommand(body.command).length === 0;
   return body.commands.some((argv) => stateMachine.keys(argv).length === 0);
+}
+
+/** Returns true if any command in the body may access undeclared keys in the given way. */
+export function hasUndeclaredKeys(
+  body: RequestBody,
+  stateMachine: Pick<StateMachine<unknown>, 'undeclaredKeys'>,
+  kind: UndeclaredKeys,
+): boolean {
+  return body.kind !== 'step' && body.commands.some((argv) => stateMachine.undeclaredKeys?.(argv) === kind);
 }

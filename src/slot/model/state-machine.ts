@@ -9,6 +9,7 @@ import type { Indexer } from './secondary-index.js';
 import type { ReadContext, Txn, View, WriteContext } from './txn.js';
 
 export type Argv = readonly Buffer[];
+export type UndeclaredKeys = 'claimed' | 'unclaimed';
 
 export interface StateMachine<R> {
   read(view: View, argv: Argv, ctx: ReadContext): R;
@@ -29,6 +30,11 @@ export interface StateMachine<R> {
    * Returns the keys that a command will access, as far as its arguments show. They are loaded in one batch.
    */
   keys(argv: Argv): readonly Buffer[];
+  /**
+   * Tells whether the command may access keys beyond `keys`. A script *claims* each of them as it runs
+   * (`View.claimKeys`), whereas SORT reads the keys of its patterns *unclaimed*.
+   */
+  undeclaredKeys?(argv: Argv): UndeclaredKeys | undefined;
   /** Returns true if the command replaces or deletes its keys without reading their values. This is only a hint. */
   isBlindWrite?(argv: Argv): boolean;
   /** Returns true if the command may use more space than it frees. */

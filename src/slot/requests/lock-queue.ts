@@ -8,6 +8,7 @@
  *   its keys at one point in time.
  * - A read of the whole slot (KEYS, DBSIZE) waits for the locks that existed when it arrived. A write to the
  *   whole slot (FLUSHDB) waits for all locks, and no new lock is granted in the meantime.
+ * - A request whose keys nothing else checks against the locks (`hasUncheckedKeys`) waits like FLUSHDB.
  *
  * A cross-slot transaction has keys in several slots (shards), and locks and releases them through each
  * slot's Raft log. It sends *internal commands* for that, in request bodies of kind `'step'`. A session is
@@ -29,7 +30,12 @@ import {
 } from '../model/internal-commands.js';
 import { toKeyName } from '../model/key-encoding.js';
 import { type KeyLockSet, LockTable } from '../model/lock-table.js';
-import { hasKeylessCommand, keysIncludingWatched, type RequestBody } from '../model/request-body.js';
+import {
+  hasKeylessCommand,
+  hasUndeclaredKeys,
+  keysIncludingWatched,
+  type RequestBody,
+} from '../model/request-body.js';
 import type { StateMachine } from '../model/state-machine.js';
 import type { KeyLocks } from '../txn/key-locks.js';
 import type { PendingRequest, PendingWrite } from './pending-request.js';
@@ -45,6 +51,8 @@ interface LockRequest {
 interface QueueEntry<R> {
   readonly pending: PendingRequest<R>;
   readonly lockRequest: LockRequest | undefined;
+  /** Whether all keys of the slot must be free at the same time. */
+  readonly needsAllKeys: boolean;
   /**
    * Ordinal (sequence number, in order of acquisition) of the newest lock when the request arrived. Undefined
    * until a new leader has applied the entries of earlier terms, because any lock in those entries may belong
@@ -84,10 +92,10 @@ export class LockQueue<R> {
   /** The keys that waiting requests need. A later lock request must not acquire them first. */
   private readonly reservations = new LockTable<QueueEntry<R>>();
   /**
-   * Number of writes in `waiting` that need the whole slot. While there are any, later lock requests must
+   * Number of requests in `waiting` that need the whole slot. While there are any, later lock requests must
    * wait.
    */
-  private wholeSlotWrites = 0;
+  private wholeSlotRequests = 0;
   /**
    * The conditions at the last `recheck`. As long as they are unchanged, checking the requests again would
    * have no effect.
@@ -110,7 +118,9 @@ export class LockQueue<R> {
     const { body, allowFollowerRead } = pending.request;
     this.pauseWritesIfRequested(body);
     const newestLock = allowFollowerRead || this.slot.isLeaderUpToDate ? this.locks.newestOrdinal : undefined;
-    const entry = { pending, lockRequest: lockRequestOf(body), newestLock };
+    const needsAllKeys =
+      (pending.kind === 'write' && this.coversWholeSlot(body)) || this.hasUncheckedKeys(body);
+    const entry = { pending, lockRequest: lockRequestOf(body), needsAllKeys, newestLock };
     if (this.unchecked.length === 0) return this.check(entry);
     // A reply sent during `checkAll` has triggered the session's next request, which must stay behind the
     // unchecked requests.
@@ -206,7 +216,10 @@ export class LockQueue<R> {
    */
   blocksAdmittedRead({ allowFollowerRead, body }: SlotRequest<R>): boolean {
     if (this.locks.isEmpty) return false;
-    const mayBeStale = allowFollowerRead || keysIncludingWatched(body, this.stateMachine).length > 1;
+    const mayBeStale =
+      allowFollowerRead ||
+      this.hasUncheckedKeys(body) ||
+      keysIncludingWatched(body, this.stateMachine).length > 1;
     return mayBeStale && this.isReadBlocked(body, allowFollowerRead ? this.locks.newestOrdinal : 0);
   }
 
@@ -336,9 +349,9 @@ export class LockQueue<R> {
     return chosen;
   }
 
-  private adjustCounts({ pending }: QueueEntry<R>, delta: number): void {
-    const { session, body } = pending.request;
-    if (pending.kind === 'write' && this.coversWholeSlot(body)) this.wholeSlotWrites += delta;
+  private adjustCounts({ pending, needsAllKeys }: QueueEntry<R>, delta: number): void {
+    const { session } = pending.request;
+    if (needsAllKeys) this.wholeSlotRequests += delta;
     const count = (this.sessions.get(session) ?? 0) + delta;
     if (count < 0) invariant(false, 'request was removed from the lock queue twice', { session });
     if (count === 0) this.sessions.delete(session);
@@ -357,7 +370,7 @@ export class LockQueue<R> {
 
   private conflictsWithReservation({ lock }: LockRequest): boolean {
     for (const [name, mode] of lock) if (this.reservations.hasConflict(name, mode)) return true;
-    return this.wholeSlotWrites > 0;
+    return this.wholeSlotRequests > 0;
   }
 
   /** Returns true if a lock blocks this read. */
@@ -366,6 +379,7 @@ export class LockQueue<R> {
     // A transaction that drops the indexes may hold a lock without any keys.
     if (isSearch(body)) return locks.hasLockUpTo(newestLock);
     if (locks.isEmpty || ignoresLocks(body)) return false;
+    if (this.hasUncheckedKeys(body)) return locks.hasOtherExclusiveLocks('');
     if (this.coversWholeSlot(body)) return locks.hasLockUpTo(newestLock);
     const keys = keysIncludingWatched(body, this.stateMachine);
     return keys.some((key) => locks.blocksRead(toKeyName(key), keys.length > 1 ? undefined : newestLock));
@@ -392,12 +406,25 @@ export class LockQueue<R> {
       );
     return (
       this.coversWholeSlot(body) ||
+      this.hasUncheckedKeys(body) ||
       keys.some((key) => locks.hasLoggedOrPendingConflict(toKeyName(key), 'exclusive'))
     );
   }
 
   private coversWholeSlot(body: RequestBody): boolean {
     return body.kind === 'step' ? body.command.kind === 'search' : hasKeylessCommand(body, this.stateMachine);
+  }
+
+  /**
+   * Returns true if the request may access undeclared keys without noticing that they are locked. A script notices,
+   * and restarts as a cross-slot transaction, unless its slot is the whole table (`slot/state/view.ts`).
+   */
+  private hasUncheckedKeys(body: RequestBody): boolean {
+    const isWholeTable = this.slot.state.ownership.currentInterval === undefined;
+    return (
+      hasUndeclaredKeys(body, this.stateMachine, 'unclaimed') ||
+      (isWholeTable && hasUndeclaredKeys(body, this.stateMachine, 'claimed'))
+    );
   }
 
   private scheduleTimeoutCheck(): void {
