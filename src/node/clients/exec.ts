@@ -1,6 +1,6 @@
 /** Executes the commands that MULTI has queued, in the order that `node/clients/exec-order.ts` determines. */
 import type { LocalCommand } from '../../commands/core/command-spec.js';
-import { isLocal, isWrite } from '../../commands/core/command-table.js';
+import { isLocal, isWrite, validateRequest } from '../../commands/core/command-table.js';
 import { runLocal } from '../../commands/server/local.js';
 import type { Session } from '../../commands/server/session.js';
 import { array, NULL_ARRAY, type Reply } from '../../resp/reply.js';
@@ -34,13 +34,15 @@ export async function execTransaction(session: ExecSession, queued: QueuedTransa
     return {
       request,
       table: queued.tables[at],
-      ordering: isLocal(spec) ? spec.ordering?.(argv, session) : undefined,
+      ordering:
+        isLocal(spec) && validateRequest(request) === undefined ? spec.ordering?.(argv, session) : undefined,
     };
   });
   const isOrdered = commands.some(({ ordering }) => ordering !== undefined);
   const position = isOrdered ? await findBatchPosition(session, commands, queued.watched.length > 0) : 0;
   if (typeof position !== 'number') return position;
-  const run = ({ request }: QueuedCommand) => runLocal(request.spec as LocalCommand, session, request.argv);
+  const run = ({ request }: QueuedCommand) =>
+    validateRequest(request) ?? runLocal(request.spec as LocalCommand, session, request.argv);
 
   const replies: Reply[] = [];
   let hasEffects = false;

@@ -154,11 +154,11 @@ export const REQUEST_CHECKS: readonly RequestCheck[] = [
   {
     name: 'options',
     while: 'always, for commands that validate their options',
-    effect: "the command's own error",
+    effect: "the command's own error; in a transaction, `EXEC` returns it",
     kind: 'fails',
     isActive: always,
     appliesTo: ({ validate }) => validate !== undefined,
-    run: (_client, request) => validateRequest(request),
+    run: checkOptions,
   },
   {
     name: 'featureLevel',
@@ -259,6 +259,15 @@ export function firstCheck(checks: CheckSet): RequestCheck {
 
 export function withoutFirstCheck(checks: CheckSet): CheckSet {
   return checks & (checks - 1);
+}
+
+/** As in Redis, invalid options do not abort a transaction. The command is queued without a table, so it is not routed. */
+function checkOptions({ transaction }: CheckedClient, request: Request, respond: ReplyCallback): CheckResult {
+  const rejection = validateRequest(request);
+  if (rejection === undefined || !transaction.isOpen || request.spec.transactionRole !== undefined)
+    return rejection;
+  respond(transaction.queue(request, undefined, undefined));
+  return 'resume';
 }
 
 /**

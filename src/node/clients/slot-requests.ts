@@ -166,7 +166,8 @@ export class SlotRequests implements CommandSender {
       request.spec.group === 'scripting' && !wasNeverSplit(table) && !targetsAllSlots(request);
     if (this.allowsCrossSlot && mayBeCrossSlot) return MULTIPLE_SLOTS;
     if (plan.kind === 'one') return table.groups[plan.slot]!.groupId;
-    if (this.allowsCrossSlot && (request.keys.length > 1 || this.readsEntireSlots(request, plan)))
+    const hasSeveralKeys = plan.kind === 'crossSlot' || request.keys.length > 1;
+    if (this.allowsCrossSlot && (hasSeveralKeys || this.readsEntireSlots(request, plan)))
       return MULTIPLE_SLOTS;
     return table.slots === 1 && plan.kind !== 'crossSlot' ? table.groups[0]!.groupId : CROSS_SLOT;
   }
