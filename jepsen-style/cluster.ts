@@ -123,6 +123,10 @@ export class Cluster {
     return code === 0 ? stdout : undefined;
   }
 
+  get pmAddress(): string {
+    return this.base.pmAddress;
+  }
+
   /** Processes that exited without being stopped by the harness. */
   get crashes(): readonly string[] {
     return this.crashed;
@@ -162,6 +166,14 @@ export class Cluster {
 
   async kill(name: string): Promise<void> {
     await this.killAll([name]);
+  }
+
+  /** Stops the process as an operator would, and resolves when it has exited. */
+  async terminate(name: string): Promise<void> {
+    const pid = this.pidOf(name);
+    this.expected.delete(name);
+    signal(pid, 'SIGTERM');
+    if (!(await waitForExit(pid, READY_MS_MAX))) throw new Error(`${name} did not stop after SIGTERM`);
   }
 
   /** Simulates a simultaneous power failure of these nodes and their disks. */

@@ -13,6 +13,7 @@ export const WORKLOADS = [
   'append',
   'bank',
   'moves',
+  'everything',
 ] as const;
 export type WorkloadName = (typeof WORKLOADS)[number];
 
@@ -62,7 +63,7 @@ export class OptionError extends Error {
 
 export const USAGE = `npm run jepsen -- [options]
   --time S              seconds of load and faults for each workload (default: 60)
-  --workload W          register, set-counter, wake-read, async, queue, append, bank, moves or all
+  --workload W          register, set-counter, wake-read, async, queue, append, bank, moves, everything or all
                         (default: all, which runs the first two, plus wake-read with pause or block)
   --nemesis N           kill, sever, pause, block, reset, part, mixed, power or none
                         (default: kill, or none with --against); power requires root
@@ -70,8 +71,8 @@ export const USAGE = `npm run jepsen -- [options]
   --seed N              random seed for faults and operations (default: from the clock)
   --program FILE        talus.js to start (default: the one in this checkout)
   --set KEY=VALUE       setting for every node, e.g. reads=index; can be repeated
-  --nodes N             number of nodes (default: 3)
-  --slots N             number of slots of the default table (default: 8)
+  --nodes N             number of nodes (default: 3, or 4 for everything)
+  --slots N             number of slots of the default table (default: 8, or 1 for everything)
   --reshape             keep splitting, merging and moving slots during the run
   --clients N           number of clients, spread over the nodes (default: 20)
   --rate N              operations per second, except at the start of a fault (default: no limit)
@@ -88,21 +89,28 @@ export const USAGE = `npm run jepsen -- [options]
   --keep                keep the files of a run that passed
 exit code: 0 passed, 1 failed, 2 invalid`;
 
+/** This workload chooses its own clients and faults. */
+const EVERYTHING_OPTIONS = 'workload time seed nodes slots set program metadata dir keep help'.split(' ');
+
 const TEXT = { type: 'string' } as const;
 const FLAG = { type: 'boolean' } as const;
 
 export function parseOptions(args: readonly string[], defaultSeed: number): Options {
   const values = parseFlags(args);
   const against = (values.against ?? '').split(',').filter(Boolean).map(parseAddress);
-  const nemesis = parseNemesis(values.nemesis ?? (against.length > 0 ? 'none' : 'kill'));
+  const isEverything = values.workload === 'everything';
+  const inapplicable = Object.keys(values).find((name) => isEverything && !EVERYTHING_OPTIONS.includes(name));
+  if (inapplicable !== undefined)
+    throw new OptionError(`--${inapplicable} cannot be combined with --workload everything`);
+  const nemesis = parseNemesis(values.nemesis ?? (against.length > 0 || isEverything ? 'none' : 'kill'));
   const options: Options = {
     timeMs: parseInteger('time', values.time ?? '60', 1) * 1000,
     workloads: parseWorkloads(values.workload ?? 'all', nemesis),
     nemesis,
     strikes: values.strikes === undefined ? undefined : parseInteger('strikes', values.strikes, 1),
     seed: parseInteger('seed', values.seed ?? `${defaultSeed}`, 0),
-    nodes: parseInteger('nodes', values.nodes ?? '3', 1),
-    slots: parseInteger('slots', values.slots ?? '8', 1),
+    nodes: parseInteger('nodes', values.nodes ?? (isEverything ? '4' : '3'), 1),
+    slots: parseInteger('slots', values.slots ?? (isEverything ? '1' : '8'), 1),
     changesSlots: values.reshape === true,
     clients: parseInteger('clients', values.clients ?? '20', 1),
     rate: values.rate === undefined ? undefined : parseInteger('rate', values.rate, 1),

@@ -28,6 +28,7 @@ import { StaleReadProxy } from './stale-read-proxy.js';
 import { AppendWorkload } from './workloads/append.js';
 import { AsyncWorkload } from './workloads/async.js';
 import { BankWorkload } from './workloads/bank.js';
+import { EverythingWorkload } from './workloads/everything.js';
 import { MovesWorkload } from './workloads/moves.js';
 import { QueueWorkload } from './workloads/queue.js';
 import { RegisterWorkload } from './workloads/register.js';
@@ -49,6 +50,7 @@ interface Resources {
 }
 
 export function newWorkload(name: WorkloadName): Workload {
+  if (name === 'everything') return new EverythingWorkload();
   if (name === 'wake-read') return new WakeReadWorkload();
   if (name === 'async') return new AsyncWorkload();
   if (name === 'queue') return new QueueWorkload();
@@ -112,13 +114,13 @@ export class Run {
     const recorder = new Recorder(join(this.directory, 'history.ndjson'));
     const results: CheckResult[] = [];
     try {
-      const isPowerTest = this.options.nemesis === 'power';
-      results.push(
-        ...(await (isPowerTest ? this.runWithPowerFailures(recorder) : this.runWithFaults(recorder))),
-      );
+      if (this.workload.checksItself) results.push(...(await this.runAlone(recorder)));
+      else if (this.options.nemesis === 'power') results.push(...(await this.runWithPowerFailures(recorder)));
+      else results.push(...(await this.runWithFaults(recorder)));
     } finally {
       recorder.close();
     }
+    if (this.workload.checksItself) return [...results, ...this.harnessResults()];
     const history = await readHistory(recorder.path);
     results.push(...checkHistory(this.options, this.workload, history), ...this.harnessResults());
     results.push(
@@ -175,6 +177,14 @@ export class Run {
     ];
   }
 
+  /** Runs a workload that needs no nemesis. */
+  private async runAlone(recorder: Recorder): Promise<CheckResult[]> {
+    const context = await this.prepare(recorder);
+    const endMs = performance.now() + this.options.timeMs;
+    await this.workload.drive(context, () => performance.now() >= endMs);
+    return (await this.workload.conclude?.(context)) ?? [];
+  }
+
   private newSlotChanger(recorder: Recorder): SlotChanger | undefined {
     const { cluster } = this.resources;
     const { changesSlots, seed, slots } = this.options;
@@ -219,6 +229,7 @@ export class Run {
     return {
       recorder,
       nodes,
+      cluster: this.resources.cluster,
       random: seededRandom(this.options.seed, 1),
       clients: this.options.clients,
       timeoutMs: this.options.timeoutMs,
@@ -261,7 +272,11 @@ export class Run {
 
   private nodeSettings(): string[] {
     const debug = this.options.nemesis === 'block' ? ['enable-debug-command: local'] : [];
-    return [...this.options.nodeSettings, ...debug];
+    const { nodeSettings, seed } = this.options;
+    const isOverridden = (line: string): boolean =>
+      nodeSettings.some((given) => given.split(':')[0] === line.split(':')[0]);
+    const defaults = (this.workload.nodeSettings?.(seed) ?? []).filter((line) => !isOverridden(line));
+    return [...defaults, ...nodeSettings, ...debug];
   }
 
   private async applyFaults(recorder: Recorder, pacer: Pacer | undefined): Promise<void> {

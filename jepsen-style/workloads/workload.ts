@@ -5,6 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Random } from '../../src/runtime/random.js';
 import type { Address } from '../../testkit/resp-client.js';
+import type { Cluster } from '../cluster.js';
 import type { History } from '../history.js';
 import type { Pacer } from '../pacer.js';
 import { PinnedClient, type Request, readRequest } from '../pinned-client.js';
@@ -15,6 +16,8 @@ export interface WorkloadContext {
   readonly recorder: Recorder;
   /** Addresses that clients use, in node order. */
   readonly nodes: readonly Address[];
+  /** Undefined if the harness did not start the servers. */
+  readonly cluster?: Cluster | undefined;
   readonly random: Random;
   readonly clients: number;
   readonly timeoutMs: number;
@@ -36,6 +39,10 @@ export interface Workload {
   readonly operationsMin?: number;
   /** An async table that the harness creates for this workload. If undefined, the default table is used. */
   readonly table?: { readonly name: string; readonly slots: number };
+  /** Set if the workload injects its own faults, and checks its replies and its progress as it runs. */
+  readonly checksItself?: boolean;
+  /** Returns lines for the configuration file of every node. */
+  nodeSettings?(seed: number): readonly string[];
   /** Called after the faults are healed and the keys were read back. */
   conclude?(context: WorkloadContext): Promise<CheckResult[]>;
 }

@@ -18,7 +18,9 @@ const EXEC = [Buffer.from('exec')];
  * Redis's SORT mistakes an errno left by an earlier command for its own error. This command is sent before
  * SORT to reset errno.
  */
-const RESET_ERRNO = ['xrange', 'nothing', '18446744073709551615', '+'].map((word) => Buffer.from(word));
+export const RESET_ERRNO = ['xrange', 'nothing', '18446744073709551615', '+'].map((word) =>
+  Buffer.from(word),
+);
 
 export class RedisReference implements StepRunner {
   private constructor(private readonly redis: RealRedis) {}

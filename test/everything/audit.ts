@@ -93,6 +93,7 @@ export class Audit {
   /** Checks that a new field and an alias cover the existing hashes, by reading them through a cursor. */
   async checkAlteredIndex(table: string): Promise<void> {
     const query = (line: string) => this.client.query(table, line.split(' '));
+    for (const key of ['doc:8', 'doc:9']) await this.check(table, ['hmset', key, 'revision', '1']);
     await query('ft.create last prefix 1 doc: schema color tag');
     await query('ft.alter last schema add revision numeric');
     for (const name of ['ft.aliasadd', 'ft.aliasupdate']) await query(`${name} alias last`);
@@ -126,7 +127,7 @@ export class Audit {
   }
 
   private async check(table: string, line: Line): Promise<void> {
-    this.oracle.checkRead(this.client, command(table, line), await this.client.queryOrError(table, line));
+    this.oracle.checkOne(this.client, command(table, line), await this.client.queryOrError(table, line));
   }
 }
 

@@ -18,7 +18,7 @@ import type { Link, Target } from './target.js';
 
 /** The errors that say nothing about the data, and promise that the command was not executed. */
 const NOT_EXECUTED =
-  /^(CLUSTERDOWN|TRYAGAIN|LOADING|ERR the selected table was dropped|ERR DB index is out of range)/;
+  /^(CLUSTERDOWN|TRYAGAIN|LOADING|ERR the selected table was dropped|ERR no database is selected)/;
 const RETRY_MS = 100;
 const ATTEMPTS_MAX = 300;
 
@@ -54,7 +54,8 @@ export class Client implements Caller {
     for (let attempt = 1; ; attempt++) {
       if (!this.isConnected) await this.connect();
       const replies = await this.send([['select', table], line]);
-      if (replies.every((reply) => reply !== undefined && !isInconclusive(reply))) return replies[1]!;
+      if (replies[0]?.kind === 'simple' && replies[1] !== undefined && !isInconclusive(replies[1]))
+        return replies[1];
       if (attempt === ATTEMPTS_MAX)
         throw new Error(`${describeLine(line)} is still rejected: ${replies.map((one) => one && show(one))}`);
       await this.target.sleep(RETRY_MS);
@@ -72,7 +73,9 @@ export class Client implements Caller {
     if (reply === undefined) return { kind: 'unknown', error: 'the connection was closed' };
     if (reply.kind === 'error') {
       if (reply.text.startsWith('UNCERTAIN')) return { kind: 'unknown', error: reply.text };
-      const rejection = replies.find((one) => one?.kind === 'error' && NOT_EXECUTED.test(one.text));
+      const rejection = replies.find(
+        (one, at) => one?.kind === 'error' && (NOT_EXECUTED.test(one.text) || lines[at]![0] === 'select'),
+      );
       if (rejection?.kind === 'error') return { kind: 'rejected', error: rejection.text };
       if (operation.kind === 'watch' || (operation.kind === 'multi' && hasWatchFailed))
         return { kind: 'rejected', error: reply.text };

@@ -105,6 +105,7 @@ export class Operator {
     this.isDisturbed = true;
     const spare = times(target.nodes, (at) => at + 1).find((other) => !replicas.includes(other));
     if (kind === 'split') note(await this.split(table, slots.length, slot));
+    if (kind === 'merge' && slots.length === 1 && (await this.split(table, 1, 0))) await target.settle();
     if (kind === 'merge') note(await target.merge(name, Math.max(0, slot - 1)));
     if (kind === 'move' && spare !== undefined) note(await target.move(name, slot, node, spare));
     const follower = replicas.find((other) => other !== leader) ?? node;

@@ -55,7 +55,7 @@ export class Oracle {
     this.states = possibleStates(this.states, checked);
   }
 
-  checkRead(caller: Caller, operation: Command, reply: Reply): void {
+  checkOne(caller: Caller, operation: Command, reply: Reply): void {
     this.check([{ caller, operation, result: { kind: 'done', reply }, start: 0, end: 0 }], false);
   }
 

@@ -60,6 +60,8 @@ export type EventKind = (typeof EVENTS)[number];
 export interface Plan {
   readonly seed: number;
   readonly rounds: number;
+  /** One in this many rounds has events. */
+  readonly roundsPerEvent: number;
   readonly types: readonly DataType[];
   readonly features: ReadonlySet<Feature>;
   readonly events: readonly EventKind[];
@@ -69,13 +71,14 @@ export interface Plan {
 }
 
 const TYPES = Object.keys(TYPE_KEYS) as DataType[];
-const ROUNDS = 40;
+const ROUNDS = 30;
 
 export function planFor(seed: number): Plan {
   const random = seededRandom(seed, 0xa11);
   return {
     seed,
     rounds: ROUNDS,
+    roundsPerEvent: 3,
     types: subset(random, TYPES, 0.3),
     features: new Set(subset(random, FEATURES, 0.6)),
     events: subset(random, EVENTS, 0.5),

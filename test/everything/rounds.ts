@@ -169,7 +169,8 @@ export class RoundGenerator {
       commands,
       declared: this.uses('undeclared keys', 1) ? pick(random, [keys, ...partial]) : keys,
       via: pick(random, ['eval', 'eval', 'eval', 'evalsha', 'fcall'] as const),
-      isReadOnly: commands.every(onlyReads) && oneIn(random, 2),
+      // As in Redis, read-only scripts may not call PFCOUNT.
+      isReadOnly: commands.every((one) => onlyReads(one) && one.line[0] !== 'pfcount') && oneIn(random, 2),
       variant: random.below(20),
     };
   }

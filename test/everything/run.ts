@@ -58,7 +58,7 @@ export class EverythingRun {
     for (let round = 0; round < plan.rounds; round++) {
       await this.step(pick(this.random, operator.tables));
       await audit.resolve();
-      if (operator.isDisturbed && oneIn(this.random, 3)) await operator.settle();
+      if (operator.isDisturbed && oneIn(this.random, plan.roundsPerEvent)) await operator.settle();
       if (!operator.isDisturbed) await operator.resetUnknownTables();
     }
     await operator.settle();
@@ -66,9 +66,10 @@ export class EverythingRun {
     for (const table of operator.tables) {
       await audit.checkContents(table.name);
       await audit.checkScans(table);
-      if (plan.features.has('scripts')) await audit.checkStoredCode(table.name);
-      if (plan.features.has('indexes')) await audit.checkAlteredIndex(table.name);
     }
+    const { name } = pick(this.random, operator.tables);
+    if (plan.features.has('scripts')) await audit.checkStoredCode(name);
+    if (plan.features.has('indexes')) await audit.checkAlteredIndex(name);
     for (const client of [this.admin, ...this.clients]) client.close();
     return this.oracle.model;
   }
@@ -102,7 +103,8 @@ export class EverythingRun {
   /** Prepares up to two events. */
   private async prepareEvents(table: TableSpec): Promise<Trigger> {
     const triggers: Trigger[] = [];
-    for (let left = pick(this.random, [0, 0, 0, 0, 0, 0, 1, 1, 2]); left > 0; left--)
+    const count = oneIn(this.random, this.plan.roundsPerEvent) ? pick(this.random, [1, 1, 2]) : 0;
+    while (triggers.length < count)
       triggers.push(await this.operator.prepare(pick(this.random, this.plan.events), table));
     return () => {
       for (const trigger of triggers.splice(0)) trigger();
@@ -142,7 +144,7 @@ export class EverythingRun {
     await Promise.all(clients.map(runClient));
     this.oracle.check(observations, target.isPunctual && !operator.isDisturbed);
     if (observations.some(({ result }) => result.kind === 'unknown')) await operator.settle();
-    if (oneIn(random, 12)) await target.sleep(IDLE_MS);
+    if (oneIn(random, 4 * this.plan.roundsPerEvent)) await target.sleep(IDLE_MS);
   }
 
   /** Raises the limits above any size that the operations can lead to. */

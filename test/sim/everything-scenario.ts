@@ -12,6 +12,7 @@ import { areOperationsDone } from './admin-operations.js';
 import { compareReplicas } from './checks/dumps.js';
 import { pendingWork } from './checks/pending-work.js';
 import type { ClientEvents } from './client-connection.js';
+import { FAULT_FREE_SCENARIO } from './crash-script.js';
 import { BASE_NODE, focusedSettings } from './focused/settings.js';
 import { type CoverageMinimums, pick, type Scenario } from './scenario.js';
 import type { SimCluster } from './sim-cluster.js';
@@ -47,12 +48,22 @@ function scenarioFor({ seed, events, hasTinyPool, hasTinyLimits }: Plan): Scenar
   const limit = (tiny: number, usual: number): number => (hasTinyLimits ? tiny : usual);
   const checkpointBytesMax = limit(8 * KIB, 32 * MIB);
   return focusedSettings({
-    cluster: { machines: events.includes('move') ? 4 : 3, slots: pick(random, [1, 1, 2, 3]) },
+    cluster: {
+      machines: events.includes('move') ? 4 : 3,
+      slots: pick(random, [1, 1, 2, 3]),
+      network: {
+        ...FAULT_FREE_SCENARIO.network,
+        reconnectUsMax: 150_000,
+        slowEvery: pick(random, [0, 10]),
+        slowUsMax: 5000,
+      },
+    },
     node: {
-      tickMs: 50,
+      tickMs: 100,
+      nodeHeartbeat: { heartbeatMs: 200, peerSilenceMs: 600 },
       checkpoint: {
         ...BASE_NODE.checkpoint,
-        checkpointIntervalMs: hasTinyPool ? 50 : 5000,
+        checkpointIntervalMs: hasTinyPool ? 500 : 5000,
         checkpointBytesMax,
         slotDirtyBytesMax: checkpointBytesMax,
         dirtyBytesTarget: hasTinyPool ? 2 * KIB : 64 * MIB,
