@@ -90,6 +90,8 @@ export const LOGGED_REJECTIONS_LEVEL = 8;
 export const MESSAGE_TAKEOVER_LEVEL = 7;
 /** Nodes below this level neither enforce size limits, nor can they read the recorded size of a large value. */
 export const TABLE_LIMITS_LEVEL = 7;
+/** Nodes below this level cannot read size reports that tell measured bytes from expected ones. */
+export const MEASURED_USAGE_LEVEL = 8;
 /** Nodes below this level let every client use a table that has no password of its own. */
 export const SHARED_PASSWORD_LEVEL = 8;
 /** Nodes below this level can neither request nor resend the Pub/Sub messages that a peer has missed. */

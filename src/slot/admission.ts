@@ -48,7 +48,7 @@ import type { RejectionReason, SlotRequest } from './requests/request.js';
 import { RequestTracker, type RequestTrackerListener } from './requests/request-tracker.js';
 import { ReroutedSessions } from './requests/rerouted-sessions.js';
 import type { ServedSlot } from './requests/served-slot.js';
-import { areWatchedKeysUnchanged, firstWatchedExpiryMs } from './requests/watch-check.js';
+import { checkWatchedKeys, firstWatchedExpiryMs, mayWriteAnyKey } from './requests/watch-check.js';
 import { LoadProgress } from './state/scan/scan-index-loader.js';
 import { ReadView } from './state/view.js';
 
@@ -131,8 +131,8 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     const { body } = pending.request;
     requests.trackDeadline(pending);
     if (pending.kind === 'read') requests.queueRead(pending, hasKeylessCommand(body, this.slot.stateMachine));
-    else if (body.watched === undefined || this.checkWatchedKeys(pending)) requests.queueWrite(pending);
-    else requests.complete(pending, { kind: 'rejected', reason: 'watchConflict' });
+    else if (body.watched === undefined) requests.queueWrite(pending);
+    else this.admitWatching(pending);
   }
 
   /** Admits the session's held requests, up to the first one that a barrier still blocks. */
@@ -324,19 +324,19 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     return kind === 'step' || size > 0 || isClosed || pause !== undefined || !this.slot.state.locks.isEmpty;
   }
 
-  /**
-   * Returns true if the watched keys are unchanged. In that case it also strips them from the request,
-   * because they are never logged.
-   */
-  private checkWatchedKeys(write: PendingWrite<R>): boolean {
+  /** Queues a write unless its watched keys have changed. They are stripped from it, because they are never logged. */
+  private admitWatching(write: PendingWrite<R>): void {
+    const { requests } = this;
     const { request } = write;
     const { watched = [], ...body } = request.body;
     const { state, stateMachine } = this.slot;
-    if (!areWatchedKeysUnchanged(watched, state.watches, stateMachine, this.requests.unapplied()))
-      return false;
+    const verdict = checkWatchedKeys(watched, state.watches, stateMachine, requests.unapplied());
+    if (verdict === 'changed') return requests.complete(write, { kind: 'rejected', reason: 'watchConflict' });
     write.watchExpiresAtMs = firstWatchedExpiryMs(watched);
     write.request = { ...request, body, done: (outcome) => request.done(outcome) };
-    return true;
+    if (verdict === 'undecided') write.undecidedWatch = watched;
+    // Transactions that go ahead of the queued scripts all wait for the same entry, instead of for one entry each.
+    requests.queueWrite(write, verdict === 'undecided' && body.kind !== 'step' && !mayWriteAnyKey(body, stateMachine));
   }
 
   private returnsData({ kind, body, isLoggedRead }: SlotRequest<R>): boolean {

@@ -114,6 +114,7 @@ export class Serving<R> implements ApplyListener<R> {
     // Send the replies first, because a client expects them before any messages about its own changes.
     this.requests.onApplied(index, term, execution?.replies ?? []);
     if (this.admission.lockQueue.size > 0) this.admission.lockQueue.recheck();
+    if (this.proposals.awaitsApply) this.slot.wakeToPropose();
     this.slot.state.watches.trackedKeys.writer = '';
     this.sendInvalidations();
     if (!shouldPublish) return;

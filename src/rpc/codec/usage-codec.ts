@@ -5,9 +5,9 @@
  * The message is `u8 0x57`, followed by `varint groupId | varint measuredBytes | varint keys | varint bytes |
  * varint term | string range` for each slot. Below feature level 8, the tag is 0x55 and each slot ends after `keys`.
  */
+import { MEASURED_USAGE_LEVEL } from '../../cluster/features.js';
 import { ByteReader, ByteWriter } from '../../util/bytes.js';
 
-const MEASURED_USAGE_LEVEL = 8;
 const SHORT_USAGE_TAG = 0x55;
 const USAGE_TAG = 0x57;
 

@@ -16,6 +16,7 @@
  * - A write cannot be rejected while it is `logged`, and can have an unknown outcome only in that state.
  */
 import { invariant } from '../../util/assert.js';
+import type { WatchedKeys } from '../model/request-body.js';
 import type { LoadProgress } from '../state/scan/scan-index-loader.js';
 import type { Outcome, SlotRequest } from './request.js';
 
@@ -112,6 +113,8 @@ export class PendingWrite<R> extends BasePendingRequest<R> {
    * at or after this time.
    */
   watchExpiresAtMs: number | undefined;
+  /** The watched keys, for as long as their check depends on earlier writes (`slot/requests/watch-check.ts`). */
+  undecidedWatch: readonly WatchedKeys[] | undefined;
 }
 
 export class PendingRead<R> extends BasePendingRequest<R> {

@@ -25,6 +25,7 @@ import type { PendingWrite } from './pending-request.js';
 import type { SlotRequest } from './request.js';
 import type { RequestTracker } from './request-tracker.js';
 import type { ServedSlot } from './served-slot.js';
+import { checkWatchedKeys } from './watch-check.js';
 import { WriteFences } from './write-fences.js';
 import { WriteThrottle } from './write-throttle.js';
 
@@ -37,6 +38,8 @@ const ENTRY_ARGUMENTS_TARGET = 4096;
 
 export class Proposals<R> implements ClockEntryProposer {
   readonly fences = new WriteFences();
+  /** True if the first queued write has to wait until an earlier entry is applied. */
+  awaitsApply = false;
   private needsClockEntry = false;
   /**
    * Index of the latest entry without commands, or Infinity if one has been requested but not proposed yet.
@@ -91,6 +94,7 @@ export class Proposals<R> implements ClockEntryProposer {
   }
 
   becomeFollower(): void {
+    this.awaitsApply = false;
     this.needsClockEntry = false;
     this.sweepIndex = 0;
     this.stepBackIndex = 0;
@@ -100,8 +104,12 @@ export class Proposals<R> implements ClockEntryProposer {
 
   proposeAll(): void {
     if (this.sweepIndex === Number.POSITIVE_INFINITY && !this.propose([])) return;
-    while (this.requests.queuedCount > 0 && this.throttle.admits())
-      if (!this.propose(this.takeBatch())) return;
+    this.awaitsApply = false;
+    while (this.requests.queuedCount > 0 && this.throttle.admits()) {
+      const batch = this.takeBatch();
+      if (batch.length === 0) break;
+      if (!this.propose(batch)) return;
+    }
     // Reads may be waiting for this entry, so it is not throttled.
     if (this.needsClockEntry) this.propose([]);
   }
@@ -111,7 +119,9 @@ export class Proposals<R> implements ClockEntryProposer {
     const size = this.batchSize;
     size.bytes = ENTRY_HEADER_BYTES_MAX;
     size.argumentCount = 0;
-    return this.requests.takeQueued((request) => {
+    return this.requests.takeQueued((write, position) => {
+      if (write.watchExpiresAtMs !== undefined && !this.decideWatch(write, position)) return false;
+      const { request } = write;
       const { body } = request;
       const bodyBytes = maxEncodedBytes(body) + maxBytesOfReceipts(request);
       const isFull = size.bytes >= entryBytesTarget || size.argumentCount >= ENTRY_ARGUMENTS_TARGET;
@@ -122,6 +132,21 @@ export class Proposals<R> implements ClockEntryProposer {
       size.argumentCount += Math.max(1, argumentCountOf(body));
       return true;
     });
+  }
+
+  /** Completes the WATCH check of a queued write. Returns false if it has to wait for the writes before it. */
+  private decideWatch(write: PendingWrite<R>, position: number): boolean {
+    const { undecidedWatch, sessionOrder } = write;
+    const { state, stateMachine } = this.slot;
+    const verdict = undecidedWatch && checkWatchedKeys(undecidedWatch, state.watches, stateMachine, this.requests.unapplied(position));
+    // A changed key is rejected together with those that have expired.
+    if (verdict === 'changed') write.watchExpiresAtMs = Number.NEGATIVE_INFINITY;
+    if (verdict !== 'undecided') write.undecidedWatch = undefined;
+    // A rejection would release the session's reads, which must still wait for its earlier writes.
+    const mayReleaseReads =
+      write.watchExpiresAtMs !== Number.POSITIVE_INFINITY && sessionOrder.writesSettled < write.writesBefore;
+    this.awaitsApply = verdict === 'undecided' || mayReleaseReads;
+    return !this.awaitsApply;
   }
 
   /**

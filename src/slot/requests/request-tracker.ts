@@ -25,7 +25,7 @@ import {
   type SessionOrder,
   SessionOrders,
 } from './pending-request.js';
-import type { Outcome, RejectionReason, SlotRequest } from './request.js';
+import type { Outcome, RejectionReason } from './request.js';
 import type { ServedSlot } from './served-slot.js';
 import { StallTimeout } from './stall-timeout.js';
 import { UnloggedReplies } from './unlogged-replies.js';
@@ -98,10 +98,14 @@ export class RequestTracker<R> {
 
   // Write path.
 
-  queueWrite(write: PendingWrite<R>): void {
+  /** If `goesAhead` is set, the write passes the queued commands of other sessions that watch no keys. */
+  queueWrite(write: PendingWrite<R>, goesAhead = false): void {
     write.transitionTo('queued');
     write.writesBefore = write.sessionOrder.writesQueued++;
-    this.queued.push(write);
+    if (!goesAhead) return void this.queued.push(write);
+    const staysAhead = ({ sessionOrder, request, watchExpiresAtMs }: PendingWrite<R>): boolean =>
+      sessionOrder === write.sessionOrder || request.body.kind === 'step' || watchExpiresAtMs !== undefined;
+    this.queued.splice(this.queued.findLastIndex(staysAhead) + 1, 0, write);
   }
 
   get queuedCount(): number {
@@ -113,9 +117,9 @@ export class RequestTracker<R> {
   }
 
   /** Removes writes for one entry from the head of the queue, until `fits` returns false. */
-  takeQueued(fits: (request: SlotRequest<R>) => boolean): PendingWrite<R>[] {
+  takeQueued(fits: (write: PendingWrite<R>, position: number) => boolean): PendingWrite<R>[] {
     let count = 0;
-    while (count < this.queued.length && fits(this.queued[count]!.request)) count++;
+    while (count < this.queued.length && fits(this.queued[count]!, count)) count++;
     return this.queued.splice(0, count);
   }
 
@@ -149,10 +153,10 @@ export class RequestTracker<R> {
     return entry?.term === term ? entry.writes : undefined;
   }
 
-  /** Returns the bodies of all logged and queued writes, in order. */
-  unapplied(): readonly RequestBody[] {
-    const logged = this.logged.flatMap(({ writes }) => writes);
-    return [...logged, ...this.queued].map(({ request }) => request.body);
+  /** Returns the bodies of the writes that were logged in this term, and of the first `queuedCount` queued ones. */
+  unapplied(queuedCount = this.queued.length): readonly RequestBody[] {
+    const logged = this.logged.flatMap(({ term, writes }) => (term === this.slot.raft.term ? writes : []));
+    return [...logged, ...this.queued.slice(0, queuedCount)].map(({ request }) => request.body);
   }
 
   /**

@@ -5,12 +5,14 @@
  * the leader tell whether the keys have changed since, and contains their earliest expiry time.
  *
  * The leader runs the check when it admits the transaction. Earlier writes that are not applied yet count as
- * modifying the keys in their arguments, or all keys if they have none. The expiry of a watched key or field
- * is detected later, using the entry's timestamp (`slot/requests/proposals.ts`).
+ * modifying the keys in their arguments. A script or a command without keys may modify any key, so the check is then
+ * undecided. It is repeated before the transaction is proposed, once that write has been applied
+ * (`slot/requests/proposals.ts`). The expiry of a watched key or field is detected there too, using the entry's
+ * timestamp.
  */
 import { minOf } from '../../util/lists.js';
 import { toKeyName } from '../model/key-encoding.js';
-import { hasKeylessCommand, keysOfBody, type RequestBody, type WatchedKeys } from '../model/request-body.js';
+import { hasKeylessCommand, hasUndeclaredKeys, keysOfBody, type RequestBody, type WatchedKeys } from '../model/request-body.js';
 import type { StateMachine } from '../model/state-machine.js';
 import { tokenExpiryMs, type Watches } from '../state/watches.js';
 
@@ -19,29 +21,30 @@ export function firstWatchedExpiryMs(watched: readonly WatchedKeys[]): number {
   return minOf(watched.map(({ token }) => tokenExpiryMs(token)));
 }
 
-/**
- * Returns true if no write has modified the watched keys. `pending` contains the earlier writes that are not
- * applied yet.
- */
-export function areWatchedKeysUnchanged(
+type KeyRules = Pick<StateMachine<unknown>, 'keys' | 'undeclaredKeys'>;
+
+/** `pending` contains the earlier writes that are not applied yet. */
+export function checkWatchedKeys(
   watched: readonly WatchedKeys[],
   watches: Watches,
-  stateMachine: Pick<StateMachine<unknown>, 'keys'>,
+  stateMachine: KeyRules,
   pending: Iterable<RequestBody>,
-): boolean {
+): 'changed' | 'unchanged' | 'undecided' {
   const names = watched.map(({ keys }) => keys.map(toKeyName));
-  if (!watched.every(({ token }, at) => watches.isUntouched(names[at]!, token))) return false;
+  if (!watched.every(({ token }, at) => watches.isUntouched(names[at]!, token))) return 'changed';
   const watchedNames = new Set(names.flat());
+  let isUndecided = false;
   for (const body of pending) {
     // A `'step'` body is an internal command, such as the commit of a cross-slot transaction. Such a
     // transaction locks the keys that it changes. If they included a watched key, this request would still be
     // waiting for the lock. Evictions take no locks.
     if (body.kind === 'step' && body.command.kind !== 'evict') continue;
-    if (
-      hasKeylessCommand(body, stateMachine) ||
-      keysOfBody(body, stateMachine).some((key) => watchedNames.has(toKeyName(key)))
-    )
-      return false;
+    if (mayWriteAnyKey(body, stateMachine)) isUndecided = true;
+    else if (keysOfBody(body, stateMachine).some((key) => watchedNames.has(toKeyName(key)))) return 'changed';
   }
-  return true;
+  return isUndecided ? 'undecided' : 'unchanged';
+}
+
+export function mayWriteAnyKey(body: RequestBody, stateMachine: KeyRules): boolean {
+  return hasKeylessCommand(body, stateMachine) || hasUndeclaredKeys(body, stateMachine, 'claimed');
 }
