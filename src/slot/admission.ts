@@ -336,7 +336,10 @@ export class Admission<R> implements BlockedClientsDeps<R>, LockQueueListener<R>
     write.request = { ...request, body, done: (outcome) => request.done(outcome) };
     if (verdict === 'undecided') write.undecidedWatch = watched;
     // Transactions that go ahead of the queued scripts all wait for the same entry, instead of for one entry each.
-    requests.queueWrite(write, verdict === 'undecided' && body.kind !== 'step' && !mayWriteAnyKey(body, stateMachine));
+    requests.queueWrite(
+      write,
+      verdict === 'undecided' && body.kind !== 'step' && !mayWriteAnyKey(body, stateMachine),
+    );
   }
 
   private returnsData({ kind, body, isLoggedRead }: SlotRequest<R>): boolean {

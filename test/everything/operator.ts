@@ -65,7 +65,7 @@ export class Operator {
       await client.query(name, ['flushdb']);
       await client.query(name, ['script', 'load', SCRIPT]);
       await client.query(name, ['function', 'load', 'replace', LIBRARY]);
-      await client.query(name, ['wait', '1', '1000']);
+      await client.query(name, ['wait', '1', '100']);
       for (const state of oracle.states) state.addEmptyTable(name);
     }
     if (unknown.length > 0) await this.settle();

@@ -8,6 +8,7 @@
  * - `carried`: the short form with the built-in PM.
  * - `routing`: the short form with many splits, merges and misrouted requests.
  * - `failover`: leader failures that clients must not notice (`failover-scenario.ts`).
+ * - `everything`: all features at once (`everything-scenario.ts`).
  * - `disks`: disk loss (`disks/lost-disks.ts`).
  * - The name of a focused scenario (`focused/scenarios.ts`).
  */
@@ -33,7 +34,7 @@ if (scenarioKind === 'disks') {
           misroutes: scenarioKind === 'routing',
         } as const)
       : ({ form: 'long', changesMembers: scenarioKind === 'members' } as const);
-  const options = scenarioKind === 'failover' ? { failsOver: true } : form;
+  const options = scenarioKind === 'failover' ? { failsOver: true } : { ...form, testsEverything: scenarioKind === 'everything' };
   await runBatch({
     jobs: createJobs(1, seeds, FOCUSED_SCENARIOS.has(scenarioKind) ? { focus: scenarioKind } : options, 0),
     workers: 1,

@@ -31,6 +31,6 @@ test('every mutant matches the source in exactly one place', () => {
 test('every kind of scenario is selected by at least one mutant', () => {
   assert.deepEqual(
     new Set(readMutants().map(scenarioKindFor)),
-    new Set(['carried', 'disks', 'failover', 'members', 'routing', 'long']),
+    new Set(['carried', 'disks', 'everything', 'failover', 'members', 'routing', 'long']),
   );
 });

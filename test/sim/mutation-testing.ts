@@ -50,8 +50,7 @@ export const packageRoot = ((): string => {
 const MUTANTS_DIRECTORY = join(packageRoot, 'test/sim/mutants');
 const COPIED = [
   'src',
-  'test/sim',
-  'test/complexity/steps.ts',
+  'test',
   'testkit',
   'jepsen-style',
   'proto',
@@ -90,7 +89,7 @@ export function findMismatches({ name, edits }: Mutant): readonly string[] {
   });
 }
 
-type ScenarioKind = 'carried' | 'disks' | 'failover' | 'members' | 'routing' | 'long';
+type ScenarioKind = 'carried' | 'disks' | 'everything' | 'failover' | 'members' | 'routing' | 'long';
 
 /** Selects the kind of scenario by the files that a mutant changes. All other mutants use the long form. */
 const SCENARIO_KINDS: readonly (readonly [paths: RegExp, kind: ScenarioKind])[] = [
@@ -107,7 +106,17 @@ const SCENARIO_KINDS: readonly (readonly [paths: RegExp, kind: ScenarioKind])[] 
   [/^src\/(slot\/requests\/range-check|node\/topology\/routing-topology)\.ts$/, 'routing'],
 ];
 
-export function scenarioKindFor({ edits }: Mutant): ScenarioKind {
+/** These bugs show only when several features meet. */
+const INTERACTION_MUTANTS = [
+  'async-coordinator-acknowledges-early',
+  'estimate-reported-as-measured',
+  'search-runs-last-in-multi',
+  'undeclared-keys-ignore-locks',
+  'watch-ignores-undeclared-keys',
+];
+
+export function scenarioKindFor({ name, edits }: Mutant): ScenarioKind {
+  if (INTERACTION_MUTANTS.includes(name)) return 'everything';
   return SCENARIO_KINDS.find(([paths]) => edits.some(({ path }) => paths.test(path)))?.[1] ?? 'long';
 }
 
@@ -198,6 +207,7 @@ export async function testAllMutants(
 
 /** Maps a failure message to the checker that produced it. */
 const CHECKERS: readonly (readonly [pattern: RegExp, checker: string])[] = [
+  [/^differs from the model/, 'model of one server'],
   [/^lost disks/, 'lost disks'],
   [/^not exactly once/, 'exactly once'],
   [/^avoidable error/, 'avoidable errors'],

@@ -138,7 +138,9 @@ export class Proposals<R> implements ClockEntryProposer {
   private decideWatch(write: PendingWrite<R>, position: number): boolean {
     const { undecidedWatch, sessionOrder } = write;
     const { state, stateMachine } = this.slot;
-    const verdict = undecidedWatch && checkWatchedKeys(undecidedWatch, state.watches, stateMachine, this.requests.unapplied(position));
+    const verdict =
+      undecidedWatch &&
+      checkWatchedKeys(undecidedWatch, state.watches, stateMachine, this.requests.unapplied(position));
     // A changed key is rejected together with those that have expired.
     if (verdict === 'changed') write.watchExpiresAtMs = Number.NEGATIVE_INFINITY;
     if (verdict !== 'undecided') write.undecidedWatch = undefined;

@@ -12,7 +12,13 @@
  */
 import { minOf } from '../../util/lists.js';
 import { toKeyName } from '../model/key-encoding.js';
-import { hasKeylessCommand, hasUndeclaredKeys, keysOfBody, type RequestBody, type WatchedKeys } from '../model/request-body.js';
+import {
+  hasKeylessCommand,
+  hasUndeclaredKeys,
+  keysOfBody,
+  type RequestBody,
+  type WatchedKeys,
+} from '../model/request-body.js';
 import type { StateMachine } from '../model/state-machine.js';
 import { tokenExpiryMs, type Watches } from '../state/watches.js';
 
